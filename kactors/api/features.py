@@ -16,6 +16,7 @@ PATCHES: Final = {36: 2, 37: 3}
 
 SINCE: Final = {
     "AllowUnsafeMalformedObjectDeletion": 37,
+    "ClearingNominatedNodeNameAfterBinding": 35,
     "ClusterTrustBundle": 37,
     "DRADeviceTaintRules": 37,
     "HPAGeneration": 37,
@@ -24,6 +25,7 @@ SINCE: Final = {
     "MaxUnavailableStatefulSet": 37,
     "MutableSchedulingDirectivesForSuspendedJobs": 36,
     "NodeControllerLeaseCircuitBreaker": 37,
+    "NominatedNodeNameForExpectation": 35,
     "PLEGOnDemandRelist": 36,
     "PersistentVolumeClaimUnusedSinceTime": 37,
     "PodCertificateRequest": 37,

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 import attrs
 
 from kactors import classes
+from kactors.api.features import enabled
 from kactors.scheduler.algorithm import Algorithm, ExtendedCycle, FitError
 from kactors.scheduler.binding import Binding, WaitingPods
 from kactors.scheduler.cache import Cache
@@ -419,7 +420,8 @@ def _nominate(binding: Binding) -> tuple[Effect, ...]:
 
     An autoscaler then leaves the node alone, and a restarted scheduler keeps the room (KEP-5278).
     """
-    if binding.nominated:
+    minor = binding.framework.handle.minor
+    if binding.nominated or not enabled("NominatedNodeNameForExpectation", minor):
         return ()
     binding.nominated = True
     return (PatchPodStatus(_pod_name_of(binding.pod), "", "", binding.pod.node_name),)

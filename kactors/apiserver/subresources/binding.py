@@ -66,7 +66,7 @@ async def _admitted(store: ObjectStore, write: Write, binding: Object) -> Attemp
         problem = _problem(write.name, pod, binding)
         if problem:
             raise Conflict("pods/binding", write.name, problem)
-        bound = _bound_pod(pod, binding, store.backend.now())
+        bound = _bound_pod(pod, binding, store.backend.now(), write.resource.minor)
         body = encode_checked(bound)
         hand_over(bound, body)
         return WriteDecision(body)
@@ -103,9 +103,10 @@ def _problem(name: str, pod: Object, binding: Object) -> str:
     return ""
 
 
-def _bound_pod(pod: Object, binding: Object, now: str) -> Object:
+def _bound_pod(pod: Object, binding: Object, now: str, minor: int) -> Object:
     status = dict(pod.get("status") or {})
-    status.pop("nominatedNodeName", None)  # a hint that is out of date now
+    if enabled("ClearingNominatedNodeNameAfterBinding", minor):
+        status.pop("nominatedNodeName", None)  # a hint that is out of date now
     condition = {
         "type": "PodScheduled",
         "status": "True",

@@ -68,6 +68,7 @@ class DaemonSetController(ObjectController):
     def setup(self) -> None:
         """Watch DaemonSets, their pods and revisions, and all nodes."""
         self.pod_control = PodControl(self.client, self.recorder, self.random("pod names"))
+        self._node_order = self.random("order of nodes")
         self.sets = self.reconciles("daemonsets").lister
         pods = self.owns("pods", "DaemonSet")
         self.observes(
@@ -142,7 +143,9 @@ class DaemonSetController(ObjectController):
             step = place(daemon_set, digest, nodes, pods, self.now_ns())
             ended, wait = self._ended_in_turn(daemon_set, step.ended)
             if not (step.create or step.delete or ended):
-                step = update(daemon_set, digest, nodes, pods, self.now_ns())
+                order = list(nodes.items())
+                self._node_order.shuffle(order)  # upstream iterates over a Go map
+                step = update(daemon_set, digest, dict(order), pods, self.now_ns())
             step = Plan(step.create, (*step.delete, *ended))
             problem = await self._carry_out(key, daemon_set, digest, step)
         now_ns = self.now_ns()

@@ -165,3 +165,20 @@ def test_a_deleted_revision_is_stored_again() -> None:
         plane.delete("controllerrevisions", key)
         plane.settle()
         assert list(plane.objects("controllerrevisions")) == [key]
+
+
+def test_the_seed_decides_on_which_node_an_update_begins() -> None:
+    def spared(seed: int) -> str:
+        with ControlPlane(seed=seed) as plane:
+            plane.run(DaemonSetController)
+            for name in "ab":
+                plane.create("nodes", node(name))
+            plane.create("daemonsets", daemon_set())
+            plane.settle()
+            bind(plane)
+            plane.settle()
+            plane.set("daemonsets", "default/agent", template("web:2"), "spec", "template")
+            plane.settle()
+            return "".join(places(plane))
+
+    assert set(map(spared, range(8))) == {"a", "b"}
