@@ -6,6 +6,8 @@ Source: ``pkg/apiserver/schema/{pruning,defaulting,objectmeta}`` of k8s.io/apiex
 
 import json
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from functools import partial
 from typing import Any, Final
 
 from kactors.api.errors import BadRequest
@@ -17,31 +19,38 @@ from kactors.api.validation.metadata import validate_object_meta
 
 OF_EVERY_OBJECT: Final = ("apiVersion", "kind", "metadata")
 _META: Final = "meta.v1.ObjectMeta"
+_SCALARS: Final = frozenset({str, int, float, bool})
 
 
 class Form:
     """Prunes and defaults the values of one schema.
 
+    Args:
+        is_lenient: whether malformed kinds and metadata of embedded objects are dropped instead of
+            refused, because stored objects may be older than their schema.
+
     Attributes:
         has_defaults: whether there is a default anywhere in it.
     """
 
-    __slots__ = ("_default", "_embedded", "_has_default", "_items", "_nullable", "_others",
-                 "_preserves", "_properties", "has_defaults")  # fmt: skip
+    __slots__ = ("_default", "_embedded", "_has_default", "_is_lenient", "_items", "_nullable",
+                 "_others", "_preserves", "_properties", "has_defaults")  # fmt: skip
 
-    def __init__(self, schema: Object) -> None:
+    def __init__(self, schema: Object, *, is_lenient: bool = False) -> None:
         self.has_defaults: bool
+        self._is_lenient = is_lenient
+        make = partial(Form, is_lenient=is_lenient)
         self._preserves = bool(schema.get("x-kubernetes-preserve-unknown-fields"))
         self._embedded = bool(schema.get("x-kubernetes-embedded-resource"))
         self._nullable = bool(schema.get("nullable"))
         self._default = schema.get("default")
         self._has_default = self._default is not None
         properties = schema.get("properties") or {}
-        self._properties = {name: Form(inner) for name, inner in properties.items()}
+        self._properties = {name: make(inner) for name, inner in properties.items()}
         others, items = schema.get("additionalProperties"), schema.get("items")
         # What may be there without a schema of its own is like a schema that specifies nothing.
-        self._others = None if others is None else Form(others if isinstance(others, dict) else {})
-        self._items = Form(items) if isinstance(items, dict) else None
+        self._others = None if others is None else make(others if isinstance(others, dict) else {})
+        self._items = make(items) if isinstance(items, dict) else None
         below = (*self._properties.values(), self._others, self._items)
         self.has_defaults = self._has_default or any(
             form is not None and form.has_defaults for form in below
@@ -79,21 +88,25 @@ class Form:
             ]
         if not isinstance(value, dict):
             return value
+        if self._embedded and self._is_lenient:
+            value = _without_malformed(value)
         pruned: Object = {}
         for name, item in value.items():
-            here = f"{path}.{name}" if path else name
             inner = self._properties.get(name, self._others)
             if self._embedded and name in OF_EVERY_OBJECT:
                 coerced = _coerced(name, item, path, unknown) if drops_null else deep_copy(item)
                 pruned[name] = coerced
+            elif inner is not None and item.__class__ in _SCALARS:  # saves most calls
+                pruned[name] = item
             elif inner is not None:
                 if drops_null and inner._is_missing(item) and not inner._has_default:
                     continue
+                here = _child_path(path, name)
                 pruned[name] = inner.prune(item, here, unknown, drops_null=drops_null)
             elif keeps:
                 pruned[name] = deep_copy(item)
             else:
-                unknown.append(here)
+                unknown.append(_child_path(path, name))
         return pruned
 
     def default(self, value: Any) -> None:
@@ -134,6 +147,21 @@ def _emptied(value: Any, path: str, unknown: list[str]) -> Any:
         return value
     unknown += [f"{path}.{name}" for name in value]
     return {}
+
+
+def _without_malformed(obj: Object) -> Object:
+    """Return an embedded object without the fields that `_coerced` would refuse."""
+    kept = {
+        name: item
+        for name, item in obj.items()
+        if name not in {"apiVersion", "kind"} or isinstance(item, str)
+    }
+    if isinstance(obj.get("metadata"), dict):
+        kept["metadata"] = {}
+        for name, item in obj["metadata"].items():
+            with suppress(BadRequest):
+                kept["metadata"] |= conform(_META, {name: item}).obj
+    return kept
 
 
 def _coerced(name: str, value: Any, path: str, unknown: list[str]) -> Any:

@@ -47,13 +47,17 @@ class CustomStructure:
         self.root = root
         self._prunes = prunes
         self.versions = versions or {}
+        self._stored_forms: dict[str, Form] = {}
 
     def __repr__(self) -> str:
         return f"CustomStructure({self.root!r})"
 
     @cached_property
     def _pruning_form(self) -> Form:
-        return Form(self.root if self.root and self._prunes else {_PRESERVE: True})
+        return self._form_of(self.root)
+
+    def _form_of(self, root: Object, *, is_lenient: bool = False) -> Form:
+        return Form(root if root and self._prunes else {_PRESERVE: True}, is_lenient=is_lenient)
 
     @cached_property
     def validator(self) -> "Validator":
@@ -121,17 +125,13 @@ class CustomStructure:
     def decoded(self, obj: Object) -> Object:
         """Return a stored object, pruned and defaulted by today's schema of its own version."""
         version = obj["apiVersion"].rpartition("/")[2]
-        form = self._versions.get(version, self)._pruning_form
+        if (form := self._stored_forms.get(version)) is None:
+            root = self.versions.get(version, self.root)
+            form = self._stored_forms[version] = self._form_of(root, is_lenient=True)
         head = {key: item for key, item in obj.items() if key in OF_EVERY_OBJECT}
         rest = form.prune({key: item for key, item in obj.items() if key not in head}, "", [])
         form.default(rest)
         return {**head, **rest}
-
-    @cached_property
-    def _versions(self) -> Mapping[str, "CustomStructure"]:
-        return {
-            name: CustomStructure(root, prunes=self._prunes) for name, root in self.versions.items()
-        }
 
     def broken_rules(self, obj: Object) -> list[FieldError]:
         """Return the validation rules that an object violates, whose defaults are not set yet.

@@ -4,6 +4,7 @@ import pytest
 
 from kactors.api.custom.schema import CustomStructure
 from kactors.api.custom.strategy import CustomStrategy
+from kactors.api.errors import BadRequest
 from kactors.api.objects import Object
 from kactors.api.patch.apply.merge import find_fault
 
@@ -45,6 +46,24 @@ def test_newer_defaults() -> None:
     assert "a" not in stored
     whole = {**stored, "a": 1}
     assert structure.decoded({**whole, "removed": 1}) == whole
+
+
+@pytest.mark.parametrize(
+    ("stored", "read"),
+    [
+        ({"apiVersion": "v1", "kind": 1}, {"apiVersion": "v1"}),
+        ({"metadata": {"name": "a", "labels": {"b": 1}}}, {"metadata": {"name": "a"}}),
+    ],
+)
+def test_a_malformed_embedded_object_is_refused_unless_it_is_stored(
+    stored: Object, read: Object
+) -> None:
+    embedded = {"type": "object", "x-kubernetes-embedded-resource": True}
+    structure = CustomStructure({"type": "object", "properties": {"a": embedded}})
+    obj = {"apiVersion": "e.com/v1", "a": stored}
+    assert structure.decoded(obj)["a"] == read
+    with pytest.raises(BadRequest):
+        structure.conform(obj)
 
 
 @pytest.mark.parametrize(
