@@ -229,9 +229,14 @@ def test_what_gave_up_is_started_again() -> None:
     assert 5 <= span.end_s - span.begin_s <= 7
 
 
-@pytest.mark.parametrize(("host", "warns"), [("n1", True), ("m1", False)])
-def test_a_run_says_that_kubelets_do_not_feel_a_slow_disk(host: str, *, warns: bool) -> None:
-    outcome = outcome_of(faults=FaultPlan((SlowDisk(host, start=At(1), end=For(3)),)))
+@pytest.mark.parametrize(
+    ("host", "is_drawn", "warns"), [("n1", False, True), ("m1", False, False), ("n1", True, False)]
+)
+def test_a_run_says_that_kubelets_do_not_feel_a_slow_disk(
+    host: str, *, is_drawn: bool, warns: bool
+) -> None:
+    faults = FaultPlan((SlowDisk(host, start=At(1), end=For(3)),))
+    outcome = outcome_of(faults=faults, is_drawn=is_drawn)
     assert ("SlowDisk on a worker node" in "".join(outcome.coverage.limits)) is warns
 
 

@@ -352,6 +352,7 @@ class Cluster:
             random_faults=True,
             programs=hosts,
             test_faults=self.faults.own_injectors() or self.faults.injectors,
+            own_faults=self.faults.own_injectors(),
         )
         if storm is not None and (storm != CONTROLLER or self._writers):
             return coverage

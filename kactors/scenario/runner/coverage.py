@@ -23,7 +23,7 @@ from kactors.scenario.manifest_files import texts_in
 from kactors.scenario.runner.early_goals import early_goals
 from kactors.scenario.runner.goal_checker import GoalChecker
 from kactors.scenario.runner.known_objects import WORKLOADS, KnownObjects, did_you_mean
-from kactors.scenario.runner.lenient_faults import lenient_faults, lenient_loss
+from kactors.scenario.runner.lenient_faults import lenient_faults
 from kactors.scenario.runner.lenient_volumes import lenient_volumes
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.scenario import POD
@@ -47,6 +47,7 @@ def coverage_of(
     random_faults: bool = False,
     programs: Sequence[str] = (),
     test_faults: Sequence[Injector] | None = None,
+    own_faults: Sequence[Injector] = (),
 ) -> Coverage:
     """Return what a run has tested so far.
 
@@ -57,6 +58,7 @@ def coverage_of(
             one of them, so only a storm without any is worth a warning.
         programs: the hosts of the programs under test, besides those of the scenario.
         test_faults: in a test of pytest, the injectors of the faults that its goals are about.
+        own_faults: the injectors of the faults that the user has asked for beside random ones.
     """
     view, early = environment.view(), environment.ends or not environment.is_up
     missed = [fault for injector in environment.injectors for fault in injector.without_effect()]
@@ -84,7 +86,7 @@ def coverage_of(
         }
         if hosts and len(silent) == len(hosts):
             idle = "the program under test never did anything"
-    of_loss = () if random_faults else lenient_loss(environment)
+    of_faults = lenient_faults(environment, own_faults if random_faults else environment.injectors)
     return Coverage(
         faults_listed=max(listed, int(random_faults)),
         faults_started=started,
@@ -93,7 +95,7 @@ def coverage_of(
         goals_judged=sum(goal.judged for goal in outcomes),
         idle=idle,
         untested=untested | unused,
-        limits=(*environment.limits_met, *_limits_of_objects(environment), *of_loss),
+        limits=(*environment.limits_met, *_limits_of_objects(environment), *of_faults),
         ended_early=early,
     )
 
@@ -274,7 +276,6 @@ def _limits_of_objects(environment: RunEnvironment) -> Iterator[str]:
     tcp: object = environment.world.network.tcp
     if tcp is not None:
         yield from _blind_autoscalers(environment)
-        yield from lenient_faults(environment)
         yield from lenient_volumes(environment)
         yield from _undeclared_probed_ports(environment)
         yield from _fields_of_later_releases(environment)

@@ -1,8 +1,9 @@
 """Finds the faults of a run that do more to a real node than to a simulated one."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Final
 
+from kactors.faults.injector import Injector
 from kactors.faults.network import Loss
 from kactors.scenario.runner.run_environment import RunEnvironment
 
@@ -11,21 +12,20 @@ _OF_DISKS: Final = ("DiskReadError", "DiskSyncError", "DiskWriteError", "SlowDis
 _HEAVY_LOSS: Final = 0.2
 
 
-def lenient_faults(environment: RunEnvironment) -> Iterator[str]:
-    """Yield a warning for each kind of fault whose effect on a worker node is incomplete."""
+def lenient_faults(environment: RunEnvironment, injectors: Iterable[Injector]) -> Iterator[str]:
+    """Yield a warning for each kind of the injectors' faults whose effect is incomplete."""
+    tcp: object = environment.world.network.tcp  # which a live cluster lacks
+    if tcp is None:
+        return
     nodes = set(environment.scenario.topology.node_names)
-    kinds = {
-        fired.fault.kind
-        for injector in environment.injectors
-        for fired in injector.spans()
-        if not nodes.isdisjoint(fired.fault.hosts())
-    }
+    faults = [fired.fault for injector in injectors for fired in injector.spans()]
+    kinds = {fault.kind for fault in faults if not nodes.isdisjoint(fault.hosts())}
     for kind in sorted(kinds.intersection(_OF_DISKS)):
         yield (
             f"{kind} on a worker node reaches only containers of real images, while a real kubelet "
             "would suffer too. To test a node that fails in this way, add StopActor of its kubelet"
         )
-    if "Kill" in kinds and environment.traffic and not environment.scenario.is_drawn:
+    if "Kill" in kinds and environment.traffic:
         yield (
             "After Kill, calls to a worker node time out, while a real kernel would refuse or "
             "forward them. To test that, use KillContainers with StopActor of its kubelet"
@@ -35,16 +35,7 @@ def lenient_faults(environment: RunEnvironment) -> Iterator[str]:
             "Reboot killed the containers of a node without SIGTERM, so their shutdown was not "
             "tested. Use DeletePods or Drain for that"
         )
-
-
-def lenient_loss(environment: RunEnvironment) -> Iterator[str]:
-    """Yield a warning if so many packets were lost that Linux would lengthen its timeouts."""
-    tcp: object = environment.world.network.tcp  # which a live cluster lacks
-    if tcp is not None and any(
-        isinstance(fired.fault, Loss) and _HEAVY_LOSS <= fired.fault.probability < 1
-        for injector in environment.injectors
-        for fired in injector.spans()
-    ):
+    if any(isinstance(fault, Loss) and _HEAVY_LOSS <= fault.probability < 1 for fault in faults):
         yield (
             f"With a Loss of {_HEAVY_LOSS:.0%} or more, real connections stall for ten seconds "
             "far more often than simulated ones. To test such a stall, use Clog"
