@@ -154,6 +154,8 @@ LISTS = {
 @pytest.mark.parametrize(
     ("rule", "minor", "error"),
     [
+        ("false", 34, 'spec: Invalid value: "object": failed rule'),
+        ("false", 35, "spec: Invalid value: failed rule"),
         ("self.numbers == [1, 1]", 36, ""),
         ("self.numbers == [1, 1]", 37, "failed rule"),
         ("self.keyed == [self.keyed[0], self.keyed[0]]", 36, ""),

@@ -547,3 +547,16 @@ def test_definitions_are_sent_when_they_have_changed() -> None:
         assert (await target.request(CustomDefinitions(first.state))).state == none.state
 
     run(story)
+
+
+@pytest.mark.parametrize(("minor", "keeps"), [(36, False), (37, True)])
+def test_managers_survive_a_failed_conversion_from_1_37_on(minor: int, *, keeps: bool) -> None:
+    async def story(api: Api) -> None:
+        await define(api, stored_as_beta())
+        apply = {"content_type": "application/apply-patch+yaml", "query": {"fieldManager": "m"}}
+        await Boxes(api).ask("patch", "b", box(), **apply)
+        patched = await Boxes(api, "v1beta1").patch({"spec": {"onlyInBeta": 1}})
+        assert ("managedFields" in patched["metadata"]) is keeps
+
+    with Cluster(minor=minor) as cluster:
+        cluster.run(story)

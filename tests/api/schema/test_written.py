@@ -17,6 +17,9 @@ WRITTEN: list[tuple[str, Object, Object]] = [
                          "lastTransitionTime": None}]},
     ),
     ("core.v1.ConfigMap", {"data": {"a": ""}}, {"metadata": {}}),
+    ("core.v1.AzureFilePersistentVolumeSource", {"secretName": "a", "shareName": "b"},
+     {"secretNamespace": None}),
+    ("core.v1.TypedLocalObjectReference", {"apiGroup": "", "kind": "A", "name": "a"}, {}),
 ]  # fmt: skip
 
 

@@ -251,3 +251,11 @@ def test_the_oldest_managers_become_one(
         name = "old" if who.name == "ancient-changes" else who.name
         found.append(f"{name}:{who.api_version}:{letters}")
     assert " ".join(found) == after
+
+
+def test_conflicts_through_a_subresource_come_first() -> None:
+    one, live = {"data": {"a": "1"}}, {"data": {"a": "1", "b": "1"}}
+    managers = updated(MAP, {"metadata": {}}, one, Managers(), writer("m"))
+    managers = updated(MAP, one, live, managers, Writer("m", "v1", "scale", ""))
+    with pytest.raises(ApplyConflict, match=r"(?s)data\.b.*data\.a"):
+        applied(MAP, live, {"data": {"a": "2", "b": "2"}}, managers, writer("me"), force=False)
