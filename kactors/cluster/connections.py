@@ -2,18 +2,21 @@
 
 from typing import Final
 
+from kactors.actors.system_messages import SYSTEM, WatchActor
 from kactors.cluster.addresses import APISERVER, ETCD
 from kactors.node.dns.records import DnsAnswer, DnsQuery
 from kactors.node.proxy.dataplane import NETWORK_ACTOR, Connect, Connected
 from kactors.transport.envelope import Envelope, Kind
 from kactors.transport.message_flows import Carriage
-from kactors.wire import WireError
+from kactors.wire import WireError, encode
 from kactors.wire.sharing import decode_shared
 
 #: Source: etcd ``rafthttp/peer.go``, `DefaultConnReadTimeout`.
 PEER_PATIENCE_SECONDS: Final = 5.0
 #: client-go gives up 45 s after its last frame, which a kubelet gets every 10 s.
 _PATIENCE_SECONDS: Final = 40.0
+#: The request by which `Session` connects anew.
+_DIAL: Final = encode(WatchActor(""))
 _PROXY: Final = "kube-proxy"
 _SERVERS: Final = (APISERVER, ETCD, "kubelet")
 
@@ -27,6 +30,8 @@ def carriage_of(admin_host: str, envelope: Envelope) -> tuple[Carriage, float]:
     source, target = envelope.source, envelope.target
     if source.name == target.name == ETCD:
         return Carriage.SHARED, PEER_PATIENCE_SECONDS
+    if target.name == SYSTEM and envelope.payload == _DIAL:
+        return Carriage.REDIAL, _PATIENCE_SECONDS
     programs = {source.name.partition("/")[0], target.name.partition("/")[0]}
     if NETWORK_ACTOR in programs:
         return _carriage_of_call(envelope), _PATIENCE_SECONDS

@@ -60,6 +60,8 @@ class Carriage(Enum):
     """On an open connection that carries only this request or stream."""
     FRESH = auto()
     """Likewise, but after a handshake."""
+    REDIAL = auto()
+    """As the SYN of a program that has given up its shared connection; it repeats this itself."""
     DATAGRAM = auto()
     """By UDP."""
     EXEMPT = auto()
@@ -104,6 +106,9 @@ class MessageFlows:
             return True
         patience_ns, is_shared = round(patience * NANOSECONDS), carriage is Carriage.SHARED
         source, target = _program_of(envelope.source), _program_of(envelope.target)
+        if carriage is Carriage.REDIAL:
+            self._give_up(source, target.host)
+            return False
         key = (source, target, 0 if is_shared else envelope.id)
         flow = self.find(key)
         if (cut_ns := self.cut_since_ns(route)) is not None:
@@ -125,6 +130,13 @@ class MessageFlows:
                 self._by_host.setdefault(host, {})[key] = flow
         flow.send(_Queued(envelope, trace_id, now_ns))
         return True
+
+    def _give_up(self, client: Address, host: str) -> None:
+        """Close a program's connections to a host, if a cut has made them back off."""
+        for flow in tuple(self._by_host.get(client.host, {}).values()):
+            ends = flow.key[:2]
+            if flow.has_met_cut and client in ends and any(end.host == host for end in ends):
+                flow.close()
 
     def find(self, key: tuple[Address, Address, int]) -> MessageFlow | None:
         """Return the flow with a `MessageFlow.key`, if it has anything to carry."""
@@ -177,6 +189,7 @@ class MessageFlow:
 
     Attributes:
         key: the two programs, and the number of the request if the connection is its own.
+        has_met_cut: whether the connection is shared, and its latest backoff began in a cut.
     """
 
     def __init__(
@@ -189,6 +202,7 @@ class MessageFlow:
     ) -> None:
         self.key = key
         self.route = route
+        self.has_met_cut = False
         self._flows = flows
         self._scheduler = flows.scheduler
         self._carriage = carriage
@@ -303,6 +317,7 @@ class MessageFlow:
             self._pauses = pauses_ns(is_syn=self._carriage is Carriage.FRESH)
             is_shared = self._carriage is Carriage.SHARED
             cut_ns = self._flows.cut_since_ns(self.route) if is_shared else None
+            self.has_met_cut = cut_ns is not None
             self._give_up_ns = (now_ns if cut_ns is None else cut_ns) + self._patience_ns
         self._failures += 1
         self._timer = object()

@@ -14,6 +14,9 @@ from kactors.transport.streams.sim.flow import (
 
 #: The default of ``net.ipv4.tcp_syn_linear_timeouts``.
 _LINEAR_SYNS: Final = 4
+#: Linux adds the round trip to its least timeout, and rounds timers up. This measured excess
+#: doubles with each pause, and decides whether a repetition comes before the end of a long cut.
+_EXCESS_SECONDS: Final = 0.011
 
 
 def pauses_ns(*, is_syn: bool = False) -> Iterator[int]:
@@ -21,7 +24,7 @@ def pauses_ns(*, is_syn: bool = False) -> Iterator[int]:
 
     The first repetition of data is a tail loss probe, which does not double the pause.
     """
-    seconds = CONNECT_RETRY_SECONDS if is_syn else RETRY_SECONDS
+    seconds = CONNECT_RETRY_SECONDS if is_syn else RETRY_SECONDS + _EXCESS_SECONDS
     yield from repeat(round(seconds * NANOSECONDS), _LINEAR_SYNS if is_syn else 1)
     while True:
         yield round(seconds * NANOSECONDS)

@@ -72,7 +72,7 @@ def wire():
 )
 def test_packets_are_repeated_at_the_times_measured_on_linux(is_syn, measured):
     times = [time_ns / 1e9 for time_ns in accumulate(islice(pauses_ns(is_syn=is_syn), 6))]
-    assert times == pytest.approx(measured, rel=0.1)
+    assert times == pytest.approx(measured, abs=0.15)
 
 
 @pytest.mark.parametrize("carriage", [Carriage.SHARED, Carriage.DATAGRAM])
@@ -102,11 +102,12 @@ def test_only_datagrams_are_lost_repeated_or_overtaken(wire, fault, carriage):
     ("carriage", "fault", "arrival"),
     [
         (Carriage.SHARED, Cut("a", "b", **during(0.1)), 0.2),
-        (Carriage.SHARED, Cut("a", "b", **during(2)), 3.2),
+        (Carriage.SHARED, Cut("a", "b", **during(2)), 3.4),
         (Carriage.SHARED, Cut("a", "b", **during(4)), None),
         (Carriage.SHARED, Clog("a", "b", **during(7)), 7),
         (Carriage.SHARED, Stop("b", **during(2)), 2),
-        (Carriage.SHARED, Pause("b", **during(2)), 3.2),
+        (Carriage.SHARED, Pause("b", **during(2)), 3.4),
+        (Carriage.SHARED, Pause("b", **during(26)), 27),
         (Carriage.SHARED, Pause("b", **during(30)), 45),
         (Carriage.FRESH, Cut("a", "b", **during(0.1)), 1),
         (Carriage.FRESH, Cut("b", "a", one_way=True, **during(2.5)), 3),
@@ -133,7 +134,7 @@ def test_a_lost_message_blocks_only_its_own_connection(wire):
     wire.send(1, then=2)
     wire.send(2, then=0, actor="x/child")
     wire.send(3, then=2, actor="y")
-    assert wire.times == {1: 3.2, 2: 3.2, 3: 2}
+    assert wire.times == {1: 3.4, 2: 3.4, 3: 2}
 
 
 def test_a_later_message_reveals_a_loss_before_the_timeout(wire):
@@ -156,6 +157,18 @@ def test_after_a_long_cut_a_new_connection_works_at_once(wire):
     for number in range(9):
         wire.send(number, then=1)
     assert wire.times == {8: 8}
+
+
+@pytest.mark.parametrize("way", ["ab", "ba"])
+@pytest.mark.parametrize(("client", "times"), [("x", {2: 2, 3: 2}), ("y", {1: 3.4, 2: 2, 3: 3.4})])
+def test_a_client_that_connects_anew_leaves_its_own_backoff_behind(wire, way, client, times):
+    wire.strike(Cut("a", "b", **during(1.9)))
+    wire.send(1, then=2, way=way)
+    wire.carriage = Carriage.REDIAL
+    wire.send(2, then=0.01, actor=client)
+    wire.carriage = Carriage.SHARED
+    wire.send(3, then=3, way=way)
+    assert wire.times == times
 
 
 def test_an_idle_stream_does_not_make_its_connection_back_off(wire):
