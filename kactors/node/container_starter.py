@@ -108,7 +108,7 @@ class ContainerStarter:
             return self.retry_in(pod)
         if last is not None:
             node.restarts.next(key, ended, now)
-        attempt = next_attempt(view, name, old)
+        attempt = 0 if self._is_purged(pod, name, view) else next_attempt(view, name, old)
         try:
             mounts = mounts_of(container, volumes, environment)
             started = await node.runtime.start_container(
@@ -134,6 +134,17 @@ class ContainerStarter:
             # Stopped in the ordinary way, with its grace period and restart policy, as upstream.
             self._stop(started, "FailedPostStartHook")
         return 0.0  # it may be what others have waited for
+
+    def _is_purged(self, pod: Object, name: str, view: PodRuntime) -> bool:
+        """Return whether no record is left of an init container's starts in an earlier sandbox.
+
+        The first one is started by the sync that removes them all, which still knows its count.
+
+        Source: ``purgeInitContainers``.
+        """
+        later = [spec["name"] for spec in pod["spec"].get("initContainers") or ()][1:]
+        is_missing = name not in view.latest and self.waiting.get(name) != RESTARTING_ALL
+        return is_missing and name in later
 
     def retry_in(
         self, pod: Object, seconds: float = RETRY_SECONDS, *, quick: float = RETRY_SECONDS

@@ -20,6 +20,7 @@ from kactors.node.node_status import is_news, new_node, node_events, node_status
 from kactors.node.runtime.cri import ContainerRuntime
 from kactors.node.timings import FIRST_STATUS
 from kactors.runtime import Event, Host, Random, current_time, move_on_after, sleep
+from kactors.runtime.clock import NANOSECONDS
 
 LEASE_NAMESPACE: Final = "kube-node-lease"
 _RETRY_FIRST: Final = 0.1
@@ -28,11 +29,12 @@ _RENEWALS: Final = 4
 _JITTER: Final = 0.04
 _TRIES: Final = 5
 """Immediate attempts for a renewal, or a status report, that fails."""
-#: A kubelet that wakes this late may not have checked its runtime, as it does every 5 s, for 30 s.
+#: The period at which a kubelet checks its runtime, and the age at which a check no longer counts.
 #: Source: ``maxWaitForContainerRuntime``, ``runtimeErrors``.
-_FROZEN_SECONDS: Final = 25.0
-#: The share of such freezes after which the status is computed before that check, as recorded.
-_STALE_SHARE: Final = 0.25
+_RUNTIME_CHECK_SECONDS: Final = 5.0
+_STALE_SECONDS: Final = 30.0
+#: The share of freezes after which the status is computed before the next check, as recorded.
+_STALE_SHARE: Final = 0.4
 
 
 class NodeAgent:
@@ -137,8 +139,11 @@ class NodeAgent:
             with move_on_after(pause):
                 await self._changed.wait()
             self._changed = Event()
-            if current_time() - due >= _FROZEN_SECONDS and not config.timing.quick:
-                self._is_runtime_stale = random.random() < _STALE_SHARE
+            if current_time() - due >= _RUNTIME_CHECK_SECONDS and not config.timing.quick:
+                # The checks are computed, so that a healthy node needs no timer for them.
+                frozen = self._host.last_pause_ns / NANOSECONDS
+                age = frozen + _RUNTIME_CHECK_SECONDS * random.random()
+                self._is_runtime_stale = age > _STALE_SECONDS and random.random() < _STALE_SHARE
 
     async def _report(self) -> None:
         """Report the node's status if it has changed, or if a report is due.

@@ -272,6 +272,7 @@ class PodWorker:
     async def _perform_actions(
         self, pod: Object, view: PodRuntime, actions: PodActions, ended: Mapping[str, int]
     ) -> float:
+        sandbox_seen_at = inf
         if actions.stop_sandbox and view.sandbox is not None:
             self._stopped_sandbox = view.sandbox.id
         if actions.create_sandbox is not None:
@@ -283,6 +284,7 @@ class PodWorker:
             pause = await self._prepare(actions.create_sandbox, replaces=bool(ended))
             if pause > 0 or self._node.relists is None:
                 return pause
+            sandbox_seen_at = self._node.relists.after(current_time())
             view = self._runtime_state()  # the same sync starts the containers
             actions = compute_pod_actions(pod, view, self._prober.results, self._redefined, ended)
         if actions.start_over is not None:
@@ -305,6 +307,9 @@ class PodWorker:
                 pod, container, view, old, self._mounts.volumes, killed=container["name"] in names
             )
             pause = min(pause, left)
+        is_seen = sandbox_seen_at < current_time()
+        if is_seen and not enabled("PLEGOnDemandRelist", self._node.config.minor):
+            self._prober.note_pending_sync(self._runtime_state())
         return min(pause, await self._mounts.keep_up(self.pod))
 
     async def _prepare(self, attempt: int, *, replaces: bool) -> float:

@@ -36,6 +36,9 @@ _ADOPTED_SECONDS: Final = 10.0
 #: The time for which a readiness probe has its initial result again, after a kubelet's restart.
 _FORGOTTEN_SECONDS: Final = 0.03
 
+#: The share of races for a third sync that it wins, as recorded; see `Prober.note_pending_sync`.
+_THIRD_SYNC_SHARE: Final = 0.6
+
 _ROUNDING: Final = 1e-9
 
 
@@ -127,6 +130,7 @@ class Prober:
         self.counts: dict[Key, ProbeCount] = {}
         self._since: float | None = None
         self._only_readiness = False
+        self._with_third_sync: list[str] = []
 
     @property
     def results(self) -> dict[Key, ProbeResult]:
@@ -174,6 +178,16 @@ class Prober:
         if not self._latest:
             self._since = current_time()
 
+    def note_pending_sync(self, view: PodRuntime) -> None:
+        """Record that a relist has seen the new sandbox before these containers ran.
+
+        The sync that it has caused sees them running, and their start causes a second one. If that
+        is taken from the queue before a probe's initial result is added, a third one follows.
+        """
+        ids = [status.id for status in view.running]
+        if self._host.random("third sync", *ids).random() < _THIRD_SYNC_SHARE:
+            self._with_third_sync = ids
+
     def end(self) -> None:
         """Run only readiness probes from now on: the pod is being terminated.
 
@@ -208,8 +222,8 @@ class Prober:
         ask = self._forget_and_ask if forgets else self._ask
         self._start_soon(ask, key, tracker, container, status, *waits, name=name)
 
-    def _first_waits(self, tracker: ProbeTracker, status: ContainerStatus) -> tuple[float, float]:
-        """Return the seconds until the first probe of a container, and from there to the second.
+    def _first_waits(self, tracker: ProbeTracker, status: ContainerStatus) -> tuple[float, int]:
+        """Return the seconds until a container's first probe, and the number of syncs after it.
 
         Probes are due at fixed intervals from the start of the pod. But each sync triggers the
         readiness probe of an unready container, and its intervals count from there. One sync sees
@@ -233,15 +247,16 @@ class Prober:
         if tracker.kind is ProbeKind.READINESS:
             due = max(due, seen)
             if not self._quick and tracker.result is not ProbeResult.SUCCESS:
-                if due >= earliest:
-                    return due - now, RELIST_SECONDS
-                due += RELIST_SECONDS
+                for syncs in (2, 1) if status.id in self._with_third_sync else (1,):
+                    if due >= earliest:
+                        return due - now, syncs
+                    due += RELIST_SECONDS
         if due < earliest:
             due += ceil((earliest - due) / period - _ROUNDING) * period
         if self._is_triggered_by_syncs(tracker):
             random = self._host.random("syncs", status.id)
             due = min(due, now + seconds_to_sync(earliest - now, random, RESYNC_SECONDS))
-        return max(0.0, due - now), period
+        return max(0.0, due - now), 0
 
     def _is_triggered_by_syncs(self, tracker: ProbeTracker) -> bool:
         """Return whether the periodic syncs of an unready pod come sooner than its probe."""
@@ -265,7 +280,7 @@ class Prober:
         container: Object,
         status: ContainerStatus,
         wait: float,
-        second_wait: float,
+        syncs: int,
     ) -> None:
         """Drop the result of an earlier kubelet, and run the probe.
 
@@ -277,7 +292,7 @@ class Prober:
             tracker.forget()
             self._changed()
             wait = tracker.period if is_startup else _FORGOTTEN_SECONDS
-            await self._ask(key, tracker, container, status, wait, second_wait)
+            await self._ask(key, tracker, container, status, wait, syncs)
 
     async def _ask(
         self,
@@ -286,7 +301,7 @@ class Prober:
         container: Object,
         status: ContainerStatus,
         wait: float,
-        second_wait: float,
+        syncs: int,
     ) -> None:
         """Run one probe of a container periodically until its result is final."""
         container_id, kind = key
@@ -321,8 +336,8 @@ class Prober:
                     return
                 if tracker.is_settled:
                     return
-            interval = tracker.period if tracker.result is ProbeResult.SUCCESS else second_wait
-            second_wait = tracker.period
+            is_triggered = syncs > 0 and tracker.result is not ProbeResult.SUCCESS
+            interval, syncs = RELIST_SECONDS if is_triggered else tracker.period, syncs - 1
             if self._is_triggered_by_syncs(tracker):
                 random = self._host.random("syncs", status.id, int(asked))
                 interval = min(interval, seconds_to_retry(RESYNC_SECONDS, random))
@@ -333,6 +348,7 @@ class Prober:
         """Probe the readiness of a started container immediately."""
         key = (status.id, ProbeKind.READINESS)
         if (waiting := self._trackers.get(key)) is not None:
+            self._with_third_sync = []
             self._start_probe(key, container, waiting.spec, status, known=False)
 
 

@@ -51,6 +51,11 @@ class Host(Protocol):
         """True while the host's tasks and message deliveries are suspended."""
         ...
 
+    @property
+    def last_pause_ns(self) -> int:
+        """The length of the latest pause that has ended; 0 if there was none."""
+        ...
+
     def random(self, *key: str | int) -> Random:
         """Return a random stream for ``key`` and this incarnation, from its beginning."""
         ...

@@ -11,6 +11,7 @@ from kactors.runtime.hardware import UNLIMITED_HARDWARE
 from kactors.runtime.random import Random, small_stream
 
 if TYPE_CHECKING:
+    from kactors.runtime.clock import Clock
     from kactors.runtime.disk import Disk
     from kactors.runtime.interface import AsyncFunction
     from kactors.runtime.live.host import LiveHost
@@ -30,12 +31,15 @@ class HostState(ABC):
         hardware: the processor and the memory; without limits unless it is replaced.
         incarnation: the number of the current incarnation, from 1.
         up, paused: whether the host is running, and whether it is paused.
+        last_pause_ns: the length of the latest pause that has ended.
         boot: the function that runs as the first task of each incarnation.
         on_crash: called when the host loses its memory; the disk then drops unsynced data.
         on_change: called with ``crash``, ``restart``, ``pause`` or ``resume`` after such a change.
         network: opens byte streams; set by the transport layer
             (`kactors.transport.streams.network_of`).
     """
+
+    clock: Clock
 
     def __init__(self, name: str, zone: str, disk: Disk) -> None:
         self.name = name
@@ -45,6 +49,7 @@ class HostState(ABC):
         self.incarnation = 1
         self.up = True
         self.paused = False
+        self.last_pause_ns = self._paused_at_ns = 0
         self.network: object | None = None
         self.boot: AsyncFunction | None = None
         self.on_crash: list[Hook] = []
@@ -71,6 +76,10 @@ class HostState(ABC):
 
     def _tell(self, event: str) -> None:
         """Notify the listeners of a change of the host's state."""
+        if event == "pause":
+            self._paused_at_ns = self.clock.monotonic_ns()
+        elif event == "resume":
+            self.last_pause_ns = self.clock.monotonic_ns() - self._paused_at_ns
         for listener in self.on_change:
             listener(event)
 

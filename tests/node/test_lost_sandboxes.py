@@ -62,6 +62,14 @@ def test_after_a_power_cut_only_the_pods_policy_or_a_rule_for_all_gives_a_sandbo
         cluster.until(lambda: cluster.get("Pod", "web") is None, 10)
 
 
+def test_after_a_power_cut_only_the_first_init_container_counts_a_restart():
+    with NodeCluster() as cluster:
+        cluster.run_pod(behaviour=LASTING, initContainers=[container("one"), container("two")])
+        cluster.until_ready("web")
+        cut_power(cluster)
+        assert [restarts(cluster, name) for name in ("one", "two", "main")] == [1, 0, 1]
+
+
 def test_a_rule_for_all_also_repeats_a_container_that_had_succeeded_before_the_power_cut():
     with NodeCluster() as cluster:
         both = [ruled("RestartAllContainers"), container("once")]

@@ -114,11 +114,22 @@ def test_crash_loop_back_off_shows_with_the_sync_after_the_exit(config, probes, 
 
 @pytest.mark.parametrize(("up", "seconds"), [("0", 0), ("1", 1), ("3", 11)])
 def test_readiness_is_probed_at_once_a_second_later_and_then_once_a_period(up, seconds):
-    with settled() as cluster:
+    with settled(timing=Timing(scale=0.01)) as cluster:  # no relist sees the sandbox alone
         probed = container(readinessProbe={"httpGet": {"port": 80}})
         cluster.run_pod(behaviour=INSTANT | {"up-seconds": up}, containers=[probed])
         cluster.until(lambda: cluster.phase() == "Running", 5)
         assert cluster.until(cluster.ready, 20) == pytest.approx(seconds, abs=0.1)
+
+
+@pytest.mark.parametrize(("scale", "seconds"), [(0.01, {11}), (8, {11, 12})])
+def test_a_relist_between_sandbox_and_container_often_adds_a_readiness_probe(scale, seconds):
+    with settled(timing=Timing(scale=scale)) as cluster:
+        probed, found = container(readinessProbe={"httpGet": {"port": 80}}), set()
+        for name in "abcdef":
+            cluster.run_pod(name, behaviour=INSTANT | {"up-seconds": "5"}, containers=[probed])
+            cluster.until(lambda name=name: cluster.phase(name) == "Running", 30)
+            found.add(round(cluster.until(lambda name=name: cluster.ready(name), 20)))
+    assert found == seconds
 
 
 @pytest.mark.parametrize(("delay", "up"), [(15, "0"), (0, "15")])
@@ -261,20 +272,20 @@ def test_a_pod_ends_two_relists_after_its_last_sidecar():
         assert 4.05 < cluster.until(lambda: cluster.phase() == "Succeeded", 9) < 4.9
 
 
-@pytest.mark.parametrize(("seconds", "is_ever_down"), [(24, False), (36, True)])
-def test_after_some_long_freezes_the_runtime_counts_as_down_once(seconds, is_ever_down):
+@pytest.mark.parametrize(("seconds", "downs"), [(25, [0]), (30, range(3, 9))])
+def test_after_some_long_freezes_the_runtime_counts_as_down_once(seconds, downs):
     def is_down():
         conditions = cluster.get("Node", "n1")["status"]["conditions"]
         return any("runtime is down" in condition["message"] for condition in conditions)
 
     with settled() as cluster:
-        machine, found = cluster.world.hosts["n1"].machine, set()
+        machine, found = cluster.world.hosts["n1"].machine, 0
         for _ in range(12):
             machine.stop()
             cluster.world.run_for(seconds)
             machine.resume()
             cluster.world.run_for(9)
-            found.add(is_down())
+            found += is_down()
             cluster.world.run_for(6)
             assert not is_down()
-    assert found == {False, is_ever_down}
+    assert found in downs

@@ -63,7 +63,7 @@ class LiveHost(HostState):
     def __init__(self, world: LiveHostGroup, name: str, zone: str, clock: LiveClock, disk: Disk):
         super().__init__(name, zone, disk)
         self.world = world
-        self.clock = clock
+        self.clock: LiveClock = clock
         self.tasks: dict[LiveTask, None] = {}
         self._dying: dict[LiveTask, None] = {}  # doomed tasks that have not ended yet
         self._crashes = 0
