@@ -81,7 +81,9 @@ def view() -> View:
     waiting["status"]["containerStatuses"] = [{"state": {"waiting": {"reason": "ErrImagePull"}}}]
     stage.write(_deployment(1), job(1), _node("n1", "Unknown"), _node("n2", "True"), waiting)
     leaders: dict[type, Any] = {
-        Scheduler: [(host, SimpleNamespace(leading=True)) for host in ("m1", "m2")],
+        Scheduler: [
+            (host, SimpleNamespace(leading=True, awaits_renewal=False)) for host in ("m1", "m2")
+        ],
         ControllerManager: [],
     }
     world.add_host("m2")
