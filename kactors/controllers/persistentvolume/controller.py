@@ -271,6 +271,8 @@ class PersistentVolumeBinder(ObjectController):
             await self._set_phase(volume, "Bound")
         elif not bound:
             self.queue.add(key_of(claim))  # it will find that the volume is its own
+            # The claim does not name the volume, so its deletion would go unnoticed.
+            self.queue.add_after(name_of(volume), self._until_resync())
         elif PROVISIONED_BY in annotations_of(volume) and _reclaim_policy_of(volume) == "Delete":
             await self._release(volume)  # it was made for a claim that has found another
         else:

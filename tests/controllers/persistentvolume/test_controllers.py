@@ -192,3 +192,17 @@ def test_a_class_of_attributes_stays_while_a_claim_has_it() -> None:
         plane.delete("persistentvolumeclaims", "default/box")
         plane.settle()
         assert "gold" not in plane.objects(ATTRIBUTES)
+
+
+def test_a_volume_is_released_if_its_claim_goes_before_it_is_bound() -> None:
+    with ControlPlane() as plane:
+        plane.run(PersistentVolumeBinder)
+        plane.create("persistentvolumeclaims", claim(accessModes=["ReadWriteOncePod"]))
+        metadata = plane.objects("persistentvolumeclaims")["default/box"]["metadata"]
+        reference = {key: metadata[key] for key in ("namespace", "name", "uid")}
+        plane.create("persistentvolumes", volume("a", claimRef=reference))
+        plane.settle()
+        assert phases(plane)["default/box"] == "Pending"
+        plane.delete("persistentvolumeclaims", "default/box")
+        plane.settle(PersistentVolumeBinder.resync_seconds)
+        assert phases(plane) == {"a": "Released"}
