@@ -186,7 +186,8 @@ class ResourceQuotaController(ObjectController):
             informer.revision < revision and counted_names(*kind, lower)
             for kind, informer in informers.items()
         )
-        if not doubtful or self._doubts.get(key, 0) >= MOST_DOUBTS:
+        has_new_limits = field(quota, "spec", "hard") != field(quota, "status", "hard")
+        if not doubtful or has_new_limits or self._doubts.get(key, 0) >= MOST_DOUBTS:
             self._doubts.pop(key, None)
             return False
         self._doubts[key] = self._doubts.get(key, 0) + 1

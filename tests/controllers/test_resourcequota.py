@@ -174,3 +174,17 @@ def test_a_quota_counts_what_is_in_its_scopes(
     assert {name: str(amount) for name, amount in found.items()} == {
         "cpu": cpu, "memory": memory, "pods": str(count),
     }  # fmt: skip
+
+
+def test_new_limits_apply_at_once_although_the_usage_falls() -> None:
+    with ControlPlane() as plane:
+        plane.run(ResourceQuotaController)
+        plane.create("resourcequotas", quota(pods="5"))
+        plane.settle()
+        charged = {"hard": {"pods": "5"}, "used": {"pods": "4"}}
+        plane.update("resourcequotas", "default/q", lambda obj: replaced(obj, charged, "status"),
+                     status=True)  # fmt: skip
+        plane.set("resourcequotas", "default/q", {"pods": "9"}, "spec", "hard")
+        plane.settle(0.5)
+        status = plane.objects("resourcequotas")["default/q"]["status"]
+        assert status == {"hard": {"pods": "9"}, "used": {"pods": "0"}}
