@@ -81,15 +81,14 @@ class _Step:
     def plan(self) -> Plan:
         """Return the next step of scaling or rolling out the Deployment."""
         deployment = self.deployment
+        self._set_new_revision()
         if is_being_deleted(deployment):
             return self._build_plan(rollout=False)
         if (conditions := status.paused_conditions(deployment, self.now_ns)) is not None:
             self.deployment = replaced(deployment, conditions, "status", "conditions")
         if field(deployment, "spec", "paused") or self._was_scaled():
-            self._set_new_revision()
             self._scale()
             return self._build_plan(rollout=False)
-        self._set_new_revision()
         if field(deployment, "spec", "strategy", "type") == "Recreate":
             moved = self._recreate()
         else:

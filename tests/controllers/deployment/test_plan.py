@@ -323,3 +323,16 @@ def test_a_rollback_restores_annotations_unless_it_is_paused_or_malformed() -> N
 
 def test_a_long_name_is_cut_to_leave_room_for_the_hash() -> None:
     assert len(name_of(plan(deployment("w" * 253), [], {}, T0).create)) == 253
+
+
+def test_a_deployment_that_is_being_deleted_still_numbers_its_revisions() -> None:
+    cluster = Cluster(deployment())
+    first = cluster.deployment["spec"]["template"]
+    cluster.settle()
+    cluster.set("template", template("web:2"))
+    cluster.settle()
+    cluster.set("template", first)
+    deleted = replaced(cluster.deployment, "2026-01-01T00:00:00Z", "metadata", "deletionTimestamp")
+    (renumbered,) = plan(deleted, list(cluster.sets.values()), {}, T0).update
+    assert annotations_of(renumbered)[REVISION] == "3"
+    assert renumbered["spec"]["replicas"] == 0
