@@ -11,6 +11,7 @@ from kactors.api.meta import (
     key_of,
     labels_of,
     name_of,
+    namespace_of,
     owner_of_controller,
     uid_of,
 )
@@ -111,10 +112,14 @@ class DaemonSetController(ObjectController):
         if labels_of(old) == labels_of(new) and field(old, "spec") == field(new, "spec"):
             return
         pods = self.pods.indexer.by_index(BY_NODE, name_of(new))
-        owners = [owner_of_controller(pod) for pod in pods]
-        present = {owner["uid"] for owner in owners if owner is not None}
+        # Upstream goes by names, so the pod of a deleted namesake hides that one is missing.
+        present = {
+            f"{namespace_of(pod)}/{owner['name']}"
+            for pod in pods
+            if (owner := owner_of_controller(pod)) and owner["kind"] == "DaemonSet"
+        }
         for daemon_set in self.sets.list():
-            fit, there = fitness(daemon_set, new), uid_of(daemon_set) in present
+            fit, there = fitness(daemon_set, new), key_of(daemon_set) in present
             misplaced = field(daemon_set, "status", "numberMisscheduled", default=0)
             if (not there and fit.should_run) or (there and (not fit.may_stay or misplaced)):
                 self.queue.add(key_of(daemon_set))

@@ -182,3 +182,22 @@ def test_the_seed_decides_on_which_node_an_update_begins() -> None:
             return "".join(places(plane))
 
     assert set(map(spared, range(8))) == {"a", "b"}
+
+
+def test_the_pod_of_a_deleted_namesake_hides_that_a_node_has_become_suitable() -> None:
+    with ControlPlane() as plane:
+        plane.run(DaemonSetController)
+        plane.create("nodes", node("a"))
+        plane.create("daemonsets", daemon_set())
+        plane.settle()
+        bind(plane)
+        plane.delete("daemonsets", "default/agent")
+        plane.set("nodes", "a", [{"key": "own", "effect": "NoSchedule"}], "spec", "taints")
+        plane.create("daemonsets", daemon_set())
+        plane.settle()
+        plane.set("nodes", "a", [], "spec", "taints")
+        plane.settle()
+        assert places(plane) == ["a"]
+        plane.create("nodes", node("b"))
+        plane.settle()
+        assert places(plane) == ["a", "a", "b"]
