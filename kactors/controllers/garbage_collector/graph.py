@@ -141,8 +141,8 @@ class Graph:
         affected: dict[str, None] = {}
         known: set[str] = set()
         if before is not None:
-            waiting = self._waiting_owners(before)
-            affected = {uid: None for uid in waiting if before.blocks(uid) and not node.blocks(uid)}
+            owners = (old.uid for old in self._known_owners(before.owners) if self.in_question(old))
+            affected = {uid: None for uid in owners if before.blocks(uid) and not node.blocks(uid)}
             known = {owner["uid"] for owner in before.owners}
             self._remove_from_owners(before)
         for reference in node.owners:

@@ -65,6 +65,14 @@ def test_a_late_dependent_of_a_waiting_owner_stays_until_another_one_goes() -> N
     assert graph.remove("early") == ["a"]
 
 
+def test_a_late_dependent_is_processed_when_its_own_dependent_stops_blocking_it() -> None:
+    graph, owner = Graph(), owned("a")
+    owner["metadata"] |= {"deletionTimestamp": "2024-01-01T00:00:00Z", "finalizers": [FOREGROUND]}
+    for obj in (owner, owned("late", "a"), owned("child", "late")):
+        graph.put(obj)
+    assert graph.put(owned("child")) == ["late"]
+
+
 def test_patches_are_for_one_version() -> None:
     """A patch names uid and version, and empties lists with null."""
     obj = owned("x", "a", "b")
