@@ -65,7 +65,7 @@ SINCE: Final = {
     "RuleErrorsShowValues": 35,
     "SandboxConditionReason": 37,
     "SchedulerDeviceMessages": 37,
-    "TerminatingVictimsKeepNominations": 35,
+    "SkipTerminatingVictims": 35,
     "TimelyStatefulSetAvailability": 35,
 }
 """The release from which a feature gate of upstream is on by default."""

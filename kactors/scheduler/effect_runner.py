@@ -66,6 +66,7 @@ class EffectRunner:
         minor: int = MINOR,
     ) -> None:
         self._retry_seconds = _RETRY_SECONDS if enabled("BindingRetries", minor) else ()
+        self._skips_terminating = enabled("SkipTerminatingVictims", minor)
         self._extenders = extenders
         self._client = client
         self._storage = {} if storage is None else storage
@@ -289,7 +290,7 @@ class EffectRunner:
         """Set the victim's condition and delete it; return False if it is gone or going anyway."""
         pod = effect.pod
         known = self._known.get(pod.name, pod.namespace) or {}
-        if field(known, "metadata", "deletionTimestamp"):
+        if self._skips_terminating and field(known, "metadata", "deletionTimestamp"):
             return False
         reason = "PreemptionByScheduler"
         condition = _condition(known, "DisruptionTarget", "True", reason, effect.message)

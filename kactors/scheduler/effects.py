@@ -45,7 +45,7 @@ class AskExtender:
 class EvictPod:
     """Delete a victim of preemption, after writing its ``DisruptionTarget`` condition.
 
-    Nothing is written for a victim that is terminating already.
+    From 1.35 on, nothing is written for a victim that is terminating already.
 
     Attributes:
         for_pod: uid of the pod that needs the room.

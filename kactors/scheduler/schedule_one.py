@@ -372,17 +372,20 @@ class ScheduleOne:
     def _fail(self, queued: QueuedPod, failure: _Failure, now_ns: int) -> tuple[Effect, ...]:
         """Return a pod to the queue; the effects report the reason."""
         pod = queued.pod
+        name = _pod_name_of(pod)
+        event = RecordEvent(
+            name, "Warning", "FailedScheduling", "Scheduling", _note(failure.message)
+        )
         if pod.uid not in self._queue:
-            return ()  # It was deleted, or bound by another, while it was tried.
+            return (event,)  # It was deleted, or bound by another, while it was tried.
         queued.rejected_by = failure.rejected_by
         queued.pending_by = failure.pending_by
         self._queue.requeue(queued, now_ns)
         if failure.nominated_node is not None:
             self._nominator.nominate(pod, failure.nominated_node)
-        name = _pod_name_of(pod)
         return (
             *(self._spare_waiting(failure.effects, now_ns) if self.waiting else failure.effects),
-            RecordEvent(name, "Warning", "FailedScheduling", "Scheduling", _note(failure.message)),
+            event,
             PatchPodStatus(name, failure.reason, failure.message, failure.nominated_node),
         )
 

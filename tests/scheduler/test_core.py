@@ -230,7 +230,7 @@ def test_permission_is_waited_for() -> None:
     assert scheduler.cycles.allow("default-a", "Gang", 0) is None
     rejected = scheduler.pod_changed(pod("b"), None, 0)
     assert rejected is not None
-    assert rejected.effects == ()
+    assert [type(effect) for effect in rejected.effects] == [RecordEvent]
     assert scheduler.next_wake_ns() == 10 * SECOND
     (expired,) = scheduler.cycles.expire(10 * SECOND)
     assert expired.pod.name == "c"
@@ -320,7 +320,9 @@ def test_a_deleted_pod_whose_binding_is_under_way() -> None:
     assert scheduler.cache.pod_count == 1
     effects = scheduler.cycles.binding_failed(binding, "not found", 0)
 
-    assert effects == ()
+    (event,) = effects
+    assert isinstance(event, RecordEvent)
+    assert event.reason == "FailedScheduling"
     assert scheduler.cache.pod_count == 0
     assert len(scheduler.queue) == 0
 

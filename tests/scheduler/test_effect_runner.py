@@ -232,3 +232,15 @@ def test_only_victims_that_were_deleted_get_an_event(
         effects += [EvictPod(victim, "make room", "other"), event]
 
     assert run(pods, *effects).calls == calls
+
+
+@pytest.mark.parametrize(("minor", "calls"), [(34, ["patch status", "delete default-p"]), (36, [])])
+def test_the_release_decides_whether_a_terminating_victim_is_marked(
+    minor: int, calls: list[str]
+) -> None:
+    pods = FakePods()
+    pods.pod["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z"
+
+    sim.run(runner_of(pods, minor).attempt, (EvictPod(POD, "preempting", "other"),))
+
+    assert pods.calls == calls

@@ -268,7 +268,7 @@ class DefaultPreemption(PreEnqueuePlugin, PostFilterPlugin):
 
     def _effects(self, pod: PodInfo, best: Candidate) -> list[Effect]:
         """Return the effects: remove less important pods' nominations, and evict the victims."""
-        is_idle = enabled("TerminatingVictimsKeepNominations", self._handle.minor) and all(
+        is_idle = enabled("SkipTerminatingVictims", self._handle.minor) and all(
             victim.terminating for victim in best.victims.pods
         )
         effects: list[Effect] = [
