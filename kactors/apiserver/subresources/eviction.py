@@ -134,7 +134,11 @@ async def _mark_and_delete(store: ObjectStore, write: Write, options: DeleteOpti
             "message": "Eviction API: evicting",
             "lastTransitionTime": store.backend.now(),
         }
-        if observed := field(pod, "status", "observedGeneration"):
+        before = get_condition(pod, "DisruptionTarget") or {}
+        if before.get("status") == "True" and (since := before.get("lastTransitionTime")):
+            condition["lastTransitionTime"] = since
+        observed = field(pod, "status", "observedGeneration") or before.get("observedGeneration")
+        if observed:
             condition["observedGeneration"] = observed
         others = [
             other

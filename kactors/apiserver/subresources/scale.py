@@ -38,8 +38,11 @@ def _lacks_replicas(obj: Object, paths: Sequence[str]) -> bool:
 
 
 def _encoded_scale(obj: Object, paths: Sequence[str]) -> bytes:
-    scale = present_scale(obj, paths)
-    return encode(scale if scale["spec"]["replicas"] else scale | {"spec": {}})
+    return encode(_without_zero(present_scale(obj, paths)))
+
+
+def _without_zero(scale: Object) -> Object:
+    return scale if scale["spec"]["replicas"] else scale | {"spec": {}}
 
 
 def present_scale(obj: Object, paths: Sequence[str]) -> Object:
@@ -65,7 +68,7 @@ async def update_scale(store: ObjectStore, write: Write, change: Change) -> Writ
 
     def update_managers(live: Object, manager: FieldManager) -> Object:
         scaled = change(live)
-        manager.update(scaled, live)
+        manager.update(scaled, _without_zero(live))
         return scaled
 
     return await _write_scale(store, write, update_managers)

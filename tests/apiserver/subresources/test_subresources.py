@@ -418,3 +418,36 @@ def test_a_pod_is_not_resized_beyond_its_node() -> None:
 
     with Cluster() as cluster:
         cluster.run(story)
+
+
+def test_an_eviction_keeps_the_time_and_generation_of_an_earlier_disruption() -> None:
+    async def story(api: Api) -> None:
+        await api.create(service_account())
+        await api.create(pod("p"))
+        await bind(api)
+        kept = {"lastTransitionTime": "2020-01-01T00:00:00Z", "observedGeneration": 1}
+        earlier = {"type": "DisruptionTarget", "status": "True", **kept}
+        await api.patch("pods", "default", "p", {"status": {"conditions": [earlier]}}, "status")
+
+        await evict(api)
+
+        condition = get_condition(await api.get("pods", "default", "p"), "DisruptionTarget") or {}
+        assert condition.items() >= (kept | {"reason": "EvictionByEvictionAPI"}).items()
+
+    with Cluster() as cluster:
+        cluster.run(story)
+
+
+def test_scaling_from_zero_to_zero_keeps_the_manager_of_the_replicas() -> None:
+    async def story(api: Api) -> None:
+        where = ("deployments", "default", "web")
+        await api.ask("create", *where[:2], body=deployment(0), query={"fieldManager": "helm"})
+
+        await api.patch(*where, {"spec": {"replicas": 0}}, "scale")
+
+        entries = (await api.get(*where))["metadata"]["managedFields"]
+        (owner,) = (entry for entry in entries if "f:replicas" in entry["fieldsV1"]["f:spec"])
+        assert owner["manager"] == "helm"
+
+    with Cluster() as cluster:
+        cluster.run(story)
