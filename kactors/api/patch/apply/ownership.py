@@ -268,6 +268,11 @@ def applied(
         ApplyConflict: the configuration changes fields of others.
     """
     versions, me = versions or OneForm(shape), writer.manager(APPLIED)
+    # Upstream first reads the object in each manager's version, to look for changes of the schema.
+    for owned in managers.values():
+        if owned.api_version != writer.api_version:
+            with suppress(MissingVersion):
+                versions.convert(live, writer.api_version, owned.api_version)
     before = managers.get(me)
     merged = merge(shape, live, config)
     everything = frozenset(filter(writer.reaches, fields_in(shape, config)))
