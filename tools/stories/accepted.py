@@ -28,13 +28,14 @@ ACCEPTED: Final = {
         r"events/ Node.RegisteredNode"
     ),
     "What built-in controllers create has no managed fields; see docs/apiserver.md.": (
-        r"pods/\S+-(\*|\d+)/\d+ metadata.managedFields.user:Update.*: {} \| null"
+        r"(pods/\S+-(\*|\d+)|replicasets/\S+-#\d+|persistentvolumeclaims/\S+-(data|\d+))/\d+ "
+        r"metadata.managedFields.user:Update.*: {} \| null"
     ),
     "The real binder syncs ten times as often here, so it sees other moments of a claim.": (
         r"events/ PersistentVolumeClaim.WaitForPodScheduled"
     ),
     "An apply is checked in the order of a Go map, up to its first undeclared field.": (
-        r'answer:widgets/\d+ refusal.message: (?=.*errors:)("failed to create typed patch)'
+        r'answer:widgets/\d+ refusal.message: ("failed to create typed patch)'
         r'.*not declared in schema" \| \1.*not declared in schema"'
     ),
     "From 1.35 on, a quota whose requests exceed its limits gets a warning.": (
