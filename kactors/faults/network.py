@@ -36,6 +36,13 @@ from kactors.transport.link import ANY, LinkRule
 CUT = LinkRule(cut=True)
 
 
+def _check_ends(fault: "LinkFault | Reset") -> None:
+    """Refuse a single host at both ends; a group at both ends means the links within it."""
+    is_group = fault.source == ANY or (isinstance(fault.source, tuple) and len(fault.source) > 1)
+    if fault.source == fault.target and not is_group:
+        raise InvalidFaultError(f"{fault!r}: a host has no link to itself: name two hosts")
+
+
 @attrs.frozen(repr=False)
 class LinkFault(NetworkFault):
     """A fault of the links between two hosts, or between one and all.
@@ -56,8 +63,7 @@ class LinkFault(NetworkFault):
 
     def __attrs_post_init__(self) -> None:
         super().__attrs_post_init__()
-        if self.source == self.target != "*":
-            raise InvalidFaultError(f"{self!r}: a host has no link to itself: name two hosts")
+        _check_ends(self)
 
     @property
     @abstractmethod
@@ -245,8 +251,7 @@ class Reset(Fault):
 
     def __attrs_post_init__(self) -> None:
         super().__attrs_post_init__()
-        if self.source == self.target != "*":
-            raise InvalidFaultError(f"{self!r}: a host has no link to itself: name two hosts")
+        _check_ends(self)
 
 
 # -- partitions ----------------------------------------------------------------------------------

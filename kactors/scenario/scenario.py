@@ -29,6 +29,7 @@ from kactors.cluster.topology import Topology
 from kactors.faults.checks import as_call
 from kactors.faults.errors import InvalidFaultError, UnknownHostError
 from kactors.faults.fault import PEER, SYMBOL
+from kactors.faults.network_fault import NetworkFault
 from kactors.faults.plan import FaultPlan
 from kactors.runtime.sim.timing import TIMINGS, TimingName
 from kactors.scenario.application_clients import Clients
@@ -406,6 +407,13 @@ class Scenario:
 
     def _check_plan(self, plan: FaultPlan) -> None:
         for fault in plan:
+            is_of_links = isinstance(fault, NetworkFault) or fault.kind == "Reset"
+            if ADMIN_HOST in fault.hosts() and not is_of_links:
+                raise InvalidScenario(
+                    f"{fault!r}: {ADMIN_HOST!r} is outside of the cluster, and only its links can "
+                    "fail: use a network fault, such as Isolate",
+                    literal=ADMIN_HOST,
+                )
             for query in filter(None, (getattr(fault, "pods", ""), *getattr(fault, "peers", ()))):
                 try:
                     PodQuery.parse(query)
@@ -421,9 +429,10 @@ class Scenario:
                     f"{' or '.join(map(repr, near))}?",
                     literal=name,
                 )
+        outside = {ADMIN_HOST}.intersection(plan.hosts())
         try:
             plan.of_hosts(zones_of(self.topology, self.hosts))  # which refuses empty zones
-            plan.check(known := (*self.hosts, *self.topology.zones))
+            plan.check(known := (*self.hosts, *self.topology.zones, *outside))
         except InvalidFaultError as problem:
             raise InvalidScenario(str(problem)) from problem
         except UnknownHostError as problem:

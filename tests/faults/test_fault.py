@@ -196,6 +196,7 @@ REFUSED: list[tuple[Callable[..., object], tuple[Any, ...], dict[str, Any], str]
     (Delivered, (), {"before": 1}, "Delivered.before is 1: give True or False"),
     (Cut, (1, "a"), LASTS, "Cut.source is 1: give the name of a host, or '*'"),
     (Cut, ("a", "a"), LASTS, "a host has no link to itself: name two hosts"),
+    (Cut, (("a",), ("a",)), LASTS, "a host has no link to itself: name two hosts"),
     (Isolate, ("a", "up"), LASTS, "Isolate.direction is 'up': give 'both', 'in'"),
     (Partition, ((("a",),),), LASTS, "give two or more groups without a host in common"),
     (Partition, ((("a",), ("a",)),), LASTS, "give two or more groups"),

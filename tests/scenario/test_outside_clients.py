@@ -1,9 +1,10 @@
 """Clients outside of the cluster call a Service by name, through its load balancer."""
 
+import attrs
 import pytest
 
 from kactors.cluster.topology import CloudOptions
-from kactors.faults import Kill
+from kactors.faults import Delay, DiskFull, Kill, Loss, Partition, PodLoss
 from kactors.scenario import (
     Always,
     At,
@@ -23,7 +24,9 @@ from kactors.scenario import (
 )
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.live.forms import live_scenario
+from kactors.scenario.report.answer import disturbances_of
 from kactors.scenario.runner.run import run
+from kactors.transport.latency import Constant
 from tests.scenario.shared_starts import branched
 from tests.scenario.tiny import quick
 
@@ -35,12 +38,12 @@ def outside(**more):
     return (Calls("web", ["admin"], period_s=0.2, **more),)
 
 
-def balanced(policy="Local", *, pods=2, hook_s=0, mode="VIP", **more):
-    hook = {"lifecycle": {"preStop": {"sleep": {"seconds": hook_s}}}} if hook_s else {}
+def balanced(policy="Local", *, pods=2, hook_s=0, hook=None, mode="VIP", **more):
+    hook = {"sleep": {"seconds": hook_s}} if hook_s else hook
     fields = {
         "topology": Topology.of(1, 2, cloud=CloudOptions(ip_mode=mode)),
         "workload": (
-            deployment("web", pods, container=hook),
+            deployment("web", pods, container={"lifecycle": {"preStop": hook}} if hook else {}),
             service("web", type="LoadBalancer", externalTrafficPolicy=policy),
         ),
         "calls": outside(),
@@ -49,6 +52,10 @@ def balanced(policy="Local", *, pods=2, hook_s=0, mode="VIP", **more):
         "chaos_s": 20,
     }
     return quick(**fields | more)
+
+
+def during(kind, *arguments, seconds=18):
+    return FaultPlan((kind(*arguments, start=At(1), end=For(seconds)),))
 
 
 def down(node):
@@ -61,6 +68,10 @@ def down(node):
         pytest.param(balanced("Cluster"), id="nothing happens"),
         pytest.param(balanced("Cluster", calls=outside(path="/")), id="a page"),
         pytest.param(balanced(pods=1, hook_s=15, script=ROLLOUT), id="a rollout with a hook"),
+        pytest.param(
+            balanced(hook={"exec": {"command": ["sleep", "15"]}}, script=DRAIN),
+            id="a command sleeps",
+        ),
         pytest.param(balanced(pods=1, mode="Proxy"), id="a node never had a pod"),
         pytest.param(balanced(hook_s=15, script=DRAIN), id="the hook outlasts the checks"),
         pytest.param(
@@ -89,6 +100,56 @@ def test_every_call_is_served_from_time_0_on(scenario):
 def test_a_lost_call_is_explained_by_its_cause(scenario, cause):
     (violation,) = branched(scenario).violations
     assert cause in violation.text
+
+
+NO_CONTROLLERS = during(StopActor, "m1/kube-controller-manager")
+WORKERS = ("n1", "n2")
+
+
+@pytest.mark.parametrize(
+    ("scenario", "cause"),
+    [
+        (balanced(faults=during(PodLoss, "default/app=web?count=1", 1.0)), "in a pod's network"),
+        (balanced(faults=NO_CONTROLLERS, script=DRAIN, hook_s=13), "stale endpoints"),
+        (balanced(faults=NO_CONTROLLERS, script=DRAIN), "StopActor('m1/kube-controller-manager')"),
+        (balanced(script=DRAIN, hook={"httpGet": {"port": 80}}), "httpGet preStop hook ends at"),
+        (balanced(script=DRAIN, hook={"exec": {"command": ["drain"]}}), "exec preStop hook ends"),
+        (balanced(faults=during(Delay, "n1", "*", Constant(0.7))), "the fault Delay('n1'"),
+        (balanced(faults=during(Loss, "admin", "*", 0.3)), "the fault Loss('admin'"),
+        (balanced("Cluster", faults=during(Loss, WORKERS, WORKERS, 0.4)), "the fault Loss(('n1'"),
+    ],
+)
+def test_a_longer_hook_is_not_advised_for_another_cause(scenario, cause):
+    problems = "".join(branched(attrs.evolve(scenario, goals=())).timeline.availability[0].problems)
+    assert cause in problems
+    assert "longer preStop" not in problems
+    assert "unknown" not in problems
+
+
+def test_a_full_disk_explains_lost_calls_and_a_cluster_that_does_not_settle():
+    scenario = balanced(faults=during(DiskFull, "n1"), goals=(), converge_s=5)
+    scenario.workload[0]["spec"]["template"]["spec"]["containers"][0]["ports"] = [
+        {"containerPort": 80, "hostPort": 80}  # so that the other node cannot take the pod
+    ]
+    outcome = branched(scenario)
+    problems = "".join(outcome.timeline.availability[0].problems)
+    assert "Evicted: The node was low on resource" in problems
+    assert "preStop" not in problems
+    assert "DiskPressure on n1, which by default lasts for five" in outcome.violations[0].text
+
+
+def test_pods_that_ran_through_a_partition_are_not_said_to_be_starting():
+    cut = during(Partition, (("m1",), WORKERS), seconds=90)
+    outcome = branched(balanced(faults=cut, goals=(), chaos_s=100))
+    problems = "".join(outcome.timeline.availability[0].problems)
+    assert "became not ready, after the fault Partition" in problems
+    assert "being started" not in problems
+    assert disturbances_of(outcome.timeline)[0].text == "Partition of m1 from n1 and n2"
+
+
+def test_only_the_links_of_the_outside_host_can_fail():
+    with pytest.raises(InvalidScenario, match="only its links can fail"):
+        balanced(faults=down("admin"))
 
 
 def test_a_healthy_node_forwards_calls_to_the_pod_of_a_lost_one():

@@ -205,6 +205,7 @@ def test_manifests_are_found_beside_the_file_and_written_as_their_path(tmp_path)
     ("body", "line", "problem"),
     [
         ("fault: []", 3, "has no field 'fault': did you mean 'faults'?"),
+        ("faults:\n- {partition: [[[m1], [n1]]], at: 1, for: 1}", 4, "remove a pair of brackets"),
         ("steps: []", 3, "did you mean 'script'?"),
         ("faults:\n- bonce: n1\n  at: 1s", 4, "no fault 'bonce': did you mean 'bounce'?"),
         ("faults:\n- bounce: n1\n  at: 1s", 4, "has no end: add 'for: 30s'"),

@@ -15,7 +15,7 @@ from kactors.faults.reasons import has_struck
 from kactors.plain_text import listed
 from kactors.scenario.runner.early_goals import SAME_TIME_S, has_seen
 from kactors.scenario.runner.outcome import Outcome, Violation
-from kactors.scenario.runner.timeline import GoalOutcome, Sample, Timeline
+from kactors.scenario.runner.timeline import FaultSpan, GoalOutcome, Sample, Timeline
 
 _NAMED_MAX: Final = 4
 _SENTENCE_MAX: Final = 200
@@ -42,7 +42,7 @@ def disturbances_of(timeline: Timeline) -> list[Disturbance]:
     groups: dict[tuple[float, str], list[tuple[str, tuple[str, ...]]]] = {}
     for span in timeline.faults:
         named = re.sub(r", (start|end|forever)=.*", ")", span.fault)
-        groups.setdefault((span.begin_s, span.kind), []).append((named, span.targets))
+        groups.setdefault((span.begin_s, span.kind), []).append((named, _targets(span)))
     disturbances = [
         Disturbance(
             at_s,
@@ -61,6 +61,15 @@ def disturbances_of(timeline: Timeline) -> list[Disturbance]:
         for (at_s, verb), targets in steps.items()
     ]
     return sorted(disturbances, key=lambda disturbance: disturbance.at_s)
+
+
+def _targets(span: FaultSpan) -> tuple[str, ...]:
+    """Return what a fault has struck; for a partition, one text with its sides."""
+    if span.kind != "Partition":
+        return span.targets
+    groups = re.findall(r"\(('[^()]*)\)", span.fault.partition("))")[0] + ")")
+    sides = [listed(re.findall(r"'([^']*)'", group), _NAMED_MAX) for group in groups]
+    return (f"of {' from '.join(sides)}",)
 
 
 def _until(disturbances: Sequence[Disturbance], at_s: float) -> list[Disturbance]:

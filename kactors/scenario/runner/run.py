@@ -36,6 +36,7 @@ from kactors.scenario.runner.run_environment import SHARED, RunEnvironment
 from kactors.scenario.runner.timeline import fault_spans
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.token import token_for
+from kactors.scenario.why.nodes import lasting_pressure
 from kactors.scenario.why.pods import troubled
 from kactors.transport.latency import Uniform
 
@@ -391,6 +392,9 @@ class Course:
             text = f"it was settled for only the last {held} s: give the scenario more converge_s"
             waiting = [Awaited("time", text)]
         if held < self.held_s and not environment.ends and self.liveness:
+            # The first entry makes the signature, and only the first few are shown.
+            pressure = lasting_pressure(environment.records, core)
+            waiting[1:1] = [Awaited("nodes", text) for text in pressure]
             environment.object_to_waiting("did not settle", waiting)
 
     def _has_time(self) -> bool:

@@ -15,7 +15,8 @@ from kactors.cluster.traffic import Call, CallOutcome, service_named
 from kactors.faults.services import PacketFault
 from kactors.node.proxy.dataplane import CONNECTION_RESET, POD_NETWORK_FAULT, Attempt
 from kactors.node.proxy.routing import Destination, Verdict
-from kactors.scenario.why.nodes import host_down
+from kactors.scenario.runner.ground_truth import Change
+from kactors.scenario.why.nodes import host_down, silence
 from kactors.scenario.why.objects import at_text, author_text, marks
 from kactors.scenario.why.overload import overload_causes
 from kactors.scenario.why.pods import explain
@@ -23,6 +24,8 @@ from kactors.scenario.why.records import Records
 from kactors.scenario.why.unready import problem_of, state_of
 
 _NAMED_MAX: Final = 3
+#: In a healthy cluster, every proxy has heard of a deleted pod after this time.
+_PROPAGATION_S: Final = 2.0
 
 
 def call_problem(records: Records, call: Call) -> str:
@@ -91,6 +94,23 @@ def _without_default_namespace(name: str) -> str:
 
 def _is_ready(pod: Object) -> bool:
     return is_true(pod, "Ready") and not is_being_deleted(pod)
+
+
+def _pre_stop_hooks(pod: Object) -> list[Object]:
+    containers = field(pod, "spec", "containers", default=())
+    return [field(container, "lifecycle", "preStop", default={}) for container in containers]
+
+
+def _instant_hook(pod: Object) -> str:
+    """Return a clause if a pod has a preStop hook that only its real program could prolong."""
+    for hook in _pre_stop_hooks(pod):
+        command = " ".join(field(hook, "exec", "command", default=()))
+        if "httpGet" in hook or (command and "sleep" not in command):
+            return (
+                f"; its {'exec' if command else 'httpGet'} preStop hook ends at once in a "
+                "simulated container: give its real duration as `preStop: {sleep: {seconds: N}}`"
+            )
+    return ""
 
 
 def _node_of(records: Records, source: str) -> str:
@@ -172,11 +192,12 @@ class _CallRoute:
             called = self._at_call_time("services", namespace, service)
             if called and not field(called, "spec", "selector"):
                 return f"pod {name} {gone}, but Service {service} has no selector to update it"
-            return f"pod {name} {gone}, and {self.stale} still led to it"
+            return f"pod {name} {gone}, and {self.stale} still led to it{_instant_hook(pod)}"
         if trouble := self._path_problem(host):
             return f"pod {name} on {host} did not answer: {trouble}"
         if outcome is CallOutcome.REFUSED:
             why = problem_of(self._records, then if exists else pod, self._end_s)
+            why += _instant_hook(pod) if exists and is_being_deleted(then) else ""
             return f"pod {name} on {host} refused the connection" + (f": {why}" if why else "")
         if attempt.problem == POD_NETWORK_FAULT:
             periods = self._records.faults_between(self._begin_s, self._end_s)
@@ -185,13 +206,14 @@ class _CallRoute:
             return f"pod {name} on {host} was not reached: {attempt.problem}{after}"
         if "does not answer" not in attempt.problem and attempt.problem:
             return f"pod {name} on {host} was not reached: {attempt.problem}"
-        return f"pod {name} on {host} did not answer{self._slow_link(host)}"
+        slow = self._slow_link(host)
+        return f"pod {name} on {host} did not answer" + (f" in time, while {slow}" if slow else "")
 
-    def _slow_link(self, host: str) -> str:
-        """Return a clause about a fault that has hindered packets to a host; empty without one."""
+    def _slow_link(self, *hosts: str) -> str:
+        """Return the fault that has hindered packets to one of the hosts; empty without one."""
         for fault in self._records.faults_between(self._begin_s, self._end_s):
-            if fault.slows(host, (self._node,)):
-                return f" in time, while the fault {fault.text} lost or delayed packets"
+            if fault.slows(self._node, hosts):
+                return f"the fault {fault.text} lost or delayed packets"
         return ""
 
     def _no_address(self, service: str) -> str:
@@ -278,8 +300,6 @@ class _BalancedRoute(_CallRoute):
 
     def problem(self, attempt: Attempt, outcome: CallOutcome) -> str:
         """Return the problem at the load balancer, at its node, or behind that."""
-        from kactors.cluster.cloud import NOTICE_SECONDS  # few runs have a cloud
-
         node, (namespace, name) = self._node, self._service.split("/", 1)
         is_kept = attempt.destination is not None and attempt.destination.service
         sent = f"{'an open connection led' if is_kept else 'the load balancer sent it'} to {node}"
@@ -294,16 +314,17 @@ class _BalancedRoute(_CallRoute):
         if is_kept or spec.get("externalTrafficPolicy") == "Local":
             pods = [pod for pod in pods if field(pod, "spec", "nodeName") == node]
             if not is_kept and not any(map(_is_ready, pods)):
-                return (
-                    f"{sent}, which had no ready pod left (externalTrafficPolicy: Local); health "
-                    f"checks take up to {NOTICE_SECONDS:g} s to notice that, so a pod that is "
-                    "deleted needs a longer preStop hook than that"
-                )
+                why = self._last_local_pod(namespace, name)
+                return f"{sent}, which had no ready pod left (externalTrafficPolicy: Local){why}"
         suspects = [*filter(None, map(self._trouble_of, pods))][:_NAMED_MAX]
         if attempt.problem == POD_NETWORK_FAULT:
             suspects = [POD_NETWORK_FAULT]
         elif ranges := spec.get("loadBalancerSourceRanges"):
             suspects.append(f"the Service admitted only clients in {', '.join(ranges)}")
+        hosts = [field(pod, "spec", "nodeName", default=node) for pod in pods]
+        hosts = [host for host in hosts if not self._path_problem(host)]  # named above
+        if outcome is not CallOutcome.REFUSED and (slow := self._slow_link(ADMIN_HOST, *hosts)):
+            suspects.append(slow)
         result = "was refused" if outcome is CallOutcome.REFUSED else "got no answer"
         why = f"; at that time, {'; '.join(suspects)}" if suspects else ", for an unknown reason"
         return f"{sent}, where it {result}{why}"
@@ -313,4 +334,63 @@ class _BalancedRoute(_CallRoute):
         host = field(pod, "spec", "nodeName", default="")
         if trouble := self._path_problem(host):
             return f"pod {name_of(pod)} on {host} could not answer: {trouble}"
-        return "" if _is_ready(pod) else state_of(self._records, pod, self._end_s)
+        hook = _instant_hook(pod) if is_being_deleted(pod) else ""
+        return "" if _is_ready(pod) else state_of(self._records, pod, self._end_s) + hook
+
+    def _last_local_pod(self, namespace: str, service: str) -> str:
+        """Return a clause about what became of the last ready pod on the node."""
+        records, selector = self._records, self._service_selector(namespace, service)
+        losses = [
+            change
+            for pod_namespace, name in records.names("pods")
+            if pod_namespace == namespace
+            for change in records.history("pods", namespace, name)
+            if change.before
+            and field(change.before, "spec", "nodeName") == self._node
+            and selector.items() <= labels_of(change.before).items()
+            and _is_ready(change.before)
+            and not (change.after and _is_ready(change.after))
+            and records.seconds(change.at_ns) <= self._decided_s
+        ]
+        if not losses:
+            return ", for an unknown reason"
+        last = max(losses, key=lambda change: change.at_ns)
+        if last.after and not marks(last):
+            pod = self._at_call_time("pods", namespace, last.name) or last.after
+            return f": {state_of(records, pod, self._end_s)}"
+        at = at_text(records.seconds(last.at_ns))
+        return f": pod {last.name} was deleted {at}{self._after_deletion(last)}"
+
+    def _after_deletion(self, deletion: Change) -> str:
+        """Return a clause about why the node was still used; with advice only if that can help."""
+        from kactors.cluster.cloud import NOTICE_SECONDS  # few runs have a cloud
+
+        pod, at_s = deletion.after or {}, self._records.seconds(deletion.at_ns)
+        trouble = self._update_problem(at_s)
+        during = f"; since then, {trouble}" if trouble else ""
+        if self._begin_s - at_s > NOTICE_SECONDS + _PROPAGATION_S:
+            why = during or ", for an unknown reason"
+            return f", but stale endpoints let the node pass its health checks{why}"
+        notice = f"; health checks take up to {NOTICE_SECONDS:g} s to notice that"
+        if trouble:
+            return notice + during
+        grace_s = field(pod, "metadata", "deletionGracePeriodSeconds", default=0)
+        if grace_s < NOTICE_SECONDS:
+            return f"{notice}, and its grace period was only {grace_s} s"
+        sleeps = [field(hook, "sleep", "seconds", default=0) for hook in _pre_stop_hooks(pod)]
+        if min(sleeps, default=0) > NOTICE_SECONDS:
+            why = self._slow_link(ADMIN_HOST) or "the reason is unknown"
+            return f", and did not answer during its preStop hook: {why}"
+        return notice + (_instant_hook(pod) or ", so the pod needs a longer preStop hook than that")
+
+    def _update_problem(self, since_s: float) -> str:
+        """Return what could have kept new endpoints from the node; empty if nothing is known."""
+        records = self._records
+        for period in records.faults_between(since_s, self._begin_s):
+            host, _, actor = getattr(period.fault, "address", "").partition("/")
+            if actor in {"etcd", "kube-apiserver", "kube-controller-manager"} or (
+                (host, actor) == (self._node, "kube-proxy")
+            ):
+                return f"the fault {period.text} was active"
+        causes = silence(records, self._node, since_s, self._begin_s)
+        return causes[-1].text if causes else ""

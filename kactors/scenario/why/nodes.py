@@ -1,10 +1,11 @@
 """Explains tainted, unready and unresponsive nodes by faults."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Final
 
-from kactors.api.meta import get_condition
+from kactors.api.meta import get_condition, is_true
 from kactors.api.objects import Object, field
+from kactors.plain_text import listed
 from kactors.scenario.runner.ground_truth import Change
 from kactors.scenario.why.objects import Cause, author_text, deletion, marks
 from kactors.scenario.why.overload import overload_causes
@@ -121,3 +122,14 @@ def _cut(records: Records, faults: list[FaultPeriod], host: str) -> Iterator[Cau
 def node_trouble(records: Records, node: str, at_s: float) -> list[Cause]:
     """Return the problems of a node's host or its connection at a time."""
     return silence(records, node, at_s, at_s)
+
+
+def lasting_pressure(records: Records, hosts: Iterable[str]) -> Iterator[str]:
+    """Yield the conditions that still keep pods away from nodes at the end, with a remedy."""
+    nodes = {host: last.after for host in hosts for last in records.history("nodes", "", host)[-1:]}
+    for condition in ("DiskPressure", "MemoryPressure"):
+        if names := [name for name, node in nodes.items() if node and is_true(node, condition)]:
+            yield (
+                f"there is still {condition} on {listed(names, 3)}, which by default lasts for "
+                "five minutes after the shortage: give the scenario a longer `converge`"
+            )

@@ -8,7 +8,7 @@ from typing import Final
 
 from kactors.api.meta import get_condition, is_being_deleted, is_true, name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field
-from kactors.scenario.why.nodes import node_trouble
+from kactors.scenario.why.nodes import node_trouble, not_ready
 from kactors.scenario.why.records import RecordedEvent, Records
 
 _DELETED: Final = "it is being deleted"
@@ -115,7 +115,12 @@ def reason_of(records: Records, pod: Object, at_s: float = inf) -> tuple[str, st
         return _DELETED, ""
     if not field(pod, "spec", "nodeName", default=""):
         return _without_node(records, pod)
+    phase = field(pod, "status", "phase", default="Pending")
+    if phase == "Failed" and (message := field(pod, "status", "message")):
+        return f"{field(pod, 'status', 'reason', default=phase)}: {message.rstrip('. ')}", ""
     events = _current_events(records, pod, at_s)
+    if evictions := [event for event in events if event.reason == "Evicted"]:
+        return f"Evicted: {evictions[-1].message.rstrip('. ')}", ""  # the phase follows later
     for part in ("initContainerStatuses", "containerStatuses"):
         for status in field(pod, "status", part, default=()):
             ended, again = termination(records, status), _backs_off(status, events)
@@ -131,10 +136,37 @@ def reason_of(records: Records, pod: Object, at_s: float = inf) -> tuple[str, st
             return f"{event.reason}: {event.message}", remedy_for(event.message)
     if events and events[-1].reason == "Pulling":
         return events[-1].message, ""
+    return _reason_in_status(records, pod, phase), ""
+
+
+def _reason_in_status(records: Records, pod: Object, phase: str) -> str:
+    """Return why a pod is not ready according to its conditions; empty if it is ready."""
     ready = get_condition(pod, "Ready") or {}
     if ready.get("status") == "True":
-        return "", ""
-    return str(ready.get("message") or "its containers are being started"), ""
+        return ""
+    if ready.get("message") or phase == "Pending":
+        return str(ready.get("message") or "its containers are being started")
+    if phase in {"Succeeded", "Failed"}:
+        return "its containers have ended"
+    return _marked_with_node(records, pod) or "its status gives no reason"
+
+
+def _marked_with_node(records: Records, pod: Object) -> str:
+    """Return why the node lifecycle controller has marked a pod as not ready; empty if it has not.
+
+    That controller changes only the condition ``Ready``, and leaves no message.
+    """
+    node, marked_ns = field(pod, "spec", "nodeName"), 0
+    for change in records.history("pods", namespace_of(pod), name_of(pod)):
+        if is_true(change.before or {}, "Ready"):
+            marked_ns = change.at_ns
+        if change.after is pod:
+            break
+    causes = not_ready(records, node, marked_ns) if is_true(pod, "ContainersReady") else []
+    if not causes:
+        return ""
+    after = f", after {causes[0].text}" if len(causes) > 1 else ""
+    return f"it was marked so when node {node} became not ready{after}"
 
 
 def _current_events(records: Records, pod: Object, until_s: float) -> list[RecordedEvent]:

@@ -130,6 +130,10 @@ class Text(Form):
         """Return the text."""
         if isinstance(value, int | float):
             return place.as_typed(value)
+        if isinstance(value, list) and place.keys and isinstance(place.keys[-1], int):
+            raise place.error(
+                f"{place.key} has a list where a single name belongs: remove a pair of brackets"
+            )
         if not isinstance(value, str):
             raise place.refuse(value, "give a name or other text")
         return value

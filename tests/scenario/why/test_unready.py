@@ -80,3 +80,22 @@ def test_a_crash_loop_is_named_before_the_status_names_it(story):
     assert story.reason(crashed) == UNREADY
     story.event("BackOff", "Back-off restarting failed container main in pod web_default(first)")
     assert story.reason(crashed) == "CrashLoopBackOff: container main ended with Error, exit code 1"
+
+
+@pytest.mark.parametrize(
+    ("status", "reason"),
+    [
+        ({"phase": "Pending"}, "its containers are being started"),
+        ({"phase": "Running"}, "its status gives no reason"),
+        ({"phase": "Succeeded"}, "its containers have ended"),
+        ({"phase": "Failed", "reason": "Evicted", "message": "Rejected. "}, "Evicted: Rejected"),
+    ],
+)
+def test_only_a_pending_pod_is_said_to_be_starting(story, status, reason):
+    assert story.reason(story.status() | {"status": status}) == reason
+
+
+def test_an_eviction_is_named_before_the_pod_has_failed(story):
+    story.status(ready=True)
+    story.event("Evicted", "The node was low on resource: memory. ")
+    assert story.reason(story.status()) == "Evicted: The node was low on resource: memory"
