@@ -68,13 +68,13 @@ class Life:
     """
 
     runtime: SimulatedRuntime
-    disk: DiskSpace
     volumes: dict[str, dict[str, VolumeDir]] = attrs.field(factory=dict)
     services: ServiceTable = attrs.field(factory=ServiceTable)
     affinity: AffinityTable = attrs.field(factory=AffinityTable)
     counts: dict[str, int] = attrs.field(factory=dict)
     policies: PolicyAgent | None = None
     cpu_time: CpuTime = attrs.field(factory=CpuTime)
+    disk: DiskSpace = attrs.Factory(lambda life: DiskSpace(life.runtime, None), takes_self=True)
 
 
 class NodeMachine:
@@ -111,7 +111,7 @@ class NodeMachine:
             if self._wipes != (wipes := getattr(host.disk, "wipes", 0)):
                 self._images, self._wipes = {}, wipes
             runtime.keep_images(self._images)
-            self._life = Life(runtime, DiskSpace(runtime, host.disk), services=services)
+            self._life = Life(runtime, services=services, disk=DiskSpace(runtime, host.disk))
             runtime.know_volumes(self._life.volumes)
         return self._life
 

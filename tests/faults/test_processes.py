@@ -1,4 +1,4 @@
-"""Which cleanup of an actor reaches others, if it stands for a process and if it does not."""
+"""Killed processes: their cleanup reaches nobody, unlike that of plain actors."""
 
 import asyncio
 from functools import partial

@@ -17,4 +17,4 @@ def test_every_block_of_the_guide_runs() -> None:
     for example in examples:
         example.evaluate()
 
-    assert len(examples) == 7
+    assert len(examples) == 8

@@ -76,13 +76,13 @@ def test_a_planted_difference_counts_if_the_real_runs_agree_on_it(trace, counts,
 def test_a_difference_by_chance_does_not_hide_a_later_one_in_the_same_field(trace):
     late = planted(trace, step=2, updatedReplicas=7)
     result = compare(Recording("web", STORY, [planted(late, updatedReplicas=7), late]), 1)
-    assert [each.step for each in result.confirmed] == [2]
+    assert [difference.step for difference in result.confirmed] == [2]
 
 
 def test_a_lasting_difference_is_reported_once(trace):
     lasting = planted(planted(trace, updatedReplicas=7), step=2, updatedReplicas=7)
     result = compare(Recording("web", STORY, [lasting]), 1)
-    assert [each.step for each in result.differences] == [1]
+    assert [difference.step for difference in result.differences] == [1]
 
 
 def test_runs_that_part_in_different_ways_do_not_excuse_each_other(trace):

@@ -167,7 +167,9 @@ def record(
         sandboxes.play({name: recording.story for name, recording in due.items()}, keep, chores)
         results |= _compared(chosen, folder, simulations)
         differing = (Recording.read(folder, name) for name in chosen if results[name].differences)
-        due.update({each.name: each for each in differing if len(each.traces) < runs})
+        due.update(
+            {recording.name: recording for recording in differing if len(recording.traces) < runs}
+        )
         chosen = list(due)
     _finish(list(results.values()), as_json=as_json)
 
@@ -251,7 +253,11 @@ def shrink(
     """
     recording, step = _recording_at(name, folder)
     found = comparison.compare(recording).differences
-    if not (target := next((each for each in found if step in {None, each.step}), None)):
+    if not (
+        target := next(
+            (difference for difference in found if step in {None, difference.step}), None
+        )
+    ):
         raise click.UsageError(f"{name} does not differ: take a place that compare reports")
     click.echo(f"Shrinking for {target.signature}.", err=True)
     sandboxes, end = _sandboxes(programs, group, jobs), target.step + 1
@@ -271,11 +277,13 @@ def shrink(
             results.append(comparison.compare(candidate, simulations=2))
             progress.advance()
         passed = [
-            any(each.signature == target.signature for each in result.confirmed)
+            any(difference.signature == target.signature for difference in result.confirmed)
             for result in results
         ]
-        passing = (each for each, passes in zip(candidates, passed, strict=True) if passes)
-        smallest = min((smallest, *passing), key=lambda each: len(str(each.story)))
+        passing = (
+            candidate for candidate, passes in zip(candidates, passed, strict=True) if passes
+        )
+        smallest = min((smallest, *passing), key=lambda candidate: len(str(candidate.story)))
         smallest.write(folder)
         return passed
 

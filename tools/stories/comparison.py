@@ -104,9 +104,11 @@ class _Pair:
 def _without_repeats(differences: Iterable[Difference]) -> list[Difference]:
     """Return each difference of stored objects only in the step in which it appears."""
     firsts: dict[tuple[str, int | None], Difference] = {}
-    for each in differences:
-        is_answer = each.key.startswith(("answer:", "dry-run:"))
-        firsts.setdefault((each.signature, each.step if is_answer else None), each)
+    for difference in differences:
+        is_answer = difference.key.startswith(("answer:", "dry-run:"))
+        firsts.setdefault(
+            (difference.signature, difference.step if is_answer else None), difference
+        )
     return list(firsts.values())
 
 
@@ -140,7 +142,14 @@ class Result:
     def differences(self) -> list[Difference]:
         """The differences that are not known to be by chance, the most telling one first."""
         found = (*self.confirmed, *self.unconfirmed)
-        return sorted(found, key=lambda each: (each.step, each.path != "code", not each.is_parting))
+        return sorted(
+            found,
+            key=lambda difference: (
+                difference.step,
+                difference.path != "code",
+                not difference.is_parting,
+            ),
+        )
 
     @property
     def agrees(self) -> bool:
@@ -169,7 +178,7 @@ def compare(recording: Recording, simulations: int = SIMULATIONS) -> Result:
     def add_pairs(seed: int, steps: int) -> list[_Pair]:
         trace = _simulated(json.dumps(recording.story), recording.kubernetes, seed, steps)
         simulated = pictures_of(json.loads(trace))
-        pairs.update({(run, seed): _Pair(each, simulated) for run, each in enumerate(real)})
+        pairs.update({(run, seed): _Pair(pictures, simulated) for run, pictures in enumerate(real)})
         return [pairs[run, seed] for run in range(len(real))]
 
     stable: list[Difference] = []
@@ -177,26 +186,32 @@ def compare(recording: Recording, simulations: int = SIMULATIONS) -> Result:
         try:
             # A rerun ends at the last difference, unless it gets past a parting one.
             added = add_pairs(seed, stable[-1].step + 1 if stable else lengths[1])
-            if any(each.is_parting and pair.agrees_on(each) for each in stable for pair in added):
+            if any(
+                difference.is_parting and pair.agrees_on(difference)
+                for difference in stable
+                for pair in added
+            ):
                 add_pairs(seed, lengths[1])
         except Exception as problem:  # noqa: BLE001 - a finding, which must not end a batch
             return Result(recording.name, "failed", *lengths, seed=seed, error=repr(problem))
         runs, best = max(pairs.items(), key=lambda item: (item[1].sound_steps, -len(item[1].found)))
         stable = [
-            each
-            for each in best.found.values()
-            if not any(pair.agrees_on(each) for pair in pairs.values())
+            difference
+            for difference in best.found.values()
+            if not any(pair.agrees_on(difference) for pair in pairs.values())
         ]
         if not stable:
             break
     stable = _without_repeats(stable)
     reruns = [_Pair(real[runs[0]], other) for run, other in enumerate(real) if run != runs[0]]
-    confirmed = [each for each in stable if any(pair.agrees_on(each) for pair in reruns)]
-    unconfirmed = [each for each in stable if each not in confirmed]
+    confirmed = [
+        difference for difference in stable if any(pair.agrees_on(difference) for pair in reruns)
+    ]
+    unconfirmed = [difference for difference in stable if difference not in confirmed]
     by_chance = _without_repeats(
-        each
-        for each in pairs[0, 0].found.values()
-        if any(pair.agrees_on(each) for pair in pairs.values())
+        difference
+        for difference in pairs[0, 0].found.values()
+        if any(pair.agrees_on(difference) for pair in pairs.values())
     )
     found = {
         "differs": confirmed,

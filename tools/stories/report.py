@@ -32,8 +32,10 @@ def _groups(results: Sequence[Result]) -> dict[str, dict[str, list[Difference]]]
     groups = defaultdict[str, dict[str, list[Difference]]](dict)
     for result in results:
         related = defaultdict[tuple[int, str], list[Difference]](list)
-        for each in result.differences:
-            related[each.step, each.key if each.key.startswith("dry-run") else ""].append(each)
+        for difference in result.differences:
+            related[
+                difference.step, difference.key if difference.key.startswith("dry-run") else ""
+            ].append(difference)
         for (step, _), found in related.items():
             place = f"{result.name}@{step}{'' if found[0] in result.confirmed else '?'}"
             groups[found[0].signature][place] = found
@@ -43,16 +45,16 @@ def _groups(results: Sequence[Result]) -> dict[str, dict[str, list[Difference]]]
 def summary(results: Sequence[Result], missing: Sequence[str]) -> dict[str, Any]:
     """Return the results of a batch as JSON; ``missing`` are the stories without a recording."""
     return {
-        "verdicts": {word: sum(each.verdict == word for each in results) for word in VERDICTS},
+        "verdicts": {word: sum(result.verdict == word for result in results) for word in VERDICTS},
         "not_recorded": list(missing),
         "steps": {
-            "compared": sum(each.compared for each in results),
-            "after_parting": sum(each.recorded - each.compared for each in results),
-            "not_at_rest": sum(each.steps - each.recorded for each in results),
+            "compared": sum(result.compared for result in results),
+            "after_parting": sum(result.recorded - result.compared for result in results),
+            "not_at_rest": sum(result.steps - result.recorded for result in results),
         },
-        "accepted": Counter(reason for each in results for reason in each.accepted),
+        "accepted": Counter(reason for result in results for reason in result.accepted),
         "signatures": {signature: list(places) for signature, places in _groups(results).items()},
-        "stories": [attrs.asdict(each) for each in results],
+        "stories": [attrs.asdict(result) for result in results],
     }
 
 
@@ -64,7 +66,9 @@ def batch_lines(results: Sequence[Result], missing: Sequence[str]) -> Iterator[s
         yield f"{signature}: {' '.join(places)}"
         examples = {str((found[0].real, found[0].simulated)): at for at, found in places.items()}
         for place in list(examples.values())[:_EXAMPLES]:
-            yield from (f"    {place} {_brief(each)}" for each in places[place][:_LINES])
+            yield from (
+                f"    {place} {_brief(difference)}" for difference in places[place][:_LINES]
+            )
             if len(places[place]) > _LINES:
                 yield f"    {place} and {len(places[place]) - _LINES} more"
         yield ""
@@ -105,9 +109,9 @@ def object_lines(
     """
     yield f"\nStep {step}, as BEFORE -> AFTER. With !, the sides differ: REAL | KACTORS."
     differing = {
-        (each.key, each.path)
-        for each in differences_at(step, real[step], simulated[step])
-        if not reason_to_accept(str(each))
+        (difference.key, difference.path)
+        for difference in differences_at(step, real[step], simulated[step])
+        if not reason_to_accept(str(difference))
     }
     earlier = {key: leaves for key, leaves in real[step - 1].items() if step and "to" not in leaves}
     pictures = {"before": earlier, "real": real[step], "kactors": simulated[step]}

@@ -73,7 +73,9 @@ def shrink(story: Story, check: Check, *, with_fields: bool) -> Story:
                 break
             candidates = [_without(story, spare[: last + 1]) for last in range(len(spare))]
             passed = [True, *check(candidates[1:])]
-            story = [each for each, passes in zip(candidates, passed, strict=True) if passes][-1]
+            story = [
+                candidate for candidate, passes in zip(candidates, passed, strict=True) if passes
+            ][-1]
             if passed[-1]:
                 break
     return story

@@ -53,7 +53,9 @@ def _uses(pod: Object, claim: Object) -> bool:
     # A pod that has ended counts, too, as upstream: it holds its claims until it is deleted.
     if not node_of(pod) or name_of(claim) not in claims_of_pod(pod):
         return False
-    named = (field(each, "persistentVolumeClaim", "claimName") for each in pod["spec"]["volumes"])
+    named = (
+        field(volume, "persistentVolumeClaim", "claimName") for volume in pod["spec"]["volumes"]
+    )
     # A pod that is deleted in the foreground waits for its ephemeral claims, so they must go first.
     is_shut_down = field(pod, "metadata", "deletionGracePeriodSeconds") == 0
     return name_of(claim) in named or (is_controlled_by(claim, pod) and not is_shut_down)

@@ -69,7 +69,7 @@ def _targets(span: FaultSpan) -> tuple[str, ...]:
         return span.targets
     groups = re.findall(r"\(('[^()]*)\)", span.fault.partition("))")[0] + ")")
     sides = [listed(re.findall(r"'([^']*)'", group), _NAMED_MAX) for group in groups]
-    return (f"of {' from '.join(sides)}",)
+    return (f"of {' from '.join(sides)}",) if len(sides) > 1 else span.targets
 
 
 def _until(disturbances: Sequence[Disturbance], at_s: float) -> list[Disturbance]:

@@ -4,7 +4,6 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from kactors.faults.injector import Injector
-from kactors.faults.network import Loss
 from kactors.scenario.runner.run_environment import RunEnvironment
 
 _OF_DISKS: Final = ("DiskReadError", "DiskSyncError", "DiskWriteError", "SlowDisk", "StalledDisk")
@@ -35,7 +34,9 @@ def lenient_faults(environment: RunEnvironment, injectors: Iterable[Injector]) -
             "Reboot killed the containers of a node without SIGTERM, so their shutdown was not "
             "tested. Use DeletePods or Drain for that"
         )
-    if any(isinstance(fault, Loss) and _HEAVY_LOSS <= fault.probability < 1 for fault in faults):
+    # The class is not imported, because few scenarios load its module.
+    losses = (getattr(fault, "probability", 0) for fault in faults if fault.kind == "Loss")
+    if any(_HEAVY_LOSS <= loss < 1 for loss in losses):
         yield (
             f"With a Loss of {_HEAVY_LOSS:.0%} or more, real connections stall for ten seconds "
             "far more often than simulated ones. To test such a stall, use Clog"
