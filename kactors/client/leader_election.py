@@ -53,7 +53,6 @@ from kactors.runtime import (
     sleep,
 )
 from kactors.runtime.probes import declare, sometimes
-from kactors.runtime.sim import SimHost
 
 JITTER_FACTOR: Final = 1.2
 """A pause between two tries to become the leader is stretched by up to this share of itself."""
@@ -232,8 +231,9 @@ class LeaderElector:
         with move_on_after(self.config.renew_deadline):
             while not await self._try_acquire_or_renew():
                 if self.leader not in {"", self.identity}:
-                    if isinstance(host := current_host(), SimHost):
-                        host.report_limit(_FORMER_LEADER)
+                    # Only a simulated host keeps such warnings.
+                    if report_limit := getattr(current_host(), "report_limit", None):
+                        report_limit(_FORMER_LEADER)
                     break
                 # A ticker keeps one tick, so a slow attempt is repeated at once.
                 tick += period * max(1.0, (current_time() - tick) // period)

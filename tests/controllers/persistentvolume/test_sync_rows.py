@@ -104,7 +104,9 @@ class Binder(PersistentVolumeBinder):
 
     def __init__(self, volumes: Store, claims: Store, pods: Store) -> None:
         self.events: list[str] = []
-        nothing = SimpleNamespace(add=lambda _: None, note=lambda *_: None)
+        nothing = SimpleNamespace(
+            add=lambda _: None, add_after=lambda *_: None, note=lambda *_: None
+        )
         stores = {"persistentvolumes": volumes, "persistentvolumeclaims": claims}
         parts: dict[str, Any] = {
             "volumes": SimpleNamespace(get=volumes.get_now, list=volumes.list),
@@ -116,6 +118,7 @@ class Binder(PersistentVolumeBinder):
                 event=lambda _, kind, reason, __: self.events.append(f"{kind} {reason}")
             ),
             "queue": nothing,
+            "_until_resync": lambda: 15.0,
             "volume_writes": nothing,
         }
         self.__dict__.update(parts)
