@@ -319,12 +319,12 @@ class Outgoing:
     def _fail_requests(
         self, error_of: Callable[[str], Exception], is_chosen: Callable[[str, int], bool]
     ) -> bool:
-        found = False
+        had_requests = False
         for number, (waiter, target) in tuple(self.pending.items()):
             if is_chosen(target.host, number):
-                found, error = True, encode(error_of(str(target)))
+                had_requests, error = True, encode(error_of(str(target)))
                 waiter.wake(Envelope(_FAILURE, target, 0, target, 0, number, 0, -1, error))
-        return found
+        return had_requests
 
 
 class _ReplyCallback:

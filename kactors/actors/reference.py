@@ -17,7 +17,7 @@ EventT = TypeVar("EventT")
 
 
 class SendingSystem(Protocol):
-    """What sends: the actor system of a host, or the life of an actor."""
+    """The protocol of a sender: the actor system of a host, or the life of an actor."""
 
     outgoing: Outgoing
 

@@ -226,13 +226,15 @@ class SimTarget(WorldTarget):
             return False
         tcp.resets.append((frozenset(ones), frozenset(others)))
         up = {name: host for name, host in self._world.hosts.items() if host.machine.up}
-        found = any(tcp.was_reset(*pair, -1) and {*pair} <= up.keys() for pair in tcp.kept_alive)
+        had_connections = any(
+            tcp.was_reset(*pair, -1) and {*pair} <= up.keys() for pair in tcp.kept_alive
+        )
         for name, host in up.items():
             is_parted = partial(tcp.was_reset, name, since=-1)
-            found |= flows.reset(name, is_parted)
-            found |= host.system.streams.on_reset(is_parted)
-            found |= host.system.outgoing.on_reset(is_parted)
-        return found
+            had_connections |= flows.reset(name, is_parted)
+            had_connections |= host.system.streams.on_reset(is_parted)
+            had_connections |= host.system.outgoing.on_reset(is_parted)
+        return had_connections
 
     def points(self) -> Points:
         """Return the source of the trigger `Point`."""

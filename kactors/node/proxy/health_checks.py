@@ -9,7 +9,7 @@ from kactors.wire import message
 
 @message("node.proxy-health")
 class ProxyHealth:
-    """Whether a load balancer should send new connections to a node."""
+    """The result of a health check: whether a node should get new connections."""
 
     healthy: bool
 
