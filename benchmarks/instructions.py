@@ -20,11 +20,11 @@ from typing import Final
 import click
 
 from benchmarks.report import Row, command
-from kactors.bench.algorithm import AlgorithmRun
-from kactors.bench.cases import workload_of
-from kactors.bench.end_to_end import EndToEndRun
-from kactors.bench.record import WorkloadRecord
+from kactors.bench.modes.algorithm import AlgorithmRun
+from kactors.bench.modes.end_to_end import EndToEndRun
+from kactors.bench.results.record import WorkloadRecord
 from kactors.bench.run import frozen_heap
+from kactors.bench.workloads.cases import workload_of
 
 NODES: Final = 100
 #: Without the plain form, which `kactors.bench.run.METERS` measures before the algorithm.

@@ -5,14 +5,19 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import Final
 
-from kactors.bench.algorithm import AlgorithmRun, plain_form
-from kactors.bench.end_to_end import EndToEndRun
 from kactors.bench.errors import BenchError
-from kactors.bench.invariants import violations
+from kactors.bench.modes.algorithm import AlgorithmRun, plain_form
+from kactors.bench.modes.end_to_end import EndToEndRun
 from kactors.bench.progress import Progress
-from kactors.bench.record import LIVE, WorkloadRecord
+from kactors.bench.results.invariants import violations
+from kactors.bench.results.record import LIVE, WorkloadRecord
 from kactors.bench.settings import Settings
-from kactors.bench.thresholds import ALGORITHM, PER_CPU_SECOND, missed_thresholds, threshold_of
+from kactors.bench.workloads.thresholds import (
+    ALGORITHM,
+    PER_CPU_SECOND,
+    missed_thresholds,
+    threshold_of,
+)
 from kactors.preloading import preload
 
 #: New objects between two collections of the youngest, and so on; Python's own are 700, 10, 10.
@@ -37,8 +42,8 @@ def _run_end_to_end(
 def _run_live(
     record: WorkloadRecord, progress: Progress, seed: int, masters: int, settings: Settings
 ) -> None:
-    from kactors.bench.live.run import run_live  # other meters need no HTTP
-    from kactors.bench.live.target import LiveTarget
+    from kactors.bench.modes.live.run import run_live  # other meters need no HTTP
+    from kactors.bench.modes.live.target import LiveTarget
 
     del seed
     run_live(record, progress, settings.target or LiveTarget(), masters)

@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, Any
 import attrs
 
 from kactors.api.features import MINOR
-from kactors.bench.config import Workload
 from kactors.bench.errors import BenchError
-from kactors.bench.gates import open_gates
+from kactors.bench.workloads.config import Workload
+from kactors.bench.workloads.gates import open_gates
 from kactors.scheduler.config import PluginChoice, PointChoice, Profile, SchedulerConfig
 from kactors.scheduler.framework.cycle_state import Handle
 from kactors.scheduler.framework.framework import EXTENSION_POINTS, PluginFactory, Registry
@@ -20,7 +20,7 @@ from kactors.scheduler.plugins.gang_scheduling import GangScheduling
 from kactors.scheduler.plugins.registry import default_registry
 
 if TYPE_CHECKING:
-    from kactors.bench.live.target import LiveTarget
+    from kactors.bench.modes.live.target import LiveTarget
     from kactors.scheduler.pod_info import PodInfo
 
 

@@ -25,7 +25,8 @@ from kactors.cli.shared_options import report_option
 from kactors.safe_output import printable
 from kactors.search.user_code import import_from
 
-#: The names of `kactors.bench.cases.CASES` and `kactors.bench.run.METERS`, which load slowly.
+#: The names of `kactors.bench.workloads.cases.CASES` and `kactors.bench.run.METERS`, which load
+#: slowly.
 CASES: Final = ("basic", "node-affinity", "spread", "preemption")
 METERS: Final = ("algorithm", "end-to-end", "live")
 #: The parameters that only traces have, and those that they do not have.

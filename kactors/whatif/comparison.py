@@ -10,7 +10,7 @@ import attrs
 from kactors.api.dumps.dump import Dump
 from kactors.api.meta import key_of, labels_of, name_of, namespace_of, owner_of_controller, uid_of
 from kactors.api.objects import Object, replaced
-from kactors.bench.fragmentation import fragmentation
+from kactors.bench.traces.results.fragmentation import fragmentation
 from kactors.controllers.pods import is_terminal
 from kactors.scheduler.config import SchedulerConfig
 from kactors.scheduler.framework.framework import Registry
@@ -38,7 +38,7 @@ class Arrangement:
             the mean of all workloads.
         requested: the requested share of each resource besides CPU and memory, such as GPUs.
         fragmented: for each resource, the share of its free amount that is on nodes where a pod
-            does not fit; see `kactors.bench.fragmentation`.
+            does not fit; see `kactors.bench.traces.results.fragmentation`.
     """
 
     nodes: Mapping[str, str]

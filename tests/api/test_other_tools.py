@@ -6,7 +6,7 @@ import pytest
 
 from kactors.api.dumps.dump import read_dump
 from kactors.api.other_tools import other_tool_advice
-from kactors.bench.document import read_document
+from kactors.bench.workloads.document import read_document
 from kactors.cluster.live.kubectl.manifests import read_manifests
 from kactors.errors import KactorsError
 from kactors.scenario import manifests

@@ -4,17 +4,17 @@ from pathlib import Path
 from typing import Any
 
 from kactors.api.objects import Object
-from kactors.bench.config import Workload
-from kactors.bench.invariants import violations
-from kactors.bench.operations import (
+from kactors.bench.results.invariants import violations
+from kactors.bench.results.record import WorkloadRecord
+from kactors.bench.workloads.config import Workload
+from kactors.bench.workloads.operations import (
     Barrier,
     CreateNamespaces,
     CreateNodes,
     CreatePods,
     Operation,
 )
-from kactors.bench.record import WorkloadRecord
-from kactors.bench.template import Template
+from kactors.bench.workloads.template import Template
 
 ZONE = "topology.kubernetes.io/zone"
 

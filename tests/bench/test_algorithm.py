@@ -2,18 +2,18 @@
 
 import pytest
 
-from kactors.bench.algorithm import AlgorithmRun, plain_form
-from kactors.bench.cases import CASES, workload_of
-from kactors.bench.config import Workload
 from kactors.bench.errors import Stuck
-from kactors.bench.operations import (
+from kactors.bench.modes.algorithm import AlgorithmRun, plain_form
+from kactors.bench.progress import silent
+from kactors.bench.results.record import WorkloadRecord
+from kactors.bench.workloads.cases import CASES, workload_of
+from kactors.bench.workloads.config import Workload
+from kactors.bench.workloads.operations import (
     Churn,
     CreateNodes,
     CreatePods,
     Sleep,
 )
-from kactors.bench.progress import silent
-from kactors.bench.record import WorkloadRecord
 from tests.bench.objects import CHURNED, LARGE, check_whole, with_barriers, workload
 
 

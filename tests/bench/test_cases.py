@@ -2,8 +2,8 @@
 
 import pytest
 
-from kactors.bench.cases import CASES, workload_of
 from kactors.bench.errors import BenchError
+from kactors.bench.workloads.cases import CASES, workload_of
 
 
 @pytest.mark.parametrize("name", CASES)

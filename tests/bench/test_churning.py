@@ -2,9 +2,9 @@
 
 from pathlib import Path
 
-from kactors.bench.churning import Ticks
-from kactors.bench.operations import Churn
-from kactors.bench.template import Template
+from kactors.bench.workloads.churning import Ticks
+from kactors.bench.workloads.operations import Churn
+from kactors.bench.workloads.template import Template
 
 SECOND = 1_000_000_000
 POD = Template(Path("p.yaml"), "", {"kind": "Pod", "metadata": {"generateName": "p-"}})

@@ -5,7 +5,7 @@ from itertools import combinations
 import numpy as np
 import pytest
 
-from kactors.bench.comparison import RateComparison, Ratio, chance_of
+from kactors.bench.results.comparison import RateComparison, Ratio, chance_of
 
 SLOW = (100.0, 104.0, 98.0, 101.0)
 FAST = (120.0, 118.0, 125.0, 121.0)

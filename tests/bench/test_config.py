@@ -4,10 +4,10 @@ from pathlib import Path
 
 import pytest
 
-from kactors.bench.cases import OWN_CONFIG
-from kactors.bench.config import LabelFilter, read_config
 from kactors.bench.errors import BrokenConfig
-from kactors.bench.operations import (
+from kactors.bench.workloads.cases import OWN_CONFIG
+from kactors.bench.workloads.config import LabelFilter, read_config
+from kactors.bench.workloads.operations import (
     Barrier,
     Churn,
     CreateNamespaces,

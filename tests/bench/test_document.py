@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from kactors.bench.document import read_document
 from kactors.bench.errors import BrokenConfig
+from kactors.bench.workloads.document import read_document
 
 
 def test_every_value_knows_its_line() -> None:

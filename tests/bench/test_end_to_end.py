@@ -4,20 +4,20 @@ from pathlib import Path
 
 import pytest
 
-from kactors.bench.cases import CASES, workload_of
-from kactors.bench.config import Workload
-from kactors.bench.end_to_end import EndToEndRun
 from kactors.bench.errors import Stuck, WorkloadRefused
-from kactors.bench.invariants import violations
-from kactors.bench.operations import (
+from kactors.bench.modes.end_to_end import EndToEndRun
+from kactors.bench.progress import silent
+from kactors.bench.results.invariants import violations
+from kactors.bench.results.record import WorkloadRecord
+from kactors.bench.workloads.cases import CASES, workload_of
+from kactors.bench.workloads.config import Workload
+from kactors.bench.workloads.operations import (
     Churn,
     CreateNodes,
     CreatePods,
     Sleep,
 )
-from kactors.bench.progress import silent
-from kactors.bench.record import WorkloadRecord
-from kactors.bench.template import Template
+from kactors.bench.workloads.template import Template
 from tests.bench.objects import CHURNED, LARGE, check_whole, pod, with_barriers
 
 pytestmark = pytest.mark.slow

@@ -10,12 +10,12 @@ from pathlib import Path
 import pytest
 
 from kactors.api.times import parse_time
-from kactors.bench import process_usage
-from kactors.bench.adapting import PodAdapter
 from kactors.bench.errors import BenchError
-from kactors.bench.external import read_scheduler
+from kactors.bench.modes import process_usage
+from kactors.bench.modes.adapting import PodAdapter
+from kactors.bench.modes.external import read_scheduler
 from kactors.bench.traces.events import make_pod, pod_spec
-from kactors.bench.traces.external_replay import ExternalReplay
+from kactors.bench.traces.simulation.external_replay import ExternalReplay
 from tests.cli.test_bench import run
 
 pytestmark = pytest.mark.usefixtures("young_garbage_only")
@@ -252,7 +252,7 @@ def test_the_own_cpu_time_of_a_scheduler_is_without_its_start_and_the_simulation
 
 @pytest.mark.slow
 def test_a_scheduler_without_a_process_is_said_not_to_be_measured(monkeypatch):
-    monkeypatch.setattr("kactors.bench.traces.external_replay._traced_processes", set)
+    monkeypatch.setattr("kactors.bench.traces.simulation.external_replay._traced_processes", set)
 
     _, (theirs,) = replay("arrival,cpu\n0,1\n", "--nodes=1", f"--scheduler={POLLING}")
 

@@ -3,9 +3,9 @@
 import pytest
 
 from kactors.bench.errors import BrokenTemplate
-from kactors.bench.go_template import execution
-from kactors.bench.go_template.functions import FUNCTIONS
-from kactors.bench.go_template.syntax import parse
+from kactors.bench.workloads.go_template import execution
+from kactors.bench.workloads.go_template.functions import FUNCTIONS
+from kactors.bench.workloads.go_template.syntax import parse
 from kactors.runtime.random import stream
 
 DATA = {"n": 3, "f": 2.5, "s": "a b", "zero": 0, "list": ["x", "y"], "map": {"b": 2, "a": {"c": 1}}}

@@ -5,7 +5,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kactors.bench import WorkloadRecord, workload_of
-from kactors.bench.histogram import Histogram
+from kactors.bench.results.histogram import Histogram
 
 # Above the first bucket, which begins at 0.
 SECONDS = st.floats(2e-6, 100.0)

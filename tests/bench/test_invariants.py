@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from kactors.api.objects import Object
-from kactors.bench.invariants import (
+from kactors.bench.results.invariants import (
     lost,
     misplaced,
     needless_evictions,
@@ -13,7 +13,7 @@ from kactors.bench.invariants import (
     unscheduled,
     violations,
 )
-from kactors.bench.record import WorkloadRecord
+from kactors.bench.results.record import WorkloadRecord
 from tests.bench.objects import ZONE, node, pod, workload
 
 SPREAD: Sequence[Any] = [

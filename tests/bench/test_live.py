@@ -8,17 +8,17 @@ from types import SimpleNamespace
 
 import pytest
 
-from kactors.bench.cases import workload_of
 from kactors.bench.errors import BenchError
-from kactors.bench.live import run as live_run
-from kactors.bench.live.kubeconfig import Kubeconfig
-from kactors.bench.live.owned import LABEL
-from kactors.bench.live.processes import own_control_plane
-from kactors.bench.live.relay import Relay
-from kactors.bench.live.target import LiveTarget
-from kactors.bench.record import WorkloadRecord
+from kactors.bench.modes.live import run as live_run
+from kactors.bench.modes.live.kubeconfig import Kubeconfig
+from kactors.bench.modes.live.owned import LABEL
+from kactors.bench.modes.live.processes import own_control_plane
+from kactors.bench.modes.live.relay import Relay
+from kactors.bench.modes.live.target import LiveTarget
+from kactors.bench.results.record import WorkloadRecord
 from kactors.bench.run import run_workload
 from kactors.bench.settings import Settings
+from kactors.bench.workloads.cases import workload_of
 from kactors.cluster.live.data_directory import DataDirectory
 from kactors.operators.scripted.live import LiveApi
 from kactors.runtime import Event, current_host, open_nursery, sleep

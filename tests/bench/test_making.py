@@ -2,9 +2,9 @@
 
 from pathlib import Path
 
-from kactors.bench import making
-from kactors.bench.operations import CreateNamespaces, CreateNodes, CreatePods, NodeLabel
-from kactors.bench.template import Template
+from kactors.bench.workloads import making
+from kactors.bench.workloads.operations import CreateNamespaces, CreateNodes, CreatePods, NodeLabel
+from kactors.bench.workloads.template import Template
 
 
 def test_nodes_have_their_names_as_labels_and_room() -> None:

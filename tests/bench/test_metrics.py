@@ -7,10 +7,10 @@ import pytest
 
 from kactors.bench.command.workload_figures import _p99
 from kactors.bench.errors import BenchError
-from kactors.bench.external import ExternalScheduler
-from kactors.bench.histogram import Histogram
-from kactors.bench.live.metrics import histograms_between, parse_metrics
-from kactors.bench.record import Series
+from kactors.bench.modes.external import ExternalScheduler
+from kactors.bench.modes.live.metrics import histograms_between, parse_metrics
+from kactors.bench.results.histogram import Histogram
+from kactors.bench.results.record import Series
 
 KUBE_FLAGS = frozenset({"secure-port", "bind-address", "authorization-always-allow-paths"})
 VOLCANO_FLAGS = frozenset({"listen-address", "enable-metrics"})

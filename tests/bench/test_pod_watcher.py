@@ -4,10 +4,10 @@ from functools import partial
 from itertools import count
 
 from kactors.api.objects import Object
-from kactors.bench.pending_pods import PodWatcher
+from kactors.bench.modes.pending_pods import PodWatcher
 from kactors.bench.progress import silent
-from kactors.bench.record import WorkloadRecord
-from kactors.bench.throughput import Throughput
+from kactors.bench.results.record import WorkloadRecord
+from kactors.bench.results.throughput import Throughput
 from kactors.runtime import open_nursery, sim, sleep
 from tests.bench.objects import pod, workload
 

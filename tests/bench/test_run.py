@@ -4,11 +4,11 @@ import gc
 
 import pytest
 
-from kactors.bench.cases import workload_of
-from kactors.bench.operations import CreateNodes
 from kactors.bench.progress import silent
-from kactors.bench.record import WorkloadRecord
+from kactors.bench.results.record import WorkloadRecord
 from kactors.bench.run import METERS, frozen_heap, run_workload
+from kactors.bench.workloads.cases import workload_of
+from kactors.bench.workloads.operations import CreateNodes
 from tests.bench.objects import workload
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("young_garbage_only")]

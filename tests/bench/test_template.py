@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from kactors.bench.errors import BrokenConfig
-from kactors.bench.template import read_template
+from kactors.bench.workloads.template import read_template
 from tests.bench.objects import written
 
 HEAD = "kind: Pod\nmetadata:\n  name: "

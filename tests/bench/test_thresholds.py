@@ -3,7 +3,7 @@
 import pytest
 
 from kactors.bench.data_items import DataItem
-from kactors.bench.thresholds import ThresholdSelector, missed_thresholds
+from kactors.bench.workloads.thresholds import ThresholdSelector, missed_thresholds
 
 THROUGHPUT = DataItem(
     {"Average": 304.0, "Perc99": 500.0}, "pods/s", {"Name": "w", "Metric": "SchedulingThroughput"}

@@ -4,7 +4,7 @@ from collections.abc import Iterable
 
 import pytest
 
-from kactors.bench.throughput import Throughput
+from kactors.bench.results.throughput import Throughput
 
 SECOND = 1_000_000_000
 

@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner, Result
 
-from kactors.bench.record import WorkloadRecord
-from kactors.bench.throughput import Throughput
+from kactors.bench.results.record import WorkloadRecord
+from kactors.bench.results.throughput import Throughput
 from kactors.cli.main import main
 from tests.bench.objects import written
 
@@ -264,7 +264,7 @@ def test_a_dumped_cluster_with_a_plugin_of_ones_own(
     monkeypatch.syspath_prepend(tmp_path)
     seen: list[WorkloadRecord] = []
     monkeypatch.setattr(
-        "kactors.bench.record.WorkloadRecord",
+        "kactors.bench.results.record.WorkloadRecord",
         lambda *parts: seen.append(WorkloadRecord(*parts)) or seen[-1],
     )
 

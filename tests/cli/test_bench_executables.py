@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from kactors.bench.histogram import Histogram
-from kactors.bench.record import ALGORITHM_LATENCY, SchedulerUsage
-from kactors.bench.throughput import Throughput
+from kactors.bench.results.histogram import Histogram
+from kactors.bench.results.record import ALGORITHM_LATENCY, SchedulerUsage
+from kactors.bench.results.throughput import Throughput
 from tests.cli.test_bench import run
 
 pytestmark = pytest.mark.usefixtures("young_garbage_only")

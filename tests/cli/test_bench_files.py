@@ -5,8 +5,8 @@ import pstats
 
 import pytest
 
-from kactors.bench.config import read_config
-from kactors.bench.making import pods
+from kactors.bench.workloads.config import read_config
+from kactors.bench.workloads.making import pods
 from tests.cli.test_bench import run
 
 pytestmark = pytest.mark.usefixtures("young_garbage_only")

@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from kactors.bench import GPU_MILLI, Policy, Settings, load_trace
-from kactors.bench.traces.player import Player
+from kactors.bench.traces.simulation.player import Player
 from kactors.scheduler.config import SchedulerConfig
 from tests.bench.traces.helpers import NODE
 from tests.cli.test_bench import run

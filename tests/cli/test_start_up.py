@@ -6,8 +6,8 @@ import sys
 import pytest
 from click.testing import CliRunner
 
-from kactors.bench.cases import CASES
 from kactors.bench.run import METERS
+from kactors.bench.workloads.cases import CASES
 from kactors.cli import bench, etcdctl_keys
 from kactors.cli.main import COMMANDS, main
 from kactors.etcd.messages import SortTarget

@@ -4,10 +4,10 @@ import pytest
 
 from kactors.api.dumps.dump import Dump
 from kactors.api.formats import FORMATS
-from kactors.bench.cases import workload_of
 from kactors.bench.traces import cells
 from kactors.bench.traces.events import Notes
-from kactors.bench.traces.loading import read_events
+from kactors.bench.traces.readers.loading import read_events
+from kactors.bench.workloads.cases import workload_of
 from kactors.cluster.topology import NodePool, Topology
 from kactors.errors import KactorsError
 from kactors.resilience.inputs.intake import take_in

@@ -112,8 +112,8 @@ class BenchOptions:
         Raises:
             BenchError: the configuration is invalid, or a plugin cannot be imported.
         """
-        from kactors.bench.config import ignored_settings, read_scheduler_config
         from kactors.bench.settings import Settings, load_plugin
+        from kactors.bench.workloads.config import ignored_settings, read_scheduler_config
 
         file = self.scheduler_config
         return Settings(
@@ -134,7 +134,7 @@ class BenchOptions:
         Raises:
             BenchError: the baseline lacks it, or there are too few rounds.
         """
-        from kactors.bench.comparison import ROUNDS_ENOUGH, can_differ
+        from kactors.bench.results.comparison import ROUNDS_ENOUGH, can_differ
 
         if self.fail_on_regression and not before:
             raise BenchError(f"the baseline has no results for {name}: record it again")

@@ -6,12 +6,12 @@ from math import log10
 from typing import Final
 
 from kactors.bench.command import workload_figures as figures
-from kactors.bench.comparison import RateComparison, Ratio
-from kactors.bench.histogram import PERCENTILES, Histogram
-from kactors.bench.plugin_times import PluginTimes
-from kactors.bench.record import CPU_PER_POD, WorkloadRecord
-from kactors.bench.rounds import Earlier, Rounds
-from kactors.bench.throughput import Throughput
+from kactors.bench.results.comparison import RateComparison, Ratio
+from kactors.bench.results.histogram import PERCENTILES, Histogram
+from kactors.bench.results.plugin_times import PluginTimes
+from kactors.bench.results.record import CPU_PER_POD, WorkloadRecord
+from kactors.bench.results.rounds import Earlier, Rounds
+from kactors.bench.results.throughput import Throughput
 from kactors.scenario.report.charts import columns
 from kactors.scenario.report.markup import WIDTH, heading, key, plot, rect, row, table, tag, text_at
 from kactors.scenario.report.style import CAMPAIGN_PAGE, STYLE

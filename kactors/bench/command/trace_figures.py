@@ -9,10 +9,10 @@ from statistics import fmean, stdev
 from typing import Final, NamedTuple
 
 from kactors.bench.traces.cells import is_in_bytes
-from kactors.bench.traces.comparing import EXECUTABLE_COST, Comparison, Result
 from kactors.bench.traces.events import SECOND
-from kactors.bench.traces.meter import PodRecord
-from kactors.bench.traces.summaries import PERCENTILES
+from kactors.bench.traces.results.comparing import EXECUTABLE_COST, Comparison, Result
+from kactors.bench.traces.results.meter import PodRecord
+from kactors.bench.traces.results.summaries import PERCENTILES
 
 #: Tables show this many priorities, the highest ones; JSON and CSV have all.
 _PRIORITIES_SHOWN: Final = 8

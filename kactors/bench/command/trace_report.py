@@ -15,7 +15,7 @@ from kactors.bench.command.trace_figures import (
     remarks,
     workload_text,
 )
-from kactors.bench.traces.comparing import Comparison
+from kactors.bench.traces.results.comparing import Comparison
 from kactors.scenario.report.markup import WIDTH, heading, key, path, plot, row, tag, text_at
 from kactors.scenario.report.style import CAMPAIGN_PAGE, STYLE
 

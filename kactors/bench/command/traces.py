@@ -18,10 +18,10 @@ from kactors.safe_output import write_json, write_text
 
 if TYPE_CHECKING:
     from kactors.api.objects import Object
-    from kactors.bench.traces.comparing import Comparison, Contender
     from kactors.bench.traces.events import Trace
     from kactors.bench.traces.inflation import Inflation
-    from kactors.bench.traces.policies import Policy
+    from kactors.bench.traces.results.comparing import Comparison, Contender
+    from kactors.bench.traces.simulation.policies import Policy
 
 
 def compare_on_trace(options: BenchOptions) -> bool:
@@ -31,9 +31,9 @@ def compare_on_trace(options: BenchOptions) -> bool:
         BenchError: the trace, a policy or the baseline is invalid.
     """
     from kactors.bench.command.trace_figures import PodTable, as_text
-    from kactors.bench.traces.comparing import Comparison, earlier_rounds, read_baseline
     from kactors.bench.traces.gpu_sharing import share_gpus
-    from kactors.bench.traces.policies import Policy, parts_without_effect, read_policies
+    from kactors.bench.traces.results.comparing import Comparison, earlier_rounds, read_baseline
+    from kactors.bench.traces.simulation.policies import Policy, parts_without_effect, read_policies
 
     has_ours = options.policies or options.plugins or not options.schedulers
     policies = read_policies(options.policies, options.settings(), options.ties) if has_ours else []
@@ -106,7 +106,7 @@ def _with_executables(policies: Sequence[Policy], options: BenchOptions) -> list
     """Return the policies, followed by the executables of --scheduler."""
     if not options.schedulers:
         return list(policies)
-    from kactors.bench.traces.external_replay import ExternalContender
+    from kactors.bench.traces.simulation.external_replay import ExternalContender
 
     schedulers = external_schedulers(options)
     for scheduler in schedulers if policies and options.kubernetes is None else ():
@@ -145,7 +145,7 @@ def _write_files(comparison: Comparison, options: BenchOptions) -> None:
 
 @contextmanager
 def _open_trace(options: BenchOptions) -> Iterator[Trace]:
-    from kactors.bench.traces.loading import load_trace
+    from kactors.bench.traces.readers.loading import load_trace
 
     if options.generate is not None:
         yield _generated_trace(options, options.generate)
@@ -173,7 +173,7 @@ def _generated_trace(options: BenchOptions, description: str) -> Trace:
     """Return a generated workload, on the nodes of the files and options."""
     from kactors.bench.traces.events import NodeChange, Notes, initial_nodes
     from kactors.bench.traces.generator import generate
-    from kactors.bench.traces.loading import read_events
+    from kactors.bench.traces.readers.loading import read_events
 
     if options.speedup is not None or options.priorities:
         raise BenchError("--speedup and --priority are for files: set rate= and priority=")
@@ -221,7 +221,7 @@ def _nodes(options: BenchOptions, count: int | None) -> list[Object]:
 def _dumped_nodes(file: Path, options: BenchOptions) -> list[Object]:
     from kactors.api.dumps.dump import read_dump
     from kactors.api.dumps.errors import BadDump
-    from kactors.bench.traces.objects import replayed_node
+    from kactors.bench.traces.readers.objects import replayed_node
 
     try:
         dump = read_dump(file)

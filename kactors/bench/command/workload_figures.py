@@ -6,9 +6,9 @@ from math import inf
 from statistics import fmean, stdev
 from typing import Final, NamedTuple
 
-from kactors.bench.comparison import PAIRS_ENOUGH, Ratio
-from kactors.bench.histogram import Histogram
-from kactors.bench.record import (
+from kactors.bench.results.comparison import PAIRS_ENOUGH, Ratio
+from kactors.bench.results.histogram import Histogram
+from kactors.bench.results.record import (
     ALGORITHM_LATENCY,
     ATTEMPT_LATENCY,
     CONTROL_PLANE,
@@ -18,8 +18,8 @@ from kactors.bench.record import (
     Series,
     WorkloadRecord,
 )
-from kactors.bench.rounds import Earlier, Rounds
-from kactors.bench.thresholds import ALGORITHM, threshold_of
+from kactors.bench.results.rounds import Earlier, Rounds
+from kactors.bench.workloads.thresholds import ALGORITHM, threshold_of
 
 _OVER: Final = "beyond its buckets"
 _TIME_UNITS: Final = ((1.0, " s"), (1e-3, " ms"), (1e-6, " µs"))

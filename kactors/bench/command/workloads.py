@@ -18,9 +18,9 @@ from kactors.safe_output import write_json, write_text
 if TYPE_CHECKING:
     from rich.table import Table
 
-    from kactors.bench.config import Workload, WorkloadEntry
-    from kactors.bench.rounds import Earlier, Rounds
+    from kactors.bench.results.rounds import Earlier, Rounds
     from kactors.bench.settings import Settings
+    from kactors.bench.workloads.config import Workload, WorkloadEntry
 
 #: Pipes and logs have 80 columns, in which a table has room for this many executables.
 _WIDTH: Final = 80
@@ -51,8 +51,8 @@ def measure_workloads(options: BenchOptions) -> bool:
     from kactors.bench.command.report import draw_report
     from kactors.bench.command.workload_figures import by_workload
     from kactors.bench.data_items import as_data_items
-    from kactors.bench.record import CPU_PER_POD, LIVE
-    from kactors.bench.rounds import Rounds, read_earlier
+    from kactors.bench.results.record import CPU_PER_POD, LIVE
+    from kactors.bench.results.rounds import Rounds, read_earlier
     from kactors.bench.settings import Settings
 
     chosen = _chosen_workloads(options)
@@ -126,7 +126,7 @@ def _chosen_workloads(options: BenchOptions) -> list[Workload]:
 
 def _setup(chosen: Sequence[Workload], options: BenchOptions) -> dict[str, object]:
     """Return what a baseline must have in common with this run, beyond the names of workloads."""
-    from kactors.bench.operations import CreateNodes, CreateObjects, CreatePods
+    from kactors.bench.workloads.operations import CreateNodes, CreateObjects, CreatePods
 
     setup: dict[str, object] = {"--masters": options.masters}
     for workload in chosen:
@@ -159,7 +159,7 @@ def _workload(dump: Path | None, case: str, nodes: int | None, pods: int) -> Wor
             the number of nodes are given.
     """
     from kactors.api.objects import field
-    from kactors.bench.cases import workload_of, workload_on
+    from kactors.bench.workloads.cases import workload_of, workload_on
 
     if dump is None:
         return workload_of(case, nodes or NODES, pods)
@@ -189,8 +189,8 @@ def _choose(
     Raises:
         BenchError: the file is invalid, or does not exist.
     """
-    from kactors.bench.config import LabelFilter, read_entries
     from kactors.bench.errors import NoWorkload
+    from kactors.bench.workloads.config import LabelFilter, read_entries
 
     known = read_entries(config)
     default = "" if name is not None or every else UPSTREAM_FILTER
@@ -221,7 +221,7 @@ def _listing(entries: Sequence[WorkloadEntry]) -> str:
 
 def _name_gates(chosen: Sequence[Workload], options: BenchOptions) -> None:
     """Warn of feature gates in the workloads that have no effect."""
-    from kactors.bench.gates import without_effect
+    from kactors.bench.workloads.gates import without_effect
 
     gates = dict.fromkeys(gate for workload in chosen for gate in without_effect(workload.gates))
     if gates:
@@ -236,8 +236,8 @@ def _run(
     keep: Callable[[_BenchResults], None] | None,
 ) -> _BenchResults:
     """Run all workloads until an interrupt; ``keep`` is called after each."""
-    from kactors.bench.record import WorkloadRecord
-    from kactors.bench.rounds import Rounds
+    from kactors.bench.results.record import WorkloadRecord
+    from kactors.bench.results.rounds import Rounds
     from kactors.bench.run import run_workload
 
     session, rounds = _BenchResults(), options.rounds

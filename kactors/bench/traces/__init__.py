@@ -1,5 +1,5 @@
 """Replay of workload traces in virtual time, to compare scheduling policies.
 
-`loading` and `generator` produce a `Trace`. A `Player` applies its events to a cluster and reports
-to a `Meter`; neither knows who schedules. `replay` connects them to our scheduler's core.
+`readers` and `generator` produce a `Trace`. A `Player` applies its events to a cluster and reports
+to a `Meter`; neither knows who schedules. `simulation` connects them to a scheduler.
 """

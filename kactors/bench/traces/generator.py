@@ -20,7 +20,7 @@ from kactors.bench.traces.events import (
     make_pod,
     pod_spec,
 )
-from kactors.bench.traces.loading import Census
+from kactors.bench.traces.readers.loading import Census
 from kactors.runtime.random import Random, stream
 
 Distribution = Callable[[Random], float]

@@ -3,8 +3,8 @@
 import textwrap
 
 from kactors.bench.traces.events import SECOND, PodArrival, make_node
-from kactors.bench.traces.loading import load_trace
-from kactors.bench.traces.policies import Policy
+from kactors.bench.traces.readers.loading import load_trace
+from kactors.bench.traces.simulation.policies import Policy
 from kactors.scheduler.requirements import requirements_of
 
 GIB = 2**30

@@ -6,8 +6,8 @@ import json
 import pytest
 
 from kactors.bench.traces.events import GPU, SECOND, NodeChange, TraceError, make_node
-from kactors.bench.traces.loading import load_trace
-from kactors.bench.traces.overview import overview
+from kactors.bench.traces.readers.loading import load_trace
+from kactors.bench.traces.results.overview import overview
 from kactors.runtime.random import stream
 from tests.bench.traces import samples
 from tests.bench.traces.helpers import GIB, read, replayed, written

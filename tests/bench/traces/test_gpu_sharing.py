@@ -20,11 +20,11 @@ from kactors.bench import (
     make_node,
     share_gpus,
 )
-from kactors.bench.config import read_scheduler_config
 from kactors.bench.errors import BenchError
-from kactors.bench.fragmentation import SharedGpus, fragmentation
 from kactors.bench.traces.events import GPU, NodeChange, PodArrival, gang_of
-from kactors.bench.traces.meter import Meter
+from kactors.bench.traces.results.fragmentation import SharedGpus, fragmentation
+from kactors.bench.traces.results.meter import Meter
+from kactors.bench.workloads.config import read_scheduler_config
 from kactors.cluster import ReservePlugin
 from kactors.scheduler.node_info import NodeFacts
 from tests.bench.traces.helpers import written

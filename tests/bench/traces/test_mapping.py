@@ -7,8 +7,8 @@ import textwrap
 import pytest
 
 from kactors.bench.traces.events import TraceError
-from kactors.bench.traces.loading import load_trace
-from kactors.bench.traces.overview import overview
+from kactors.bench.traces.readers.loading import load_trace
+from kactors.bench.traces.results.overview import overview
 from kactors.runtime.random import stream
 from tests.bench.traces.helpers import GIB, read, written
 from tests.bench.traces.samples import SAMPLES

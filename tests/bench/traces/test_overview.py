@@ -7,8 +7,8 @@ import pytest
 
 from kactors.bench.traces.events import SECOND, initial_nodes
 from kactors.bench.traces.generator import generate
-from kactors.bench.traces.loading import load_trace
-from kactors.bench.traces.overview import overview
+from kactors.bench.traces.readers.loading import load_trace
+from kactors.bench.traces.results.overview import overview
 from tests.bench.traces.helpers import GIB, NODE, written
 
 TRACE = """

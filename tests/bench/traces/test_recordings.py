@@ -6,8 +6,8 @@ import json
 import msgpack
 import pytest
 
-from kactors.bench.traces import recording
 from kactors.bench.traces.events import TraceError
+from kactors.bench.traces.readers import recording
 from kactors.runtime.random import stream
 from tests.bench.traces.helpers import read, replayed
 

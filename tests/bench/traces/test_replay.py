@@ -7,16 +7,16 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kactors.bench.fragmentation import fragmentation
 from kactors.bench.settings import Settings
 from kactors.bench.traces.events import SECOND, PodArrival, TraceError, initial_nodes, make_node
 from kactors.bench.traces.generator import generate
-from kactors.bench.traces.loading import load_trace
-from kactors.bench.traces.meter import Meter
-from kactors.bench.traces.player import Player
-from kactors.bench.traces.policies import Policy
-from kactors.bench.traces.replay import Replay, _deep_size
-from kactors.bench.traces.summaries import Curves, Sketch
+from kactors.bench.traces.readers.loading import load_trace
+from kactors.bench.traces.results.fragmentation import fragmentation
+from kactors.bench.traces.results.meter import Meter
+from kactors.bench.traces.results.summaries import Curves, Sketch
+from kactors.bench.traces.simulation.player import Player
+from kactors.bench.traces.simulation.policies import Policy
+from kactors.bench.traces.simulation.replay import Replay, _deep_size
 from kactors.scheduler.cache import Cache
 from kactors.scheduler.framework.plugin import (
     Code,

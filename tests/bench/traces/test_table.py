@@ -12,8 +12,8 @@ import pytest
 import zstandard
 
 from kactors.bench.traces.events import ROUNDED_UP, PodArrival, TraceError
-from kactors.bench.traces.loading import load_trace
-from kactors.bench.traces.spool import SortedRecords
+from kactors.bench.traces.readers.loading import load_trace
+from kactors.bench.traces.readers.spool import SortedRecords
 from kactors.runtime.random import stream
 from tests.bench.traces.helpers import NODE, read, replayed, written
 

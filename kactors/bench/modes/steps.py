@@ -1,0 +1,257 @@
+"""Carries out the operations of a workload against an API server, simulated or live.
+
+Pods are created by as many concurrent workers as upstream's, and are complete when a watch reports
+their nodes.
+
+Source: kubernetes test/integration/scheduler_perf/executor.go.
+"""
+
+from abc import ABC, abstractmethod
+from collections.abc import Awaitable, Callable, Iterable, Iterator
+from typing import Final
+
+from kactors.api.meta import key_of, labels_of, name_of, namespace_of
+from kactors.api.objects import Object
+from kactors.bench.clock import wall_ns
+from kactors.bench.errors import BenchError
+from kactors.bench.modes.cpu_profile import CpuProfile
+from kactors.bench.modes.pending_pods import Goal, PodWatcher
+from kactors.bench.progress import Progress
+from kactors.bench.results.record import WorkloadRecord
+from kactors.bench.results.throughput import Throughput
+from kactors.bench.workloads import making
+from kactors.bench.workloads.churning import Ticks
+from kactors.bench.workloads.config import Workload
+from kactors.bench.workloads.operations import (
+    AllocateClaims,
+    Barrier,
+    Churn,
+    CreateAny,
+    CreateDriver,
+    CreateNamespaces,
+    CreateNodes,
+    CreateObjects,
+    CreatePods,
+    DeletePods,
+    Operation,
+    Sleep,
+    StartCollecting,
+    StartProfile,
+    StopCollecting,
+    StopProfile,
+    UpdateAny,
+)
+from kactors.runtime import (
+    Nursery,
+    current_time_ns,
+    move_on_after,
+    open_nursery,
+    sleep,
+    sleep_forever,
+)
+
+#: The number of workers with which upstream creates pods.
+WORKERS: Final = 30
+_SETTLE: Final = 1.0
+#: Upstream counts the scheduled pods this often, in seconds.
+_POLL: Final = 1.0
+
+
+class Steps(ABC):
+    """One run of a workload; a subclass talks to the API server, and feeds ``_watcher``.
+
+    Args:
+        record: receives the results.
+        progress: called with the progress.
+    """
+
+    def __init__(self, record: WorkloadRecord, progress: Progress) -> None:
+        self._record = record
+        self._watcher = PodWatcher(record, progress, wall_ns)
+        self._began_cpu: float | None = None
+        self._namespaces: set[str] = set()
+        self._cpu_profile = CpuProfile()
+
+    @abstractmethod
+    async def _store(self, obj: Object) -> None:
+        """Create an object; a namespace may exist already."""
+
+    @abstractmethod
+    async def _remove(self, obj: Object) -> None:
+        """Delete an object at once, if it exists."""
+
+    @abstractmethod
+    def _pods_in(self, namespace: str) -> Iterable[Object]:
+        """Return the pods of a namespace, as far as they are known."""
+
+    @abstractmethod
+    async def _reach(self, goal: Goal) -> None:
+        """Wait until a goal is met, or raise `Stuck`."""
+
+    @abstractmethod
+    def _cpu_seconds(self) -> float:
+        """Return the CPU time that the control plane has used so far."""
+
+    @abstractmethod
+    async def _settle(self) -> None:
+        """Prepare for the measurement."""
+
+    @abstractmethod
+    async def _stop(self) -> None:
+        """Call `_record_cpu_time` when the scheduler has written its Events."""
+
+    async def _run_operations(self, nursery: Nursery) -> None:
+        """Execute all operations; those that go on meanwhile get tasks in the nursery."""
+        try:
+            for operation in self._record.workload.operations:
+                if isinstance(operation, Churn):
+                    await self._ensure_namespace(operation.namespace)
+                    nursery.start_soon(self._churn, operation)
+                elif isinstance(operation, DeletePods) and operation.goes_on:
+                    nursery.start_soon(self._delete_pods, operation)
+                else:
+                    await self._run_operation(operation)
+            await sleep(_SETTLE)  # until what was deleted last is seen to be gone
+            self._record.complete = True
+        finally:
+            self._cpu_profile.stop()
+
+    async def _run_operation(self, operation: Operation) -> None:
+        match operation:
+            case CreateNodes():
+                nodes = list(making.nodes(operation))
+                await concurrently(nodes, self._store)
+                storage = (making.storage_node(operation, name_of(node)) for node in nodes)
+                await concurrently((part for part in storage if part), self._store)
+            case CreateNamespaces():
+                await concurrently(making.namespaces(operation), self._store)
+            case CreatePods():
+                await self._create_pods(operation)
+            case Barrier():
+                await self._wait(operation)
+            case Sleep(seconds=seconds):
+                await sleep(seconds)
+            case CreateObjects(objects=objects):
+                for first in (True, False):  # pods come when everything else is there
+                    batch = (obj for obj in objects if (obj["kind"] != "Pod") is first)
+                    await concurrently(batch, self._create)
+            case CreateAny():
+                await concurrently(making.any_objects(operation), self._create)
+            case DeletePods():
+                await self._delete_pods(operation)
+            case StartCollecting():
+                await self._start_collecting()
+            case StopCollecting():
+                await self._stop()
+            case StartProfile() | StopProfile():
+                self._cpu_profile.switch(operation)
+
+    async def _delete_pods(self, operation: DeletePods) -> None:
+        selector = operation.selector
+        for pod in list(self._pods_in(operation.namespace)):
+            if selector is None or selector.matches(labels_of(pod)):
+                self._record.deleted += 1
+                await self._remove(pod)
+                if operation.per_second:
+                    await sleep(1 / operation.per_second)
+
+    async def _start_collecting(self) -> None:
+        await self._settle()
+        self._watcher.collected = self._record.workload.collected
+        self._began_cpu = self._cpu_seconds()
+        self._record.throughput = Throughput(wall_ns())
+
+    def _record_cpu_time(self, ended: float) -> None:
+        if self._began_cpu is not None:
+            self._record.cpu_seconds = ended - self._began_cpu
+            self._began_cpu = self._watcher.collected = None
+
+    async def _create_pods(self, operation: CreatePods) -> None:
+        await self._ensure_namespace(operation.namespace)
+        pods = list(making.pods(operation))
+        if operation.measured:
+            await self._start_collecting()
+        try:
+            await concurrently(pods, self._create_pod)
+            await self._wait(operation)
+            if not operation.goes_on:
+                with move_on_after(_POLL):
+                    await self._watcher.wait((operation.namespace,))
+                self._watcher.warn_if_pending(operation, [key_of(pod) for pod in pods])
+            if operation.measured:
+                await self._stop()
+        finally:
+            if operation.measured:
+                self._record_cpu_time(self._cpu_seconds())
+
+    async def _create(self, obj: Object) -> None:
+        """Create an object; for a pod, create its namespace first."""
+        if obj["kind"] == "Pod":
+            await self._ensure_namespace(namespace_of(obj))
+            await self._create_pod(obj)
+        else:
+            await self._store(obj)
+
+    async def _create_pod(self, pod: Object) -> None:
+        self._watcher.created(key_of(pod), namespace_of(pod), labels_of(pod))
+        await self._store(pod)
+
+    async def _ensure_namespace(self, name: str) -> None:
+        if name not in self._namespaces:
+            self._namespaces.add(name)
+            await self._store(making.namespace(name))
+
+    async def _wait(self, operation: Barrier | CreatePods) -> None:
+        for goal in self._watcher.goals(operation):
+            await self._reach(goal)
+
+    async def _churn(self, churn: Churn) -> None:
+        """Create and delete the churn's objects at every tick."""
+        ticks = Ticks(churn, current_time_ns())
+        while ticks.next_ns is not None:
+            await sleep(max(ticks.next_ns - current_time_ns(), 0) / 1e9)
+            for created, obj in ticks.due(current_time_ns()):
+                if created and obj["kind"] == "Pod":
+                    await self._create_pod(obj)
+                elif created:
+                    await self._store(obj)
+                else:
+                    await self._remove(obj)
+        await sleep_forever()
+
+
+def check_controllers(workload: Workload, place: str) -> None:
+    """Check that a workload does not require missing controllers.
+
+    Args:
+        place: where they are missing, such as ``end to end``.
+
+    Raises:
+        BenchError: the combination is impossible; the message contains an alternative.
+    """
+    for operation in workload.operations:
+        needs = isinstance(operation, AllocateClaims | CreateDriver | UpdateAny) or (
+            isinstance(operation, CreatePods)
+            and (operation.claim is not None or operation.seconds > 0)
+        )
+        if needs:
+            raise BenchError(
+                f"{workload.title}: {type(operation).__name__} needs ResourceClaims, devices or "
+                f"changes, for which there are no controllers {place}: measure it with --meter "
+                "algorithm"
+            )
+
+
+async def concurrently(
+    objects: Iterable[Object], work: Callable[[Object], Awaitable[None]]
+) -> None:
+    """Call a function for each object, with as many workers as upstream has."""
+    left: Iterator[Object] = iter(objects)
+
+    async def worker() -> None:
+        for obj in left:
+            await work(obj)
+
+    async with open_nursery() as nursery:
+        for _ in range(WORKERS):
+            nursery.start_soon(worker)

@@ -1,0 +1,1 @@
+"""The results of workloads: measurements, their checks, and the comparison of runs."""

@@ -1,0 +1,170 @@
+"""Reads the files of one trace, whose formats are recognized by their content."""
+
+import io
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager
+from itertools import chain
+from pathlib import Path
+from typing import Any, Final
+
+from kactors.api.objects import Object
+from kactors.bench.traces.events import Event, Notes, TraceError
+from kactors.bench.traces.readers import google
+from kactors.bench.traces.readers.converters import Converter
+from kactors.bench.traces.readers.files import open_source
+from kactors.bench.traces.readers.formats import Formats, Match, built_in_layouts
+from kactors.bench.traces.readers.json_records import rows_of, title_of
+from kactors.bench.traces.readers.recording import Recording, is_recorded, json_values
+from kactors.bench.traces.readers.refusals import check_columns
+from kactors.bench.traces.readers.rows import Rows
+from kactors.bench.traces.readers.sacct import SacctConverter
+from kactors.bench.traces.readers.simkube import SimKubeTrace, is_packed_trace, unpacked_parts
+from kactors.bench.traces.readers.swf import SwfConverter
+from kactors.bench.traces.readers.table import Table
+
+_CONVERTERS: Final[dict[str, type[Converter]]] = {
+    "": Converter,
+    "swf": SwfConverter,
+    "sacct": SacctConverter,
+    "tasks-2011": google.Tasks2011,
+    "tasks-2019": google.Tasks2019,
+    "machines-2011": google.Machines2011,
+    "machines-2019": google.Machines2019,
+}
+_BINARY: Final = {b"PAR1": "Parquet", b"SQLite format 3": "SQLite", b"ARROW1": "Arrow"}
+
+
+class Reading(ExitStack):
+    """Converts files to events, in any order. Its methods raise `TraceError`.
+
+    Args:
+        priorities: the priorities for names in the priority column, in lowercase.
+    """
+
+    def __init__(self, formats: Formats, priorities: Mapping[str, int]) -> None:
+        super().__init__()
+        self._formats = formats
+        self._priorities = priorities
+        self._converters: dict[str | int, tuple[str, Converter, Rows]] = {}
+        self._tables = 0
+
+    def events(self, file: Path, notes: Notes) -> Iterator[Event]:
+        """Yield the events of a file, except for those that depend on other files."""
+        with open_source(file) as source:
+            name = str(file)
+            start = source.head.decode(source.encoding, "replace").lstrip()
+            for magic, kind in _BINARY.items():
+                if source.head.startswith(magic):
+                    raise TraceError(f"{file}: this is a file of {kind}: export its table as CSV")
+            if is_packed_trace(source.head):
+                self._formats.accept("simkube")
+                parts = unpacked_parts(io.BufferedReader(source))
+                yield from SimKubeTrace(name, notes).events(parts)
+            elif not start:
+                raise TraceError(f"{file}: the file is empty")
+            elif start.startswith(("{", "[")):
+                yield from self._of_json(json_values(source.text(), name, notes), name, notes)
+            elif start.startswith(("apiVersion:", "---")):
+                raise TraceError(
+                    f"{file}: this is YAML: record with `-o json`, or give a dump with --cluster"
+                )
+            else:
+                table = Table(source.text(), name, notes, self._formats)
+                yield from self._of_table(table, name, notes)
+
+    def rest(self) -> Iterator[Event]:
+        """Yield the events that are known only after the last file."""
+        if unused := self._formats.unused():
+            raise TraceError(f"{unused[0]}: correct the option, or leave it out")
+        for file, converter, rows in self._converters.values():
+            with _located(file):
+                for row in converter.rest():
+                    yield from rows.events(row, 0)
+
+    def has_priority(self, name: str) -> bool:
+        """Return whether a row so far has had a priority with this name."""
+        return any(name.lower() in rows.priority_names for *_, rows in self._converters.values())
+
+    def spare_nodes(self) -> list[Object]:
+        """Return the nodes of the first file that describes its machine in passing."""
+        for file, converter, _ in self._converters.values():
+            with _located(file):
+                if nodes := list(converter.spare_nodes()):
+                    return nodes
+        return []
+
+    def _converter(
+        self, match: Match, head: Sequence[str], file: str, notes: Notes, rows: Rows
+    ) -> Converter:
+        names, layout = match
+        self._formats.accept(layout.family, match)
+        notes.format = layout.title
+        kind = _CONVERTERS[layout.converter]
+        key = layout.title if kind.SPANS_FILES else self._tables
+        self._tables += 1
+        if key not in self._converters:
+            self._converters[key] = file, kind(names, head, notes, self), rows
+        converter = self._converters[key][1]
+        converter.notes = notes
+        return converter
+
+    def _of_table(self, table: Table, file: str, notes: Notes) -> Iterator[Event]:
+        layout, first_line = table.layout, table.line
+        rows = Rows(
+            layout,
+            notes,
+            self._priorities,
+            self._tables,
+            decimal_comma=table.decimal_comma,
+            day_first=table.day_first,
+        )
+        try:
+            converter = self._converter((table.names, layout), table.head, file, notes, rows)
+            if ignored := check_columns(table.names, layout):
+                notes.add(f"these columns are ignored: {', '.join(ignored)}")
+            for given in table:
+                for row in converter.rows(given, table.line):
+                    yield from rows.events(row, table.line)
+            table.line = first_line
+            rows.finish()
+        except ValueError as problem:
+            raise TraceError(f"{file}:{table.line}: {problem}") from None
+
+    def _of_json(
+        self, values: Iterator[tuple[int, Any]], file: str, notes: Notes
+    ) -> Iterator[Event]:
+        line, first = next(values, (0, None))
+        if not line:
+            raise TraceError(f"{file}:1: the first JSON value is invalid or cut off")
+        values = chain([(line, first)], values)
+        if isinstance(first, dict) and "events" in first and first.keys() & {"version", "config"}:
+            self._formats.accept("simkube")
+            parts = sorted(first.items(), key=lambda part: part[0] == "events")
+            yield from SimKubeTrace(file, notes).events(parts)
+            return
+        if is_recorded(first):
+            self._formats.accept("kubectl")
+            yield from Recording(file, notes).events(values)
+            return
+        try:
+            title = title_of(first[0] if isinstance(first, list) else first)
+            layout = built_in_layouts()[title]
+            match = self._formats.adapted(layout, [*layout.used()])
+            rows = Rows(match[1], notes, self._priorities, self._tables)
+            converter = self._converter(match, (), file, notes, rows)
+            for line, value in values:
+                is_list = isinstance(value, list)
+                for item in value if is_list else [value]:
+                    for given in rows_of(item, title, notes):
+                        for row in converter.rows(given, 0 if is_list else line):
+                            yield from rows.events(row, 0 if is_list else line)
+        except ValueError as problem:
+            raise TraceError(f"{file}:{line}: {problem}") from None
+
+
+@contextmanager
+def _located(file: str) -> Iterator[None]:
+    try:
+        yield
+    except ValueError as problem:
+        raise TraceError(f"{file}: {problem}") from None

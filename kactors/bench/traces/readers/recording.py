@@ -1,0 +1,230 @@
+"""Reads recordings of ``kubectl get pods --watch -o json``, and of the same for nodes.
+
+A recording has the states of objects, but not the times of the events. So times come from the
+objects: a pod arrives at its creation, and runs as long as it did between its binding and its end.
+"""
+
+import json
+import re
+from collections.abc import Iterator
+from typing import IO, Any, Final
+
+import attrs
+
+from kactors.api.objects import Object, field
+from kactors.api.times import parse_time
+from kactors.bench.traces.events import (
+    SECOND,
+    START,
+    Event,
+    NodeChange,
+    Notes,
+    PodArrival,
+    TraceError,
+)
+from kactors.bench.traces.readers.objects import (
+    MALFORMED,
+    belongs_to_node,
+    cause_of,
+    replayed_node,
+    replayed_pod,
+)
+from kactors.bench.traces.readers.refusals import KNOWN_FORMATS
+from kactors.errors import KactorsError
+
+_CHUNK: Final = 1 << 20
+_SPACE: Final = re.compile(r"[\s\ufeff]*")
+#: The rest of a text after an error, if the text is only cut off: no further line follows.
+_LAST_LINE: Final = re.compile(r"[^\n]*\s*")
+#: Pods that have ended are remembered this long, in pods, to recognize their last states.
+_ENDED_MAX: Final = 100_000
+
+
+def json_values(stream: IO[str], file: str, notes: Notes) -> Iterator[tuple[int, Any]]:
+    """Yield the JSON values that follow each other in a text, each with its line.
+
+    Raises:
+        TraceError: the text is not JSON.
+    """
+    decoder, text, position, line, ended = json.JSONDecoder(), "", 0, 1, False
+    while True:
+        start = _SPACE.match(text, position).end()  # type: ignore[union-attr] # it always matches
+        line += text.count("\n", position, start)
+        position = start
+        if ended and position == len(text):
+            return
+        try:
+            value, end = decoder.raw_decode(text, position)
+        except RecursionError:
+            raise TraceError(f"{file}:{line}: this value is nested too deeply") from None
+        except ValueError as problem:
+            at = getattr(problem, "pos", position)
+            # A line that is complete was not cut off by Ctrl-C.
+            is_whole_line = text.endswith("\n") and text[at:].strip()
+            if is_whole_line or not _LAST_LINE.fullmatch(text, at):
+                where = line + text.count("\n", position, at)
+                raise TraceError(
+                    f"{file}:{where}: this is not JSON: {getattr(problem, 'msg', problem)}: remove "
+                    "what does not belong to it"
+                ) from None
+            if ended:
+                notes.add("the last object is cut off, and was ignored", line)
+                return
+            more = stream.read(max(_CHUNK, len(text) - position))
+            text, position, ended = text[position:] + more, 0, not more
+            continue
+        yield line, value
+        line += text.count("\n", position, end)
+        position = end
+
+
+def is_recorded(value: Any) -> bool:
+    """Return whether a JSON value is a Kubernetes object, a watch event, or a list of them."""
+    if isinstance(value, list):
+        return not value or (isinstance(value[0], dict) and is_recorded(value[0]))
+    keys = value.keys() if isinstance(value, dict) else set()
+    return bool(keys & {"kind", "apiVersion"} or keys >= {"type", "object"} or "items" in keys)
+
+
+@attrs.define
+class _Pod:
+    """A pod of the recording that has not ended yet."""
+
+    replayed: Object
+    created_ns: int
+    scheduled_ns: int | None = None
+
+    def arrival(self, end_ns: int | None) -> PodArrival:
+        if end_ns is None:
+            return PodArrival(self.created_ns, self.replayed)
+        if self.scheduled_ns is None:
+            return PodArrival(
+                self.created_ns, self.replayed, None, max(end_ns - self.created_ns, 0)
+            )
+        return PodArrival(self.created_ns, self.replayed, max(end_ns - self.scheduled_ns, 0))
+
+
+class Recording:
+    """Converts the states of objects in one file to events."""
+
+    def __init__(self, file: str, notes: Notes) -> None:
+        self._file = file
+        self._notes = notes
+        notes.format = "a recording of kubectl"
+        self._pods: dict[str, _Pod] = {}
+        self._ended: dict[str, None] = {}
+        self._nodes: dict[str, Object] = {}
+        self._latest_ns = 0
+
+    def events(self, values: Iterator[tuple[int, Any]]) -> Iterator[Event]:
+        """Yield the events, each pod's when it has ended.
+
+        Raises:
+            TraceError: a value is no valid object or watch event.
+        """
+        for line, value in values:
+            try:
+                yield from self._of_value(value, line)
+            except (KactorsError, *MALFORMED) as problem:
+                raise TraceError(
+                    f"{self._file}:{line}: this is not a valid Kubernetes object or watch event: "
+                    f"{cause_of(problem)}. {KNOWN_FORMATS}"
+                ) from problem
+        for pod in self._pods.values():
+            self._notes.add("a pod has not ended in the recording, and runs until the end")
+            yield pod.arrival(None)
+
+    def _of_value(self, value: Any, line: int, kind: str = "") -> Iterator[Event]:
+        if isinstance(value, list) or "items" in value:
+            listed = "" if isinstance(value, list) else value.get("kind", "").removesuffix("List")
+            for item in value if isinstance(value, list) else value["items"] or ():
+                yield from self._of_value(item, line, listed)
+            return
+        deleted = value.get("type") == "DELETED"
+        obj = value["object"] if "object" in value and "type" in value else value
+        kind = obj.get("kind") or kind or obj["kind"]
+        if value.get("type") == "BOOKMARK":
+            return
+        if kind == "Pod":
+            yield from self._of_pod(obj, line, deleted=deleted)
+        elif kind == "Node":
+            yield from self._of_node(obj, deleted=deleted)
+        else:
+            self._notes.add(f"an object of the kind {kind} was ignored", line)
+
+    def _time(self, text: str | None) -> int | None:
+        """Parse a time; the latest one stands for the present of the recording."""
+        if not text:
+            return None
+        time_ns = parse_time(text)
+        if not 0 < time_ns < -START:
+            return None  # containers that were never started have the year 1970, or 1
+        self._latest_ns = max(self._latest_ns, time_ns)
+        return time_ns
+
+    def _of_pod(self, obj: Object, line: int, *, deleted: bool) -> Iterator[PodArrival]:
+        metadata, status = obj["metadata"], obj.get("status") or {}
+        created = metadata.get("creationTimestamp")
+        key = metadata.get("uid") or f"{metadata.get('namespace')}/{metadata['name']}/{created}"
+        if key in self._ended:
+            return
+        if belongs_to_node(obj):
+            self._notes.add("a static pod or a DaemonSet's was ignored", line)
+            self._remember(key)
+            return
+        if key not in self._pods:
+            created_ns = self._time(created)
+            if created_ns is None:
+                raise ValueError("the pod has no creationTimestamp")
+            self._pods[key] = _Pod(replayed_pod(obj, self._notes, line), created_ns)
+        pod = self._pods[key]
+        changes = {
+            condition.get("type"): self._time(condition.get("lastTransitionTime"))
+            for condition in status.get("conditions") or ()
+        }
+        if pod.scheduled_ns is None and obj["spec"].get("nodeName"):
+            started_ns = self._time(status.get("startTime"))
+            pod.scheduled_ns = changes.get("PodScheduled") or started_ns or pod.created_ns
+        end_ns = self._end(obj, deleted=deleted)
+        if end_ns is not None:
+            self._remember(key)
+            yield self._pods.pop(key).arrival(end_ns)
+
+    def _end(self, obj: Object, *, deleted: bool) -> int | None:
+        """Return when a pod has ended, or when its deletion was requested; None if it lives."""
+        metadata, status = obj["metadata"], obj.get("status") or {}
+        if status.get("phase") in {"Succeeded", "Failed"}:
+            ends = (
+                self._time(field(container, "state", "terminated", "finishedAt"))
+                for container in status.get("containerStatuses") or ()
+            )
+            return max(filter(None, ends), default=self._latest_ns)
+        if metadata.get("deletionTimestamp"):
+            # Without --output-watch-events nothing else shows a deletion.
+            grace_ns = int(metadata.get("deletionGracePeriodSeconds") or 0) * SECOND
+            end_ns = min(parse_time(metadata["deletionTimestamp"]) - grace_ns, -START)
+            self._latest_ns = max(self._latest_ns, end_ns)
+            return end_ns
+        return self._latest_ns if deleted else None
+
+    def _remember(self, key: str) -> None:
+        self._ended[key] = None
+        if len(self._ended) > 2 * _ENDED_MAX:
+            self._ended = dict.fromkeys([*self._ended][_ENDED_MAX:])
+
+    def _of_node(self, obj: Object, *, deleted: bool) -> Iterator[NodeChange]:
+        node = replayed_node(obj)
+        name = node["metadata"]["name"]
+        created_ns = self._time(obj["metadata"].get("creationTimestamp"))
+        for condition in field(obj, "status", "conditions", default=()):
+            self._time(condition.get("lastHeartbeatTime"))
+        known = self._nodes.pop(name, None)
+        if deleted:
+            if known is not None:
+                yield NodeChange(self._latest_ns, name, "remove")
+            return
+        self._nodes[name] = node
+        if known is None:
+            yield NodeChange(created_ns or START, name, "put", node)
+        elif known != node:
+            yield NodeChange(self._latest_ns, name, "put", node)

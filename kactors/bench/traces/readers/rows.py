@@ -1,0 +1,337 @@
+"""Converts the rows of a table to events, as its layout says."""
+
+import itertools
+import re
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from decimal import Decimal
+from fnmatch import fnmatchcase
+from functools import partial
+from math import ceil
+from typing import Final, TypeVar
+from unicodedata import normalize
+
+from kactors.api.objects import Object
+from kactors.bench.traces import cells
+from kactors.bench.traces.events import (
+    DIVISIBLE,
+    GPU,
+    GPU_MODEL,
+    ROUNDED_UP,
+    SECOND,
+    START,
+    WHOLE_GANG,
+    Amounts,
+    Event,
+    NodeChange,
+    Notes,
+    PodArrival,
+    make_node,
+    make_pod,
+    pod_spec,
+)
+from kactors.bench.traces.readers.converters import Row
+from kactors.bench.traces.readers.jobs import PODS_MAX, shares
+from kactors.bench.traces.readers.layouts import Layout, normal_name
+
+T = TypeVar("T")
+
+#: These cells say that there was a value, which is not known.
+_UNKNOWN: Final = frozenset({"nan", "na", "n/a", "#n/a"})
+_EMPTY: Final = _UNKNOWN | frozenset({"", "-", "null", "none", "<none>", "\\n"})
+#: The numbers that spreadsheets have for the days from 2009 to 2036, if they were seconds.
+_DAY_NUMBERS: Final = range(40_000 * SECOND, 50_000 * SECOND)
+_ACTIONS: Final = {
+    "add_node": "put",
+    "remove_node": "remove",
+    "cordon": "cordon",
+    "uncordon": "uncordon",
+}
+_PLAIN_CELL: Final = re.compile(r"[\w:-]*", re.ASCII)
+
+
+class Rows:
+    """Converts the rows of one table to events; methods raise `ValueError` for invalid ones.
+
+    Args:
+        priorities: the priorities for names in the priority column, in lowercase.
+        part: the number of the file in its trace, which keeps the names of gangs apart.
+        decimal_comma, day_first: how the file writes numbers and dates.
+
+    Attributes:
+        priority_names: the keys of ``priorities`` that rows have had.
+    """
+
+    def __init__(
+        self,
+        layout: Layout,
+        notes: Notes,
+        priorities: Mapping[str, int],
+        part: int,
+        *,
+        decimal_comma: bool = False,
+        day_first: bool | None = None,
+    ) -> None:
+        self._day_first = day_first
+        self._layout = layout
+        self._notes = notes
+        self._priorities = {**layout.priorities, **priorities}
+        self.priority_names: set[str] = set()
+        self._part = part
+        self._serials = itertools.count(1)
+        self._decimal_comma = decimal_comma
+        self._units = {field: column.unit for field, column in layout.columns.items()}
+        self._headers = {
+            field: " or ".join(column.names) for field, column in layout.columns.items()
+        }
+        self._resources = sorted(field for field in self._units if cells.resource_name(field))
+        self._per = {name: layout.columns[name].per for name in self._resources}
+        # An amount for each CPU belongs to whatever the CPUs belong to.
+        self._totals = [
+            name
+            for name, per in self._per.items()
+            if (self._per.get("cpu") if per == "cpu" else per) == "job"
+        ]
+        self._sources = [
+            (field, name, self._missing(name))
+            for field, column in layout.columns.items()
+            for name in reversed(column.names)
+        ]
+        self._has_dates: bool | None = None
+        self._day_numbers = True
+        self._has_pods = False
+        self._row: dict[str, str] = {}
+        self._line = 0
+
+    def _missing(self, name: str) -> frozenset[str]:
+        texts = [*self._layout.missing.get("*", ()), *self._layout.missing.get(name, ())]
+        return _EMPTY | {text + zeros for text in texts for zeros in ("", ".0", ".00", ",0", ",00")}
+
+    def finish(self) -> None:
+        """Report, after the last row, what concerns the whole table."""
+        if self._has_pods and not self._resources:
+            raise ValueError(
+                "no column holds a request, so no pod requests anything: name one, as in "
+                "--column cpu=COLUMN or --column gpu=COLUMN"
+            )
+        if self._has_pods and "arrival" not in self._units:
+            self._notes.add("there is no column 'arrival', so all pods arrive at once")
+        is_own = not self._layout.family
+        if is_own and "workers" in self._units and not all(self._per.values()):
+            self._notes.add("amounts count for each worker, unless they are marked with :per-job")
+        if self._day_numbers and self._has_dates is not None:
+            if not is_own:
+                raise ValueError(
+                    "a spreadsheet seems to have turned the dates into numbers: use the original"
+                )
+            self._notes.add(
+                "the times are read as seconds, but look like a spreadsheet's dates: if they are, "
+                "end the names of their columns with _days"
+            )
+
+    def events(self, row: Row, line: int) -> Iterable[Event]:
+        """Return the events of a row."""
+        for name, patterns in self._layout.skip.items():
+            for pattern in patterns:
+                if fnmatchcase(row.get(name, "").lower(), pattern):
+                    self._notes.add(f"a row whose {name} is {pattern} was ignored", line)
+                    return ()
+        self._line, self._row = line, {}
+        for field, name, missing in self._sources:
+            text = row.get(name, "")
+            if text.lower() not in missing:
+                self._row[field] = text
+            elif text.lower() in _UNKNOWN and field in {*self._resources, "duration", "priority"}:
+                self._notes.add(f"{text} in column {name} counts as empty", line)
+        for field in self._layout.require:
+            if field not in self._row:
+                self._notes.add(
+                    f"a row without {self._headers.get(field, field)} was ignored", line
+                )
+                return ()
+        for field, name, _ in self._sources:
+            is_marked = row.get(name, "").lower() not in _EMPTY  # as missing, by a value such as -1
+            if is_marked and field not in self._row and field in self._resources:
+                self._notes.add(f"{row[name]} in column {name} counts as no {field}", line)
+        event = normal_name(self._row["event"]) if "event" in self._row else ""
+        if event in _ACTIONS or (self._layout.nodes and not event):
+            return self._nodes(_ACTIONS.get(event, "put"))
+        if event not in {"", "pod"}:
+            known = ", ".join(name.replace("_", "-") for name in _ACTIONS)
+            raise ValueError(f"the event {self._row['event']!r} is unknown: write pod, {known}")
+        return self._pods()
+
+    def _read(self, field: str, parse: Callable[[str], T]) -> T | None:
+        text = self._row.get(field)
+        try:
+            return None if text is None else parse(text)
+        except ValueError as problem:
+            raise ValueError(f"column {self._headers[field]}: {problem}") from None
+
+    def _numeric(self, field: str, parse: Callable[[str], T]) -> T | None:
+        """Read a cell that a spreadsheet may have formatted as a number."""
+        if field not in self._row:
+            return None
+
+        def parse_plain(text: str) -> T:
+            if not _PLAIN_CELL.fullmatch(text):
+                text = normalize("NFKC", text).removeprefix("'").replace("\u2212", "-")
+                text = cells.plain_number(text, decimal_comma=self._decimal_comma)
+            return parse(text)
+
+        return self._read(field, parse_plain)
+
+    def _moment(self, field: str) -> int | None:
+        def parse(text: str) -> int:
+            if self._day_first is not None:
+                text = cells.year_first(text, day_first=self._day_first)
+            at_ns = cells.moment(text, self._units[field] or SECOND)
+            is_date = cells.is_date(text)
+            if self._has_dates not in {None, is_date}:
+                raise ValueError(f"{text!r}: write all times as dates, or none")
+            self._has_dates = is_date
+            self._day_numbers &= at_ns in _DAY_NUMBERS and self._units[field] is None
+            return at_ns
+
+        return self._numeric(field, parse)
+
+    def _count(self, field: str) -> int | None:
+        return self._numeric(field, lambda text: cells.integer(text, 0, PODS_MAX))
+
+    def _amount(self, resource: str, text: str) -> Decimal:
+        # A cell that repeats the unit in its column's name has the column's unit, which for a name
+        # such as mem_GB may be GiB.
+        unit, suffix = self._units[resource], self._headers[resource].rpartition("_")[2].lower()
+        if unit is not None and suffix in cells.BYTE_UNITS and text.lower().endswith(suffix):
+            text = text[: -len(suffix)]
+        return cells.amount(text, resource, unit)
+
+    def _exact_amounts(self) -> dict[str, Decimal]:
+        amounts = {}
+        for name in self._resources:
+            exact = self._numeric(name, partial(self._amount, name))
+            if exact is not None:
+                amounts[name] = exact
+        for name, per in self._per.items():
+            if per == "cpu" and name in amounts:
+                if "cpu" not in amounts:
+                    raise ValueError(f"{name} is given for each CPU, but the CPUs are missing")
+                amounts[name] = cells.bounded(amounts[name] * amounts["cpu"] / 1000, name)
+        return amounts
+
+    def _rounded(self, amounts: Mapping[str, Decimal]) -> Amounts:
+        for name, exact in amounts.items():
+            if "/" in name and exact % 1:
+                self._notes.add(f"an amount of {name} is rounded up to a whole number", self._line)
+        return tuple((name, ceil(exact)) for name, exact in amounts.items())
+
+    def _requests(self, count: int) -> tuple[Amounts, int]:
+        """Return the amounts of a row of pods, and the thousandths of a GPU that each one needs."""
+        amounts, share = self._exact_amounts(), 0
+        if any(name == "pods" for name in amounts):
+            raise ValueError("column pods is the capacity of a node: write 'replicas' for pods")
+        gpus = amounts.get(GPU, Decimal(0))
+        unit = self._units.get("gpu_share")
+        part = self._numeric("gpu_share", partial(cells.amount, resource=GPU, unit=unit))
+        if part and gpus and part > 1:
+            raise ValueError(
+                f"column {self._headers['gpu_share']}: this is more than one GPU: give its unit, "
+                "such as milli or percent"
+            )
+        if part and part < 1 < gpus:
+            self._notes.add("shares of several GPUs count as whole ones", self._line)
+        per_pod = gpus / count if GPU in self._totals and gpus % 1 else gpus
+        if 0 < per_pod <= 1 and (per_pod < 1 or (part or 1) < 1):
+            share = min(ceil(per_pod * (part or 1) * 1000), 999)
+            amounts[GPU] = Decimal(count if GPU in self._totals else 1)
+            self._notes.add(ROUNDED_UP, self._line)
+        return self._rounded(amounts), share
+
+    def _priority(self, text: str) -> int:
+        if text.lower() in self._priorities:
+            self.priority_names.add(text.lower())
+            return self._priorities[text.lower()]
+        if not text[0].isalpha():
+            return cells.priority(text)
+        if not self._layout.family:
+            raise ValueError(f"{text!r} is not a number: give it one with --priority {text}=NUMBER")
+        self._notes.add(f"{text} counts as priority 0; --priority {text}=NUMBER sets another")
+        return 0
+
+    def _names(self, name: str, count: int | None) -> Sequence[str]:
+        if count == 0:
+            self._notes.add("a row with 0 replicas was ignored", self._line)
+        if count is None or count == 1:
+            return (name,)
+        return [f"{name}-{number}" for number in range(count)]
+
+    def _nodes(self, action: str) -> Iterator[NodeChange]:
+        given = self._row.get("node") or self._row.get("name")
+        if given is None:
+            raise ValueError("a node needs a name, in the column 'node' or 'name'")
+        at_ns, capacity = self._moment("arrival"), self._rounded(self._exact_amounts())
+        if action == "put" and not capacity:
+            raise ValueError(f"the node {given} has no resources: fill in cpu, memory or others")
+        labels = dict(self._read("labels", cells.labels) or {})
+        if "gpu_model" in self._row:
+            labels[GPU_MODEL] = self._row["gpu_model"]
+        for name in self._names(given, self._count("replicas")):
+            node = make_node(name, capacity, labels) if action == "put" else None
+            yield NodeChange(START if at_ns is None else at_ns, name, action, node)
+
+    def _times(self) -> tuple[int, int | None, int | None]:
+        """Return the arrival, the duration and the lifetime of a pod."""
+        at_ns = self._moment("arrival")
+        if at_ns is None and "arrival" in self._units and not self._layout.family:
+            raise ValueError(f"column {self._headers['arrival']} is empty: fill in a time")
+        unit_ns = self._units.get("duration") or SECOND
+        if self._row.get("duration", "").lower() in {"inf", "infinity", "forever"}:
+            del self._row["duration"]
+        duration_ns = self._numeric("duration", lambda text: cells.duration(text, unit_ns))
+        scheduled_ns, end_ns, finish_ns = map(self._moment, ("scheduled", "end", "finish"))
+        if at_ns is None:  # it existed before the trace began
+            at_ns, scheduled_ns = 0, scheduled_ns or 0
+        if scheduled_ns is not None and finish_ns is None:
+            finish_ns, end_ns = end_ns, None
+        if finish_ns is not None and duration_ns is None:
+            duration_ns = finish_ns - (at_ns if scheduled_ns is None else scheduled_ns)
+        lifetime_ns = None if end_ns is None else end_ns - at_ns
+        if duration_ns is None and lifetime_ns is None:
+            self._notes.add("a pod has no duration, and runs until the end", self._line)
+        return at_ns, duration_ns, lifetime_ns
+
+    def _pods(self) -> Iterator[PodArrival]:
+        self._has_pods = True
+        row, (at_ns, *ends) = self._row, self._times()
+        if any(end is not None and end < 0 for end in ends):
+            if not self._layout.family:
+                raise ValueError("this pod ends before it begins")
+            # Users cannot correct a published trace.
+            self._notes.add("a job that ends before it begins was ignored", self._line)
+            return
+        if "node" in row:
+            self._notes.add("the node of a pod is ignored: the scheduler chooses it", self._line)
+        name, workers = row.get("name") or f"pod-{self._line}", self._count("workers")
+        if self._totals and not workers:
+            workers = None
+        count = self._count("replicas") if workers is None else workers
+        gang, size = row.get("gang", ""), self._count("gang_size")
+        if not gang and (size or (workers or 1) > 1):
+            gang, size = f"{name}-{self._part}-{next(self._serials)}", size or count
+        if gang:
+            size = size or WHOLE_GANG
+        elif self._totals and count is None:
+            size = DIVISIBLE
+        requests, share = self._requests(count or 1)
+        labels, namespace = self._read("labels", cells.labels), row.get("namespace", "default")
+        names, spec_of = self._names(name, count), self._spec_maker()
+        for replica, amounts in zip(names, shares(requests, len(names), self._totals), strict=True):
+            pod = make_pod(replica, spec_of(amounts), namespace=namespace, labels=labels, gang=gang)
+            yield PodArrival(at_ns, pod, ends[0], ends[1], size or 0, share)
+
+    def _spec_maker(self) -> Callable[[Amounts], Object]:
+        selector = dict(self._read("node_selector", cells.labels) or {})
+        if "gpu_model" in self._row:
+            selector[GPU_MODEL] = self._row["gpu_model"]
+        terms = tuple((key, tuple(values.split("|"))) for key, values in selector.items())
+        priority = self._numeric("priority", self._priority) or 0
+        return lambda amounts: pod_spec(amounts, priority, terms)

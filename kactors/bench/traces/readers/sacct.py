@@ -1,0 +1,139 @@
+"""The parts of the output of Slurm's ``sacct`` that a mapping cannot express.
+
+Source: the manual page of sacct in Slurm 22.05.
+"""
+
+import re
+from collections.abc import Iterable, Sequence
+from decimal import Decimal
+from typing import Final
+
+from kactors.bench.traces.cells import KIB
+from kactors.bench.traces.readers.converters import Converter, Row
+
+_COMMAND: Final = (
+    "sacct --allusers --allocations --parsable2 --format JobID,Submit,Start,Elapsed,AllocTRES"
+)
+_CPUS: Final = ("alloccpus", "ncpus", "reqcpus")
+_NODES: Final = ("nnodes", "allocnodes", "reqnodes")
+_TRES: Final = ("alloctres", "reqtres")
+_GRES: Final = ("allocgres", "reqgres")
+_AMOUNTS: Final = (*_TRES, *_CPUS, *_NODES, *_GRES, "reqmem")
+#: The columns in which a value that is cut off would be misread.
+_WHOLE: Final = ("jobid", "jobidraw", "submit", "start", "end", "elapsed", "elapsedraw", *_AMOUNTS)
+_AMOUNT: Final = re.compile(r"(\d{1,18}(?:\.\d{1,9})?)([KMGTP]?)([cn?]?)")
+#: Records of old releases have this bit in ReqMem for "each CPU", and newer ones print it as is.
+_PER_CPU_FLAG: Final = 2**31 * KIB**2
+_NO_TIME: Final = frozenset({"", "none", "unknown"})
+
+
+def is_sacct_header(cells: Sequence[str]) -> bool:
+    """Return whether a header has sacct's names, rather than similar ones such as ``req_cpus``."""
+    names = {cell.strip().lower() for cell in cells}
+    return (
+        bool(names & {"jobid", "jobidraw", "submit"})
+        and bool(names & {*_AMOUNTS})
+        and not names & {"arrival", "duration", "runtime"}
+    )
+
+
+class SacctConverter(Converter):
+    """Leaves out steps and jobs that never ran, and works out the totals of the others."""
+
+    def begin(self) -> None:
+        """Refuse output that lacks a column."""
+        names = {*self.names}
+        present = {
+            "JobID": names & {"jobid", "jobidraw"},
+            "Submit": "submit" in names,
+            "Elapsed": names & {"elapsed", "elapsedraw"} or names >= {"start", "end"},
+            "AllocTRES": names & {*_TRES, *_CPUS},
+        }
+        if lacking := [name for name, found in present.items() if not found]:
+            raise ValueError(
+                f"this output of sacct lacks {' and '.join(lacking)}: run `{_COMMAND}`"
+            )
+        if not names & {*_TRES, *_GRES}:
+            self.notes.add("without the column AllocTRES, the GPUs of jobs are not known")
+
+    def rows(self, row: Row, line: int) -> Iterable[Row]:
+        """Return the row of a job that has run, with its totals."""
+        if "." in row.get("jobid", "") + row.get("jobidraw", ""):
+            self.notes.add("a job step was ignored, as it runs within its job", line)
+            return ()
+        for name in _WHOLE:
+            if row.get(name, "").endswith("+"):
+                raise ValueError(f"column {name}: {row[name]!r} is cut off: run `{_COMMAND}`")
+        state = row.get("state", "").upper()
+        if (
+            row.get("start", "?").lower() in _NO_TIME
+            or state.startswith("PENDING")
+            or row.get("nodelist", "").startswith("None assi")
+            or (row.get("alloctres") == "" and not _has_run(row))
+        ):
+            self.notes.add("a job that never started was ignored", line)
+            return ()
+        if state.startswith("RUNNING") and row.keys() & {"elapsed", "elapsedraw"}:
+            self.notes.add("a job that still ran counts with its time so far", line)
+        if row.get("elapsed", "").count(":") == 1:
+            row["elapsed"] = f"00:{row['elapsed']}"
+        return ({**row, **_totals(row)},)
+
+
+def _has_run(row: Row) -> bool:
+    elapsed = row.get("elapsedraw") or row.get("elapsed")
+    return bool(elapsed.strip("0:")) if elapsed else row.get("start") != row.get("end")
+
+
+def _amount(text: str, default_unit: str = "") -> tuple[Decimal, str]:
+    """Return a number such as ``1.5K`` or ``4000Mc``, and its last letter."""
+    parts = _AMOUNT.fullmatch(text)
+    if parts is None:
+        raise ValueError(f"{text!r} is not an amount as sacct writes it: run `{_COMMAND}`")
+    return Decimal(parts[1]) * KIB ** " KMGTP".index(parts[2] or default_unit or " "), parts[3]
+
+
+def _tres(text: str) -> dict[str, str]:
+    pairs = [part.strip().partition("=") for part in text.split(",") if text]
+    if not all(equals for _, equals, _ in pairs):
+        raise ValueError(f"{text!r} is not a list such as cpu=4,mem=8G: run `{_COMMAND}`")
+    return {name: value for name, _, value in pairs}
+
+
+def _totals(row: Row) -> Row:
+    """Return what a job was given; where that is not known, what it requested."""
+    allocated, requested = (_tres(row.get(name, "")) for name in _TRES)
+
+    def count(key: str, columns: Sequence[str]) -> Decimal:
+        texts = (allocated.get(key), *map(row.get, columns), requested.get(key))
+        return next(filter(None, (_amount(text)[0] for text in texts if text)), Decimal(0))
+
+    cpus, nodes = count("cpu", _CPUS), Decimal(round(count("node", _NODES)))
+    text = allocated.get("mem") or requested.get("mem") or row.get("reqmem") or "0"
+    memory, per = _amount(text, "M")
+    if per == "n" and _PER_CPU_FLAG <= memory < 2 * _PER_CPU_FLAG:
+        memory, per = memory - _PER_CPU_FLAG, "c"
+    gpus = _gpus(allocated) or _gpus(requested) or _gres(row.get("allocgres", ""))
+    each_node = _gres(row.get("reqgres", "")) if not gpus else 0
+    if not nodes and (each_node or (memory and per == "n")):
+        raise ValueError("this job's request is for each node, so the column NNodes is needed")
+    totals = {
+        "total_nodes": nodes,
+        "total_cpus": cpus,
+        "total_memory": memory * {"c": cpus, "n": nodes}.get(per, 1),
+        "total_gpus": gpus or each_node * nodes,
+    }
+    return {name: f"{Decimal(total):f}" for name, total in totals.items()}
+
+
+def _gpus(tres: dict[str, str]) -> Decimal | int:
+    """Return the GPUs, which may be listed as a sum, by their types, or in both ways."""
+    if "gres/gpu" in tres:
+        return _amount(tres["gres/gpu"])[0]
+    return sum(_amount(text)[0] for name, text in tres.items() if name.startswith("gres/gpu:"))
+
+
+def _gres(text: str) -> int:
+    """Return the GPUs in a list such as ``gpu:v100:2``, as Slurm wrote it before 20.11."""
+    parts = [part.split(":") for part in text.split(",")]
+    return sum(int(part[-1]) if part[-1].isdecimal() else 1 for part in parts if "gpu" in part[:2])

@@ -1,0 +1,197 @@
+"""Splits a table into rows, as people, spreadsheets and programs write it."""
+
+import csv
+import re
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain, pairwise
+from typing import Final
+
+from kactors.bench.traces import cells
+from kactors.bench.traces.events import Notes, TraceError
+from kactors.bench.traces.readers.converters import Row
+from kactors.bench.traces.readers.formats import Formats, Match
+from kactors.bench.traces.readers.layouts import normal_name
+from kactors.bench.traces.readers.refusals import unknown_table
+
+_DELIMITERS: Final = (",", ";", "\t", "|", " ")
+#: The layout is looked for in this many lines that are no comments, and this many in all.
+_HEADER_LINES: Final = 50
+_HEAD_LINES: Final = 2000
+_COMMENT: Final = re.compile(r"#+\s|\s*;(?!\S.*;)")
+_SPREADSHEET_ERROR: Final = re.compile(r"#(N/A|[A-Z/0]+[!?])", re.IGNORECASE)
+_TOTALS: Final = frozenset({"total", "totals", "grand total", "sum"})
+#: The line below the header of a table whose columns have fixed widths.
+_RULE: Final = re.compile(r"-+( +-+)+\s*")
+
+
+class Table:
+    """The rows of a text, which can be read once.
+
+    Attributes:
+        head: the first lines.
+        names, layout: the columns, and their meaning.
+        line: the line that is being read.
+
+    Raises:
+        TraceError: the text has no known layout.
+    """
+
+    def __init__(self, lines: Iterable[str], file: str, notes: Notes, formats: Formats) -> None:
+        self._notes = notes
+        self._rest = iter(lines)
+        self.head: list[str] = []
+        remaining = _HEADER_LINES
+        for text in self._rest:
+            self.head.append(text)
+            remaining -= not _COMMENT.match(text)
+            if not remaining or len(self.head) == _HEAD_LINES:
+                break
+        table_start = self._find_layout(file, formats)
+        if table_start is None:
+            raise TraceError(
+                ". ".join([f"{file}:1: {unknown_table(self.head)}", *formats.unused()])
+            )
+        self._start, self._delimiter, (self.names, self.layout) = table_start
+        self.line = self._start + 1
+        self._has_semicolon_comments = self.layout.family == "swf"
+        for line, above in enumerate(self.head[: self._start], 1):
+            if above.strip("\n\t ,;") and not (above.startswith("sep=") or self._is_remark(above)):
+                notes.add("a line above the header was ignored", line)
+        self.decimal_comma = self._delimiter == ";"
+        self.day_first = cells.day_comes_first(" ".join(self.head[self._start :]))
+
+    def _find_layout(self, file: str, formats: Formats) -> tuple[int, str, Match] | None:
+        """Return the index of the header or the first row, the delimiter, and the layout."""
+        self._header: list[str] = []
+        # A comment may mention some columns, but some programs also write the header as one.
+        numbered = [pair for pair in enumerate(self.head) if not _COMMENT.match(pair[1])]
+        comments = [pair for pair in enumerate(self.head) if _COMMENT.match(pair[1])]
+        numbered += comments[:_HEADER_LINES]
+        for index, text in numbered:
+            headers = []
+            for delimiter in _DELIMITERS:
+                row = _split(text, delimiter)
+                if len(row) < 2:
+                    continue
+                if match := formats.without_header(row, delimiter, file):
+                    return self._first_row(index, len(match[0]), delimiter), delimiter, match
+                match = formats.with_header(row, file)
+                # A title may mention some columns, so most words between spaces must be known.
+                if match and (delimiter != " " or match[1].family or 2 * _known(match) > len(row)):
+                    headers.append((delimiter, match, row))
+            if headers:
+                delimiter, match, row = max(headers, key=lambda header: _known(header[1]))
+                self._header = [normal_name(cell) for cell in row]
+                return index, delimiter, match
+        for index, text in numbered:
+            for delimiter in _DELIMITERS:
+                width = len(_split(text, delimiter))
+                if width > 1 and (match := formats.by_width(width, file)):
+                    return index, delimiter, match
+        return None
+
+    def _first_row(self, recognized: int, width: int, delimiter: str) -> int:
+        """Return the index of the first row, which need not be the one that was recognized."""
+        for index, text in enumerate(self.head[:recognized]):
+            row = _split(text, delimiter)
+            if len(row) >= width and sum(map(bool, row)) > 2 and not _COMMENT.match(text):
+                return index
+        return recognized
+
+    def _is_remark(self, text: str) -> bool:
+        return self._has_semicolon_comments and text.lstrip().startswith(";")
+
+    def _cells(self) -> Iterator[list[str]]:
+        lines: Iterable[str] = chain(self.head[self._start :], self._rest)
+        below = "".join(self.head[self._start + 1 : self._start + 2])
+        if self._header and _RULE.fullmatch(below):
+            starts = [dashes.start() for dashes in re.finditer("-+", below)]
+            if len(starts) == len(self.names):
+                for text in lines:
+                    yield [] if _RULE.fullmatch(text) else _cut(text, starts)
+                    self.line += 1
+                return
+        if self._delimiter == " " or self._has_semicolon_comments:
+            lines = (
+                "" if self._is_remark(text) else _spaced(text, self._delimiter) for text in lines
+            )
+        # sacct does not quote, so a quotation mark in the name of a job is an ordinary character.
+        is_raw = (
+            self.layout.family == "sacct"
+            and self._delimiter == "|"
+            and '"' not in self.head[self._start]
+        )
+        reader = csv.reader(
+            lines,
+            delimiter=self._delimiter,
+            skipinitialspace=True,
+            quoting=csv.QUOTE_NONE if is_raw else csv.QUOTE_MINIMAL,
+        )
+        try:
+            for row in reader:
+                if reader.line_num + self._start > self.line and len(row) < len(self.names):
+                    raise ValueError("a quotation mark is not closed")
+                yield row
+                self.line = self._start + reader.line_num + 1
+        except csv.Error as problem:
+            raise ValueError(str(problem)) from None
+
+    def __iter__(self) -> Iterator[Row]:
+        """Yield the rows that hold data; raises `ValueError` for one that is malformed."""
+        names, notes = self.names, self._notes
+        for row in self._cells():
+            texts = [text.strip() for text in row]
+            if not any(texts) or self._is_header(texts):
+                continue
+            if texts[0].startswith(("#", "```")) and not _SPREADSHEET_ERROR.fullmatch(texts[0]):
+                notes.add("a comment was ignored", self.line)
+            elif texts[0].lower() in _TOTALS:
+                notes.add("a row of totals was ignored", self.line)
+            elif any(texts[len(names) :]):
+                remedy = "put values that contain the delimiter in quotation marks"
+                if self.layout.family == "sacct":  # which cannot quote
+                    remedy = "run sacct without free texts such as JobName and Constraints"
+                raise ValueError(
+                    f"this row has {len(texts)} cells, but the header has {len(names)}: {remedy}"
+                )
+            else:
+                if any(names[len(texts) :]):
+                    notes.add(
+                        "a row is shorter than the header; its last cells count as empty", self.line
+                    )
+                yield dict(zip(names, texts, strict=False))
+
+    def _is_header(self, texts: Sequence[str]) -> bool:
+        """Return whether a row is the header, which joined files have several times."""
+        if not self._header:
+            return False
+        if self.line == self._start + 1:
+            return True
+        return len(texts) == len(self._header) and all(
+            normal_name(text) == name
+            for text, name in zip(reversed(texts), reversed(self._header), strict=True)
+        )
+
+
+def _known(match: Match) -> int:
+    return len({*match[0]} & {*match[1].used()})
+
+
+def _spaced(text: str, delimiter: str) -> str:
+    """Return a line in which tabs count as spaces, if those are its delimiter."""
+    return text.replace("\t", " ").strip(" \n") + "\n" if delimiter == " " else text
+
+
+def _split(text: str, delimiter: str) -> list[str]:
+    try:
+        reader = csv.reader([_spaced(text, delimiter)], delimiter=delimiter, skipinitialspace=True)
+        return next(reader, [])
+    except csv.Error:
+        return []
+
+
+def _cut(text: str, starts: Sequence[int]) -> list[str]:
+    """Return the cells of a line whose columns begin at fixed positions."""
+    if any(text[start - 1 : start].strip() for start in starts[1:]):
+        raise ValueError("this row does not fit the columns of the header: use a delimiter")
+    return [text[start:end] for start, end in pairwise([*starts, None])]

@@ -1,0 +1,1 @@
+"""The figures of a trace and of its replays, and their comparison."""

@@ -1,0 +1,356 @@
+"""Runs several schedulers on one trace, and compares their results with earlier ones."""
+
+import gc
+import json
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import partial
+from pathlib import Path
+from statistics import fmean, stdev
+from typing import Any, Final, Protocol
+
+import attrs
+
+from kactors.bench.errors import BenchError
+from kactors.bench.progress import Progress
+from kactors.bench.results.comparison import Change, Ratio, require_same_setup
+from kactors.bench.traces.events import SECOND, Trace
+from kactors.bench.traces.inflation import Inflation
+from kactors.bench.traces.results.meter import STILL_WAITING, Meter, PodRecord
+from kactors.bench.traces.results.overview import Overview, overview
+
+#: The result of one replay; see `Meter.result`.
+Result = Mapping[str, Any]
+#: The values of the compared figures in each round, by the name of a policy.
+Baseline = Mapping[str, Sequence[Mapping[str, float]]]
+
+#: The cost of a policy includes the replay, and that of an executable is its own, so the two are
+#: never compared.
+POLICY_RATE: Final = "pods_per_cpu_second"
+EXECUTABLE_COST: Final = "scheduler_cpu_seconds_per_pod"
+#: The figures that are compared with a baseline: their labels, and whether more is better.
+COMPARED: Final = {
+    POLICY_RATE: ("pods per CPU second", True),
+    EXECUTABLE_COST: ("own CPU time per pod in µs", False),
+    "mean_waiting_s": ("mean waiting time", False),
+    "p99_waiting_s": ("99th percentile of waiting time", False),
+    "makespan_s": ("makespan", False),
+    "never_scheduled": ("pods never scheduled", False),
+    "preemptions": ("preemptions", False),
+}
+#: Figures that are 0 for lack of pods, each with the figure that is 0 only then.
+_NEEDS: Final = {
+    "mean_waiting_s": "waiting_s.count",
+    "p99_waiting_s": "waiting_s.count",
+    "makespan_s": "makespan_s",
+}
+#: With inflation, the figure that is compared as well, for each resource.
+_FINAL: Final = "final_utilization."
+
+
+class Run(Protocol):
+    """One replay of a trace by some scheduler."""
+
+    meter: Meter
+
+    def run(self) -> None:
+        """Replay the trace; the meter has the results so far even if this is interrupted."""
+
+
+class Contender(Protocol):
+    """A scheduler that can replay traces."""
+
+    @property
+    def name(self) -> str:
+        """Its name in the results."""
+
+    def replay(self, trace: Trace, seed: int, progress: Progress) -> Run:
+        """Prepare a replay; ``progress`` takes the number of pods that have arrived."""
+
+
+@attrs.define
+class Outcome:
+    """The results of one scheduler, one for each round; an interrupted first one is incomplete."""
+
+    name: str
+    results: list[Result] = attrs.field(factory=list)
+
+    @property
+    def rounds(self) -> list[dict[str, float]]:
+        """The figures of each complete round; dots join the names of nested ones."""
+        return [
+            {
+                "mean_waiting_s": result["waiting_s"]["mean"],
+                "p99_waiting_s": result["waiting_s"]["p99"],
+                **dict(_numbers({**result, "series": None}, "")),
+            }
+            for result in self.results
+            if result["complete"]
+        ]
+
+    @property
+    def is_executable(self) -> bool:
+        """Whether the scheduler is a program, and not a policy of kactors' scheduler."""
+        return self.results[0]["detail"] is not None
+
+    def summary(self) -> dict[str, dict[str, float | None]]:
+        """Return ``mean``, ``stdev``, ``min`` and ``max`` of each figure of `rounds`."""
+        rounds = self.rounds
+        names = dict.fromkeys(name for values in rounds for name in values)
+        return {name: _spread([it[name] for it in rounds if name in it]) for name in names}
+
+    def changes(self, baseline: Baseline, *, inflated: bool = False) -> list[Change]:
+        """Compare with the policy of the same name, or with the only one of the baseline."""
+        before, now = earlier_rounds(baseline, self.name), self.rounds
+        if not before or not now:
+            return []
+        figures = {
+            name: (f"{name.removeprefix(_FINAL)} allocated at the end, in percent", True)
+            for name in now[0]
+            if inflated and name.startswith(_FINAL)
+        }
+        factors = dict.fromkeys(figures, 100.0) | {EXECUTABLE_COST: 1e6}
+        return [
+            Change(
+                label,
+                tuple(values[name] * factors.get(name, 1) for values in before),
+                tuple(values[name] * factors.get(name, 1) for values in now),
+                more_is_better,
+            )
+            for name, (label, more_is_better) in (COMPARED | figures).items()
+            if all(name in values for values in (*before, *now))
+            and not (name == POLICY_RATE and self.is_executable)
+            and name not in _without_pods((*before, *now))
+        ]
+
+
+def _without_pods(rounds: Sequence[Mapping[str, float]]) -> list[str]:
+    """Return the figures that no pod has contributed to in some round."""
+    return [name for name, count in _NEEDS.items() if any(it.get(count) == 0 for it in rounds)]
+
+
+def _spread(values: Sequence[float]) -> dict[str, float | None]:
+    """Return the mean, the sample's standard deviation (None for one value) and the extremes."""
+    deviation = stdev(values) if len(values) > 1 else None
+    return {"mean": fmean(values), "stdev": deviation, "min": min(values), "max": max(values)}
+
+
+def _numbers(values: Result, prefix: str) -> Iterator[tuple[str, float]]:
+    for name, value in values.items():
+        if name == "priorities":
+            for group in value:
+                yield from _numbers({**group, "priority": None}, f"priority.{group['priority']}.")
+        elif isinstance(value, dict):
+            yield from _numbers(value, f"{prefix}{name}.")
+        elif isinstance(value, int | float) and not isinstance(value, bool):
+            yield f"{prefix}{name}", value
+
+
+def earlier_rounds(baseline: Baseline, name: str) -> Sequence[Mapping[str, float]]:
+    """Return the rounds that a policy is compared with; empty if there are none."""
+    return next(iter(baseline.values())) if len(baseline) == 1 else baseline.get(name, ())
+
+
+@attrs.define
+class Comparison:
+    """The results of all schedulers on one trace, so far.
+
+    Attributes:
+        trace: the workload of the first round; only inflation makes that of the others differ.
+        seed: the seed of the first round; each further round takes the next.
+        complete: whether all replays have ended.
+        inflation: the demand to which the trace is inflated, anew with the seed of each round.
+        on_pod: called for each pod of each replay, with the scheduler's name and the seed.
+    """
+
+    trace: Trace
+    seed: int = 0
+    baseline: Baseline = attrs.field(factory=dict)
+    outcomes: list[Outcome] = attrs.field(factory=list)
+    complete: bool = False
+    inflation: Inflation | None = attrs.field(default=None, kw_only=True)
+    on_pod: Callable[[str, int, PodRecord], None] | None = attrs.field(default=None, kw_only=True)
+    _original: Trace = attrs.field(init=False)
+    _overview: Overview | None = attrs.field(init=False, default=None)
+
+    def __attrs_post_init__(self) -> None:
+        self._original = self.trace
+        self.trace = self._trace_of(self.seed)
+
+    def _trace_of(self, seed: int) -> Trace:
+        return self.inflation.of(self._original, seed) if self.inflation else self._original
+
+    def overview(self) -> Overview:
+        """Return the summary of the trace before any inflation; it needs the trace to be open."""
+        if self._overview is None:
+            self._overview = overview(self._original)
+        return self._overview
+
+    def run(
+        self,
+        contenders: Sequence[Contender],
+        rounds: int = 1,
+        progress: Callable[[str, int], None] = lambda _name, _pods: None,
+        after_each: Callable[[], None] = lambda: None,
+    ) -> None:
+        """Replay the trace with each scheduler; the results are kept if this is interrupted.
+
+        Args:
+            progress: called with the current scheduler's name, and the pods of all replays so far.
+            after_each: called after each replay.
+        """
+        self.overview()
+        try:
+            self._run_rounds(contenders, rounds, progress, after_each)
+        finally:
+            # Means over different seeds could not be compared, so a round counts for all or none.
+            counts = [len(outcome.rounds) for outcome in self.outcomes]
+            if len(counts) == len(contenders) and (shared := min(counts, default=0)):
+                for outcome in self.outcomes:
+                    del outcome.results[shared:]
+        self.complete = True
+
+    def _run_rounds(
+        self,
+        contenders: Sequence[Contender],
+        rounds: int,
+        progress: Callable[[str, int], None],
+        after_each: Callable[[], None],
+    ) -> None:
+        pods = 0
+        # Rounds are the outer loop, so that a busy spell of the machine slows all schedulers, and
+        # every other round runs backwards, so that none always follows the same one.
+        for number in range(rounds):
+            seed = self.seed + number
+            trace = self._trace_of(seed) if number else self.trace
+            for index, contender in list(enumerate(contenders))[:: -1 if number % 2 else 1]:
+                tell = partial(_tell, progress, contender.name, pods)
+                replay = contender.replay(trace, seed, tell)
+                if self.on_pod is not None:
+                    replay.meter.on_pod = partial(self.on_pod, contender.name, seed)
+                pods += self.trace.pods
+                try:
+                    replay.run()
+                finally:
+                    if not number:
+                        self.outcomes.append(Outcome(contender.name))
+                    self.outcomes[index].results.append(replay.meter.result())
+                del replay
+                gc.collect()  # or the next replay would pay for this one's garbage
+                after_each()
+
+    def problems(self) -> Iterator[str]:
+        """Yield the invalid results of all rounds."""
+        for outcome in self.outcomes:
+            texts = (text for result in outcome.results for text in result["problems"])
+            yield from (f"{outcome.name}: {text}" for text in dict.fromkeys(texts))
+
+    def warnings(self) -> Iterator[str]:
+        """Yield the notes about the replays."""
+        for outcome in self.outcomes:
+            for note in outcome.results[0]["notes"]:
+                if not (self.inflation and note.startswith(STILL_WAITING)):  # as is its purpose
+                    yield f"{outcome.name}: {note}"
+            before = () if self.inflation else earlier_rounds(self.baseline, outcome.name)
+            for name in _without_pods((*before, *outcome.rounds)) if before else ():
+                yield (
+                    f"{outcome.name}: the {COMPARED[name][0]} is not compared, because no pod has "
+                    "one in the baseline or in this run"
+                )
+
+    def changes(self, outcome: Outcome) -> list[Change]:
+        """Return how a scheduler's figures differ from the baseline."""
+        return outcome.changes(self.baseline, inflated=self.inflation is not None)
+
+    def relative_cost(self, outcome: Outcome) -> tuple[str, Ratio] | None:
+        """Return the first scheduler of the same kind, and a later one's CPU time against it."""
+        first = next(it for it in self.outcomes if it.is_executable == outcome.is_executable)
+        if first is outcome:
+            return None
+        figure = "scheduler_cpu_seconds" if outcome.is_executable else "cpu_seconds"
+        pairs = list(zip(first.rounds, outcome.rounds, strict=False))
+        costs = ([pair[side].get(figure, 0.0) for pair in pairs] for side in (0, 1))
+        return first.name, Ratio.of(*costs)
+
+    def as_json(self) -> dict[str, Any]:
+        """Return the results as plain data; details are those of the first round."""
+        return {
+            "trace": _trace_json(self.trace, self.inflation, self._overview),
+            "seed": self.seed,
+            "complete": self.complete,
+            "policies": [
+                {
+                    "name": outcome.name,
+                    **outcome.results[0],
+                    "rounds": outcome.rounds,
+                    "changes": [change.as_json() for change in self.changes(outcome)],
+                    "summary": outcome.summary(),
+                    "relative_cpu_time": (cost := self.relative_cost(outcome))
+                    and {"to": cost[0], **cost[1].as_json()},
+                }
+                for outcome in self.outcomes
+            ],
+        }
+
+
+def _tell(progress: Callable[[str, int], None], name: str, before: int, pods: int) -> None:
+    progress(name, before + pods)
+
+
+def _trace_json(
+    trace: Trace, inflation: Inflation | None, totals: Overview | None
+) -> dict[str, Any]:
+    return {
+        "title": trace.title,
+        "pods": trace.pods,
+        "nodes": trace.nodes,
+        "resources": trace.resources,
+        "notes": trace.notes,
+        "shares_gpus": trace.shares_gpus,
+        "inflation": inflation and str(inflation),
+        "until_s": trace.until_ns and trace.until_ns / SECOND,
+        "overview": totals and totals.as_json(),
+    }
+
+
+def _setup(trace: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the recorded facts that define an experiment; older files have fewer."""
+    facts = {"--share-gpus": trace.get("shares_gpus", False), "--inflate": trace.get("inflation")}
+    if "until_s" in trace:
+        facts["--until in seconds"] = trace["until_s"]
+    totals = {**(trace.get("overview") or {}), "nodes": trace["nodes"]}
+    if not trace.get("inflation"):  # with which the number depends on the seed
+        totals["pods"] = trace["pods"]
+    totals.pop("formats", None)
+    names = {"span_s": "seconds until the last arrival"}
+    return facts | {names.get(key, key.replace("_", " ")): it for key, it in totals.items()}
+
+
+def read_baseline(file: Path, comparison: Comparison, warn: Callable[[str], None]) -> Baseline:
+    """Read the results that ``--json`` has written for the same experiment.
+
+    Raises:
+        BenchError: the file has another format, or is about another workload or cluster.
+    """
+    try:
+        earlier = json.loads(file.read_bytes())
+        before = _setup(earlier["trace"])
+        baseline = {
+            policy["name"]: [
+                {
+                    name: float(value)
+                    for name, value in values.items()
+                    if name != POLICY_RATE or policy.get("detail") is None
+                }
+                for values in policy["rounds"]
+            ]
+            for policy in earlier["policies"]
+        }
+    except (ValueError, KeyError, TypeError, AttributeError) as problem:
+        raise BenchError(
+            f"{file} is not what `kactors bench scheduler --json` writes for a trace: {problem!r}"
+        ) from problem
+    now = _setup(_trace_json(comparison.trace, comparison.inflation, comparison.overview()))
+    require_same_setup(file, before, now)
+    if unknown := [name for name in now if name not in before]:
+        warn(f"{file} does not record these, so they may differ: {', '.join(unknown)}")
+    return baseline

@@ -1,0 +1,350 @@
+"""Collects the results of one replay, whichever scheduler places the pods."""
+
+from collections import Counter
+from collections.abc import Callable, Sequence
+from functools import cache
+from typing import Any, Final, NamedTuple
+
+import attrs
+import numpy as np
+from numpy.typing import NDArray
+
+from kactors.api.placement import RequiredNodeAffinity, find_untolerated
+from kactors.bench.clock import cpu_ns
+from kactors.bench.traces.events import SECOND, Trace
+from kactors.bench.traces.gpu_sharing import GPU_MILLI, WHOLE
+from kactors.bench.traces.results.fragmentation import SharedGpus, fragmentation
+from kactors.bench.traces.results.summaries import Curves, Sketch
+from kactors.scheduler.node_info import NodeFacts
+from kactors.scheduler.plugins.node_unschedulable import TAINT as CORDON
+from kactors.scheduler.requirements import Requirements
+from kactors.scheduler.resources import Resources
+
+#: The amounts of the trace's resources, in their order.
+Size = tuple[int, ...]
+
+#: The fates of a pod: it ran to its end or was deleted while it ran; it was deleted while it
+#: waited; it still runs at the end; it still waits at the end.
+FATES: Final = ("finished", "withdrawn", "running", "pending")
+#: The beginning of the note about pods without a node.
+STILL_WAITING: Final = "pods that still wait at the end"
+_COUNTS: Final = ("pending", "running", "nodes_used")
+_PENDING, _RUNNING, _NODES_USED = range(len(_COUNTS))
+_SIZES_MAX: Final = 2048
+_PROBLEMS_MAX: Final = 10
+
+
+class PodRecord(NamedTuple):
+    """The record of one pod. Times are virtual seconds, and None for what has not happened.
+
+    Attributes:
+        fate: ``finished``, ``withdrawn`` while it waited, or ``running`` or ``pending`` at the end.
+        node, start_s: those of its latest start.
+        evictions: how often it was preempted, or lost its node.
+        waiting_s: the sum of its waits; None if it never had a node.
+        requests: the amounts of the trace's resources, in millicores, bytes and pieces.
+    """
+
+    namespace: str
+    name: str
+    gang: str
+    priority: int
+    fate: str
+    node: str
+    evictions: int
+    arrival_s: float
+    start_s: float | None
+    end_s: float | None
+    waiting_s: float | None
+    requests: Size
+
+
+@attrs.define
+class _Priority:
+    """The results of the pods with one priority."""
+
+    waits: Sketch = attrs.field(factory=Sketch)
+    never_scheduled: int = 0
+    preemptions: int = 0
+
+
+@attrs.define
+class _Node:
+    """A node.
+
+    Attributes:
+        shared_gpus: the free thousandths of each GPU that has shares on it.
+        closed: whether it is closed to pods, by the number of their selectors and tolerations.
+    """
+
+    facts: NodeFacts
+    capacity: Size
+    free: list[int]
+    pods: int = 0
+    shared_gpus: dict[int, int] = attrs.field(factory=dict)
+    closed: dict[int, bool] = attrs.field(factory=dict)
+
+    def is_closed(self, number: int, needs: Requirements) -> bool:
+        """Return whether labels, taints or a cordon keep a pod away."""
+        if number not in self.closed:
+            facts = self.facts
+            taints = (*facts.taints, CORDON) if facts.unschedulable else facts.taints
+            self.closed[number] = (
+                not needs.required_nodes.matches(facts.labels, facts.name)
+                or find_untolerated(taints, needs.tolerations) is not None
+            )
+        return self.closed[number]
+
+
+class Meter:
+    """The results of a replay so far.
+
+    A `Player` reports pods and nodes. The code that runs the scheduler sets the attributes, as far
+    as it can measure them.
+
+    Attributes:
+        attempts: the CPU time of each scheduling attempt, in seconds.
+        cpu_seconds: the CPU time of the replay, without `overhead_ns`.
+        scheduler_cpu_seconds: the part of it that an executable has used; None for a policy.
+        memory_bytes: the largest size of the scheduler's data; None if it is unknown.
+        overhead_ns: the CPU time spent on expensive measurements.
+        complete: whether the replay has reached the end of the trace.
+        problems: descriptions of invalid results.
+        notes: warnings about this replay.
+        detail: the level of detail of the simulated API server; None for a replay without one.
+        ties: the rule by which one of several best nodes was chosen; None for an executable.
+        on_pod: called once for each pod, when it leaves or the replay ends.
+    """
+
+    def __init__(self, trace: Trace) -> None:
+        self.attempts = Sketch()
+        self.cpu_seconds = 0.0
+        self.scheduler_cpu_seconds: float | None = None
+        self.memory_bytes: int | None = None
+        self.overhead_ns = 0
+        self.complete = False
+        self.problems: list[str] = []
+        self.notes: list[str] = []
+        self.detail: str | None = None
+        self.ties: str | None = None
+        self.on_pod: Callable[[PodRecord], None] | None = None
+        self.arrived = 0
+        self._gpu_column = trace.resources.index(GPU_MILLI) if trace.shares_gpus else None
+        self._resources = trace.resources
+        self._bindings = self._displaced = self._now_ns = self._last_end_ns = 0
+        self._fates = dict.fromkeys(FATES, 0)
+        self._waits = Sketch()
+        self._priorities: dict[int, _Priority] = {}
+        self._nodes: dict[str, _Node] = {}
+        # The number of pods by their size, followed by the number of their constraints.
+        self._sizes: Counter[tuple[int, ...]] = Counter()
+        self._numbers: dict[tuple[RequiredNodeAffinity, str], int] = {}
+        self._constraints: dict[int, Requirements] = {}
+        # The counts, then the requested amount of each resource, then its capacity.
+        self._levels = [0] * (len(_COUNTS) + 2 * len(trace.resources))
+        self._curves = Curves(
+            min(trace.span_ns, trace.until_ns or trace.span_ns), self._levels, self._fragmentation
+        )
+
+    def size_of(self, amounts: Resources) -> Size:
+        """Return the amounts of the resources that are measured."""
+        return tuple(map(amounts.get, self._resources))
+
+    def advance(self, now_ns: int) -> None:
+        """Let virtual time pass; all other calls happen at the latest time.
+
+        The curves follow only when something changes, so they end with the last change.
+        """
+        self._now_ns = now_ns
+
+    def stop(self) -> None:
+        """Extend the curves to the present, at which the replay is cut off."""
+        self._curves.advance(self._now_ns)
+
+    def problem(self, text: str) -> None:
+        """Record an invalid result; only the first few are kept."""
+        if len(self.problems) < _PROBLEMS_MAX:
+            self.problems.append(f"at {self._now_ns / SECOND:,.0f} s: {text}")
+
+    def node_changed(self, name: str, facts: NodeFacts | None) -> None:
+        """Record a new or changed node, or the removal of an empty one."""
+        self._curves.advance(self._now_ns)
+        capacity = nothing = (0,) * len(self._resources)
+        if facts is not None:
+            capacity = self.size_of(facts.allocatable)
+            self._nodes.setdefault(name, _Node(facts, nothing, [*nothing]))
+        node = self._nodes[name]
+        for column, (old, new) in enumerate(zip(node.capacity, capacity, strict=True)):
+            node.free[column] += new - old
+            self._levels[len(_COUNTS) + len(nothing) + column] += new - old
+        if facts is None:
+            del self._nodes[name]
+        else:
+            node.facts, node.capacity, node.closed = facts, capacity, {}
+
+    def pod_arrived(self, size: Size, needs: Requirements) -> None:
+        """Record a new pod."""
+        self._curves.advance(self._now_ns)
+        self.arrived += 1
+        self._levels[_PENDING] += 1
+        key = (needs.required_nodes, repr(needs.tolerations))
+        number = self._numbers.setdefault(key, self.arrived)
+        self._constraints.setdefault(number, needs)
+        self._sizes[*size, number] += 1
+        if len(self._sizes) > _SIZES_MAX:
+            self._sizes = Counter(dict(self._sizes.most_common(_SIZES_MAX // 2)))
+            for node in self._nodes.values():
+                node.closed.clear()
+            self._constraints = {kind[-1]: self._constraints[kind[-1]] for kind in self._sizes}
+            self._numbers = {
+                key: at for key, at in self._numbers.items() if at in self._constraints
+            }
+
+    def pod_started(self, name: str, size: Size, node_name: str, gpu: int | None = None) -> None:
+        """Record that a pod got a node, and perhaps a share of a GPU; check that it has room."""
+        self._bindings += 1
+        node = self._move(size, node_name, gpu, 1)
+        if (column := self._gpu_column) is not None and size[column]:
+            shared = node.shared_gpus.values()
+            # The shares of a GPU that was removed still count against the node's total.
+            has_all = max(node.shared_gpus, default=0) * WHOLE < node.capacity[column]
+            if min(shared, default=0) < 0 or (has_all and node.free[column] < sum(shared)):
+                self.problem(f"pod {name} was bound to {node_name}, where no single GPU has room")
+        if min(node.free) < 0:
+            for resource, amount, free in zip(self._resources, size, node.free, strict=True):
+                if amount and free < 0:
+                    self.problem(f"pod {name} was bound to {node_name}, which lacks {resource}")
+
+    def pod_stopped(self, size: Size, node_name: str, gpu: int | None = None) -> None:
+        """Record that a pod has left its node; it counts as pending until `pod_left`."""
+        self._move(size, node_name, gpu, -1)
+
+    def pod_evicted(self, priority: int, *, preempted: bool) -> None:
+        """Record that a pod was preempted, or that its node was removed."""
+        if preempted:
+            self._of_priority(priority).preemptions += 1
+        else:
+            self._displaced += 1
+
+    def pod_left(self, fate: str, priority: int, waited_ns: int | None) -> None:
+        """Record the fate of a pod, with its whole waiting time; None if it never had a node."""
+        self._fates[fate] += 1
+        if fate in FATES[:2]:  # the others are reported after the end, and stay in the curves
+            self._curves.advance(self._now_ns)
+            self._levels[_PENDING] -= 1
+        if fate == "finished":
+            self._last_end_ns = self._now_ns
+        of_priority = self._of_priority(priority)
+        if waited_ns is None:
+            of_priority.never_scheduled += 1
+        else:
+            self._waits.add(waited_ns / SECOND)
+            of_priority.waits.add(waited_ns / SECOND)
+
+    def _of_priority(self, priority: int) -> _Priority:
+        return self._priorities.get(priority) or self._priorities.setdefault(priority, _Priority())
+
+    def _move(self, size: Size, node_name: str, gpu: int | None, sign: int) -> _Node:
+        self._curves.advance(self._now_ns)
+        node, levels = self._nodes[node_name], self._levels
+        levels[_PENDING] -= sign
+        levels[_RUNNING] += sign
+        levels[_NODES_USED] += bool(node.pods + sign) - bool(node.pods)
+        node.pods += sign
+        for column, amount in enumerate(size):
+            node.free[column] -= sign * amount
+            levels[len(_COUNTS) + column] += sign * amount
+        if gpu is not None and self._gpu_column is not None:
+            free = node.shared_gpus.pop(gpu, WHOLE) - sign * size[self._gpu_column]
+            if free != WHOLE:
+                node.shared_gpus[gpu] = free
+        return node
+
+    def _fragmentation(self) -> list[float]:
+        began_ns = cpu_ns()
+        free = [node.free for node in self._nodes.values()]
+        gpus = None
+        if self._gpu_column is not None:
+            parts = [node.shared_gpus.values() for node in self._nodes.values()]
+            gpus = SharedGpus(self._gpu_column, WHOLE, parts)
+
+        @cache
+        def closed_nodes(number: int) -> NDArray[np.bool_]:
+            needs = self._constraints[number]
+            return np.array([node.is_closed(number, needs) for node in self._nodes.values()], bool)
+
+        shares = fragmentation(free, self._sizes, len(self._resources), gpus, closed_nodes)
+        self.overhead_ns += cpu_ns() - began_ns
+        return shares
+
+    def result(self) -> dict[str, Any]:
+        """Return all results as plain data; docs/guides/scheduler_traces.md describes them."""
+        intervals = self._curves.intervals()
+        ends = [end_ns / SECOND for end_ns, _ in intervals]
+        columns = [list(column) for column in zip(*(means for _, means in intervals), strict=True)]
+        count = len(self._resources)
+        used, capacity, shares = (
+            dict(zip(self._resources, columns[start : start + count], strict=True))
+            for start in range(len(_COUNTS), len(columns), count)
+        )
+        makespan_s = self._last_end_ns / SECOND
+        priorities = sorted(self._priorities.items(), reverse=True)
+        return {
+            "complete": self.complete,
+            "problems": self.problems,
+            "notes": self.notes,
+            "detail": self.detail,
+            "ties": self.ties,
+            "pods": {"arrived": self.arrived, **self._fates},
+            "never_scheduled": sum(group.never_scheduled for _, group in priorities),
+            "preemptions": sum(group.preemptions for _, group in priorities),
+            "displaced": self._displaced,
+            "makespan_s": makespan_s,
+            "finished_per_hour": _ratio(3600 * self._fates["finished"], makespan_s),
+            "waiting_s": self._waits.summary(),
+            "priorities": [
+                {
+                    "priority": priority,
+                    "waiting_s": group.waits.summary(),
+                    "never_scheduled": group.never_scheduled,
+                    "preemptions": group.preemptions,
+                }
+                for priority, group in priorities
+            ],
+            "nodes_used": _mean(ends, columns[_NODES_USED]),
+            "utilization": {
+                name: _ratio(_mean(ends, used[name]), _mean(ends, capacity[name])) for name in used
+            },
+            "final_utilization": {
+                name: _ratio(*self._levels[len(_COUNTS) + column :: count])
+                for column, name in enumerate(self._resources)
+            },
+            "final_fragmentation": dict(zip(self._resources, self._fragmentation(), strict=True)),
+            "fragmentation": {name: _mean(ends, shares[name]) for name in shares},
+            "cpu_seconds": self.cpu_seconds,
+            "pods_per_cpu_second": _ratio(self._bindings, self.cpu_seconds),
+            "scheduler_cpu_seconds": self.scheduler_cpu_seconds,
+            "scheduler_cpu_seconds_per_pod": (
+                self.scheduler_cpu_seconds and _ratio(self.scheduler_cpu_seconds, self.arrived)
+            ),
+            "attempt_s": self.attempts.summary(),
+            "memory_bytes": self.memory_bytes,
+            "series": {
+                "end_s": ends,
+                **dict(zip(_COUNTS, columns, strict=False)),
+                "utilization": {name: [*map(_ratio, used[name], capacity[name])] for name in used},
+                "fragmentation": shares,
+            },
+        }
+
+
+def _ratio(part: float, whole: float) -> float:
+    return part / whole if whole else 0.0
+
+
+def _mean(ends: Sequence[float], values: Sequence[float]) -> float:
+    """Return the mean over time of the values of intervals with these ends."""
+    if not ends[-1]:
+        return values[-1]
+    spans = zip([0.0, *ends], ends, values, strict=False)
+    return sum((end - start) * value for start, end, value in spans) / ends[-1]

@@ -1,0 +1,294 @@
+"""Applies the events of a trace to a cluster, and ends its pods when their time is over.
+
+The player stands for the users, the controllers and the kubelets. It does not know who schedules:
+the caller tells it the time, and reports the scheduler's bindings and preemptions.
+"""
+
+from heapq import heapify, heappop, heappush
+from typing import Final, Protocol
+
+import attrs
+
+from kactors.api.objects import Object, replaced
+from kactors.bench.traces.events import SECOND, NodeChange, PodArrival, Trace, TraceError, gang_of
+from kactors.bench.traces.results.meter import Meter, PodRecord, Size
+from kactors.scheduler.node_info import NodeFacts
+from kactors.scheduler.requirements import requirements_of
+
+#: The annotation with the seconds for which a pod will run, for plugins such as shortest job first.
+DURATION: Final = "kactors.dev/duration-seconds"
+
+
+class Cluster(Protocol):
+    """The cluster in which a player creates and deletes Nodes, Pods and PodGroups."""
+
+    def put(self, obj: Object) -> None:
+        """Create an object, or replace a Node or a PodGroup."""
+
+    def delete(self, obj: Object) -> None:
+        """Delete an object at once; it is the one that `put` has received."""
+
+
+@attrs.define(eq=False)
+class _Pod:
+    """A pod that is alive.
+
+    Attributes:
+        obj: its current object; an evicted pod gets a new one with another UID.
+        since_ns: when it began to wait.
+        waited_ns: the sum of its completed waits; None if it has never had a node.
+        gpu: the GPU of its node of which it has a share.
+        started_ns, last_node: the time and the node of its latest start.
+    """
+
+    arrival: PodArrival
+    obj: Object
+    size: Size
+    priority: int
+    since_ns: int
+    waited_ns: int | None = None
+    node: str = ""
+    gpu: int | None = None
+    started_ns: int | None = None
+    last_node: str = ""
+    evictions: int = 0
+
+
+@attrs.define
+class _Gang:
+    group: Object
+    members: int = 0
+    started: bool = False
+
+
+class Player:
+    """One replay of a trace. Pods are identified by the ``metadata.uid`` that the player sets.
+
+    Attributes:
+        now_ns: the virtual time.
+    """
+
+    def __init__(self, trace: Trace, cluster: Cluster, meter: Meter) -> None:
+        self.now_ns = 0
+        self._cluster = cluster
+        self._meter = meter
+        self._until_ns = trace.until_ns
+        self._events = trace.events()
+        self._next = next(self._events, None)
+        self._serial = 0
+        self._pods: dict[str, _Pod] = {}
+        self._nodes: dict[str, Object] = {}
+        self._on_node: dict[str, dict[str, _Pod]] = {}
+        self._gangs: dict[tuple[str, str], _Gang] = {}
+        self._ends: list[tuple[int, str]] = []
+
+    @property
+    def alive(self) -> int:
+        """The number of pods that wait or run."""
+        return len(self._pods)
+
+    @property
+    def is_over(self) -> bool:
+        """Whether the time has come at which the trace is cut off."""
+        return self._until_ns is not None and self.now_ns >= self._until_ns
+
+    def is_alive(self, uid: str) -> bool:
+        """Return whether a pod waits or runs."""
+        return uid in self._pods
+
+    def next_ns(self) -> int | None:
+        """Return the time of the next event or end of a pod; None if there is none."""
+        ends = self._ends
+        while ends and ends[0][1] not in self._pods:
+            heappop(ends)
+        times = [ends[0][0]] if ends else []
+        if self._next is not None:
+            times.append(self._next.at_ns)
+        if not times or self.is_over:
+            return None
+        return min(times) if self._until_ns is None else min(*times, self._until_ns)
+
+    def advance(self, now_ns: int) -> None:
+        """Move to a time, and apply everything that is due: first the ends, then the events.
+
+        Raises:
+            TraceError: the trace changes a node that does not exist.
+        """
+        self.now_ns = now_ns
+        self._meter.advance(now_ns)
+        if self.is_over:
+            self._meter.stop()
+        while self._ends and self._ends[0][0] <= now_ns:
+            pod = self._pods.get(heappop(self._ends)[1])
+            if pod is not None:
+                self._end(pod)
+        while (event := self._next) is not None and event.at_ns <= now_ns:
+            if isinstance(event, PodArrival):
+                self._arrive(event)
+            else:
+                self._change_node(event)
+            self._next = next(self._events, None)
+
+    def bound(self, uid: str, node: str, gpu: int | None = None) -> None:
+        """Start a pod that the scheduler has bound; ignore one that was deleted meanwhile.
+
+        Args:
+            gpu: the index of the GPU of which the pod gets a share.
+        """
+        pod = self._pods.get(uid)
+        if pod is None:
+            return
+        name = pod.obj["metadata"]["name"]
+        if node not in self._nodes:
+            self._meter.problem(f"pod {name} was bound to {node}, which does not exist")
+            return
+        pod.node = pod.last_node = node
+        pod.gpu, pod.started_ns = gpu, self.now_ns
+        pod.waited_ns = (pod.waited_ns or 0) + self.now_ns - pod.since_ns
+        self._on_node[node][uid] = pod
+        self._meter.pod_started(name, pod.size, node, gpu)
+        if pod.arrival.gang_size:
+            self._gangs[gang_of(pod.obj)].started = True
+        if pod.arrival.duration_ns is not None:
+            self._end_at(self.now_ns + pod.arrival.duration_ns, uid)
+
+    def preempted(self, uid: str) -> None:
+        """Delete a victim of preemption, and create it again, as its controller would."""
+        self._evict(uid, preempted=True)
+
+    def displaced(self, uid: str) -> None:
+        """Create a pod again that was bound to a node at the moment of its removal."""
+        self._evict(uid, preempted=False)
+
+    def _evict(self, uid: str, *, preempted: bool) -> None:
+        pod = self._pods.get(uid)
+        if pod is not None:
+            pod.evictions += 1
+            self._meter.pod_evicted(pod.priority, preempted=preempted)
+            self._delete(pod)
+            self._create(pod)
+
+    def finish(self) -> None:
+        """Report the pods that are left, at the end of the trace or after an interrupt."""
+        for pod in self._pods.values():
+            self._leave(pod, "running" if pod.node else "pending", waiting=not pod.node)
+        self._pods = {}
+
+    def _end_at(self, at_ns: int, uid: str) -> None:
+        heappush(self._ends, (at_ns, uid))
+        # Pods that were evicted leave entries behind, which must not pile up.
+        if len(self._ends) > 4 * len(self._pods) + 64:
+            self._ends = [end for end in self._ends if end[1] in self._pods]
+            heapify(self._ends)
+
+    def _arrive(self, arrival: PodArrival) -> None:
+        obj = arrival.pod
+        needs = requirements_of(obj["spec"], obj["metadata"]["namespace"])
+        pod = _Pod(arrival, obj, self._meter.size_of(needs.requests), needs.priority, self.now_ns)
+        self._meter.pod_arrived(pod.size, needs)
+        if arrival.gang_size:
+            key = gang_of(obj)
+            if key not in self._gangs:
+                self._gangs[key] = _Gang(_pod_group(*key, arrival.gang_size))
+                self._cluster.put(self._gangs[key].group)
+            self._gangs[key].members += 1
+        self._create(pod)
+
+    def _create(self, pod: _Pod) -> None:
+        self._serial += 1
+        uid, arrival = f"{self._serial:012d}", pod.arrival
+        metadata = {**arrival.pod["metadata"], "uid": uid}
+        if arrival.duration_ns is not None:
+            metadata["annotations"] = {DURATION: str(arrival.duration_ns / SECOND)}
+        pod.obj = {**arrival.pod, "metadata": metadata}
+        self._pods[uid] = pod
+        if arrival.lifetime_ns is not None:
+            self._end_at(max(arrival.at_ns + arrival.lifetime_ns, self.now_ns), uid)
+        self._cluster.put(pod.obj)
+
+    def _delete(self, pod: _Pod) -> None:
+        uid = pod.obj["metadata"]["uid"]
+        del self._pods[uid]
+        if pod.node:
+            del self._on_node[pod.node][uid]
+            self._meter.pod_stopped(pod.size, pod.node, pod.gpu)
+            pod.node, pod.since_ns = "", self.now_ns
+        self._cluster.delete(pod.obj)
+
+    def _end(self, pod: _Pod) -> None:
+        fate = "finished" if pod.node else "withdrawn"
+        self._delete(pod)
+        self._leave(pod, fate, waiting=True)
+        if pod.arrival.gang_size:
+            self._leave_gang(gang_of(pod.obj))
+
+    def _leave(self, pod: _Pod, fate: str, *, waiting: bool) -> None:
+        waited_ns = pod.waited_ns
+        if waited_ns is not None and waiting:
+            waited_ns += self.now_ns - pod.since_ns
+        self._meter.pod_left(fate, pod.priority, waited_ns)
+        if self._meter.on_pod is not None:
+            arrival, metadata = pod.arrival, pod.obj["metadata"]
+            record = PodRecord(
+                namespace=metadata["namespace"],
+                name=metadata["name"],
+                gang=gang_of(pod.obj)[1] if arrival.gang_size else "",
+                priority=pod.priority,
+                fate=fate,
+                node=pod.last_node,
+                evictions=pod.evictions,
+                arrival_s=arrival.at_ns / SECOND,
+                start_s=None if pod.started_ns is None else pod.started_ns / SECOND,
+                end_s=self.now_ns / SECOND if fate in {"finished", "withdrawn"} else None,
+                waiting_s=None if waited_ns is None else waited_ns / SECOND,
+                requests=pod.size,
+            )
+            self._meter.on_pod(record)
+
+    def _leave_gang(self, key: tuple[str, str]) -> None:
+        gang = self._gangs[key]
+        gang.members -= 1
+        if not gang.members:
+            self._cluster.delete(self._gangs.pop(key).group)
+        elif (
+            gang.started
+            and gang.members < gang.group["spec"]["schedulingPolicy"]["gang"]["minCount"]
+        ):
+            # Otherwise an evicted member would wait forever for those that have finished.
+            gang.group = _pod_group(*key, gang.members)
+            self._cluster.put(gang.group)
+
+    def _change_node(self, change: NodeChange) -> None:
+        name, node = change.name, change.node or self._nodes.get(change.name)
+        if node is None:
+            raise TraceError(
+                f"after {change.at_ns / SECOND:,.0f} s the trace wants to {change.action} the node "
+                f"{name}, which does not exist then: add it earlier, or correct the name"
+            )
+        if change.action == "remove":
+            evicted = list(self._on_node[name].values())
+            for pod in evicted:
+                pod.evictions += 1
+                self._meter.pod_evicted(pod.priority, preempted=False)
+                self._delete(pod)
+            del self._nodes[name], self._on_node[name]
+            self._meter.node_changed(name, None)
+            self._cluster.delete(node)
+            for pod in evicted:
+                self._create(pod)
+            return
+        if change.action != "put":
+            node = replaced(node, change.action == "cordon", "spec", "unschedulable")
+        self._nodes[name] = node
+        self._on_node.setdefault(name, {})
+        self._meter.node_changed(name, NodeFacts.of(node))
+        self._cluster.put(node)
+
+
+def _pod_group(namespace: str, name: str, minimum: int) -> Object:
+    return {
+        "apiVersion": "scheduling.k8s.io/v1alpha2",
+        "kind": "PodGroup",
+        "metadata": {"name": name, "namespace": namespace},
+        "spec": {"schedulingPolicy": {"gang": {"minCount": minimum}}},
+    }

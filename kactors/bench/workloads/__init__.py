@@ -1,0 +1,1 @@
+"""The workloads of scheduler_perf: their files, their operations and the objects they create."""

@@ -1,0 +1,430 @@
+"""Parsing of scheduler_perf's configuration files: test cases with their workloads.
+
+Source: kubernetes test/integration/scheduler_perf/scheduler_perf.go.
+"""
+
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from pathlib import Path
+from typing import Final
+
+import attrs
+
+from kactors.api.labels import LabelSelector
+from kactors.api.objects import field
+from kactors.bench.workloads.document import Part, read_document
+from kactors.bench.workloads.gates import ignored_input, open_gates
+from kactors.bench.workloads.operations import (
+    CreatePods,
+    Operation,
+    StartCollecting,
+    StopCollecting,
+)
+from kactors.bench.workloads.params import Params
+from kactors.bench.workloads.reading import find_template, read_operations
+from kactors.bench.workloads.thresholds import ThresholdSelector
+from kactors.bench.workloads.workload_warnings import (
+    CLIENT_LIMITS,
+    sample_objects,
+    warnings_of_case,
+    warnings_of_operations,
+)
+from kactors.scheduler.config import SchedulerConfig
+from kactors.scheduler.errors import SchedulerError
+
+
+@attrs.frozen
+class Collected:
+    """Selects the measured pods by namespace and label.
+
+    Attributes:
+        name: the name of the results.
+        selector: the label selector; None for all pods.
+    """
+
+    name: str
+    namespaces: tuple[str, ...]
+    selector: LabelSelector | None = None
+
+    def counts(self, namespace: str, labels: Mapping[str, str] | None = None) -> bool:
+        """Return whether a pod is measured."""
+        if namespace not in self.namespaces:
+            return False
+        return self.selector is None or self.selector.matches(labels or {})
+
+
+_CASE_FIELDS: Final = frozenset(
+    {
+        "defaultPodTemplatePath",
+        "defaultThresholdMetricSelector",
+        "featureGates",
+        "labels",
+        "metricsCollectorConfig",
+        "name",
+        "schedulerConfigPath",
+        "workloadTemplate",
+        "workloads",
+        *CLIENT_LIMITS,
+    }
+)
+_WORKLOAD_FIELDS: Final = frozenset(
+    {"name", "labels", "params", "featureGates", "threshold", "thresholdMetricSelector"}
+)
+
+
+#: Parameters that upstream's own code reads, and no step.
+_OF_HOOKS: Final = frozenset({"numNodeDeclaredFeatures"})
+
+
+@attrs.frozen(kw_only=True)
+class Workload:
+    """One workload of a test case.
+
+    Attributes:
+        case: the name of the test case.
+        name: the name of the workload, unique in the test case.
+        labels: the labels for selecting workloads, including those of the test case.
+        operations: the operations in order.
+        threshold: the minimum result in upstream's own runs, in pods per second; None if unknown.
+        selector: selects the result that must exceed the threshold.
+        gates: the feature gates in the file.
+        scheduler: the scheduler's configuration; None for the default one.
+        scheduler_file: the file of that configuration, for other schedulers.
+        notes: the fields of the file that have no effect.
+    """
+
+    case: str
+    name: str
+    operations: tuple[Operation, ...]
+    labels: tuple[str, ...] = ()
+    threshold: float | None = None
+    selector: ThresholdSelector = attrs.field(factory=ThresholdSelector)
+    gates: Mapping[str, bool] = attrs.field(factory=dict)
+    scheduler: SchedulerConfig | None = None
+    scheduler_file: Path | None = None
+    notes: tuple[str, ...] = ()
+
+    def warnings(self, opened: frozenset[str] | None = None) -> list[str]:
+        """Return a sentence for each part that has no effect, with the given or its own gates."""
+        opened = open_gates(self.gates) if opened is None else opened
+        objects = ignored_input(sample_objects(self.operations), opened)
+        return list(
+            dict.fromkeys((*self.notes, *warnings_of_operations(self.operations), *objects))
+        )
+
+    @property
+    def title(self) -> str:
+        """The full name, for example ``SchedulingBasic/500Nodes``."""
+        return f"{self.case}/{self.name}"
+
+    @property
+    def measured(self) -> CreatePods:
+        """The operation that creates the measured pods.
+
+        Raises:
+            StopIteration: several operations create measured pods.
+        """
+        return next(
+            operation
+            for operation in self.operations
+            if isinstance(operation, CreatePods) and operation.measured
+        )
+
+    @property
+    def collected(self) -> Collected:
+        """The pods that are measured."""
+        for operation in self.operations:
+            if isinstance(operation, StartCollecting):
+                return Collected(operation.name, operation.namespaces, operation.selector)
+        namespace = self.measured.namespace
+        return Collected(namespace, (namespace,))
+
+    @property
+    def pods(self) -> int:
+        """The number of pods that are created and measured."""
+        namespaces = self.collected.namespaces
+        pods = [operation for operation in self.operations if isinstance(operation, CreatePods)]
+        measured = [pod for pod in pods if pod.measured]
+        return sum(
+            operation.count for operation in measured or pods if operation.namespace in namespaces
+        )
+
+
+@attrs.frozen
+class LabelFilter:
+    """Selects workloads by label: ``performance,-short`` requires the first label, not the second.
+
+    Source: kubernetes test/integration/scheduler_perf/label_selector.go.
+    """
+
+    required: frozenset[str] = frozenset()
+    forbidden: frozenset[str] = frozenset()
+
+    @classmethod
+    def parse(cls, text: str) -> "LabelFilter":
+        """Parse a comma-separated list: ``x`` or ``+x`` requires a label, ``-x`` excludes it."""
+        words = [word.strip() for word in text.split(",") if word.strip()]
+        return cls(
+            frozenset(word.removeprefix("+") for word in words if not word.startswith("-")),
+            frozenset(word[1:] for word in words if word.startswith("-")),
+        )
+
+    def __call__(self, labels: Iterable[str]) -> bool:
+        """Return whether a workload with these labels is selected."""
+        present = frozenset(labels)
+        return self.required <= present and not self.forbidden & present
+
+
+@attrs.frozen
+class WorkloadEntry:
+    """A workload in a configuration file, whose operations are not parsed yet.
+
+    Attributes:
+        case, name, labels: see `Workload`.
+    """
+
+    case: str
+    name: str
+    labels: tuple[str, ...]
+    _of_case: Part
+    _workload: Part
+
+    @property
+    def title(self) -> str:
+        """The full name, for example ``SchedulingBasic/500Nodes``."""
+        return f"{self.case}/{self.name}"
+
+    @property
+    def threshold(self) -> float | None:
+        """The minimum result in upstream's own runs, in pods per second; None if unknown."""
+        return _read_threshold(self._workload)
+
+    def read(self) -> Workload:
+        """Parse the workload.
+
+        Raises:
+            BrokenConfig: the workload, or a template that it uses, is invalid.
+        """
+        case, workload = self._of_case, self._workload
+        case.check_fields("a test case", _CASE_FIELDS)
+        workload.check_fields("a workload", _WORKLOAD_FIELDS)
+        params_part = workload.part("params")
+        if params_part is not None and not isinstance(params_part.value, dict):
+            raise params_part.broken(f"params are {params_part.value!r}: write a mapping")
+        params = Params({} if params_part is None else params_part.value)
+        gates = {**_feature_gates(case), **_feature_gates(workload)}
+        notes = list(warnings_of_case(case))
+        operations = _read_operations(case, params, notes)
+        notes += [
+            f"the parameter {name} is ignored: only Go code in upstream's tests reads it"
+            for name in params.unused
+        ]
+        unused = [name for name in params.unused if name not in _OF_HOOKS]
+        if unused:
+            raise (params_part or workload).broken(
+                f"the parameters {', '.join(unused)} are not used: remove them"
+            )
+        scheduler_file = _scheduler_file(case)
+        return Workload(
+            case=self.case,
+            name=self.name,
+            labels=self.labels,
+            operations=operations,
+            threshold=self.threshold,
+            selector=ThresholdSelector.of(workload, case),
+            gates=gates,
+            scheduler=None if scheduler_file is None else read_scheduler_config(scheduler_file),
+            scheduler_file=scheduler_file,
+            notes=tuple(notes),
+        )
+
+
+def read_entries(file: Path) -> list[WorkloadEntry]:
+    """Return the workloads of all test cases, without parsing their operations.
+
+    Raises:
+        BrokenConfig: the file is not a list of test cases with workloads, or names are not unique.
+    """
+    entries: list[WorkloadEntry] = []
+    for case in _test_cases(file):
+        name = case.text("name")
+        workloads = case.parts("workloads")
+        if not workloads:
+            raise case.broken(f"the case {name!r} has no workloads: write at least one")
+        seen: dict[str, int] = {}
+        for workload in workloads:
+            if not isinstance(workload.value, dict) or "name" not in workload.value:
+                workload.check_fields("a workload", _WORKLOAD_FIELDS)
+            own = workload.text("name")
+            if own in seen:
+                raise workload.broken(
+                    f"the workload {own!r} is also defined in line {seen[own]}: rename one"
+                )
+            seen[own] = workload.line
+            labels = (*case.texts("labels"), *workload.texts("labels"))
+            entries.append(WorkloadEntry(name, own, labels, case, workload))
+    return entries
+
+
+def read_config(
+    file: Path, override: Callable[[str], Mapping[str, int] | None] | None = None
+) -> list[Workload]:
+    """Parse all workloads of all test cases.
+
+    Args:
+        file: a configuration file of scheduler_perf.
+        override: maps the names of test cases to the parameters of a single workload, which
+            replaces those in the file; None to omit the test case.
+
+    Raises:
+        BrokenConfig: the file, or a template that it uses, is invalid.
+    """
+    if override is None:
+        return [entry.read() for entry in read_entries(file)]
+    workloads = []
+    for case in _test_cases(file):
+        name = case.text("name")
+        params = override(name)
+        if params is not None:
+            workloads.append(_workload_with_params(case, name, params))
+    return workloads
+
+
+def _test_cases(file: Path) -> Iterator[Part]:
+    """Yield the test cases, whose names must be unique."""
+    document = read_document(file)
+    cases = list(document.items()) if document.value is not None else []
+    if not cases:
+        raise document.broken("there is no test case: write a list of them")
+    names: dict[str, int] = {}
+    for case in cases:
+        if not isinstance(case.value, dict):
+            raise case.broken(f"a test case is {case.value!r}: write a mapping of fields")
+        name = case.text("name")
+        if name in names:
+            raise case.broken(
+                f"the case {name!r} is also defined in line {names[name]}: rename one"
+            )
+        names[name] = case.line
+        yield case
+
+
+def _scheduler_file(case: Part) -> Path | None:
+    """Return the scheduler's configuration file that a test case refers to, or None."""
+    part = case.part("schedulerConfigPath")
+    if part is None:
+        return None
+    folder = part.file.parent
+    for base in (folder, folder.parent):
+        if (base / str(part.value)).is_file():
+            return base / str(part.value)
+    raise part.broken(f"there is no file {part.value!r}: it was looked for in {folder}")
+
+
+def read_scheduler_config(file: Path) -> SchedulerConfig:
+    """Parse a ``KubeSchedulerConfiguration``.
+
+    Raises:
+        BrokenConfig: the configuration is invalid.
+    """
+    document = read_document(file)
+    if not isinstance(document.value, dict):
+        raise document.broken("this is not a KubeSchedulerConfiguration")
+    try:
+        return SchedulerConfig.from_object(document.value)
+    except SchedulerError as problem:
+        raise document.broken(str(problem)) from problem
+
+
+def ignored_settings(file: Path) -> tuple[str, ...]:
+    """Return a warning for each setting of a valid configuration that only limits an executable."""
+    config = read_document(file).value
+    return tuple(
+        f"{'.'.join(path)} in {file.name} is ignored: it applies only to a --scheduler executable"
+        for path in (("parallelism",), ("clientConnection", "qps"), ("clientConnection", "burst"))
+        if field(config, *path)
+    )
+
+
+def _workload_with_params(case: Part, name: str, params: Mapping[str, int]) -> Workload:
+    """Return a test case's single workload with the given parameters."""
+    known = dict(params)
+    title = f"{known['initNodes']}Nodes_{known['measurePods']}Pods"
+    threshold = next(
+        (
+            _read_threshold(part)
+            for part in case.parts("workloads")
+            if (part.value.get("params") or {}).get("initNodes") == known["initNodes"]
+            and part.value.get("threshold")
+        ),
+        None,
+    )
+    operations = _read_operations(case, Params(known), [])
+    return Workload(case=name, name=title, operations=operations, threshold=threshold)
+
+
+def _read_operations(case: Part, params: Params, notes: list[str]) -> tuple[Operation, ...]:
+    steps = case.parts("workloadTemplate")
+    default_pod = find_template(case, "defaultPodTemplatePath")
+    operations = tuple(
+        operation
+        for index, step in enumerate(steps)
+        for operation in read_operations(step, index, params, default_pod)
+    )
+    measurements = _measurements(case, operations)
+    if len(measurements) > 1:
+        notes.append(f"of its {len(measurements)} measurements only the last is taken")
+    return tuple(
+        attrs.evolve(operation, measured=False)
+        if isinstance(operation, CreatePods) and number < measurements[-1]
+        else operation
+        for number, operation in enumerate(operations)
+        if number >= measurements[-1] or not isinstance(operation, StartCollecting | StopCollecting)
+    )
+
+
+def _measurements(case: Part, operations: Iterable[Operation]) -> list[int]:
+    """Return the positions of the operations that begin a measurement.
+
+    Raises:
+        BrokenConfig: there is none, or measurements overlap.
+    """
+    positions, is_open = [], False
+    for number, operation in enumerate(operations):
+        starts = isinstance(operation, StartCollecting)
+        if starts or (isinstance(operation, CreatePods) and operation.measured):
+            if is_open:
+                raise case.broken("two measurements overlap: put a stopCollectingMetrics between")
+            positions.append(number)
+            is_open = starts
+        elif isinstance(operation, StopCollecting):
+            is_open = False
+    if not positions:
+        raise case.broken(
+            "0 steps of its workloadTemplate measure: add a createPods with collectMetrics, or a "
+            "startCollectingMetrics"
+        )
+    return positions
+
+
+def _feature_gates(owner: Part) -> dict[str, bool]:
+    """Return the feature gates of a test case or a workload."""
+    gates = owner.part("featureGates")
+    if gates is None:
+        return {}
+    if not isinstance(gates.value, dict):
+        raise gates.broken(f"featureGates are {gates.value!r}: write a mapping")
+    return {name: gates.truth(name) for name in gates.value}
+
+
+def _read_threshold(workload: Part) -> float | None:
+    threshold = workload.part("threshold")
+    if threshold is None or not threshold.value:
+        return None
+    value = threshold.value
+    if isinstance(value, dict):  # by topic, which is the folder of the file
+        folders = threshold.file.resolve().parent.parts
+        topics = (mark.join(folders[-depth:]) for depth in (3, 2, 1) for mark in "_/")
+        value = next((value[topic] for topic in topics if topic in value), 0)
+    if isinstance(value, bool) or not isinstance(value, int | float):
+        raise threshold.broken(f"the threshold is {value!r}: write pods per second, as a number")
+    return float(value) or None

@@ -1,0 +1,75 @@
+"""Warnings about the parts of a workload that have no effect, known before it runs."""
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from kactors.api.objects import Object
+from kactors.bench.workloads.document import Part
+from kactors.bench.workloads.operations import (
+    Barrier,
+    Churn,
+    CreateAny,
+    CreateNamespaces,
+    CreateNodes,
+    CreateObjects,
+    CreatePods,
+    Operation,
+    StartProfile,
+    UpdateAny,
+)
+
+#: The metrics of upstream's scheduler that results have.
+_COLLECTED: Final = (
+    "scheduler_pod_scheduling_sli_duration_seconds",
+    "scheduler_scheduling_attempt_duration_seconds",
+)
+#: Fields of a test case that limit the scheduler's requests.
+CLIENT_LIMITS: Final = ("schedulerApiClientQPS", "schedulerApiClientBurst")
+
+
+def sample_objects(operations: Sequence[Operation]) -> Iterator[Object]:
+    """Yield the first and the last object of each template, and all existing objects."""
+    for operation in operations:
+        match operation:
+            case CreateAny() | CreateNodes() | CreatePods() | UpdateAny():
+                if operation.template is not None and operation.count:
+                    for index in (0, operation.count - 1):
+                        yield operation.template.object(index, operation.count)
+            case Churn(templates=templates):
+                yield from (template.object(0, operation.number) for template in templates)
+            case CreateObjects(objects=objects):
+                yield from objects
+
+
+def warnings_of_case(case: Part) -> Iterator[str]:
+    """Yield warnings about the fields of a test case that have no effect.
+
+    Raises:
+        BrokenConfig: the configuration of the metrics is malformed.
+    """
+    if (collector := case.part("metricsCollectorConfig")) is not None:
+        collector.check_fields("metricsCollectorConfig", {"metrics"})
+        metrics = collector.value.get("metrics") or {}
+        if not isinstance(metrics, dict):
+            raise collector.broken(f"metrics are {metrics!r}: write a mapping")
+        if missing := [str(name) for name in metrics if name not in _COLLECTED]:
+            yield f"these metrics of metricsCollectorConfig are not collected: {', '.join(missing)}"
+    for name in CLIENT_LIMITS:
+        if case.part(name) is not None:
+            yield f"{name} is ignored: the scheduler's requests are not limited"
+
+
+def warnings_of_operations(operations: Sequence[Operation]) -> Iterator[str]:
+    """Yield warnings about barriers that wait for nothing, and about profiles."""
+    namespaces: set[str] = set()
+    for operation in operations:
+        match operation:
+            case CreateNamespaces(prefix=prefix, count=count):
+                namespaces.update(f"{prefix}-{number}" for number in range(count))
+            case CreateAny(namespace=namespace) | CreatePods(namespace=namespace):
+                namespaces.add(namespace)
+            case Barrier():
+                for unknown in (name for name in operation.namespaces if name not in namespaces):
+                    yield f"a barrier names the namespace {unknown}, in which no step creates pods"
+            case StartProfile(file=file):
+                yield f"{file} gets the format of Python's pstats, and profiling slows the run down"
