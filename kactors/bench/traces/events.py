@@ -54,6 +54,9 @@ class PodArrival(NamedTuple):
         gang_size: the number of pods of its ``spec.schedulingGroup`` that must start together.
         gpu_share: the thousandths of one GPU, from 1 to 999, if the trace asks for a fraction of
             a single GPU, and 0 otherwise. The object requests the whole GPU.
+        job: a key that only the pods of one job share; empty if the pod is a job by itself.
+        job_size: the number of pods that its job has in the trace.
+        recorded_wait_ns: how long it waited in the recorded cluster, if the trace says so.
     """
 
     at_ns: int
@@ -62,6 +65,9 @@ class PodArrival(NamedTuple):
     lifetime_ns: int | None = None
     gang_size: int = 0
     gpu_share: int = 0
+    job: str = ""
+    job_size: int = 1
+    recorded_wait_ns: int | None = None
 
 
 class NodeChange(NamedTuple):
