@@ -39,13 +39,17 @@ def compare_on_trace(options: BenchOptions) -> bool:
     policies = read_policies(options.policies, options.settings(), options.ties) if has_ours else []
     contenders = _with_executables(policies, options)
     rounds = options.rounds
-    until_ns, inflation = _until_ns(options.until), _inflation(options.inflate)
+    inflation = _inflation(options.inflate)
     with _open_trace(options) as whole:
-        trace = attrs.evolve(share_gpus(whole) if options.share_gpus else whole, until_ns=until_ns)
+        trace = share_gpus(whole) if options.share_gpus else whole
         pods = PodTable(trace.resources)
         on_pod = None if options.pods_csv_file is None else pods.add
         comparison = Comparison(trace, options.seed, inflation=inflation, on_pod=on_pod)
         trace, warnings = comparison.trace, list(_options_without_effect(whole, options))
+        if trace.is_batch and options.nodes and options.node_size is None:
+            warnings.append(
+                f"the nodes are assumed to have {NODE_SIZE}: give theirs with --node-size"
+            )
         if options.baseline is not None:
             comparison.baseline = read_baseline(options.baseline, comparison, warnings.append)
         for contender in contenders:
@@ -95,8 +99,9 @@ def _options_without_effect(trace: Trace, options: BenchOptions) -> Iterator[str
     from kactors.bench.traces.events import ROUNDED_UP
 
     if options.pods is not None and options.pods > trace.pods:
-        yield f"--pods has no effect, because the trace has only {trace.pods:,}"
-    if options.speedup is not None and not any(event.at_ns for event in trace.events()):
+        within = "" if options.until is None else " within --until"
+        yield f"--pods has no effect, because the trace has only {trace.pods:,}{within}"
+    if options.speedup and not (options.until or any(event.at_ns for event in trace.events())):
         yield "--speedup has no effect, because all pods arrive at once"
     if options.share_gpus and not any(ROUNDED_UP in note for note in trace.notes):
         yield "--share-gpus shares nothing, because no pod requests a fraction of one GPU"
@@ -160,6 +165,7 @@ def _open_trace(options: BenchOptions) -> Iterator[Trace]:
                     nodes=_nodes(options, options.nodes),
                     priorities=_priorities(options.priorities),
                     pods=options.pods,
+                    until_ns=_until_ns(options.until),
                     speedup=options.speedup or 1.0,
                     progress=reach,
                     trace_format=options.trace_format,
@@ -194,6 +200,7 @@ def _generated_trace(options: BenchOptions, description: str) -> Trace:
         changes,
         options.seed,
         shares=options.share_gpus,
+        until_ns=_until_ns(options.until),
     )
     return attrs.evolve(trace, notes=(*texts, *trace.notes))
 

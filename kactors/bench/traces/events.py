@@ -19,8 +19,10 @@ SECOND: Final = 1_000_000_000
 START: Final = -(2**62)
 #: The `gang_size` of a pod whose gang consists of all pods of the trace that name it.
 WHOLE_GANG: Final = -1
-#: The `gang_size` of a job that becomes a gang if it is too large for one node.
-DIVISIBLE: Final = -2
+#: The number of pods that a kubelet takes by default.
+KUBELET_PODS: Final = "110"
+#: The annotation that says whether a node's limit on pods is ``given``, or the ``default``.
+POD_LIMIT: Final = "kactors.dev/pod-limit"
 #: The note on pods that have a `PodArrival.gpu_share`.
 ROUNDED_UP: Final = (
     f"a share of one {GPU} counts as a whole one, as Kubernetes allocates no less; "
@@ -93,11 +95,13 @@ class Trace:
 
     Attributes:
         events: returns the events in the order of their times, from 0 on.
-        pods, nodes: the number of pods, and of nodes that are added.
-        span_ns: the time of the last event; an estimate for a generated trace.
+        pods, nodes: the number of pods, and of nodes that are added until the last pod arrives.
+        span_ns: the time of the last arrival.
         until_ns: the time at which a replay stops; None to run until nothing more happens.
+        speedup: the factor by which pods arrive faster than they were recorded.
         resources: the resources to measure.
         has_gangs: whether any pod belongs to a gang.
+        is_batch: whether it is the log of a batch system, and not one of Kubernetes.
         shares_gpus: whether pods with a `PodArrival.gpu_share` share GPUs.
         notes: what was ignored or assumed, one sentence each.
         formats: each file, with the format in which it was read.
@@ -110,7 +114,9 @@ class Trace:
     span_ns: int
     resources: tuple[str, ...]
     until_ns: int | None = None
+    speedup: float = 1.0
     has_gangs: bool = False
+    is_batch: bool = False
     shares_gpus: bool = False
     notes: tuple[str, ...] = ()
     formats: tuple[tuple[str, str], ...] = ()
@@ -121,16 +127,19 @@ class Notes:
 
     Attributes:
         format: the format in which the file is read.
+        index: the place of the file among those of its trace.
     """
 
-    def __init__(self, file: str) -> None:
+    def __init__(self, file: str, index: int = 0) -> None:
+        self.index = index
         self.format = ""
         self._file = file
-        self._counts: dict[str, list[int]] = {}
+        self._counts: dict[str, tuple[int, int]] = {}
 
     def add(self, text: str, line: int = 0) -> None:
         """Count a case; ``line`` is 0 if the file has no lines, or if it concerns all of them."""
-        self._counts.setdefault(text, [0, line])[0] += 1
+        count, first = self._counts.get(text, (0, line))
+        self._counts[text] = count + 1, min(first, line)
 
     def __iter__(self) -> Iterator[str]:
         """Yield one sentence for each kind."""
@@ -216,14 +225,15 @@ def gang_of(pod: Object) -> tuple[str, str]:
 
 
 def make_node(name: str, capacity: Amounts, labels: Mapping[str, str] | None = None) -> Object:
-    """Return a node object; it takes 110 pods unless ``capacity`` says otherwise."""
-    quantities = {"pods": "110", **_quantities(capacity)}
+    """Return a node object; by default it takes 110 pods, or any number of batch jobs."""
+    quantities = {"pods": KUBELET_PODS, **_quantities(capacity)}
     return {
         "apiVersion": "v1",
         "kind": "Node",
         "metadata": {
             "name": name,
             "labels": _valid_labels({"kubernetes.io/hostname": name, **(labels or {})}),
+            "annotations": {POD_LIMIT: "given" if "pods" in dict(capacity) else "default"},
         },
         "spec": {},
         "status": {"capacity": quantities, "allocatable": quantities},

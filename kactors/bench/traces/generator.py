@@ -3,16 +3,17 @@
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from heapq import merge
-from itertools import accumulate
+from itertools import accumulate, islice
 from math import ceil
-from operator import itemgetter
+from operator import attrgetter
 from typing import Final
+
+import attrs
 
 from kactors.bench.traces import cells
 from kactors.bench.traces.events import (
     GPU,
     ROUNDED_UP,
-    SECOND,
     NodeChange,
     PodArrival,
     Trace,
@@ -20,7 +21,8 @@ from kactors.bench.traces.events import (
     make_pod,
     pod_spec,
 )
-from kactors.bench.traces.readers.loading import Census
+from kactors.bench.traces.submissions import Entry, Submission
+from kactors.bench.traces.window import Window
 from kactors.runtime.random import Random, stream
 
 Distribution = Callable[[Random], float]
@@ -122,7 +124,13 @@ def _parse_setting(key: str, text: str) -> Distribution:
 
 
 def generate(
-    description: str, pods: int, nodes: Sequence[NodeChange], seed: int = 0, *, shares: bool = False
+    description: str,
+    pods: int,
+    nodes: Sequence[NodeChange],
+    seed: int = 0,
+    *,
+    shares: bool = False,
+    until_ns: int | None = None,
 ) -> Trace:
     """Return a trace whose jobs arrive at random, as a Poisson process.
 
@@ -130,6 +138,7 @@ def generate(
         description: settings such as ``rate=10/s,gpu=choice(0,1,8)``; see `DEFAULTS` for the rest.
         nodes: the events of the nodes, in the order of their times.
         shares: whether to draw fractions of GPUs, if the description has any.
+        until_ns: the time at which the trace ends, if that comes before its last pod.
 
     Raises:
         TraceError: a setting is invalid.
@@ -149,32 +158,21 @@ def generate(
     if shares:
         settings[GPU] = parse_distribution(texts[GPU], _thousandths)
     nodes = [change._replace(at_ns=max(change.at_ns, 0)) for change in nodes]
-    census = Census()
-    sample = min(pods, 1000)
-    for change in nodes:
-        census.count(change)
-    for arrival in _arrivals(settings, sample, seed, shares=shares):
-        census.count(arrival)
-    rare = {key for key in settings if "/" in key or key == "ephemeral-storage"}
-    notes = census.notes() + [ROUNDED_UP] * has_fraction
-    census.requested |= rare  # the sample may lack them
-    return Trace(
-        title=f"generated ({','.join(f'{key}={text}' for key, text in texts.items())})",
-        events=lambda: merge(
-            nodes, _arrivals(settings, pods, seed, shares=shares), key=itemgetter(0)
-        ),
-        pods=pods,
-        nodes=len(census.nodes),
-        span_ns=max(census.last_ns * pods // sample, SECOND),
-        resources=census.resources(),
-        has_gangs="gang" in settings,
-        notes=tuple(notes),
-    )
+
+    def entries() -> Iterator[Entry]:
+        jobs = _jobs(settings, pods, seed, shares=shares)
+        return merge(nodes, jobs, key=attrgetter("at_ns"))
+
+    window = Window(pods, until_ns)
+    length = sum(1 for _ in window.cut(entries()))
+    title = f"generated ({','.join(f'{key}={text}' for key, text in texts.items())})"
+    trace = window.trace(title, lambda: islice(entries(), length))
+    return attrs.evolve(trace, notes=trace.notes + (ROUNDED_UP,) * has_fraction)
 
 
-def _arrivals(
+def _jobs(
     settings: Mapping[str, Distribution], pods: int, seed: int, *, shares: bool
-) -> Iterator[PodArrival]:
+) -> Iterator[Entry]:
     # Each setting has its own stream, so that a change of one leaves the others as they were.
     draws = {key: (draw, stream(seed, "trace", key)) for key, draw in settings.items()}
     resources = sorted(key for key in settings if cells.resource_name(key))
@@ -186,9 +184,8 @@ def _arrivals(
         if shares:
             job[GPU] = ceil(job[GPU] / 1000)
         spec = pod_spec(tuple((name, job[name]) for name in resources), job.get("priority", 0))
-        gang = f"gang-{made}" if size > 1 else ""
-        for number in range(made, made + size):
-            pod = make_pod(f"pod-{number}", spec, gang=gang)
-            yield PodArrival(at_ns, pod, job["duration"], None, size if gang else 0, share)
+        name, gang_size = ("pod", size) if size > 1 else (f"pod-{made}", 0)
+        arrival = PodArrival(at_ns, make_pod(name, spec), job["duration"], None, gang_size, share)
+        yield Submission(arrival, replicas=size, first_number=made)
         made += size
         at_ns += job["rate"]

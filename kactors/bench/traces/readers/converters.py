@@ -4,7 +4,7 @@ from collections.abc import Iterable, Sequence
 from contextlib import ExitStack
 from decimal import Decimal
 from functools import lru_cache
-from typing import ClassVar
+from typing import ClassVar, Final
 
 from kactors.api.objects import Object
 from kactors.bench.traces import cells
@@ -12,34 +12,34 @@ from kactors.bench.traces.events import Notes
 
 #: The cells of a row by the names of their columns.
 Row = dict[str, str]
+#: Keys that a converter may add to a row: warnings that apply if it is replayed, one in each line,
+#: and the seconds by which it arrives later than it says.
+NOTES: Final = "(notes)"
+SHIFT: Final = "(shift)"
 
 
 class Converter:
     """Passes the rows of a file on unchanged. Subclasses raise `ValueError` for invalid ones.
 
     Args:
-        names, head: the columns, and the first lines of the file.
+        names: the columns.
         stack: closes temporary files after the last row.
     """
 
     #: Whether one converter reads all files of its format, because their rows belong together.
     SPANS_FILES: ClassVar[bool] = False
 
-    def __init__(
-        self,
-        names: Sequence[str],
-        head: Sequence[str],
-        notes: Notes,
-        stack: ExitStack,
-    ) -> None:
+    def __init__(self, names: Sequence[str], notes: Notes, stack: ExitStack) -> None:
         self.names = names
-        self.head = head
         self.notes = notes
         self.stack = stack
         self.begin()
 
     def begin(self) -> None:
         """Check the columns, and prepare for the first row."""
+
+    def begin_file(self, head: Sequence[str]) -> None:
+        """Prepare for the rows of a file that has these first lines."""
 
     def rows(self, row: Row, line: int) -> Iterable[Row]:  # noqa: ARG002 - subclasses need it
         """Return the rows that a row of the file stands for, as far as they are known yet."""

@@ -9,8 +9,10 @@ family: alibaba-2018
 marks: [task_type, plan_cpu, plan_mem]
 header: [task_name, instance_num, job_name, task_type, status, start_time, end_time, plan_cpu, plan_mem]
 pattern: '[^,]+,[\d.]*,j_\w+,\w*,[A-Za-z]+(,[-\d.]*){4}'
+identity: [task_name, job_name]
 columns:
   name: job_name
+  job: job_name
   replicas: instance_num,inst_num
   arrival: start_time:s
   finish: end_time:s
@@ -41,8 +43,10 @@ family: alibaba-2020
 marks: [inst_num, plan_cpu, plan_mem]
 header: [job_name, task_name, inst_num, status, start_time, end_time, plan_cpu, plan_mem, plan_gpu, gpu_type]
 pattern: '[0-9a-f]{24},[^,]*,[\d.]*,(Terminated|Failed|Running|Waiting)(,[^,]*){6}'
+identity: [task_name, job_name]
 columns:
   name: job_name
+  job: job_name
   workers: inst_num
   arrival: start_time:s
   finish: end_time:s
@@ -62,6 +66,7 @@ columns: {name: machine, gpu_model: gpu_type, cpu: cap_cpu, memory: "cap_mem:GiB
 title: Alibaba 2023, pods
 family: alibaba-2023
 marks: [cpu_milli, num_gpu, gpu_milli]
+identity: [name]
 columns:
   name: name
   cpu: cpu_milli
@@ -84,6 +89,7 @@ columns: {name: sn, cpu: cpu_milli, memory: memory_mib, gpu: gpu, gpu_model: mod
 title: Alibaba 2025, instances
 family: alibaba-2025
 marks: [instance_sn, cpu_request]
+identity: [instance_sn]
 columns:
   name: instance_sn
   cpu: cpu_request
@@ -97,6 +103,7 @@ require: [cpu]
 title: Alibaba 2026, jobs
 family: alibaba-2026
 marks: [worker_num, submit_time, job_type]
+identity: [job_name]
 columns:
   name: job_name
   gpu_model: gpu_model
@@ -120,6 +127,7 @@ columns: {name: node_name, gpu_model: gpu_model, gpu: gpu_capacity_num, cpu: cpu
 title: Acme, jobs
 family: acme
 marks: [gpu_num, cpu_num, node_num, submit_time, start_time, end_time, type]
+identity: [job_id]
 columns:
   name: job_id
   arrival: submit_time
@@ -136,9 +144,11 @@ require: [arrival, scheduled]
 title: Helios, jobs
 family: helios
 marks: [gpu_num, cpu_num, node_num, submit_time, duration]
+identity: [job_id]
 columns:
   name: job_id
   arrival: submit_time
+  scheduled: start_time
   duration: duration
   workers: node_num
   cpu: cpu_num:per-job
@@ -149,13 +159,21 @@ require: [arrival, duration]
 title: Tiresias, jobs
 family: tiresias
 marks: [job_id, num_gpu, submit_time, iterations, model_name, duration]
+identity: [job_id, num_gpu, model_name, duration]
 columns: {name: job_id, arrival: "submit_time:s", duration: duration, gpu: "num_gpu:per-job"}
 require: [arrival]
 ---
-# Source: the README of github.com/msr-fiddle/philly-traces. philly.py makes rows of the JSON.
+# Source: the README of github.com/msr-fiddle/philly-traces. json_records.py makes rows of the JSON.
 title: Philly, jobs
 family: philly
-columns: {name: jobid, arrival: submitted_time, duration: "run_time:ns", gpu: gpus, gang: gang}
+identity: [jobid]
+columns:
+  name: jobid
+  arrival: submitted_time
+  scheduled: start_time
+  duration: run_time:ns
+  gpu: gpus
+  gang: gang
 require: [arrival]
 ---
 title: Philly, machines
@@ -179,8 +197,11 @@ marks: [job_number, run_time, allocated_processors, requested_processors]
 pattern: '\d+(,-?[\d.]+){17}'
 converter: swf
 reads: [job_number, status]
+# Every log counts its jobs from 1 and its seconds from 0, so the number alone does not suffice.
+identity: [job_number, wait_time, allocated_processors, user_id]
 columns:
   name: job_number
+  wait: wait_time:s
   arrival: submit_time:s
   duration: run_time
   cpu: allocated_processors,requested_processors:per-job
@@ -188,7 +209,7 @@ columns:
 missing: {"*": -1, allocated_processors: 0, requested_processors: 0}
 require: [arrival, duration, cpu]
 ---
-# Source: the manual page of sacct in Slurm 22.05. The converter makes the columns named total_.
+# Source: the manual page of sacct in Slurm 25.11. The converter makes the last five columns.
 title: Slurm's sacct
 family: sacct
 converter: sacct
@@ -196,12 +217,14 @@ reads: [
   jobid, jobidraw, submit, start, end, elapsed, elapsedraw, state, nodelist, alloctres, reqtres,
   alloccpus, ncpus, reqcpus, nnodes, allocnodes, reqnodes, reqmem, allocgres, reqgres,
 ]
+identity: [jobid, cluster]
 columns:
   name: jobid,jobidraw
   arrival: submit
   duration: elapsedraw,elapsed
   scheduled: start
   finish: end
+  gang: heterogeneous_job
   workers: total_nodes
   cpu: total_cpus:per-job
   memory: total_memory:bytes:per-job
@@ -225,6 +248,8 @@ converter: tasks-2011
 reads: [time, job_id, task_index, event_type]
 columns:
   name: task
+  job: job
+  wait: waited:us
   arrival: submitted:us
   scheduled: scheduled:us
   end: ended:us
@@ -258,6 +283,8 @@ converter: tasks-2019
 reads: [time, type, collection_id, instance_index, alloc_collection_id]
 columns:
   name: task
+  job: job
+  wait: waited:us
   arrival: submitted:us
   scheduled: scheduled:us
   end: ended:us

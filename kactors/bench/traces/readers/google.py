@@ -30,7 +30,7 @@ _NEXT: Final = {
 }
 
 #: The time and the type of an event, and the cells of its `VALUES`.
-_Event = tuple[int, str, list[str]]
+_Event = tuple[int, str, tuple[str, ...]]
 
 
 class _Histories(Converter, ABC):
@@ -68,9 +68,11 @@ class _Histories(Converter, ABC):
     def rest(self) -> Iterator[Row]:
         self._records.flush()
         for (_, key), records in groupby(self._records, itemgetter(0)):
-            yield from self.of_history(
-                key, [(time, kind, cells) for _, time, kind, cells in records]
-            )
+            events = [(time, kind, tuple(cells)) for _, time, kind, cells in records]
+            distinct = list(dict.fromkeys(events))
+            for _ in events[len(distinct) :]:
+                self.notes.add("an event that is recorded more than once counts as one")
+            yield from self.of_history(key, distinct)
 
     @abstractmethod
     def of_history(self, key: str, events: Sequence[_Event]) -> Iterator[Row]:
@@ -101,7 +103,7 @@ class Tasks2011(_Histories):
     def of_history(self, key: str, events: Sequence[_Event]) -> Iterator[Row]:
         """Yield the runs of a task, each with the requests that it had when it was scheduled."""
         run: Row = {}
-        runs = 0
+        runs = submitted_us = 0
         for time_us, simultaneous in groupby(events, itemgetter(0)):
             waiting = list(simultaneous)
             while waiting:
@@ -114,10 +116,15 @@ class Tasks2011(_Histories):
                     runs += 1
                     run = {"task": key if runs == 1 else f"{key}-run{runs}"}
                     run["submitted"] = str(time_us)
+                    run["job"] = key.partition("-")[0] if runs == 1 else ""
+                    # The time 0 stands for any time before the trace, so the wait is not known.
+                    submitted_us = time_us if kind == "SUBMIT" else 0
                 given = self.given(values)
                 run = {**given, **run} if state == "running" else {**run, **given}
                 if kind in {"SCHEDULE", "UPDATE_RUNNING"}:
                     run.setdefault("scheduled", str(time_us))
+                    is_known = submitted_us and kind == "SCHEDULE"
+                    run.setdefault("waited", str(time_us - submitted_us) if is_known else "")
                 elif kind in _ENDS:
                     yield {**run, "ended": str(time_us)}
                     run = {}

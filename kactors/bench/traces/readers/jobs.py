@@ -1,93 +1,118 @@
-"""Divides the total request of a job among its pods."""
+"""Fits jobs and nodes to each other: divides large jobs, and lifts limits that nobody stated."""
 
 from collections import Counter
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from math import ceil
 from typing import Final
 
-from kactors.bench.traces.events import Amounts, PodArrival, TraceError, make_pod, pod_spec
-from kactors.scheduler.requirements import requirements_of
-from kactors.scheduler.resources import Resources
+from kactors.api.objects import Object, field
+from kactors.bench.traces.events import KUBELET_PODS, POD_LIMIT, Amounts, NodeChange, TraceError
+from kactors.bench.traces.submissions import CORE, Entry, Submission, with_requests
+from kactors.bench.traces.window import amounts_of
+from kactors.scheduler.node_info import NodeFacts
 
 #: The most pods or nodes that one row may stand for.
 PODS_MAX: Final = 1_000_000
-_CORE: Final = 1000
+_LIFTED: Final = (
+    f"the nodes' limit of {KUBELET_PODS} pods is Kubernetes' default, and does not apply to batch "
+    "jobs"
+)
 
 
-def amounts_of(resources: Resources) -> Amounts:
-    """Return the amounts that are not 0, without the number of pods."""
-    names = ("cpu", "memory", "ephemeral-storage", *resources.scalars)
-    return tuple((name, amount) for name in names if (amount := resources.get(name)))
+def size_of(node: Object) -> Amounts:
+    """Return the capacity of a node."""
+    return amounts_of(NodeFacts.of(node).allocatable)
 
 
-def shares(requests: Amounts, count: int, totals: Collection[str]) -> Iterator[Amounts]:
-    """Yield the requests of each pod; those named in ``totals`` are divided among them.
-
-    Whole cores stay whole if there is one for each pod. The first pods get the remainder.
-
-    Example:
-        >>> [*shares((("cpu", 3000), ("memory", 8)), 2, ["cpu"])]
-        [(('cpu', 2000), ('memory', 8)), (('cpu', 1000), ('memory', 8))]
-    """
-    for index in range(count):
-        yield (
-            tuple(
-                (name, _share(name, amount, count, index) if name in totals else amount)
-                for name, amount in requests
-            )
-            if totals and count > 1
-            else requests
-        )
-
-
-def _share(name: str, total: int, count: int, index: int) -> int:
-    step = _CORE if name == "cpu" and not total % _CORE and total >= count * _CORE else 1
-    quotient, remainder = divmod(total // step, count)
-    return step * (quotient + (index < remainder))
-
-
-def divided(jobs: Iterable[PodArrival], sizes: Counter[Amounts]) -> Iterator[PodArrival]:
-    """Yield each job as the fewest pods that fit on the most common node that has its resources.
+class Machine:
+    """The nodes of a trace, as far as they decide which pods a job has.
 
     Args:
-        sizes: the number of nodes with each capacity.
+        sizes: the capacities that nodes have at any time.
+        stated: the nodes that the header of a log states, the smallest last, if those are used.
+        is_batch: whether the jobs are those of a batch system.
 
-    Raises:
-        TraceError: a job would have too many pods.
+    Attributes:
+        notes: the warnings about the nodes.
     """
-    nodes = [dict(size) for size, _ in sizes.most_common()]
-    usual: dict[tuple[str, ...], dict[str, int]] = {}
-    for serial, job in enumerate(jobs):
-        spec, metadata = job.pod["spec"], job.pod["metadata"]
-        requests = amounts_of(requirements_of(spec, metadata["namespace"]).requests)
-        names = tuple(name for name, _ in requests)
-        if names not in usual:
-            usual[names] = next((node for node in nodes if node.keys() >= {*names}), {})
-        count = _pods_needed(dict(requests), usual[names])
+
+    def __init__(
+        self, sizes: Iterable[Amounts], stated: Sequence[Object], *, is_batch: bool
+    ) -> None:
+        self.notes: set[str] = set()
+        self._all_sizes = list(sizes)
+        self._stated = stated
+        self._is_batch = is_batch
+        # Later nodes count only if no earlier one will do, as they may be beyond the window.
+        self._names: set[str] = set()
+        self._sizes: Counter[Amounts] = Counter()
+        self._usual: dict[tuple[str, ...], dict[str, int]] = {}
+
+    def fitted(self, entries: Iterable[Entry]) -> Iterator[Entry]:
+        """Yield sorted entries, each submission with its number of pods.
+
+        Raises:
+            TraceError: a job would have too many pods.
+        """
+        for entry in entries:
+            if isinstance(entry, NodeChange):
+                yield entry._replace(node=entry.node and self._added(entry.name, entry.node))
+            else:
+                job = self._without_unknown_memory(entry) if self._is_batch else entry
+                yield job if job.replicas else self._divided(job)
+
+    def _added(self, name: str, node: Object) -> Object:
+        if name not in self._names:
+            self._names.add(name)
+            self._sizes[size_of(node)] += 1
+            self._usual.clear()
+        amounts = field(node, "status", "allocatable", default={})
+        source = field(node, "metadata", "annotations", POD_LIMIT)
+        if not self._is_batch or source == "given" or str(amounts.get("pods")) != KUBELET_PODS:
+            return node
+        if source is None:
+            self.notes.add(_LIFTED)
+        amounts = {**amounts, "pods": str(PODS_MAX)}
+        return {**node, "status": {**node["status"], "capacity": amounts, "allocatable": amounts}}
+
+    def _usual_node(self, names: tuple[str, ...]) -> dict[str, int]:
+        """Return the most common capacity that has some resources; empty if there is none."""
+        if names not in self._usual:
+            common = (size for size, _ in self._sizes.most_common())
+            nodes = map(dict, (*map(size_of, self._stated[-1:]), *common, *self._all_sizes))
+            self._usual[names] = next((node for node in nodes if node.keys() >= {*names}), {})
+        return self._usual[names]
+
+    def _without_unknown_memory(self, job: Submission) -> Submission:
+        if self._usual_node(("memory",)) or not dict(job.requests).get("memory"):
+            return job
+        requests = tuple(pair for pair in job.requests if pair[0] != "memory")
+        arrival = job.arrival._replace(pod=with_requests(job.arrival.pod, requests))
+        job = job._replace(arrival=arrival, requests=requests)
+        return job.noted("the memory of a job is ignored, because that of the nodes is not given")
+
+    def _divided(self, job: Submission) -> Submission:
+        """Return a job as the fewest pods that fit on the usual node."""
+        requests = {name: amount for name, amount in job.requests if amount}
+        count = _pods_needed(requests, self._usual_node(tuple(requests)))
+        # The widest jobs also need the extra processor that some of the stated nodes have.
+        count = min(count, len(self._stated) or count)
         if count == 1:
-            yield job._replace(gang_size=0)
-            continue
+            return job._replace(replicas=1)
         if count > PODS_MAX:
             raise TraceError(
-                f"the job {metadata['name']} would need {count:,} nodes: check the units of its "
-                "requests, and the size of the nodes"
+                f"the job {job.arrival.pod['metadata']['name']} would need {count:,} nodes: check "
+                "the units of its requests, and the size of the nodes"
             )
-        for number, amounts in enumerate(shares(requests, count, names)):
-            pod = make_pod(
-                f"{metadata['name']}-{number}",
-                {**spec, "containers": pod_spec(amounts)["containers"]},
-                namespace=metadata["namespace"],
-                labels=metadata.get("labels"),
-                gang=f"{metadata['name']}-job{serial}",
-            )
-            yield job._replace(pod=pod, gang_size=count, gpu_share=0)
+        arrival = job.arrival._replace(gang_size=count, gpu_share=0)
+        return job._replace(arrival=arrival, replicas=count, totals=tuple(requests))
 
 
 def _pods_needed(requests: dict[str, int], node: dict[str, int]) -> int:
     if not node or all(amount <= node[name] for name, amount in requests.items()):
         return 1
     # Pods get whole cores, so a fraction of a core on a node is of no use.
-    room = {**node, "cpu": node.get("cpu", 0) // _CORE * _CORE or node.get("cpu", 0)}
+    room = {**node, "cpu": node.get("cpu", 0) // CORE * CORE or node.get("cpu", 0)}
     count = max(-(-amount // room[name]) for name, amount in requests.items())
     # A process cannot be divided, so a job has no more pods than processors.
-    return min(count, ceil(requests["cpu"] / _CORE)) if "cpu" in requests else count
+    return min(count, ceil(requests["cpu"] / CORE)) if "cpu" in requests else count

@@ -91,6 +91,7 @@ def _of_philly_job(job: dict[str, Any], notes: Notes) -> Iterator[Row]:
         yield {
             "jobid": f"{name}-{number}" if len(servers) > 1 else name,
             "submitted_time": _text(job.get("submitted_time")),
+            "start_time": times[0][0],
             "run_time": "" if still_runs else str(sum(max(length, 0) for length in lengths)),
             "gpus": str(gpus),
             "gang": name if len(servers) > 1 else "",

@@ -11,7 +11,7 @@ from kactors.bench.traces.cells import BYTE_UNITS, is_in_bytes, resource_name
 from kactors.bench.traces.events import GPU
 from kactors.plain_text import TIME_UNITS
 
-TIMES: Final = ("arrival", "scheduled", "end", "finish", "duration")
+TIMES: Final = ("arrival", "scheduled", "end", "finish", "duration", "wait")
 #: A table with one of these fields is not a list of nodes.
 POD_FIELDS: Final = frozenset(
     {"name", "event", "duration", "scheduled", "finish", "end", "workers", "gang", "priority"}
@@ -27,6 +27,7 @@ _NAMES: Final = {
     "end": "deletion_time deleted",
     "finish": "finish_time end_time",
     "duration": "runtime run_time",
+    "wait": "wait_time",
     "priority": "",
     "replicas": "count",
     "gang": "pod_group",
@@ -43,8 +44,10 @@ _NAMES: Final = {
 _PLAIN_FIELDS: Final = {
     name: field for field, others in _NAMES.items() for name in (field, *others.split())
 }
-#: The last two need a mapping, because they change the meaning of other columns.
-FIELDS: Final = (*_NAMES, "workers", "gpu_share")
+#: The last three need a mapping, because they change the meaning of other columns.
+FIELDS: Final = (*_NAMES, "workers", "gpu_share", "job")
+#: The built-in tables whose rows are replayed with Kubernetes' limits.
+_OF_KUBERNETES: Final = ("alibaba-2023", "alibaba-2025")
 
 
 @attrs.frozen
@@ -72,6 +75,7 @@ class Layout:
         nodes: whether its rows are nodes.
         header: the names of the columns of a file that has none.
         missing: the values that count as empty, by column; ``*`` stands for all columns.
+        identity: the columns that tell apart the jobs that are submitted at one time.
         family: the name of a built-in format, which may have several kinds of files.
         marks: the columns by which a built-in layout is recognized.
         pattern: matches its rows, with commas and plain numbers, if its files have no header.
@@ -89,17 +93,27 @@ class Layout:
     require: tuple[str, ...] = ()
     skip: Mapping[str, tuple[str, ...]] = attrs.field(factory=dict)
     priorities: Mapping[str, int] = attrs.field(factory=dict)
+    identity: tuple[str, ...] = ()
     family: str = ""
     marks: tuple[str, ...] = ()
     pattern: str = ""
     converter: str = ""
     reads: tuple[str, ...] = ()
 
+    @property
+    def is_batch(self) -> bool:
+        """Whether its rows are the jobs of a batch system."""
+        if self.family:
+            return not self.nodes and self.family not in _OF_KUBERNETES
+        return "workers" in self.columns or any(
+            column.per == "job" for column in self.columns.values()
+        )
+
     def used(self) -> Iterator[str]:
         """Yield the names of the columns whose values are read."""
         for column in self.columns.values():
             yield from column.names
-        yield from (*self.skip, *self.reads)
+        yield from (*self.skip, *self.reads, *self.identity)
 
 
 def normal_name(header: str) -> str:

@@ -17,7 +17,7 @@ from kactors.wire.yaml_values import yaml_documents
 
 _KEYS: Final = (
     *("columns", "rows", "header", "files", "ignore"),
-    *("missing", "require", "skip", "priorities", "title"),
+    *("missing", "require", "skip", "priorities", "identity", "title"),
 )
 _BUILT_IN_KEYS: Final = ("family", "marks", "pattern", "converter", "reads")
 _SCOPES: Final = {"per-pod": "pod", "per-worker": "pod", "per-job": "job", "per-cpu": "cpu"}
@@ -136,6 +136,7 @@ def _layout(value: Any, title: str, *, built_in: bool) -> Layout:
             name.lower(): cells.priority(",".join(texts))
             for name, texts in _table(value, "priorities").items()
         },
+        identity=tuple(map(normal_name, _listed(value, "identity"))),
         family=value.get("family", ""),
         marks=_texts(value, "marks"),
         pattern=value.get("pattern", ""),

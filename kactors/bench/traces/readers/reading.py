@@ -1,14 +1,14 @@
 """Reads the files of one trace, whose formats are recognized by their content."""
 
 import io
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from itertools import chain
 from pathlib import Path
 from typing import Any, Final
 
 from kactors.api.objects import Object
-from kactors.bench.traces.events import Event, Notes, TraceError
+from kactors.bench.traces.events import Notes, TraceError
 from kactors.bench.traces.readers import google
 from kactors.bench.traces.readers.converters import Converter
 from kactors.bench.traces.readers.files import open_source
@@ -21,6 +21,7 @@ from kactors.bench.traces.readers.sacct import SacctConverter
 from kactors.bench.traces.readers.simkube import SimKubeTrace, is_packed_trace, unpacked_parts
 from kactors.bench.traces.readers.swf import SwfConverter
 from kactors.bench.traces.readers.table import Table
+from kactors.bench.traces.submissions import Entry, Origin, Submission
 
 _CONVERTERS: Final[dict[str, type[Converter]]] = {
     "": Converter,
@@ -39,6 +40,9 @@ class Reading(ExitStack):
 
     Args:
         priorities: the priorities for names in the priority column, in lowercase.
+
+    Attributes:
+        is_batch: whether a file so far has been the log of a batch system.
     """
 
     def __init__(self, formats: Formats, priorities: Mapping[str, int]) -> None:
@@ -47,8 +51,9 @@ class Reading(ExitStack):
         self._priorities = priorities
         self._converters: dict[str | int, tuple[str, Converter, Rows]] = {}
         self._tables = 0
+        self.is_batch = False
 
-    def events(self, file: Path, notes: Notes) -> Iterator[Event]:
+    def events(self, file: Path, notes: Notes) -> Iterator[Entry]:
         """Yield the events of a file, except for those that depend on other files."""
         with open_source(file) as source:
             name = str(file)
@@ -59,7 +64,7 @@ class Reading(ExitStack):
             if is_packed_trace(source.head):
                 self._formats.accept("simkube")
                 parts = unpacked_parts(io.BufferedReader(source))
-                yield from SimKubeTrace(name, notes).events(parts)
+                yield from _of_simkube(parts, name, notes)
             elif not start:
                 raise TraceError(f"{file}: the file is empty")
             elif start.startswith(("{", "[")):
@@ -72,7 +77,7 @@ class Reading(ExitStack):
                 table = Table(source.text(), name, notes, self._formats)
                 yield from self._of_table(table, name, notes)
 
-    def rest(self) -> Iterator[Event]:
+    def rest(self) -> Iterator[Entry]:
         """Yield the events that are known only after the last file."""
         if unused := self._formats.unused():
             raise TraceError(f"{unused[0]}: correct the option, or leave it out")
@@ -86,7 +91,7 @@ class Reading(ExitStack):
         return any(name.lower() in rows.priority_names for *_, rows in self._converters.values())
 
     def spare_nodes(self) -> list[Object]:
-        """Return the nodes of the first file that describes its machine in passing."""
+        """Return the nodes that the files describe in passing."""
         for file, converter, _ in self._converters.values():
             with _located(file):
                 if nodes := list(converter.spare_nodes()):
@@ -99,22 +104,23 @@ class Reading(ExitStack):
         names, layout = match
         self._formats.accept(layout.family, match)
         notes.format = layout.title
+        self.is_batch |= layout.is_batch
         kind = _CONVERTERS[layout.converter]
         key = layout.title if kind.SPANS_FILES else self._tables
         self._tables += 1
         if key not in self._converters:
-            self._converters[key] = file, kind(names, head, notes, self), rows
+            self._converters[key] = file, kind(names, notes, self), rows
         converter = self._converters[key][1]
         converter.notes = notes
+        converter.begin_file(head)
         return converter
 
-    def _of_table(self, table: Table, file: str, notes: Notes) -> Iterator[Event]:
+    def _of_table(self, table: Table, file: str, notes: Notes) -> Iterator[Entry]:
         layout, first_line = table.layout, table.line
         rows = Rows(
             layout,
             notes,
             self._priorities,
-            self._tables,
             decimal_comma=table.decimal_comma,
             day_first=table.day_first,
         )
@@ -132,7 +138,7 @@ class Reading(ExitStack):
 
     def _of_json(
         self, values: Iterator[tuple[int, Any]], file: str, notes: Notes
-    ) -> Iterator[Event]:
+    ) -> Iterator[Entry]:
         line, first = next(values, (0, None))
         if not line:
             raise TraceError(f"{file}:1: the first JSON value is invalid or cut off")
@@ -140,7 +146,7 @@ class Reading(ExitStack):
         if isinstance(first, dict) and "events" in first and first.keys() & {"version", "config"}:
             self._formats.accept("simkube")
             parts = sorted(first.items(), key=lambda part: part[0] == "events")
-            yield from SimKubeTrace(file, notes).events(parts)
+            yield from _of_simkube(parts, file, notes)
             return
         if is_recorded(first):
             self._formats.accept("kubectl")
@@ -150,7 +156,7 @@ class Reading(ExitStack):
             title = title_of(first[0] if isinstance(first, list) else first)
             layout = built_in_layouts()[title]
             match = self._formats.adapted(layout, [*layout.used()])
-            rows = Rows(match[1], notes, self._priorities, self._tables)
+            rows = Rows(match[1], notes, self._priorities)
             converter = self._converter(match, (), file, notes, rows)
             for line, value in values:
                 is_list = isinstance(value, list)
@@ -160,6 +166,11 @@ class Reading(ExitStack):
                             yield from rows.events(row, 0 if is_list else line)
         except ValueError as problem:
             raise TraceError(f"{file}:{line}: {problem}") from None
+
+
+def _of_simkube(parts: Iterable[tuple[str, Any]], file: str, notes: Notes) -> Iterator[Entry]:
+    for arrival in SimKubeTrace(file, notes).events(parts):
+        yield Submission(arrival, Origin(notes.index))
 
 
 @contextmanager

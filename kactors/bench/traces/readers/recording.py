@@ -11,12 +11,12 @@ from typing import IO, Any, Final
 
 import attrs
 
+from kactors.api.meta import owner_of_controller
 from kactors.api.objects import Object, field
 from kactors.api.times import parse_time
 from kactors.bench.traces.events import (
     SECOND,
     START,
-    Event,
     NodeChange,
     Notes,
     PodArrival,
@@ -30,6 +30,7 @@ from kactors.bench.traces.readers.objects import (
     replayed_pod,
 )
 from kactors.bench.traces.readers.refusals import KNOWN_FORMATS
+from kactors.bench.traces.submissions import Entry, Origin, Submission
 from kactors.errors import KactorsError
 
 _CHUNK: Final = 1 << 20
@@ -90,18 +91,25 @@ def is_recorded(value: Any) -> bool:
 class _Pod:
     """A pod of the recording that has not ended yet."""
 
-    replayed: Object
-    created_ns: int
+    arrival: PodArrival
+    origin: Origin
     scheduled_ns: int | None = None
 
-    def arrival(self, end_ns: int | None) -> PodArrival:
+    def submission(self, end_ns: int | None) -> Submission:
         if end_ns is None:
-            return PodArrival(self.created_ns, self.replayed)
+            note = "a pod has not ended in the recording, and runs until the end"
+            return Submission(self.arrival, self.origin).noted(note)
         if self.scheduled_ns is None:
-            return PodArrival(
-                self.created_ns, self.replayed, None, max(end_ns - self.created_ns, 0)
-            )
-        return PodArrival(self.created_ns, self.replayed, max(end_ns - self.scheduled_ns, 0))
+            arrival = self.arrival._replace(lifetime_ns=max(end_ns - self.arrival.at_ns, 0))
+        else:
+            arrival = self.arrival._replace(duration_ns=max(end_ns - self.scheduled_ns, 0))
+        return Submission(arrival, self.origin)
+
+
+def _job_of(pod: Object) -> str:
+    owner = owner_of_controller(pod) or {}
+    key = f"{pod['metadata'].get('namespace')}/{owner.get('name')}/{owner.get('uid')}"
+    return key if owner.get("kind") == "Job" else ""
 
 
 class Recording:
@@ -116,7 +124,7 @@ class Recording:
         self._nodes: dict[str, Object] = {}
         self._latest_ns = 0
 
-    def events(self, values: Iterator[tuple[int, Any]]) -> Iterator[Event]:
+    def events(self, values: Iterator[tuple[int, Any]]) -> Iterator[Entry]:
         """Yield the events, each pod's when it has ended.
 
         Raises:
@@ -131,10 +139,9 @@ class Recording:
                     f"{cause_of(problem)}. {KNOWN_FORMATS}"
                 ) from problem
         for pod in self._pods.values():
-            self._notes.add("a pod has not ended in the recording, and runs until the end")
-            yield pod.arrival(None)
+            yield pod.submission(None)
 
-    def _of_value(self, value: Any, line: int, kind: str = "") -> Iterator[Event]:
+    def _of_value(self, value: Any, line: int, kind: str = "") -> Iterator[Entry]:
         if isinstance(value, list) or "items" in value:
             listed = "" if isinstance(value, list) else value.get("kind", "").removesuffix("List")
             for item in value if isinstance(value, list) else value["items"] or ():
@@ -162,7 +169,7 @@ class Recording:
         self._latest_ns = max(self._latest_ns, time_ns)
         return time_ns
 
-    def _of_pod(self, obj: Object, line: int, *, deleted: bool) -> Iterator[PodArrival]:
+    def _of_pod(self, obj: Object, line: int, *, deleted: bool) -> Iterator[Submission]:
         metadata, status = obj["metadata"], obj.get("status") or {}
         created = metadata.get("creationTimestamp")
         key = metadata.get("uid") or f"{metadata.get('namespace')}/{metadata['name']}/{created}"
@@ -176,7 +183,8 @@ class Recording:
             created_ns = self._time(created)
             if created_ns is None:
                 raise ValueError("the pod has no creationTimestamp")
-            self._pods[key] = _Pod(replayed_pod(obj, self._notes, line), created_ns)
+            arrival = PodArrival(created_ns, replayed_pod(obj, self._notes, line), job=_job_of(obj))
+            self._pods[key] = _Pod(arrival, Origin(self._notes.index, line, ("kubectl", str(key))))
         pod = self._pods[key]
         changes = {
             condition.get("type"): self._time(condition.get("lastTransitionTime"))
@@ -184,11 +192,15 @@ class Recording:
         }
         if pod.scheduled_ns is None and obj["spec"].get("nodeName"):
             started_ns = self._time(status.get("startTime"))
-            pod.scheduled_ns = changes.get("PodScheduled") or started_ns or pod.created_ns
+            bound_ns = changes.get("PodScheduled") or started_ns
+            pod.scheduled_ns = bound_ns or pod.arrival.at_ns
+            if bound_ns:
+                wait_ns = max(bound_ns - pod.arrival.at_ns, 0)
+                pod.arrival = pod.arrival._replace(recorded_wait_ns=wait_ns)
         end_ns = self._end(obj, deleted=deleted)
         if end_ns is not None:
             self._remember(key)
-            yield self._pods.pop(key).arrival(end_ns)
+            yield self._pods.pop(key).submission(end_ns)
 
     def _end(self, obj: Object, *, deleted: bool) -> int | None:
         """Return when a pod has ended, or when its deletion was requested; None if it lives."""

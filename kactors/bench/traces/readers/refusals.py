@@ -81,7 +81,7 @@ def check_columns(names: Sequence[str], layout: Layout) -> list[str]:
     for field in layout.require:
         if field not in layout.columns and not layout.family:
             raise ValueError(f"the mapping requires {field}, but no column has it: add one")
-    for name in () if layout.family else (*layout.skip, *layout.missing):
+    for name in () if layout.family else (*layout.skip, *layout.missing, *layout.identity):
         if name != "*" and name not in names:
             raise ValueError(f"the mapping names the column {name}, which is not here: correct it")
     if "workers" in layout.columns and "replicas" in layout.columns:
@@ -138,7 +138,7 @@ def _doubt(name: str, layout: Layout) -> str | None:
 def _doubt_about_time(name: str, layout: Layout) -> str | None:
     fields = layout.columns.keys()
     has_end = bool(fields & {"finish", "end"})
-    counts_from_arrival = has_end and not fields & {"duration", "scheduled"}
+    counts_from_arrival = has_end and not fields & {"duration", "scheduled", "wait"}
     wanted = {
         "arrival": "arrival" not in fields and _ARRIVAL.search(name),
         "scheduled": counts_from_arrival and _START.search(name),

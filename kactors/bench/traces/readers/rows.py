@@ -1,6 +1,5 @@
 """Converts the rows of a table to events, as its layout says."""
 
-import itertools
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from decimal import Decimal
@@ -13,7 +12,6 @@ from unicodedata import normalize
 from kactors.api.objects import Object
 from kactors.bench.traces import cells
 from kactors.bench.traces.events import (
-    DIVISIBLE,
     GPU,
     GPU_MODEL,
     ROUNDED_UP,
@@ -21,7 +19,6 @@ from kactors.bench.traces.events import (
     START,
     WHOLE_GANG,
     Amounts,
-    Event,
     NodeChange,
     Notes,
     PodArrival,
@@ -29,9 +26,11 @@ from kactors.bench.traces.events import (
     make_pod,
     pod_spec,
 )
-from kactors.bench.traces.readers.converters import Row
-from kactors.bench.traces.readers.jobs import PODS_MAX, shares
+from kactors.bench.traces.readers.converters import NOTES, SHIFT, Row
+from kactors.bench.traces.readers.formats import built_in_layouts
+from kactors.bench.traces.readers.jobs import PODS_MAX
 from kactors.bench.traces.readers.layouts import Layout, normal_name
+from kactors.bench.traces.submissions import Entry, Origin, Submission
 
 T = TypeVar("T")
 
@@ -54,7 +53,6 @@ class Rows:
 
     Args:
         priorities: the priorities for names in the priority column, in lowercase.
-        part: the number of the file in its trace, which keeps the names of gangs apart.
         decimal_comma, day_first: how the file writes numbers and dates.
 
     Attributes:
@@ -66,7 +64,6 @@ class Rows:
         layout: Layout,
         notes: Notes,
         priorities: Mapping[str, int],
-        part: int,
         *,
         decimal_comma: bool = False,
         day_first: bool | None = None,
@@ -76,8 +73,13 @@ class Rows:
         self._notes = notes
         self._priorities = {**layout.priorities, **priorities}
         self.priority_names: set[str] = set()
-        self._part = part
-        self._serials = itertools.count(1)
+        self._never_preempts = (
+            bool(layout.family)
+            and layout.is_batch
+            and "priority" in layout.columns.keys() - built_in_layouts()[layout.title].columns
+        )
+        if self._never_preempts:
+            notes.add("the priorities of batch jobs order the queue, and do not preempt")
         self._decimal_comma = decimal_comma
         self._units = {field: column.unit for field, column in layout.columns.items()}
         self._headers = {
@@ -101,6 +103,7 @@ class Rows:
         self._has_pods = False
         self._row: dict[str, str] = {}
         self._line = 0
+        self._row_notes: list[str] = []
 
     def _missing(self, name: str) -> frozenset[str]:
         texts = [*self._layout.missing.get("*", ()), *self._layout.missing.get(name, ())]
@@ -128,7 +131,7 @@ class Rows:
                 "end the names of their columns with _days"
             )
 
-    def events(self, row: Row, line: int) -> Iterable[Event]:
+    def events(self, row: Row, line: int) -> Iterable[Entry]:
         """Return the events of a row."""
         for name, patterns in self._layout.skip.items():
             for pattern in patterns:
@@ -136,12 +139,13 @@ class Rows:
                     self._notes.add(f"a row whose {name} is {pattern} was ignored", line)
                     return ()
         self._line, self._row = line, {}
+        self._row_notes = row.get(NOTES, "").splitlines()
         for field, name, missing in self._sources:
             text = row.get(name, "")
             if text.lower() not in missing:
                 self._row[field] = text
             elif text.lower() in _UNKNOWN and field in {*self._resources, "duration", "priority"}:
-                self._notes.add(f"{text} in column {name} counts as empty", line)
+                self._row_notes.append(f"{text} in column {name} counts as empty")
         for field in self._layout.require:
             if field not in self._row:
                 self._notes.add(
@@ -151,14 +155,14 @@ class Rows:
         for field, name, _ in self._sources:
             is_marked = row.get(name, "").lower() not in _EMPTY  # as missing, by a value such as -1
             if is_marked and field not in self._row and field in self._resources:
-                self._notes.add(f"{row[name]} in column {name} counts as no {field}", line)
+                self._row_notes.append(f"{row[name]} in column {name} counts as no {field}")
         event = normal_name(self._row["event"]) if "event" in self._row else ""
         if event in _ACTIONS or (self._layout.nodes and not event):
             return self._nodes(_ACTIONS.get(event, "put"))
         if event not in {"", "pod"}:
             known = ", ".join(name.replace("_", "-") for name in _ACTIONS)
             raise ValueError(f"the event {self._row['event']!r} is unknown: write pod, {known}")
-        return self._pods()
+        return self._pods(row)
 
     def _read(self, field: str, parse: Callable[[str], T]) -> T | None:
         text = self._row.get(field)
@@ -221,7 +225,7 @@ class Rows:
     def _rounded(self, amounts: Mapping[str, Decimal]) -> Amounts:
         for name, exact in amounts.items():
             if "/" in name and exact % 1:
-                self._notes.add(f"an amount of {name} is rounded up to a whole number", self._line)
+                self._row_notes.append(f"an amount of {name} is rounded up to a whole number")
         return tuple((name, ceil(exact)) for name, exact in amounts.items())
 
     def _requests(self, count: int) -> tuple[Amounts, int]:
@@ -238,12 +242,12 @@ class Rows:
                 "such as milli or percent"
             )
         if part and part < 1 < gpus:
-            self._notes.add("shares of several GPUs count as whole ones", self._line)
+            self._row_notes.append("shares of several GPUs count as whole ones")
         per_pod = gpus / count if GPU in self._totals and gpus % 1 else gpus
         if 0 < per_pod <= 1 and (per_pod < 1 or (part or 1) < 1):
             share = min(ceil(per_pod * (part or 1) * 1000), 999)
             amounts[GPU] = Decimal(count if GPU in self._totals else 1)
-            self._notes.add(ROUNDED_UP, self._line)
+            self._row_notes.append(ROUNDED_UP)
         return self._rounded(amounts), share
 
     def _priority(self, text: str) -> int:
@@ -254,7 +258,9 @@ class Rows:
             return cells.priority(text)
         if not self._layout.family:
             raise ValueError(f"{text!r} is not a number: give it one with --priority {text}=NUMBER")
-        self._notes.add(f"{text} counts as priority 0; --priority {text}=NUMBER sets another")
+        self._row_notes.append(
+            f"{text} counts as priority 0; --priority {text}=NUMBER sets another"
+        )
         return 0
 
     def _names(self, name: str, count: int | None) -> Sequence[str]:
@@ -274,12 +280,28 @@ class Rows:
         labels = dict(self._read("labels", cells.labels) or {})
         if "gpu_model" in self._row:
             labels[GPU_MODEL] = self._row["gpu_model"]
+        for note in self._row_notes:
+            self._notes.add(note, self._line)
         for name in self._names(given, self._count("replicas")):
             node = make_node(name, capacity, labels) if action == "put" else None
             yield NodeChange(START if at_ns is None else at_ns, name, action, node)
 
-    def _times(self) -> tuple[int, int | None, int | None]:
-        """Return the arrival, the duration and the lifetime of a pod."""
+    def _wait(self, at_ns: int | None, start_ns: int | None) -> int | None:
+        """Return the recorded wait. An invalid one is no error, since no replay depends on it."""
+        wait_ns = None if at_ns is None or start_ns is None else start_ns - at_ns
+        if "wait" in self._units:
+            try:
+                unit_ns = self._units["wait"] or SECOND
+                wait_ns = self._numeric("wait", lambda text: cells.duration(text, unit_ns))
+            except ValueError:
+                wait_ns = -1
+        if wait_ns is not None and wait_ns < 0:
+            self._row_notes.append("a recorded wait is negative or no time, and counts as unknown")
+            return None
+        return wait_ns
+
+    def _times(self) -> tuple[int, int | None, int | None, int | None]:
+        """Return the arrival, the recorded wait, the duration and the lifetime of a pod."""
         at_ns = self._moment("arrival")
         if at_ns is None and "arrival" in self._units and not self._layout.family:
             raise ValueError(f"column {self._headers['arrival']} is empty: fill in a time")
@@ -288,20 +310,23 @@ class Rows:
             del self._row["duration"]
         duration_ns = self._numeric("duration", lambda text: cells.duration(text, unit_ns))
         scheduled_ns, end_ns, finish_ns = map(self._moment, ("scheduled", "end", "finish"))
+        wait_ns = self._wait(at_ns, scheduled_ns)
         if at_ns is None:  # it existed before the trace began
             at_ns, scheduled_ns = 0, scheduled_ns or 0
         if scheduled_ns is not None and finish_ns is None:
             finish_ns, end_ns = end_ns, None
         if finish_ns is not None and duration_ns is None:
-            duration_ns = finish_ns - (at_ns if scheduled_ns is None else scheduled_ns)
+            duration_ns = finish_ns - (
+                at_ns + (wait_ns or 0) if scheduled_ns is None else scheduled_ns
+            )
         lifetime_ns = None if end_ns is None else end_ns - at_ns
         if duration_ns is None and lifetime_ns is None:
-            self._notes.add("a pod has no duration, and runs until the end", self._line)
-        return at_ns, duration_ns, lifetime_ns
+            self._row_notes.append("a pod has no duration, and runs until the end")
+        return at_ns, wait_ns, duration_ns, lifetime_ns
 
-    def _pods(self) -> Iterator[PodArrival]:
+    def _pods(self, given: Row) -> Iterator[Submission]:
         self._has_pods = True
-        row, (at_ns, *ends) = self._row, self._times()
+        row, (at_ns, wait_ns, *ends) = self._row, self._times()
         if any(end is not None and end < 0 for end in ends):
             if not self._layout.family:
                 raise ValueError("this pod ends before it begins")
@@ -309,29 +334,41 @@ class Rows:
             self._notes.add("a job that ends before it begins was ignored", self._line)
             return
         if "node" in row:
-            self._notes.add("the node of a pod is ignored: the scheduler chooses it", self._line)
+            self._row_notes.append("the node of a pod is ignored: the scheduler chooses it")
         name, workers = row.get("name") or f"pod-{self._line}", self._count("workers")
         if self._totals and not workers:
             workers = None
         count = self._count("replicas") if workers is None else workers
         gang, size = row.get("gang", ""), self._count("gang_size")
-        if not gang and (size or (workers or 1) > 1):
-            gang, size = f"{name}-{self._part}-{next(self._serials)}", size or count
-        if gang:
+        if gang or (workers or 1) > 1:
             size = size or WHOLE_GANG
-        elif self._totals and count is None:
-            size = DIVISIBLE
         requests, share = self._requests(count or 1)
         labels, namespace = self._read("labels", cells.labels), row.get("namespace", "default")
-        names, spec_of = self._names(name, count), self._spec_maker()
-        for replica, amounts in zip(names, shares(requests, len(names), self._totals), strict=True):
-            pod = make_pod(replica, spec_of(amounts), namespace=namespace, labels=labels, gang=gang)
-            yield PodArrival(at_ns, pod, ends[0], ends[1], size or 0, share)
+        pod = make_pod(name, self._spec(requests), namespace=namespace, labels=labels, gang=gang)
+        if count == 0:
+            self._notes.add("a row with 0 replicas was ignored", self._line)
+            return
+        if count is None:
+            count = 0 if self._totals and not size else 1
+        at_ns += int(given.get(SHIFT, 0)) * SECOND
+        job = f"{namespace}/{row['job']}" if "job" in row else ""
+        arrival = PodArrival(at_ns, pod, ends[0], ends[1], size or 0, share, job, 1, wait_ns)
+        yield Submission(arrival, self._origin(given), count, requests, tuple(self._totals))
 
-    def _spec_maker(self) -> Callable[[Amounts], Object]:
+    def _origin(self, given: Row) -> Origin:
+        names = self._layout.identity
+        identity: tuple[str, ...] = ()
+        if names and given.get(names[0], "").lower() not in _EMPTY:
+            identity = (self._layout.family, *(given[name] for name in names if name in given))
+        notes = tuple(self._row_notes)
+        return Origin(self._notes.index, self._line, identity, "name" in self._row, notes)
+
+    def _spec(self, requests: Amounts) -> Object:
         selector = dict(self._read("node_selector", cells.labels) or {})
         if "gpu_model" in self._row:
             selector[GPU_MODEL] = self._row["gpu_model"]
         terms = tuple((key, tuple(values.split("|"))) for key, values in selector.items())
         priority = self._numeric("priority", self._priority) or 0
-        return lambda amounts: pod_spec(amounts, priority, terms)
+        spec = pod_spec(requests, priority, terms)
+        # The priority 0 gets no PriorityClass, without which an API server refuses this policy.
+        return {**spec, "preemptionPolicy": "Never"} if priority and self._never_preempts else spec

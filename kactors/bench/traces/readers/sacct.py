@@ -1,15 +1,15 @@
 """The parts of the output of Slurm's ``sacct`` that a mapping cannot express.
 
-Source: the manual page of sacct in Slurm 22.05.
+Source: the manual page of sacct in Slurm 25.11.
 """
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from decimal import Decimal
 from typing import Final
 
 from kactors.bench.traces.cells import KIB
-from kactors.bench.traces.readers.converters import Converter, Row
+from kactors.bench.traces.readers.converters import NOTES, Converter, Row
 
 _COMMAND: Final = (
     "sacct --allusers --allocations --parsable2 --format JobID,Submit,Start,Elapsed,AllocTRES"
@@ -24,6 +24,10 @@ _WHOLE: Final = ("jobid", "jobidraw", "submit", "start", "end", "elapsed", "elap
 _AMOUNT: Final = re.compile(r"(\d{1,18}(?:\.\d{1,9})?)([KMGTP]?)([cn?]?)")
 #: Records of old releases have this bit in ReqMem for "each CPU", and newer ones print it as is.
 _PER_CPU_FLAG: Final = 2**31 * KIB**2
+#: The trackable resources that are read, or that only measure what a job has used.
+_KNOWN_TRES: Final = re.compile(
+    r"cpu|v?mem|node|billing|energy|pages|(fs|ic)/.*|gres/gpu(:.*|mem|util)?"
+)
 _NO_TIME: Final = frozenset({"", "none", "unknown"})
 
 
@@ -42,6 +46,7 @@ class SacctConverter(Converter):
 
     def begin(self) -> None:
         """Refuse output that lacks a column."""
+        self._cluster = ""
         names = {*self.names}
         present = {
             "JobID": names & {"jobid", "jobidraw"},
@@ -67,17 +72,36 @@ class SacctConverter(Converter):
         state = row.get("state", "").upper()
         if (
             row.get("start", "?").lower() in _NO_TIME
-            or state.startswith("PENDING")
+            or state.startswith(("PENDING", "REVOKED"))
             or row.get("nodelist", "").startswith("None assi")
             or (row.get("alloctres") == "" and not _has_run(row))
         ):
             self.notes.add("a job that never started was ignored", line)
             return ()
-        if state.startswith("RUNNING") and row.keys() & {"elapsed", "elapsedraw"}:
-            self.notes.add("a job that still ran counts with its time so far", line)
         if row.get("elapsed", "").count(":") == 1:
             row["elapsed"] = f"00:{row['elapsed']}"
-        return ({**row, **_totals(row)},)
+        row = {**row, **_totals(row), "jobid": row.get("jobid") or row.get("jobidraw", "")}
+        leader, plus, _ = row["jobid"].partition("+")
+        if plus and row["total_nodes"] != "0":
+            row["heterogeneous_job"] = (
+                f"{leader}-{''.join(filter(str.isdecimal, row.get('submit', '')))}"
+            )
+        return ({**row, NOTES: "\n".join(self._notes_on(row, state))},)
+
+    def _notes_on(self, row: Row, state: str) -> Iterator[str]:
+        still_ran = state.startswith(("RUNNING", "SUSPENDED")) or row.get("end") == "Unknown"
+        if still_ran and row.keys() & {"elapsed", "elapsedraw"}:
+            yield "a job that still ran counts with its time so far"
+        if state.startswith(("REQUEUED", "RESIZING")):
+            yield "a job that was requeued or resized counts once for each Submit that it has"
+        if row.get("eligible", "") > row.get("submit", ""):
+            yield "a job arrives at Submit, although it had to wait until Eligible"
+        self._cluster = self._cluster or row.get("cluster", "")
+        if row.get("cluster", "") not in {"", self._cluster}:
+            yield f"a job of the cluster {row['cluster']} shares the nodes with {self._cluster}"
+        for name in _tres(row.get("alloctres") or row.get("reqtres", "")):
+            if not _KNOWN_TRES.fullmatch(name):
+                yield f"the resource {name} is ignored"
 
 
 def _has_run(row: Row) -> bool:
@@ -113,7 +137,8 @@ def _totals(row: Row) -> Row:
     memory, per = _amount(text, "M")
     if per == "n" and _PER_CPU_FLAG <= memory < 2 * _PER_CPU_FLAG:
         memory, per = memory - _PER_CPU_FLAG, "c"
-    gpus = _gpus(allocated) or _gpus(requested) or _gres(row.get("allocgres", ""))
+    # A resource with the flag no_consume is requested, and allocated as 0.
+    gpus = _gpus(allocated) or _gpus({**requested, **allocated}) or _gres(row.get("allocgres", ""))
     each_node = _gres(row.get("reqgres", "")) if not gpus else 0
     if not nodes and (each_node or (memory and per == "n")):
         raise ValueError("this job's request is for each node, so the column NNodes is needed")

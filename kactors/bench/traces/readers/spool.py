@@ -8,7 +8,8 @@ from typing import IO, Any, Final
 
 import msgpack
 
-from kactors.bench.traces.events import Event, NodeChange, PodArrival
+from kactors.bench.traces.events import NodeChange, PodArrival
+from kactors.bench.traces.submissions import Entry, Origin, Submission
 
 _READ_BYTES: Final = 1 << 14
 
@@ -56,16 +57,22 @@ class SortedRecords:
 
 
 class Spool:
-    """Events in any order, which can be read in the order of their times, with nodes first."""
+    """Entries in any order, which can be read in the order of their times, with nodes first."""
 
     def __init__(self, file: IO[bytes]) -> None:
         self._records = SortedRecords(file)
         self.flush = self._records.flush
 
-    def add(self, event: Event) -> None:
-        """Add an event."""
-        self._records.add((event[0], isinstance(event, PodArrival), *event[1:]))
+    def add(self, entry: Entry) -> None:
+        """Add an entry."""
+        self._records.add((entry.at_ns, isinstance(entry, Submission), entry))
 
-    def __iter__(self) -> Iterator[Event]:
-        for at_ns, is_pod, *rest in self._records:
-            yield PodArrival(at_ns, *rest) if is_pod else NodeChange(at_ns, *rest)
+    def __iter__(self) -> Iterator[Entry]:
+        for _, has_pods, values in self._records:
+            if not has_pods:
+                yield NodeChange(*values)
+                continue
+            arrival, (file, line, identity, is_named, notes), count, amounts, totals, *rest = values
+            origin = Origin(file, line, tuple(identity), is_named, tuple(notes))
+            requests = tuple(map(tuple, amounts))
+            yield Submission(PodArrival(*arrival), origin, count, requests, tuple(totals), *rest)

@@ -4,65 +4,95 @@ Source: www.cs.huji.ac.il/labs/parallel/workload/swf.html, version 2.2.
 """
 
 import re
-from collections.abc import Iterable, Iterator
-from decimal import Decimal
-from math import ceil
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 from kactors.api.objects import Object
-from kactors.bench.traces import cells
 from kactors.bench.traces.events import make_node
-from kactors.bench.traces.readers.converters import Converter, Row, number_in
+from kactors.bench.traces.readers.converters import NOTES, SHIFT, Converter, Row, number_in
 from kactors.bench.traces.readers.jobs import PODS_MAX
 
 #: The statuses of the parts of a job that was swapped out or checkpointed.
 _PARTIAL: Final = (2, 3, 4)
-_SIZE: Final = re.compile(r"\s*;\s*(MaxNodes|MaxProcs)\s*:\s*(\d{1,9})\b", re.IGNORECASE)
+_CANCELLED: Final = 5
+_HEADER: Final = re.compile(r"\s*;\s*(\w+)\s*:\s*(\d{1,10})\b")
+
+#: The rows of the parts of a job, of which some may be equal.
+_Parts = Counter[tuple[tuple[str, str], ...]]
 
 
 class SwfConverter(Converter):
-    """Joins the partial executions of a job, and reads the size of the machine."""
+    """Joins the partial executions of a job, and reads the start and the size of the machine."""
+
+    SPANS_FILES = True
 
     def begin(self) -> None:
-        """Prepare for the first row."""
+        """Prepare for the first file."""
         self._whole: set[str] = set()
-        self._partial: dict[str, Row] = {}
-        self._most_memory = Decimal(0)
+        self._partial: dict[str, dict[int, _Parts]] = {}
+        self._machines: set[tuple[int, int]] = set()
+        self._first_start = 0
+
+    def begin_file(self, head: Sequence[str]) -> None:
+        """Read the header."""
+        header = {found[1].lower(): int(found[2]) for found in map(_HEADER.match, head) if found}
+        if processors := header.get("maxprocs") or header.get("maxnodes"):
+            self._machines.add((processors, min(header.get("maxnodes") or 1, processors)))
+        start = header.get("unixstarttime") or self._first_start
+        self._first_start = self._first_start or start
+        self._shift = str(start - self._first_start)
+        if start != self._first_start:
+            self.notes.add(f"its UnixStartTime shifts its jobs by {self._shift} seconds")
 
     def rows(self, row: Row, line: int) -> Iterable[Row]:
-        """Return the row of a whole job, and keep that of a part."""
+        """Return the row of a whole job that has run, and keep that of a part."""
         if len(row) < len(self.names):
             raise ValueError(f"this row has {len(row)} fields instead of {len(self.names)}")
-        job = row["job_number"]
-        if row.get("requested_memory"):
-            self._most_memory = max(self._most_memory, number_in(row, "requested_memory"))
-        if not row.get("status") or number_in(row, "status") not in _PARTIAL:
-            self._whole.add(job)
-            return (row,)
-        self.notes.add("the partial executions of a job count as one run", line)
-        seconds = max(number_in(row, "run_time"), Decimal(0))
-        if job in self._partial:
-            seconds += number_in(self._partial[job], "run_time")
-        self._partial.setdefault(job, row)["run_time"] = f"{seconds:f}"
-        return ()
+        row[SHIFT], job = self._shift, f"{self._shift}/{row['job_number']}"
+        status = number_in(row, "status") if row.get("status") else None
+        if status in _PARTIAL:
+            for name in ("submit_time", "run_time"):
+                number_in(row, name)  # fails now, with a line
+            files = self._partial.setdefault(job, {})
+            files.setdefault(self.notes.index, Counter())[tuple(row.items())] += 1
+            return ()
+        self._whole.add(job)
+        if (
+            status == _CANCELLED
+            and row["run_time"] == "0"
+            and row["allocated_processors"] in {"0", "-1"}
+        ):
+            self.notes.add("a job that never started was ignored", line)
+            return ()
+        return (row,)
 
-    def rest(self) -> Iterable[Row]:
-        """Return the jobs that have parts, but no row that sums them up."""
-        return (row for job, row in self._partial.items() if job not in self._whole)
+    def rest(self) -> Iterator[Row]:
+        """Yield the jobs that have parts, but no row that sums them up."""
+        for job, files in self._partial.items():
+            if job in self._whole:
+                continue
+            distinct: _Parts = Counter()
+            for of_file in files.values():
+                distinct |= of_file
+            parts = [dict(part) for part in distinct.elements()]
+            submitted = [part for part in parts if number_in(part, "submit_time") >= 0] or parts
+            first = min(
+                submitted, key=lambda part: (number_in(part, "submit_time"), part["status"])
+            )
+            seconds = sum(max(number_in(part, "run_time"), 0) for part in parts)
+            note = "the partial executions of a job count as one run"
+            yield {**first, "run_time": f"{seconds:f}", NOTES: note}
 
     def spare_nodes(self) -> Iterator[Object]:
-        """Yield the nodes of MaxNodes and MaxProcs, with enough memory for every job."""
-        sizes = {found[1].lower(): int(found[2]) for found in map(_SIZE.match, self.head) if found}
-        processors = sizes.get("maxprocs") or sizes.get("maxnodes", 0)
-        count = min(sizes.get("maxnodes") or 1, processors)
+        """Yield MaxNodes nodes that have MaxProcs processors in all, the larger ones first."""
+        processors, count = max(self._machines, default=(0, 0))
         if not 0 < count <= PODS_MAX:
             return
-        cores = ceil(processors / count)
-        memory = ceil(cells.bounded(self._most_memory * cells.KIB * cores, "requested_memory"))
+        header = "the header" if len(self._machines) == 1 else "the header with the largest machine"
         self.notes.add(
-            f"the header gives the nodes: {count:,} with {cores:,} processors each, and with "
-            "enough memory for every job"
+            f"{header} gives the nodes: {count:,}, with {processors:,} processors in all"
         )
+        cores, larger = divmod(processors, count)
         for number in range(count):
-            capacity = (("cpu", 1000 * cores), ("memory", memory), ("pods", max(cores, 110)))
-            yield make_node(f"node-{number}", capacity)
+            yield make_node(f"node-{number}", (("cpu", 1000 * (cores + (number < larger))),))

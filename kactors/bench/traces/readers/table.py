@@ -12,6 +12,7 @@ from kactors.bench.traces.readers.converters import Row
 from kactors.bench.traces.readers.formats import Formats, Match
 from kactors.bench.traces.readers.layouts import normal_name
 from kactors.bench.traces.readers.refusals import unknown_table
+from kactors.bench.traces.readers.sacct_lines import SacctLines
 
 _DELIMITERS: Final = (",", ";", "\t", "|", " ")
 #: The layout is looked for in this many lines that are no comments, and this many in all.
@@ -101,6 +102,15 @@ class Table:
     def _is_remark(self, text: str) -> bool:
         return self._has_semicolon_comments and text.lstrip().startswith(";")
 
+    def _cells_of_sacct(self) -> Iterator[list[str]]:
+        lines = SacctLines(self.names, {*self.layout.used()})
+        self.line += 1
+        for record in lines.records(chain(self.head[self._start + 1 :], self._rest)):
+            if "\n" in record.strip():
+                self._notes.add("a text of a job continues in the next line", self.line)
+            yield lines.cells(record)
+            self.line += record.count("\n")
+
     def _cells(self) -> Iterator[list[str]]:
         lines: Iterable[str] = chain(self.head[self._start :], self._rest)
         below = "".join(self.head[self._start + 1 : self._start + 2])
@@ -115,18 +125,7 @@ class Table:
             lines = (
                 "" if self._is_remark(text) else _spaced(text, self._delimiter) for text in lines
             )
-        # sacct does not quote, so a quotation mark in the name of a job is an ordinary character.
-        is_raw = (
-            self.layout.family == "sacct"
-            and self._delimiter == "|"
-            and '"' not in self.head[self._start]
-        )
-        reader = csv.reader(
-            lines,
-            delimiter=self._delimiter,
-            skipinitialspace=True,
-            quoting=csv.QUOTE_NONE if is_raw else csv.QUOTE_MINIMAL,
-        )
+        reader = csv.reader(lines, delimiter=self._delimiter, skipinitialspace=True)
         try:
             for row in reader:
                 if reader.line_num + self._start > self.line and len(row) < len(self.names):
@@ -139,13 +138,20 @@ class Table:
     def __iter__(self) -> Iterator[Row]:
         """Yield the rows that hold data; raises `ValueError` for one that is malformed."""
         names, notes = self.names, self._notes
-        for row in self._cells():
+        is_raw = (
+            self.layout.family == "sacct"
+            and self._delimiter == "|"
+            and '"' not in self.head[self._start]
+        )
+        for row in self._cells_of_sacct() if is_raw else self._cells():
             texts = [text.strip() for text in row]
             if not any(texts) or self._is_header(texts):
                 continue
-            if texts[0].startswith(("#", "```")) and not _SPREADSHEET_ERROR.fullmatch(texts[0]):
+            # The name of a job may look like a comment, or like a row of totals.
+            first = "" if is_raw and names[0] == "job_name" and any(texts[1:]) else texts[0]
+            if first.startswith(("#", "```")) and not _SPREADSHEET_ERROR.fullmatch(first):
                 notes.add("a comment was ignored", self.line)
-            elif texts[0].lower() in _TOTALS:
+            elif first.lower() in _TOTALS:
                 notes.add("a row of totals was ignored", self.line)
             elif any(texts[len(names) :]):
                 remedy = "put values that contain the delimiter in quotation marks"

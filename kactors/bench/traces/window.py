@@ -1,0 +1,158 @@
+"""Cuts a workload at ``--pods`` and ``--until``, and makes a trace of the part before the cut."""
+
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator
+from typing import Final
+
+from kactors.api.objects import replaced
+from kactors.bench.traces.events import (
+    WHOLE_GANG,
+    Amounts,
+    Event,
+    NodeChange,
+    PodArrival,
+    Trace,
+    gang_of,
+)
+from kactors.bench.traces.submissions import Entry, Submission
+from kactors.scheduler.node_info import NodeFacts
+from kactors.scheduler.requirements import requirements_of
+from kactors.scheduler.resources import Resources, is_extended
+
+_CUT_GANGS_SHOWN: Final = 5
+
+
+def amounts_of(resources: Resources) -> Amounts:
+    """Return the amounts that are not 0, without the number of pods."""
+    names = ("cpu", "memory", "ephemeral-storage", *resources.scalars)
+    return tuple((name, amount) for name in names if (amount := resources.get(name)))
+
+
+class Window:
+    """The part of a workload that is replayed.
+
+    Args:
+        pods, until_ns: the most pods, and the latest time; None for no limit.
+
+    Attributes:
+        requested: the largest amount of each resource that one pod requests.
+    """
+
+    def __init__(self, pods: int | None, until_ns: int | None) -> None:
+        self._most_pods = pods
+        self._until_ns = until_ns
+        self._pods = self._span_ns = 0
+        self._has_gangs = False
+        self.requested: Counter[str] = Counter()
+        self._offered: Counter[str] = Counter()
+        self._nodes: set[str] = set()
+        # A node that is added after the last arrival may come when the replay is over.
+        self._early_nodes = self._early_resources = 0
+        # The pods of the gangs and of the jobs that may consist of several submissions.
+        self._gangs: Counter[tuple[str, str]] = Counter()
+        self._jobs: Counter[str] = Counter()
+        self._left_out: Counter[tuple[str, str]] = Counter()
+
+    def cut(self, entries: Iterable[Entry]) -> Iterator[Entry]:
+        """Yield and count the entries within the window; they are sorted by time, from 0 on."""
+        for entry in entries:
+            if self._until_ns is not None and entry.at_ns > self._until_ns:
+                return
+            if isinstance(entry, NodeChange):
+                if entry.node is not None:
+                    self._nodes.add(entry.name)
+                    _raise(self._offered, NodeFacts.of(entry.node).allocatable)
+                yield entry
+                continue
+            room = self._most_pods - self._pods if self._most_pods else entry.replicas
+            left_out, gang = max(entry.replicas - room, 0), _named_gang(entry.arrival)
+            if left_out and entry.arrival.gang_size and (room or gang in self._gangs):
+                self._left_out[gang or ("", entry.arrival.pod["metadata"]["name"])] += left_out
+            if room:
+                self._count(entry, entry.replicas - left_out)
+                yield entry._replace(left_out=left_out)
+
+    def _count(self, submission: Submission, pods: int) -> None:
+        arrival, largest = submission.arrival, next(submission.pods())
+        self._pods += pods
+        self._span_ns = arrival.at_ns
+        self._early_nodes, self._early_resources = len(self._nodes), len(self._offered)
+        self._has_gangs |= bool(arrival.gang_size)
+        needs = requirements_of(largest["spec"], largest["metadata"]["namespace"])
+        _raise(self.requested, needs.requests)
+        if gang := _named_gang(arrival):
+            self._gangs[gang] += pods
+        if arrival.job:
+            self._jobs[arrival.job] += pods
+
+    def trace(self, title: str, entries: Callable[[], Iterable[Entry]]) -> Trace:
+        """Return the trace; ``entries`` returns what `cut` has yielded, as often as needed."""
+        devices = filter(is_extended, [*self._offered][: self._early_resources])
+        return Trace(
+            title=title,
+            events=lambda: self._events(entries()),
+            pods=self._pods,
+            nodes=self._early_nodes or len(self._nodes),
+            span_ns=self._span_ns,
+            until_ns=self._until_ns,
+            resources=("cpu", "memory", *sorted({*self.requested, *devices} - {"cpu", "memory"})),
+            has_gangs=self._has_gangs,
+            notes=tuple(self._notes()),
+        )
+
+    def _notes(self) -> Iterator[str]:
+        for name, most in sorted(self.requested.items()):
+            if not self._offered[name]:
+                yield f"pods request {name}, which no node has, so they are never scheduled"
+            elif most > self._offered[name]:
+                yield (
+                    f"some pods request more {name} than any node has, so they are never "
+                    "scheduled: use larger nodes, or mark the totals of jobs as in --column "
+                    "gpu=COLUMN:per-job"
+                )
+        for (_, name), count in self._left_out.most_common(_CUT_GANGS_SHOWN):
+            yield (
+                f"--pods leaves out {count:,} of the pods of the gang {name}: choose another number"
+            )
+
+    def _events(self, entries: Iterable[Entry]) -> Iterator[Event]:
+        serial = 0
+        for entry in entries:
+            if isinstance(entry, NodeChange):
+                yield entry
+            elif entry.replicas == 1 and not (entry.arrival.gang_size or entry.arrival.job):
+                yield entry.arrival
+            else:
+                serial += 1
+                arrival = self._with_sizes(entry, serial)
+                for pod in entry._replace(arrival=arrival).pods():
+                    yield arrival._replace(pod=pod)
+
+    def _with_sizes(self, submission: Submission, serial: int) -> PodArrival:
+        """Return the template with the names and the sizes of its gang and its job."""
+        arrival, members = submission.arrival, 1
+        pod, size, job = arrival.pod, arrival.gang_size, ""
+        if size:
+            gang = _named_gang(arrival)
+            members = self._gangs[gang] if gang else submission.replicas - submission.left_out
+            if size == WHOLE_GANG:
+                size = members
+            elif submission.left_out or gang in self._left_out:
+                size = min(size, members)  # it must not wait for pods that never come
+            if not gang:
+                group = {"podGroupName": f"{pod['metadata']['name']}-job{serial}"}
+                pod = replaced(pod, group, "spec", "schedulingGroup")
+            job = "/".join(("gang", *gang_of(pod)))
+        if arrival.job:
+            job, members = f"job/{arrival.job}", self._jobs[arrival.job]
+        job = job if members > 1 else ""
+        return arrival._replace(pod=pod, gang_size=size, job=job, job_size=members)
+
+
+def _named_gang(arrival: PodArrival) -> tuple[str, str] | None:
+    return gang_of(arrival.pod) if "schedulingGroup" in arrival.pod["spec"] else None
+
+
+def _raise(most: Counter[str], resources: Resources) -> None:
+    for name, amount in amounts_of(resources):
+        most[name] = max(most[name], amount)
