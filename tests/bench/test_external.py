@@ -236,6 +236,22 @@ def test_all_timestamps_in_the_api_are_those_of_the_trace(monkeypatch):
     assert seconds == pytest.approx([0, 0, 0, 7200], abs=1)  # it polls once a second
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("command", "cause"),
+    [
+        pytest.param(POLLING, "unknown", id="silent"),
+        pytest.param("kube-scheduler", "a node", marks=needs_kube_scheduler),
+    ],
+)
+def test_an_executable_has_the_same_window_and_only_the_causes_that_it_gives(command, cause):
+    trace = "event,name,arrival,cpu\nadd-node,n,0,1\npod,p,0,1\nremove-node,n,5,\n"
+
+    _, (theirs,) = replay(trace, "--until=20s", f"--scheduler={command}")
+
+    assert (theirs["window_s"], theirs["jobs"]["waited_for"]) == (20, {cause: 1})
+
+
 def test_the_own_cpu_time_of_a_scheduler_is_without_its_start_and_the_simulation(monkeypatch):
     def user_seconds(processes):
         assert os.getpid() not in processes

@@ -54,7 +54,7 @@ def test_policies_are_compared_in_all_formats():
     page = Path("r.html").read_text()
     assert "+&lt;b&gt;" in page
     assert "+<b>" not in page
-    assert page.count('class="line c2"') == 3 + 2 * 3
+    assert page.count('class="line c2"') == 3 + 2 * 2 + 3  # counts, requested resources, legends
 
 
 def test_a_generated_workload_runs_on_the_nodes_of_a_file():
@@ -202,9 +202,9 @@ def test_each_pod_has_a_row():
     run("--trace=t.csv", "--nodes=1", "--node-size=cpu=8", "--pods-csv=pods.csv")
 
     assert Path("pods.csv").read_text().splitlines()[1:] == [
-        "default,0,default,b,,1,finished,node-0,0,4.0,4.0,6.0,0.0,8000,0",
-        "default,0,default,'=a,,0,finished,node-0,1,0.0,6.0,16.0,2.0,8000,0",
-        "default,0,default,c,,0,pending,,0,5.0,,,,9000,0",
+        "default,0,default,b,,1,finished,node-0,0,4.0,4.0,6.0,0.0,8000,0,,",
+        "default,0,default,'=a,,0,finished,node-0,1,0.0,6.0,16.0,2.0,8000,0,,",
+        "default,0,default,c,,0,pending,,0,5.0,,,,9000,0,,",
     ]
 
 

@@ -6,18 +6,19 @@ from math import log10
 from typing import Final
 
 from kactors.bench.command import workload_figures as figures
+from kactors.bench.command.line_chart import CHART_STYLE, Axis, Line, line_chart, time_axis
 from kactors.bench.results.comparison import RateComparison, Ratio
 from kactors.bench.results.histogram import PERCENTILES, Histogram
 from kactors.bench.results.plugin_times import PluginTimes
 from kactors.bench.results.record import CPU_PER_POD, WorkloadRecord
 from kactors.bench.results.rounds import Earlier, Rounds
 from kactors.bench.results.throughput import Throughput
-from kactors.scenario.report.charts import columns
 from kactors.scenario.report.markup import WIDTH, heading, key, plot, rect, row, table, tag, text_at
 from kactors.scenario.report.style import CAMPAIGN_PAGE, STYLE
 
 _STYLE: Final = (
     STYLE
+    + CHART_STYLE
     + """.name { width: 290px; }
 h3 { margin: 22px 0 6px; overflow-wrap: anywhere; } table { margin-bottom: 8px; }
 p { max-width: 100ch; } tbody th { font-weight: 400; }
@@ -25,7 +26,6 @@ p { max-width: 100ch; } tbody th { font-weight: 400; }
 )
 #: The entries of the legend, by the CSS class of their shapes.
 _KEYS: Final = {
-    "running": "pods scheduled per second",
     "p50": "from the median (p50) to the 99th percentile, on a logarithmic scale",
     "p99": "the 90th, 95th and 99th percentile",
     "served": "time in a plugin",
@@ -34,7 +34,6 @@ _KEYS: Final = {
     "paused": "95% confidence interval of the ratio; the red line is 1, or no difference",
 }
 _HEIGHT: Final = 22
-_TALL: Final = 110
 _PARTS: Final = 60
 _PLUGINS_MAX: Final = 15
 #: Latencies in milliseconds, as powers of ten: a microsecond to a hundred seconds.
@@ -142,14 +141,10 @@ def _draw_ratio(name: str, ratio: Ratio) -> str:
 
 def _draw_throughput(throughput: Throughput) -> str:
     rates = throughput.over_time(_PARTS)
-    most = max(rates)
-    ends = [WIDTH * (number + 1) / _PARTS for number in range(_PARTS)]
-    texts = [
-        text_at(0, 0, f"{most:,.0f} pods/s", "tick"),
-        text_at(0, _TALL - 15, "0 s", "tick"),
-        text_at(WIDTH, _TALL - 15, figures.duration([throughput.seconds]), "tick", before=True),
-    ]
-    drawn = plot(_TALL, columns(ends, [("running", rates)], most, _TALL), texts)
+    part_s = throughput.seconds / _PARTS
+    steps = [(part_s * (at + side), rate) for at, rate in enumerate(rates) for side in (0, 1)]
+    axes = time_axis("time", throughput.seconds), Axis("pods/s", max(rates))
+    drawn = line_chart([Line(0, steps)], *axes, 560, 190)
     return row("pods per second, over time", drawn)
 
 

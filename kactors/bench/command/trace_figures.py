@@ -2,6 +2,7 @@
 
 import csv
 import io
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from decimal import Decimal
 from itertools import chain
@@ -11,13 +12,18 @@ from typing import Final, NamedTuple
 from kactors.bench.traces.cells import is_in_bytes
 from kactors.bench.traces.events import SECOND
 from kactors.bench.traces.results.comparing import EXECUTABLE_COST, Comparison, Result
+from kactors.bench.traces.results.job_figures import OTHER_CAUSES
 from kactors.bench.traces.results.meter import PodRecord
 from kactors.bench.traces.results.summaries import PERCENTILES
 
 #: Tables show this many priorities, the highest ones; JSON and CSV have all.
 _PRIORITIES_SHOWN: Final = 8
+#: The same for the largest causes of waiting.
+_CAUSES_SHOWN: Final = 6
 #: A replay that lasts this many times as long as its arrivals mostly shows a cluster that empties.
 _TAIL_FACTOR: Final = 20
+#: The field of a pod that becomes one column for each resource.
+_SIZE: Final = PodRecord._fields.index("requests")
 _TIES: Final = {"random": "a random one", "first": "the first one"}
 _STATISTICS: Final = ("mean", *(f"p{percent}" for percent in PERCENTILES), "max")
 _TIME_UNITS: Final = ((86400, "d"), (3600, "h"), (60, "min"), (1, "s"), (1e-3, "ms"), (1e-6, "µs"))
@@ -40,6 +46,7 @@ def _statistic(summary: Result, name: str) -> float | None:
 
 
 def _of_inflation(result: Result) -> _Figures:
+    yield Figure("workload", "demand at the end", "share"), result["window_s"] / 100
     for name, label in (("arrived", "arrived"), ("running", "placed"), ("pending", "not placed")):
         yield Figure("workload", f"pods {label}"), result["pods"][name]
     yield Figure("workload", "preemptions"), result["preemptions"]
@@ -49,8 +56,43 @@ def _of_inflation(result: Result) -> _Figures:
         yield Figure("fragmentation at the end", resource, "share"), share
 
 
-def _of_workload(result: Result, *, brief: bool) -> _Figures:
+def _of_jobs(jobs: Result, causes: Sequence[str], *, brief: bool) -> _Figures:
+    statistics = ("mean", "p50", "p99", "max") if brief else _STATISTICS
+    for name in ("arrived", "finished", "never_started"):
+        yield Figure("jobs", name.replace("_", " ")), jobs[name]
+    for label, key, unit in (
+        ("wait", "waiting_s", "s"),
+        ("bounded slowdown", "bounded_slowdown", ""),
+    ):
+        for name in statistics:
+            yield Figure("jobs", f"{label}, {name}", unit), _statistic(jobs[key], name)
+    if recorded := jobs["recorded"]:
+        section = "jobs with a recorded wait"
+        yield Figure(section, "compared"), recorded["waiting_s"]["count"]
+        yield Figure(section, "never started in the replay"), recorded["never_started"]
+        for name in statistics:
+            for label, key in (("recorded", "waiting_s"), ("simulated", "simulated_waiting_s")):
+                yield Figure(section, f"{name}, {label}", "s"), _statistic(recorded[key], name)
+    shares = dict.fromkeys(causes, 0.0)
+    for name, share in jobs["waited_for"].items():
+        shares[name if name in shares else OTHER_CAUSES] += share
+    for name, share in shares.items():
+        yield Figure("jobs waited for", name, "share"), share
+
+
+def _causes(comparison: Comparison, *, brief: bool) -> list[str]:
+    """Return the causes of waiting in all replays, the largest first."""
+    shares: Counter[str] = Counter()
+    for outcome in comparison.outcomes:
+        for result in outcome.results:
+            shares.update(result["jobs"]["waited_for"])
+    names = [name for name, _ in shares.most_common(_CAUSES_SHOWN if brief else None)]
+    return names + [OTHER_CAUSES] * (len(names) < len(shares))
+
+
+def _of_workload(result: Result, causes: Sequence[str], *, brief: bool) -> _Figures:
     pods, workload = result["pods"], "workload"
+    yield Figure(workload, "window", "s"), result["window_s"]
     yield Figure(workload, "pods arrived"), pods["arrived"]
     yield Figure(workload, "pods finished"), pods["finished"]
     yield Figure(workload, "pods deleted while waiting"), pods["withdrawn"]
@@ -62,8 +104,10 @@ def _of_workload(result: Result, *, brief: bool) -> _Figures:
     yield Figure(workload, "makespan", "s"), result["makespan_s"] if pods["finished"] else None
     yield Figure(workload, "pods finished per hour"), result["finished_per_hour"]
     yield Figure(workload, "nodes in use, mean"), result["nodes_used"]
+    yield from _of_jobs(result["jobs"], causes, brief=brief)
+    section = "pods' waiting time" if brief else "waiting time"  # programs read the latter in CSV
     for statistic in _STATISTICS:
-        yield Figure("waiting time", statistic, "s"), _statistic(result["waiting_s"], statistic)
+        yield Figure(section, statistic, "s"), _statistic(result["waiting_s"], statistic)
     groups = result["priorities"]
     if brief:
         groups = groups[:_PRIORITIES_SHOWN] if len(groups) > 1 else ()
@@ -100,12 +144,13 @@ def _of_policy(result: Result, *, brief: bool) -> _Figures:
 def figure_table(comparison: Comparison, *, brief: bool) -> dict[Figure, list[list[float]]]:
     """Return each figure with the values of the rounds, for each policy."""
     table: dict[Figure, list[list[float]]] = {}
+    causes = _causes(comparison, brief=brief)
     for column, outcome in enumerate(comparison.outcomes):
         for result in outcome.results:
             for figure, value in chain(
                 _of_inflation(result)
                 if comparison.inflation
-                else _of_workload(result, brief=brief),
+                else _of_workload(result, causes, brief=brief),
                 _of_executable(result)
                 if outcome.is_executable
                 else _of_policy(result, brief=brief),
@@ -164,9 +209,39 @@ def column_names(comparison: Comparison) -> list[str]:
     ]
 
 
+def _on_window(comparison: Comparison, results: Sequence[Result]) -> Iterator[str]:
+    trace = comparison.trace
+    if comparison.inflation:
+        yield f"The window is the rise of the demand from 0 to {comparison.inflation.percent:g} %."
+        if comparison.overview().has_recorded_waits:
+            yield "The recorded waits cannot be compared, because --inflate replaces all times."
+        return
+    ends = dict.fromkeys(_end_of_window(result, trace.until_ns) for result in results)
+    yield f"Means and rates cover the window from the first arrival to {' or '.join(ends)}."
+    if comparison.overview().has_recorded_waits and trace.speedup != 1:
+        yield (
+            "The recorded waits cannot be compared with the simulated ones, because "
+            f"--speedup {trace.speedup:g} changes the load."
+        )
+    if any(result["jobs"]["never_started"] for result in results):
+        yield "Jobs that never started count only in what jobs waited for, and not in the waits."
+
+
+def _end_of_window(result: Result, until_ns: int | None) -> str:
+    if not result["complete"]:
+        return "the interrupt"
+    if until_ns is not None and result["window_s"] == until_ns / SECOND:
+        return "--until"
+    if result["pods"]["running"] or result["pods"]["pending"]:
+        return "the last arrival, start or end of a pod"
+    return "the end of the last pod"
+
+
 def remarks(comparison: Comparison) -> Iterator[str]:
     """Yield what a table leaves out: its conditions, further priorities, and comparisons."""
     results = [outcome.results[0] for outcome in comparison.outcomes]
+    if results:
+        yield from _on_window(comparison, results)
     if (rounds := max((len(it.rounds) for it in comparison.outcomes), default=0)) > 1:
         seeds = f"{comparison.seed} to {comparison.seed + rounds - 1}"
         yield f"Figures are the mean ± the standard deviation over the seeds {seeds}."
@@ -181,8 +256,8 @@ def remarks(comparison: Comparison) -> Iterator[str]:
     if any(len(result["priorities"]) > _PRIORITIES_SHOWN for result in results):
         yield f"These are the highest {_PRIORITIES_SHOWN} priorities; --json and --csv have all."
     busy_s = comparison.trace.span_ns / SECOND
-    end_s = max((result["series"]["end_s"][-1] for result in results), default=0.0)
-    if 0 < _TAIL_FACTOR * busy_s < end_s:
+    end_s = max((result["window_s"] for result in results), default=0.0)
+    if 0 < _TAIL_FACTOR * busy_s < end_s and comparison.trace.until_ns is None:
         yield (
             f"Pods arrive for about {figure_text(busy_s, 's')}, but means and plots cover "
             f"{figure_text(end_s, 's')}; --until stops the replay earlier."
@@ -200,7 +275,8 @@ def workload_text(comparison: Comparison) -> str:
     trace = comparison.trace
     if comparison.inflation:
         return f"pods inflated to {comparison.inflation} of {trace.nodes:,} nodes"
-    return f"{trace.pods:,} pods on {trace.nodes:,} nodes"
+    counts = (outcome.results[0]["nodes"] for outcome in comparison.outcomes)
+    return f"{trace.pods:,} pods on {max(counts, default=trace.nodes):,} nodes"
 
 
 def as_text(comparison: Comparison) -> str:
@@ -246,12 +322,13 @@ class PodTable:
         self._writer = csv.writer(self._text, lineterminator="\n")
         units = ("_milli" if name == "cpu" else "_bytes" * is_in_bytes(name) for name in resources)
         requests = (_inert(name + unit) for name, unit in zip(resources, units, strict=True))
-        self._writer.writerow(["policy", "seed", *PodRecord._fields[:-1], *requests])
+        names = PodRecord._fields
+        self._writer.writerow(["policy", "seed", *names[:_SIZE], *requests, *names[_SIZE + 1 :]])
 
     def add(self, policy: str, seed: int, pod: PodRecord) -> None:
         """Add a row."""
         self._starts.setdefault(seed, self._text.tell())
-        cells = (policy, seed, *pod[:-1], *pod.requests)
+        cells = (policy, seed, *pod[:_SIZE], *pod.requests, *pod[_SIZE + 1 :])
         self._writer.writerow(_inert(cell) if isinstance(cell, str) else cell for cell in cells)
 
     def text_before(self, seed: int) -> str:

@@ -1,54 +1,51 @@
 """The HTML report of ``kactors bench scheduler --trace``: the figures, and plots over time."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from functools import reduce
 from html import escape
-from itertools import groupby
+from itertools import groupby, starmap
 from operator import getitem
-from typing import Final, NamedTuple
+from statistics import fmean
+from typing import Final
 
+from kactors.bench.command.line_chart import (
+    CHART_STYLE,
+    Axis,
+    Line,
+    Point,
+    line_chart,
+    line_key,
+    time_axis,
+)
 from kactors.bench.command.trace_figures import (
     cell_text,
     column_names,
     figure_table,
-    figure_text,
     remarks,
     workload_text,
 )
+from kactors.bench.traces.gpu_sharing import GPU_MILLI
 from kactors.bench.traces.results.comparing import Comparison
-from kactors.scenario.report.markup import WIDTH, heading, key, path, plot, row, tag, text_at
+from kactors.scenario.report.markup import heading, tag
 from kactors.scenario.report.style import CAMPAIGN_PAGE, STYLE
 
-_COLORS: Final = ("blue", "orange", "green", "pink", "red", "sky", "down", "grey")
-#: Policies often agree for a long time, so later lines have gaps that show the earlier ones.
-_DASHES: Final = ("none", "7 3", "2 3")
 _STYLE: Final = (
     STYLE
-    + "".join(
-        f".line.c{index} {{ stroke: var(--{color}); stroke-dasharray: {_DASHES[index % 3]}; }} "
-        f".key .c{index} {{ background: var(--{color}); }}\n"
-        for index, color in enumerate(_COLORS)
-    )
-    + """h1 { overflow-wrap: anywhere; } .row { margin-bottom: 8px; }
+    + CHART_STYLE
+    + """h1 { overflow-wrap: anywhere; } main { min-width: 0; } h2 { width: auto; }
+section, table { break-inside: avoid; }
 .figures { display: flex; flex-wrap: wrap; gap: 4px 36px; align-items: flex-start; }
 .figures th.number { text-align: right; } .figures tbody th { font-weight: 400; }
 .figures thead th:first-child { font-weight: 600; text-transform: uppercase; }
-.legend .key { font-size: 13px; } .axis .plot { background: none; }
-.plot svg { overflow: hidden; }
+.legend { margin-top: 4px; } .legend .key { font-size: 13px; color: var(--ink); }
 """
 )
-_HEIGHT: Final = 120
-_MARGIN: Final = 3
-_TICKS: Final = 5
-_COUNTS: Final = {"pending": "waiting", "running": "running", "nodes_used": "nodes in use"}
-
-
-class _Line(NamedTuple):
-    """The means of a quantity in one round of a policy, in intervals with these ends."""
-
-    policy: int
-    ends: Sequence[float]
-    values: Sequence[float]
+_COUNTS: Final = {
+    "pending": "waiting pods",
+    "running": "running pods",
+    "nodes_used": "nodes in use",
+}
+_PERCENT: Final = 0.01
 
 
 def draw_trace_report(comparison: Comparison) -> str:
@@ -69,12 +66,13 @@ def draw_trace_report(comparison: Comparison) -> str:
         head += tag("ul", "".join(tag("li", escape(text)) for text in warnings), class_="warnings")
     wrong = "".join(tag("li", tag("b", escape(problem))) for problem in problems)
     tables = tag("div", "".join(_tables(comparison)), class_="clients figures")
+    tables += "".join(tag("p", escape(text)) for text in remarks(comparison))
     return CAMPAIGN_PAGE.substitute(
         title=escape(f"kactors bench scheduler: {trace.title}"),
         style=_STYLE,
         head=tag("header", head, class_=look),
         failures=tag("ol", wrong, class_="violations") if problems else "",
-        clients=tables + "".join(tag("p", escape(text)) for text in remarks(comparison)),
+        clients=_unallocated(comparison) + tables,
         rows="".join(_plots(comparison)) if comparison.outcomes else "",
         legend="",
     )
@@ -93,76 +91,75 @@ def _tables(comparison: Comparison) -> Iterator[str]:
         yield tag("table", header + tag("tbody", "".join(rows)))
 
 
-def _plots(comparison: Comparison) -> Iterator[str]:
-    trace, inflation = comparison.trace, comparison.inflation
-    series = [
-        (index, result["series"])
-        for index, outcome in enumerate(comparison.outcomes)
-        for result in outcome.results
+def _unallocated(comparison: Comparison) -> str:
+    """Return the main plot of an inflated workload, and nothing for another."""
+    if not comparison.inflation or not comparison.outcomes:
+        return ""
+    resource = comparison.inflation.resource_in(comparison.trace)
+    lines = [
+        line._replace(points=[(demand, 1 - share) for demand, share in line.points])
+        for line in _lines(comparison, "utilization", resource)
     ]
+    # The lines begin at 100 %, and differ only near their ends.
+    top = min(max(1.5 * max(line.points[-1][1] for line in lines), 0.1), 1.0)
+    y = Axis(f"unallocated {_name(resource)} (%)", top, _PERCENT).rounded()
+    # No more can be allocated than is demanded, so no line is in sight before this.
+    x = _horizontal(comparison)._replace(low=100 * (1 - y.high))
+    title = "The share of the capacity that is not allocated"
+    return _section(comparison, title, [line_chart(lines, x, y, 680, 380)])
 
-    def lines(*keys: str) -> list[_Line]:
-        return [_Line(index, it["end_s"], reduce(getitem, keys, it)) for index, it in series]
 
-    names = (key(_look(index), name) for index, name in enumerate(column_names(comparison)))
-    rounds = " Each round is one line." * (len(series) > len(comparison.outcomes))
-    legend = tag("p", "".join(names) + rounds, class_="legend")
-    axis = _axis(max(curves["end_s"][-1] for _, curves in series), inflated=bool(inflation))
-    if inflation:
-        resource = inflation.resource_in(trace)
-        free = [
-            line._replace(values=[1 - share for share in line.values])
-            for line in lines("utilization", resource)
-        ]
-        # The lines begin at 100 %, and differ only near their ends.
-        top = min(2 * max(line.values[-1] for line in free), 1.0) or 1.0
-        yield heading("The share of the capacity that is not allocated") + legend
-        yield _plot(resource, free, "share", top, 2 * _HEIGHT) + axis
-    yield heading("Pods and nodes") + legend
-    for name, label in _COUNTS.items():
-        yield _plot(label, lines(name), "")
-    yield axis
+def _plots(comparison: Comparison) -> Iterator[str]:
+    def chart(y: Axis, *keys: str) -> str:
+        lines = list(_lines(comparison, *keys))
+        top = max(value for line in lines for _, value in line.points)
+        return line_chart(lines, _horizontal(comparison), y._replace(high=top or y.high))
+
+    counts = (chart(Axis(label, 1, least=1), name) for name, label in _COUNTS.items())
+    yield _section(comparison, "Pods and nodes", counts)
+    requested = [name for name, amount in comparison.overview().requests.items() if amount]
     for section, title in (
         ("utilization", "Utilization: the requested share of the capacity"),
         ("fragmentation", "Fragmentation: the share of the free amount that a pod cannot use"),
     ):
-        yield heading(title) + legend
-        for resource in trace.resources:
-            yield _plot(resource, lines(section, resource), "share")
-        yield axis
+        charts = [chart(Axis(f"{_name(it)} (%)", 1, _PERCENT), section, it) for it in requested]
+        yield _section(comparison, title, charts) if charts else ""
 
 
-def _look(index: int) -> str:
-    return f"c{index % len(_COLORS)}"
+def _name(resource: str) -> str:
+    return "GPUs" if resource == GPU_MILLI else resource
 
 
-def _axis(last_s: float, *, inflated: bool) -> str:
-    ticks = []
-    for tick in range(_TICKS + 1):
-        at_s = last_s * tick / _TICKS
-        text = f"{at_s:.4g} %" if inflated else figure_text(at_s, "s")
-        ticks.append(text_at(WIDTH * tick / _TICKS, 0, text, "soft", before=tick == _TICKS))
-    return row("demand" if inflated else "virtual time", plot(18, (), ticks), look="axis")
+def _section(comparison: Comparison, title: str, charts: Iterable[str]) -> str:
+    legend = "".join(starmap(line_key, enumerate(column_names(comparison))))
+    if any(len(outcome.results) > 1 for outcome in comparison.outcomes):
+        strong = "means" if comparison.inflation else "the first round"
+        legend += tag("span", f"Strong lines are {strong}, faint ones all rounds.", class_="soft")
+    return tag("section", heading(title) + tag("p", legend, class_="legend") + "".join(charts))
 
 
-def _plot(
-    label: str, lines: Sequence[_Line], unit: str, top: float = 0.0, height: int = _HEIGHT
-) -> str:
-    """Return a plot whose lines go through the middles of their intervals, up to ``top``."""
-    last_s = max(line.ends[-1] for line in lines) or 1.0
-    top = top or max(max(line.values) for line in lines)
-    shapes = []
-    for index, times, values in lines:
-        middles = [(start + end) / 2 for start, end in zip([0.0, *times], times, strict=False)]
-        points = zip(
-            [0.0, *middles, times[-1] or last_s], [values[0], *values, values[-1]], strict=True
-        )
-        data = "L".join(
-            f"{WIDTH * at_s / last_s:.1f} "
-            f"{_MARGIN + (height - 2 * _MARGIN) * (1 - value / (top or 1)):.1f}"
-            for at_s, value in points
-        )
-        shapes.append(path(f"M{data}", f"line {_look(index)}"))
-    scale = [text_at(0, height - 19, "0", "tick")]
-    scale += [text_at(0, 0, figure_text(top, unit), "tick")] if top else []
-    return row(label, plot(height, shapes, scale))
+def _horizontal(comparison: Comparison) -> Axis:
+    if inflation := comparison.inflation:
+        name = _name(inflation.resource_in(comparison.trace))
+        return Axis(f"demand for {name} (% of the capacity)", inflation.percent or 1.0)
+    ends = (result["window_s"] for outcome in comparison.outcomes for result in outcome.results)
+    return time_axis("virtual time", max(ends))
+
+
+def _lines(comparison: Comparison, *keys: str) -> Iterator[Line]:
+    """Yield a series of each policy, and faintly that of each round if there are several."""
+    for number, outcome in enumerate(comparison.outcomes):
+        series = [result["series"] for result in outcome.results]
+        rounds = [(curves["end_s"], reduce(getitem, keys, curves)) for curves in series]
+        if len(rounds) > 1:
+            yield from (Line(number, _points(*curve), faint=True) for curve in rounds)
+        ends, values = rounds[0]
+        if comparison.inflation:  # only then do all rounds have the same intervals
+            values = [*map(fmean, zip(*(means for _, means in rounds), strict=True))]
+        yield Line(number, _points(ends, values, _horizontal(comparison).high))
+
+
+def _points(ends: Sequence[float], values: Sequence[float], high: float = 0.0) -> list[Point]:
+    """Return the middles of intervals; in a window without length, the value holds to ``high``."""
+    middles = [(start + end) / 2 for start, end in zip([0.0, *ends], ends, strict=False)]
+    return [(0.0, values[0]), *zip(middles, values, strict=True), (ends[-1] or high, values[-1])]

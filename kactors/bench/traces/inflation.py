@@ -72,6 +72,7 @@ class Inflation:
                 members.setdefault(key, []).append(event)
             elif event.node is not None and event.name not in nodes:
                 nodes[event.name] = event.node
+                has_changes |= event.at_ns > 0
             else:
                 has_changes = True
         if has_changes:
@@ -98,6 +99,7 @@ class Inflation:
             trace,
             events=events.__iter__,
             pods=len(arrivals),
+            nodes=len(nodes),
             span_ns=end_ns,
             until_ns=end_ns,
             notes=tuple(notes),
@@ -111,12 +113,17 @@ class Inflation:
             demand += request
             if 100 * demand > self.percent * capacity:
                 return
+            suffix = f"-copy-{copy}" if copy else ""
+            job = "/".join(gang_of(pods[0].pod)) + suffix if pods[0].gang_size else ""
             for arrival in pods:
                 yield arrival._replace(
                     at_ns=100 * SECOND * demand // capacity,
-                    pod=_renamed(arrival.pod, f"-copy-{copy}") if copy else arrival.pod,
+                    pod=_renamed(arrival.pod, suffix) if copy else arrival.pod,
                     duration_ns=None,
                     lifetime_ns=None,
+                    job=job,
+                    job_size=len(pods),
+                    recorded_wait_ns=None,
                 )
 
 

@@ -2,10 +2,9 @@
 
 import json
 
-import attrs
 import pytest
 
-from kactors.bench.traces.events import SECOND, initial_nodes
+from kactors.bench.traces.events import initial_nodes
 from kactors.bench.traces.generator import generate
 from kactors.bench.traces.readers.loading import load_trace
 from kactors.bench.traces.results.overview import overview
@@ -32,6 +31,7 @@ def test_the_offered_load_is_the_work_over_the_capacity_between_the_arrivals(tmp
         "pods": 4,
         "nodes": 2,
         "span_s": 100,
+        "load_span_s": 100,
         "pods_by_priority": {"0": 4},
         "requests": {"cpu": 8, "memory": 4 * GIB, "nvidia.com/gpu": 0},
         "capacity": {"cpu": 8, "memory": 32 * GIB, "nvidia.com/gpu": 2},
@@ -44,13 +44,14 @@ def test_the_offered_load_is_the_work_over_the_capacity_between_the_arrivals(tmp
     assert str(found).splitlines()[:3] == [
         f"Read {file} as CSV.",
         "3 jobs with 4 pods arrive over 100 s, on 2 nodes.",
-        "  cpu: 8 cores requested in all, capacity 8 cores, offered load 50%",
+        "  cpu: 8 cores requested in all, capacity 8 cores, offered load 50% over 100 s",
     ]
 
 
 def test_pods_that_arrive_at_once_have_no_offered_load(tmp_path):
-    with load_trace([written(tmp_path, TRACE)], nodes=[NODE]) as trace:
-        found = overview(attrs.evolve(trace, until_ns=10 * SECOND))
+    file = written(tmp_path, "duration,cpu,replicas,gang\n50,1,2,g\n")
+    with load_trace([file], nodes=[NODE]) as trace:
+        found = overview(trace)
 
     assert found.offered_load["cpu"] is None
     assert "1 job with 2 pods arrives at once, on 1 node." in str(found)

@@ -2,6 +2,7 @@
 
 import gc
 import json
+from collections import deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 from pathlib import Path
@@ -13,8 +14,9 @@ import attrs
 from kactors.bench.errors import BenchError
 from kactors.bench.progress import Progress
 from kactors.bench.results.comparison import Change, Ratio, require_same_setup
-from kactors.bench.traces.events import SECOND, Trace
+from kactors.bench.traces.events import SECOND, NodeChange, Trace
 from kactors.bench.traces.inflation import Inflation
+from kactors.bench.traces.results.causes import POD_LIMIT
 from kactors.bench.traces.results.meter import STILL_WAITING, Meter, PodRecord
 from kactors.bench.traces.results.overview import Overview, overview
 
@@ -36,12 +38,19 @@ COMPARED: Final = {
     "makespan_s": ("makespan", False),
     "never_scheduled": ("pods never scheduled", False),
     "preemptions": ("preemptions", False),
+    "jobs.waiting_s.mean": ("mean wait of a job", False),
+    "jobs.waiting_s.p99": ("99th percentile of the wait of a job", False),
+    "jobs.bounded_slowdown.mean": ("mean bounded slowdown", False),
+    "jobs.never_started": ("jobs never started", False),
 }
 #: Figures that are 0 for lack of pods, each with the figure that is 0 only then.
 _NEEDS: Final = {
     "mean_waiting_s": "waiting_s.count",
     "p99_waiting_s": "waiting_s.count",
     "makespan_s": "makespan_s",
+    "jobs.waiting_s.mean": "jobs.waiting_s.count",
+    "jobs.waiting_s.p99": "jobs.waiting_s.count",
+    "jobs.bounded_slowdown.mean": "jobs.finished",
 }
 #: With inflation, the figure that is compared as well, for each resource.
 _FINAL: Final = "final_utilization."
@@ -77,8 +86,10 @@ class Outcome:
     @property
     def rounds(self) -> list[dict[str, float]]:
         """The figures of each complete round; dots join the names of nested ones."""
+        causes = [name for result in self.results for name in result["jobs"]["waited_for"]]
         return [
             {
+                **{f"jobs.waited_for.{name}": 0.0 for name in causes},
                 "mean_waiting_s": result["waiting_s"]["mean"],
                 "p99_waiting_s": result["waiting_s"]["p99"],
                 **dict(_numbers({**result, "series": None}, "")),
@@ -160,6 +171,7 @@ class Comparison:
         complete: whether all replays have ended.
         inflation: the demand to which the trace is inflated, anew with the seed of each round.
         on_pod: called for each pod of each replay, with the scheduler's name and the seed.
+        original: the workload before any inflation.
     """
 
     trace: Trace
@@ -169,20 +181,20 @@ class Comparison:
     complete: bool = False
     inflation: Inflation | None = attrs.field(default=None, kw_only=True)
     on_pod: Callable[[str, int, PodRecord], None] | None = attrs.field(default=None, kw_only=True)
-    _original: Trace = attrs.field(init=False)
+    original: Trace = attrs.field(init=False)
     _overview: Overview | None = attrs.field(init=False, default=None)
 
     def __attrs_post_init__(self) -> None:
-        self._original = self.trace
+        self.original = self.trace
         self.trace = self._trace_of(self.seed)
 
     def _trace_of(self, seed: int) -> Trace:
-        return self.inflation.of(self._original, seed) if self.inflation else self._original
+        return self.inflation.of(self.original, seed) if self.inflation else self.original
 
     def overview(self) -> Overview:
         """Return the summary of the trace before any inflation; it needs the trace to be open."""
         if self._overview is None:
-            self._overview = overview(self._original)
+            self._overview = overview(self.original, inflated=self.inflation is not None)
         return self._overview
 
     def run(
@@ -250,10 +262,15 @@ class Comparison:
             for note in outcome.results[0]["notes"]:
                 if not (self.inflation and note.startswith(STILL_WAITING)):  # as is its purpose
                     yield f"{outcome.name}: {note}"
+            if any(POD_LIMIT in cause for cause in outcome.results[0]["jobs"]["waited_for"]):
+                yield (
+                    f"{outcome.name}: jobs waited for {POD_LIMIT} of a node, which is 110 in "
+                    "Kubernetes: set another with pods= in --node-size, or in the list of nodes"
+                )
             before = () if self.inflation else earlier_rounds(self.baseline, outcome.name)
             for name in _without_pods((*before, *outcome.rounds)) if before else ():
                 yield (
-                    f"{outcome.name}: the {COMPARED[name][0]} is not compared, because no pod has "
+                    f"{outcome.name}: the {COMPARED[name][0]} is not compared, because nothing has "
                     "one in the baseline or in this run"
                 )
 
@@ -308,6 +325,7 @@ def _trace_json(
         "shares_gpus": trace.shares_gpus,
         "inflation": inflation and str(inflation),
         "until_s": trace.until_ns and trace.until_ns / SECOND,
+        "speedup": trace.speedup,
         "overview": totals and totals.as_json(),
     }
 
@@ -319,10 +337,31 @@ def _setup(trace: Mapping[str, Any]) -> dict[str, Any]:
         facts["--until in seconds"] = trace["until_s"]
     totals = {**(trace.get("overview") or {}), "nodes": trace["nodes"]}
     if not trace.get("inflation"):  # with which the number depends on the seed
-        totals["pods"] = trace["pods"]
+        totals.setdefault("pods", trace["pods"])
     totals.pop("formats", None)
+    totals.pop("load_span_s", None)
+    # Older files also list the resources that only pods beyond the window request.
+    for key in totals.keys() & {"requests", "capacity", "offered_load"}:
+        totals[key] = {name: amount for name, amount in totals[key].items() if amount}
     names = {"span_s": "seconds until the last arrival"}
     return facts | {names.get(key, key.replace("_", " ")): it for key, it in totals.items()}
+
+
+def _redefined(earlier: Mapping[str, Any], trace: Trace) -> set[str]:
+    """Return the facts that the same command may have written differently into an older file."""
+    totals = earlier.get("overview") or {}
+    if "load_span_s" in totals:
+        return set()
+    names = {"jobs"}
+    if any("recorded more than once" in note for note in trace.notes):
+        return {name for name in _setup(earlier) if not name.startswith("--")}
+    if trace.is_batch:
+        names |= {"nodes", "capacity", "requests", "offered load", "pods", "pods by priority"}
+    if trace.until_ns is not None:
+        names |= {"nodes", "offered load" if totals else "pods"}
+    if isinstance(deque(trace.events(), 1)[0], NodeChange):  # it comes after the last arrival
+        names |= {"nodes", "capacity"}
+    return names
 
 
 def read_baseline(file: Path, comparison: Comparison, warn: Callable[[str], None]) -> Baseline:
@@ -350,7 +389,13 @@ def read_baseline(file: Path, comparison: Comparison, warn: Callable[[str], None
             f"{file} is not what `kactors bench scheduler --json` writes for a trace: {problem!r}"
         ) from problem
     now = _setup(_trace_json(comparison.trace, comparison.inflation, comparison.overview()))
-    require_same_setup(file, before, now)
+    redefined = _redefined(earlier["trace"], comparison.original)
+    require_same_setup(file, {key: it for key, it in before.items() if key not in redefined}, now)
+    if changed := [key for key in before if key in redefined and before[key] != now.get(key)]:
+        warn(
+            f"these differ from {file}, perhaps only because an older kactors wrote it: "
+            f"{', '.join(changed)}; record the baseline again to have them checked"
+        )
     if unknown := [name for name in now if name not in before]:
         warn(f"{file} does not record these, so they may differ: {', '.join(unknown)}")
     return baseline

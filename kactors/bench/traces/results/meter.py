@@ -13,7 +13,9 @@ from kactors.api.placement import RequiredNodeAffinity, find_untolerated
 from kactors.bench.clock import cpu_ns
 from kactors.bench.traces.events import SECOND, Trace
 from kactors.bench.traces.gpu_sharing import GPU_MILLI, WHOLE
+from kactors.bench.traces.results.causes import POD_LIMIT
 from kactors.bench.traces.results.fragmentation import SharedGpus, fragmentation
+from kactors.bench.traces.results.job_figures import JobFigures
 from kactors.bench.traces.results.summaries import Curves, Sketch
 from kactors.scheduler.node_info import NodeFacts
 from kactors.scheduler.plugins.node_unschedulable import TAINT as CORDON
@@ -43,6 +45,8 @@ class PodRecord(NamedTuple):
         evictions: how often it was preempted, or lost its node.
         waiting_s: the sum of its waits; None if it never had a node.
         requests: the amounts of the trace's resources, in millicores, bytes and pieces.
+        job: the key of its job; empty if the pod is a job by itself.
+        recorded_wait_s: its wait according to the trace.
     """
 
     namespace: str
@@ -57,6 +61,8 @@ class PodRecord(NamedTuple):
     end_s: float | None
     waiting_s: float | None
     requests: Size
+    job: str = ""
+    recorded_wait_s: float | None = None
 
 
 @attrs.define
@@ -75,6 +81,7 @@ class _Node:
     Attributes:
         shared_gpus: the free thousandths of each GPU that has shares on it.
         closed: whether it is closed to pods, by the number of their selectors and tolerations.
+        freed_ns, room_before: when a pod last left it, and its free amounts and places until then.
     """
 
     facts: NodeFacts
@@ -83,6 +90,8 @@ class _Node:
     pods: int = 0
     shared_gpus: dict[int, int] = attrs.field(factory=dict)
     closed: dict[int, bool] = attrs.field(factory=dict)
+    freed_ns: int = -1
+    room_before: Size = ()
 
     def is_closed(self, number: int, needs: Requirements) -> bool:
         """Return whether labels, taints or a cordon keep a pod away."""
@@ -102,7 +111,12 @@ class Meter:
     A `Player` reports pods and nodes. The code that runs the scheduler sets the attributes, as far
     as it can measure them.
 
+    All results refer to one window. It begins with the first arrival, and ends when a pod last
+    arrives, starts or ends, or at `Trace.until_ns` if pods exist until then.
+
     Attributes:
+        window_ns: the end of the window so far.
+        jobs: the figures of jobs.
         attempts: the CPU time of each scheduling attempt, in seconds.
         cpu_seconds: the CPU time of the replay, without `overhead_ns`.
         scheduler_cpu_seconds: the part of it that an executable has used; None for a policy.
@@ -128,7 +142,12 @@ class Meter:
         self.detail: str | None = None
         self.ties: str | None = None
         self.on_pod: Callable[[PodRecord], None] | None = None
-        self.arrived = 0
+        self.arrived = self.window_ns = 0
+        self.jobs = JobFigures()
+        self._until_ns = trace.until_ns
+        self._most_nodes = 0
+        # These changes of nodes count only if the window grows beyond them.
+        self._later: list[tuple[int, str, NodeFacts | None]] = []
         self._gpu_column = trace.resources.index(GPU_MILLI) if trace.shares_gpus else None
         self._resources = trace.resources
         self._bindings = self._displaced = self._now_ns = self._last_end_ns = 0
@@ -151,15 +170,24 @@ class Meter:
         return tuple(map(amounts.get, self._resources))
 
     def advance(self, now_ns: int) -> None:
-        """Let virtual time pass; all other calls happen at the latest time.
-
-        The curves follow only when something changes, so they end with the last change.
-        """
+        """Let virtual time pass; all other calls happen at the latest time."""
         self._now_ns = now_ns
 
-    def stop(self) -> None:
-        """Extend the curves to the present, at which the replay is cut off."""
-        self._curves.advance(self._now_ns)
+    def close_window(self) -> None:
+        """Decide the end of the window, when the replay has ended or is interrupted."""
+        has_pods = self._levels[_PENDING] or self._levels[_RUNNING]
+        if self.complete and has_pods and self._until_ns is not None:
+            self._now_ns = self._until_ns
+            self._extend_window()
+
+    def _extend_window(self) -> None:
+        if self._now_ns > self.window_ns:
+            later, self._later = self._later, []
+            for at_ns, name, facts in later:
+                self._curves.advance(at_ns)
+                self._change_node(name, facts)
+            self._curves.advance(self._now_ns)
+            self.window_ns = self._now_ns
 
     def problem(self, text: str) -> None:
         """Record an invalid result; only the first few are kept."""
@@ -168,11 +196,17 @@ class Meter:
 
     def node_changed(self, name: str, facts: NodeFacts | None) -> None:
         """Record a new or changed node, or the removal of an empty one."""
-        self._curves.advance(self._now_ns)
+        if self._now_ns > self.window_ns:
+            self._later.append((self._now_ns, name, facts))
+        else:
+            self._change_node(name, facts)
+
+    def _change_node(self, name: str, facts: NodeFacts | None) -> None:
         capacity = nothing = (0,) * len(self._resources)
         if facts is not None:
             capacity = self.size_of(facts.allocatable)
             self._nodes.setdefault(name, _Node(facts, nothing, [*nothing]))
+            self._most_nodes = max(self._most_nodes, len(self._nodes))
         node = self._nodes[name]
         for column, (old, new) in enumerate(zip(node.capacity, capacity, strict=True)):
             node.free[column] += new - old
@@ -184,7 +218,7 @@ class Meter:
 
     def pod_arrived(self, size: Size, needs: Requirements) -> None:
         """Record a new pod."""
-        self._curves.advance(self._now_ns)
+        self._extend_window()
         self.arrived += 1
         self._levels[_PENDING] += 1
         key = (needs.required_nodes, repr(needs.tolerations))
@@ -215,12 +249,21 @@ class Meter:
                 if amount and free < 0:
                     self.problem(f"pod {name} was bound to {node_name}, which lacks {resource}")
 
+    def lacked(self, size: Size, node_name: str) -> list[str]:
+        """Return what a node lacked for a pod until now, if other pods have just left it."""
+        node = self._nodes[node_name]
+        if node.freed_ns != self._now_ns:
+            return []
+        amounts = zip((*self._resources, POD_LIMIT), (*size, 1), node.room_before, strict=True)
+        return [name for name, wanted, free in amounts if wanted > max(free, 0)]
+
     def pod_stopped(self, size: Size, node_name: str, gpu: int | None = None) -> None:
         """Record that a pod has left its node; it counts as pending until `pod_left`."""
         self._move(size, node_name, gpu, -1)
 
     def pod_evicted(self, priority: int, *, preempted: bool) -> None:
         """Record that a pod was preempted, or that its node was removed."""
+        self._extend_window()
         if preempted:
             self._of_priority(priority).preemptions += 1
         else:
@@ -230,7 +273,7 @@ class Meter:
         """Record the fate of a pod, with its whole waiting time; None if it never had a node."""
         self._fates[fate] += 1
         if fate in FATES[:2]:  # the others are reported after the end, and stay in the curves
-            self._curves.advance(self._now_ns)
+            self._extend_window()
             self._levels[_PENDING] -= 1
         if fate == "finished":
             self._last_end_ns = self._now_ns
@@ -245,8 +288,11 @@ class Meter:
         return self._priorities.get(priority) or self._priorities.setdefault(priority, _Priority())
 
     def _move(self, size: Size, node_name: str, gpu: int | None, sign: int) -> _Node:
-        self._curves.advance(self._now_ns)
+        self._extend_window()
         node, levels = self._nodes[node_name], self._levels
+        if sign < 0 and node.freed_ns != self._now_ns:
+            node.freed_ns = self._now_ns
+            node.room_before = (*node.free, node.facts.allocatable.pods - node.pods)
         levels[_PENDING] -= sign
         levels[_RUNNING] += sign
         levels[_NODES_USED] += bool(node.pods + sign) - bool(node.pods)
@@ -287,7 +333,7 @@ class Meter:
             dict(zip(self._resources, columns[start : start + count], strict=True))
             for start in range(len(_COUNTS), len(columns), count)
         )
-        makespan_s = self._last_end_ns / SECOND
+        window_s = self.window_ns / SECOND
         priorities = sorted(self._priorities.items(), reverse=True)
         return {
             "complete": self.complete,
@@ -295,12 +341,15 @@ class Meter:
             "notes": self.notes,
             "detail": self.detail,
             "ties": self.ties,
+            "window_s": window_s,
+            "nodes": self._most_nodes,
+            "jobs": self.jobs.result(),
             "pods": {"arrived": self.arrived, **self._fates},
             "never_scheduled": sum(group.never_scheduled for _, group in priorities),
             "preemptions": sum(group.preemptions for _, group in priorities),
             "displaced": self._displaced,
-            "makespan_s": makespan_s,
-            "finished_per_hour": _ratio(3600 * self._fates["finished"], makespan_s),
+            "makespan_s": self._last_end_ns / SECOND,
+            "finished_per_hour": _ratio(3600 * self._fates["finished"], window_s),
             "waiting_s": self._waits.summary(),
             "priorities": [
                 {

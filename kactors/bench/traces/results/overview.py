@@ -6,7 +6,7 @@ from typing import Any, Final
 import attrs
 
 from kactors.bench.traces.cells import GIB, is_in_bytes
-from kactors.bench.traces.events import SECOND, NodeChange, PodArrival, Trace, gang_of
+from kactors.bench.traces.events import SECOND, NodeChange, PodArrival, Trace
 from kactors.scheduler.node_info import NodeFacts
 from kactors.scheduler.requirements import requirements_of
 from kactors.scheduler.resources import Resources
@@ -18,16 +18,21 @@ _SPANS: Final = (("days", 86400), ("hours", 3600), ("minutes", 60))
 class Overview:
     """The totals and the offered load of a trace. Amounts are in cores, bytes and pieces.
 
+    The window of a replay depends on its policy. These figures refer to the part that all share:
+    the window of a replay in which no pod waits.
+
     Attributes:
         formats: each file, with the format in which it was read.
-        jobs: the number of gangs, and of pods outside gangs.
         nodes, capacity: the most that exists at one time.
         span_s: the time from the first arrival to the last one.
         requests: the sum over all pods.
-        offered_load: the sum of request times duration, divided by the capacity over the span. A
-            pod without a duration counts until the last arrival. It is None if the span or the
-            capacity is 0.
+        offered_load: the sum of request times duration, divided by the capacity over `load_span_s`,
+            to whose end a pod without a duration counts. It is None if the divisor is 0.
+        load_span_s: `Trace.until_ns` if pods run until then, and otherwise `span_s`.
         pods_by_priority: the number of pods with each priority.
+        later_changes: the number of times that a node is added, resized or removed afterwards.
+        has_recorded_waits: whether the trace says how long any pod has waited.
+        inflated: whether inflation replaces the times, so that the text leaves them out.
     """
 
     formats: tuple[tuple[str, str], ...]
@@ -39,11 +44,16 @@ class Overview:
     capacity: dict[str, float]
     offered_load: dict[str, float | None]
     pods_by_priority: dict[str, int]
+    load_span_s: float = 0.0
+    later_changes: int = 0
+    has_recorded_waits: bool = False
+    inflated: bool = False
 
     def as_json(self) -> dict[str, Any]:
         """Return the overview as plain data."""
         formats = [{"file": file, "format": title} for file, title in self.formats]
-        return {**attrs.asdict(self), "formats": formats}
+        facts = attrs.filters.exclude("later_changes", "has_recorded_waits", "inflated")
+        return {**attrs.asdict(self, filter=facts), "formats": formats}
 
     def __str__(self) -> str:
         files: dict[str, list[str]] = {}
@@ -54,18 +64,27 @@ class Overview:
             for title, names in files.items()
         ]
         when = f"over {_span(self.span_s)}" if self.span_s else "at once"
+        jobs = f"{_counted(self.jobs, 'job')} with {_counted(self.pods, 'pod')}"
+        nodes = _counted(self.nodes, "node")
         lines.append(
-            f"{_counted(self.jobs, 'job')} with {_counted(self.pods, 'pod')} "
-            f"arrive{'s' * (self.jobs == 1)} {when}, on {_counted(self.nodes, 'node')}."
+            f"Before inflation, the trace has {jobs}, and {nodes}."
+            if self.inflated
+            else f"{jobs} arrive{'s' * (self.jobs == 1)} {when}, on {nodes}."
         )
+        over = f"over {_span(self.load_span_s)}"
         for name, requested in self.requests.items():
-            load = self.offered_load[name]
+            load = None if self.inflated else self.offered_load[name]
             if requested:
                 lines.append(
                     f"  {name}: {_amount(name, requested)} requested in all, capacity "
                     f"{_amount(name, self.capacity[name])}"
-                    + ("" if load is None else f", offered load {_number(100 * load)}%")
+                    + ("" if load is None else f", offered load {_number(100 * load)}% {over}")
                 )
+        if self.later_changes:
+            lines.append(
+                f"This leaves out {_counted(self.later_changes, 'later change')} of nodes, which "
+                "a replay applies only if it still has pods."
+            )
         return "\n".join(lines)
 
 
@@ -93,8 +112,13 @@ def _amount(name: str, amount: float) -> str:
 class _Sums:
     """The sums over the events so far, by resource; work is an amount times nanoseconds."""
 
-    def __init__(self, resources: tuple[str, ...]) -> None:
-        self.resources = resources
+    def __init__(self, trace: Trace) -> None:
+        self.resources = trace.resources
+        self.has_recorded_waits = False
+        # The changes of nodes after `_end_ns`, at which the pods so far end if none waits.
+        self.later: list[NodeChange] = []
+        self._end_ns = 0
+        self._until_ns = trace.until_ns
         self.pods = self.jobs = self.most_nodes = self.span_ns = 0
         self.requests: Counter[str] = Counter()
         self.priorities: Counter[int] = Counter()
@@ -107,11 +131,29 @@ class _Sums:
         self._capacity_since: Counter[str] = Counter()
         self._at_last_arrival: tuple[Counter[str], Counter[str]] | None = None
         self._nodes: dict[str, Resources] = {}
-        self._gangs: set[tuple[str, str]] = set()
+        self._pods_to_come: dict[str, int] = {}
 
     def add_node(self, change: NodeChange) -> None:
         if change.action not in {"put", "remove"}:
             return
+        self.later.append(change)
+        if change.at_ns <= self._end_ns or self._is_awaited(change):
+            self.extend(change.at_ns)
+
+    def _is_awaited(self, change: NodeChange) -> bool:
+        """Return whether a node is the first with a resource that pods have requested."""
+        lacking = [name for name in self.requests if not self.most[name]]
+        node = change.node
+        return node is not None and any(map(NodeFacts.of(node).allocatable.get, lacking))
+
+    def extend(self, end_ns: int) -> None:
+        """Let the window last at least until a time, and count the changes of nodes so far."""
+        self._end_ns = max(self._end_ns, end_ns)
+        for change in self.later:
+            self._change_node(change)
+        self.later.clear()
+
+    def _change_node(self, change: NodeChange) -> None:
         if self._at_last_arrival is None:
             self._at_last_arrival = self._capacity.copy(), self._capacity_since.copy()
         old, new = self._nodes.pop(change.name, Resources()), Resources()
@@ -125,18 +167,19 @@ class _Sums:
             self.most[name] = max(self.most[name], self._capacity[name])
 
     def add_pod(self, arrival: PodArrival) -> None:
+        left_ns = None if self._until_ns is None else self._until_ns - arrival.at_ns
+        ends = [ns for ns in (arrival.duration_ns, arrival.lifetime_ns, left_ns) if ns is not None]
+        self.extend(arrival.at_ns + min(ends, default=0))
         self.pods += 1
+        self.has_recorded_waits |= arrival.recorded_wait_ns is not None
         self.priorities[arrival.pod["spec"].get("priority") or 0] += 1
         self.span_ns, self._at_last_arrival = arrival.at_ns, None
-        if not arrival.gang_size:
-            self.jobs += 1
-        elif (gang := gang_of(arrival.pod)) not in self._gangs:
-            self.jobs += 1
-            self._gangs.add(gang)
+        self.jobs += arrival.job not in self._pods_to_come
+        if arrival.job and (to_come := self._pods_to_come.pop(arrival.job, arrival.job_size) - 1):
+            self._pods_to_come[arrival.job] = to_come
         requests = requirements_of(
             arrival.pod["spec"], arrival.pod["metadata"]["namespace"]
         ).requests
-        ends = [ns for ns in (arrival.duration_ns, arrival.lifetime_ns) if ns is not None]
         length_ns = min(ends, default=-arrival.at_ns)
         for name in self.resources:
             if amount := requests.get(name):
@@ -145,16 +188,23 @@ class _Sums:
                 if not ends:
                     self._endless[name] += amount
 
+    @property
+    def load_span_ns(self) -> int:
+        # The time in which the cluster only empties would hide an overload.
+        return self._end_ns if self._end_ns == self._until_ns else self.span_ns
+
     def load(self, name: str) -> float | None:
-        capacity, since = self._at_last_arrival or (self._capacity, self._capacity_since)
-        available = capacity[name] * self.span_ns - since[name]
+        capacity, since = self._capacity, self._capacity_since
+        if self._at_last_arrival and self.load_span_ns == self.span_ns:
+            capacity, since = self._at_last_arrival
+        available = capacity[name] * self.load_span_ns - since[name]
         work = self.work[name] + self._endless[name] * self.span_ns
         return work / available if available else None
 
 
-def overview(trace: Trace) -> Overview:
-    """Return the overview of the part of a trace that is replayed."""
-    sums = _Sums(trace.resources)
+def overview(trace: Trace, *, inflated: bool = False) -> Overview:
+    """Return the overview of the part of a trace that is replayed, or is about to be inflated."""
+    sums = _Sums(trace)
     for event in trace.events():
         if trace.until_ns is not None and event.at_ns > trace.until_ns:
             break
@@ -162,6 +212,8 @@ def overview(trace: Trace) -> Overview:
             sums.add_pod(event)
         else:
             sums.add_node(event)
+    if inflated:  # which takes the late nodes too
+        sums.extend(0)
 
     def amounts(counts: Counter[str]) -> dict[str, float]:
         return {
@@ -178,4 +230,8 @@ def overview(trace: Trace) -> Overview:
         capacity=amounts(sums.most),
         offered_load={name: sums.load(name) for name in trace.resources},
         pods_by_priority={str(key): count for key, count in sorted(sums.priorities.items())},
+        load_span_s=sums.load_span_ns / SECOND,
+        later_changes=len(sums.later),
+        has_recorded_waits=sums.has_recorded_waits,
+        inflated=inflated,
     )

@@ -174,7 +174,8 @@ class ExternalReplay:
             self._origin_ns = (current_host().clock.wall_ns() // SECOND + 1) * SECOND
             self._end_start_up()
             mirror.before_next_pod = self._end_start_up  # reading the first nodes is part of it
-            self._player = Player(self._trace, mirror, self.meter)
+            gangs = bool(self._adapter.group_version)
+            self._player = Player(self._trace, mirror, self.meter, gangs=gangs)
             await self._play(self._player, mirror)
             if mirror.waiting:
                 uid, name = next(iter(mirror.waiting.items()))
@@ -234,7 +235,8 @@ class ExternalReplay:
             next_ns = player.next_ns()
             left_ns = (_FINAL_QUIET_NS if next_ns is None else _QUIET_NS) - quiet_ns
             if mirror.waiting and left_ns > 0 and not player.is_over:
-                limit_ns = left_ns if next_ns is None else min(left_ns, next_ns - player.now_ns)
+                stop_ns = self._trace.until_ns if next_ns is None else next_ns
+                limit_ns = left_ns if stop_ns is None else min(left_ns, stop_ns - player.now_ns)
                 waited_ns = await self._await_report(limit_ns)
                 quiet_ns += waited_ns
                 player.advance(player.now_ns + waited_ns)
@@ -267,9 +269,12 @@ class ExternalReplay:
                 player.bound(uid, mirror.nodes[node])
 
     def _on_update(self, old: Object, new: Object) -> None:
+        uid = name_of(new).removeprefix(POD_PREFIX)
         if (node := field(new, "spec", "nodeName")) and not field(old, "spec", "nodeName"):
-            self._reports.append((name_of(new).removeprefix(POD_PREFIX), node))
+            self._reports.append((uid, node))
             self._reported.set()
+        elif self._player and not node and (condition := get_condition(new, "PodScheduled")):
+            self._player.rejected(uid, condition.get("message") or "")
 
     def _on_delete(self, pod: Object) -> None:
         uid = name_of(pod).removeprefix(POD_PREFIX)

@@ -1,9 +1,10 @@
 """Applies the events of a trace to a cluster, and ends its pods when their time is over.
 
 The player stands for the users, the controllers and the kubelets. It does not know who schedules:
-the caller tells it the time, and reports the scheduler's bindings and preemptions.
+the caller tells it the time, and reports the scheduler's bindings, rejections and preemptions.
 """
 
+from collections.abc import Collection
 from heapq import heapify, heappop, heappush
 from typing import Final, Protocol
 
@@ -11,6 +12,7 @@ import attrs
 
 from kactors.api.objects import Object, replaced
 from kactors.bench.traces.events import SECOND, NodeChange, PodArrival, Trace, TraceError, gang_of
+from kactors.bench.traces.results.causes import REST_OF_GANG, UNKNOWN, Cause, Wait, cause_of
 from kactors.bench.traces.results.meter import Meter, PodRecord, Size
 from kactors.scheduler.node_info import NodeFacts
 from kactors.scheduler.requirements import requirements_of
@@ -36,7 +38,8 @@ class _Pod:
     Attributes:
         obj: its current object; an evicted pod gets a new one with another UID.
         since_ns: when it began to wait.
-        waited_ns: the sum of its completed waits; None if it has never had a node.
+        wait: the causes of this wait, once there are any.
+        waited: the nanoseconds of its completed waits, by cause.
         gpu: the GPU of its node of which it has a share.
         started_ns, last_node: the time and the node of its latest start.
     """
@@ -46,30 +49,50 @@ class _Pod:
     size: Size
     priority: int
     since_ns: int
-    waited_ns: int | None = None
+    wait: Wait | None = None
+    waited: dict[str, int] = attrs.field(factory=dict)
     node: str = ""
     gpu: int | None = None
     started_ns: int | None = None
     last_node: str = ""
     evictions: int = 0
 
+    def end_wait(self, end_ns: int, lacked: Collection[str] = ()) -> None:
+        """Add the present wait to the completed ones; see `Wait.until`."""
+        for name, ns in (self.wait or Wait(self.since_ns)).until(end_ns, lacked).items():
+            self.waited[name] = self.waited.get(name, 0) + ns
+
 
 @attrs.define
 class _Gang:
+    """A gang that has pods.
+
+    Attributes:
+        early: the UIDs of the pods that wait for further members to arrive.
+        cause: why a member was last rejected.
+    """
+
     group: Object
     members: int = 0
     started: bool = False
+    early: list[str] = attrs.field(factory=list)
+    cause: Cause = REST_OF_GANG
 
 
 class Player:
     """One replay of a trace. Pods are identified by the ``metadata.uid`` that the player sets.
 
+    Args:
+        gangs: whether the scheduler knows of gangs.
+
     Attributes:
         now_ns: the virtual time.
     """
 
-    def __init__(self, trace: Trace, cluster: Cluster, meter: Meter) -> None:
+    def __init__(self, trace: Trace, cluster: Cluster, meter: Meter, *, gangs: bool = True) -> None:
         self.now_ns = 0
+        self._knows_gangs = gangs
+        self._all_pods = trace.pods
         self._cluster = cluster
         self._meter = meter
         self._until_ns = trace.until_ns
@@ -102,7 +125,8 @@ class Player:
         while ends and ends[0][1] not in self._pods:
             heappop(ends)
         times = [ends[0][0]] if ends else []
-        if self._next is not None:
+        all_left = not self._pods and self._meter.arrived == self._all_pods
+        if self._next is not None and not (all_left and isinstance(self._next, NodeChange)):
             times.append(self._next.at_ns)
         if not times or self.is_over:
             return None
@@ -116,8 +140,6 @@ class Player:
         """
         self.now_ns = now_ns
         self._meter.advance(now_ns)
-        if self.is_over:
-            self._meter.stop()
         while self._ends and self._ends[0][0] <= now_ns:
             pod = self._pods.get(heappop(self._ends)[1])
             if pod is not None:
@@ -144,13 +166,31 @@ class Player:
             return
         pod.node = pod.last_node = node
         pod.gpu, pod.started_ns = gpu, self.now_ns
-        pod.waited_ns = (pod.waited_ns or 0) + self.now_ns - pod.since_ns
         self._on_node[node][uid] = pod
         self._meter.pod_started(name, pod.size, node, gpu)
+        if self.now_ns > pod.since_ns:
+            pod.end_wait(self.now_ns, self._meter.lacked(pod.size, node))
+        pod.wait = None
         if pod.arrival.gang_size:
             self._gangs[gang_of(pod.obj)].started = True
         if pod.arrival.duration_ns is not None:
             self._end_at(self.now_ns + pod.arrival.duration_ns, uid)
+
+    def rejected(self, uid: str, message: str) -> None:
+        """Record why the scheduler has found no node for a pod; ignore one that does not wait."""
+        pod = self._pods.get(uid)
+        if pod is None or pod.node:
+            return
+        cause = cause_of(message)
+        if pod.arrival.gang_size:
+            # The members that would fit wait for whatever the others lack.
+            gang = self._gangs[gang_of(pod.obj)]
+            cause = gang.cause = gang.cause if cause == REST_OF_GANG else cause
+        self._blame(pod, cause)
+
+    def _blame(self, pod: _Pod, cause: Cause) -> None:
+        pod.wait = pod.wait or Wait(pod.since_ns)
+        pod.wait.blame(cause, self.now_ns, self._meter.window_ns)
 
     def preempted(self, uid: str) -> None:
         """Delete a victim of preemption, and create it again, as its controller would."""
@@ -170,8 +210,12 @@ class Player:
 
     def finish(self) -> None:
         """Report the pods that are left, at the end of the trace or after an interrupt."""
+        self._meter.close_window()
         for pod in self._pods.values():
-            self._leave(pod, "running" if pod.node else "pending", waiting=not pod.node)
+            if not pod.node:
+                pod.end_wait(self._meter.window_ns)
+            self._leave(pod, "running" if pod.node else "pending")
+        self._meter.jobs.finish()
         self._pods = {}
 
     def _end_at(self, at_ns: int, uid: str) -> None:
@@ -193,6 +237,19 @@ class Player:
                 self._cluster.put(self._gangs[key].group)
             self._gangs[key].members += 1
         self._create(pod)
+        if arrival.gang_size and self._knows_gangs:
+            self._await_members(pod, self._gangs[key])
+
+    def _await_members(self, pod: _Pod, gang: _Gang) -> None:
+        """Explain the wait of a gang that lacks members, which a scheduler does not even try."""
+        if gang.members < pod.arrival.gang_size and not gang.started:
+            gang.early.append(pod.obj["metadata"]["uid"])
+            self._blame(pod, REST_OF_GANG)
+            return
+        while gang.early:
+            member = self._pods.get(gang.early.pop())
+            if member and member.wait and member.wait.cause == REST_OF_GANG:
+                self._blame(member, UNKNOWN)
 
     def _create(self, pod: _Pod) -> None:
         self._serial += 1
@@ -217,15 +274,17 @@ class Player:
 
     def _end(self, pod: _Pod) -> None:
         fate = "finished" if pod.node else "withdrawn"
+        if not pod.node:
+            pod.end_wait(self.now_ns)
         self._delete(pod)
-        self._leave(pod, fate, waiting=True)
+        self._leave(pod, fate)
         if pod.arrival.gang_size:
             self._leave_gang(gang_of(pod.obj))
 
-    def _leave(self, pod: _Pod, fate: str, *, waiting: bool) -> None:
-        waited_ns = pod.waited_ns
-        if waited_ns is not None and waiting:
-            waited_ns += self.now_ns - pod.since_ns
+    def _leave(self, pod: _Pod, fate: str) -> None:
+        waited_ns = None if pod.started_ns is None else sum(pod.waited.values())
+        end_ns = self.now_ns if fate == "finished" else None
+        self._meter.jobs.pod_left(pod.arrival, pod.waited, pod.started_ns, end_ns)
         self._meter.pod_left(fate, pod.priority, waited_ns)
         if self._meter.on_pod is not None:
             arrival, metadata = pod.arrival, pod.obj["metadata"]
@@ -238,10 +297,12 @@ class Player:
                 node=pod.last_node,
                 evictions=pod.evictions,
                 arrival_s=arrival.at_ns / SECOND,
-                start_s=None if pod.started_ns is None else pod.started_ns / SECOND,
+                start_s=_seconds(pod.started_ns),
                 end_s=self.now_ns / SECOND if fate in {"finished", "withdrawn"} else None,
-                waiting_s=None if waited_ns is None else waited_ns / SECOND,
+                waiting_s=_seconds(waited_ns),
                 requests=pod.size,
+                job=arrival.job,
+                recorded_wait_s=_seconds(arrival.recorded_wait_ns),
             )
             self._meter.on_pod(record)
 
@@ -283,6 +344,10 @@ class Player:
         self._on_node.setdefault(name, {})
         self._meter.node_changed(name, NodeFacts.of(node))
         self._cluster.put(node)
+
+
+def _seconds(ns: int | None) -> float | None:
+    return None if ns is None else ns / SECOND
 
 
 def _pod_group(namespace: str, name: str, minimum: int) -> Object:

@@ -1,0 +1,116 @@
+"""The figures in which each job counts once, however many pods it has."""
+
+from collections import Counter
+from collections.abc import Mapping
+from typing import Any, Final
+
+import attrs
+
+from kactors.bench.traces.events import SECOND, PodArrival
+from kactors.bench.traces.results.summaries import Sketch
+
+#: In the bounded slowdown a job runs at least this long, or the shortest would decide the mean.
+_THRESHOLD_NS: Final = 10 * SECOND
+#: Plugins may give any number of different reasons.
+_CAUSES_MAX: Final = 256
+OTHER_CAUSES: Final = "other causes"
+
+
+@attrs.define
+class _Job:
+    """The pods of a job that have left so far.
+
+    Attributes:
+        started, finished: whether all of them have.
+        waited_ns, causes: those of the pod that has waited longest.
+        undelayed_end_ns: the time at which the job would have ended without waits and evictions.
+    """
+
+    arrival_ns: int
+    pods: int = 0
+    started: bool = True
+    finished: bool = True
+    waited_ns: int = 0
+    causes: Mapping[str, int] = attrs.field(factory=dict)
+    recorded_ns: int | None = 0
+    end_ns: int = 0
+    undelayed_end_ns: int = 0
+
+
+class JobFigures:
+    """Sums up jobs; one is kept only from the end of its first pod to that of its last."""
+
+    def __init__(self) -> None:
+        self._open: dict[str, _Job] = {}
+        self._never_started = self._only_recorded = 0
+        self._waits, self._slowdowns = Sketch(), Sketch()
+        self._recorded, self._simulated = Sketch(), Sketch()
+        self._causes: Counter[str] = Counter()
+
+    def pod_left(
+        self,
+        arrival: PodArrival,
+        causes: Mapping[str, int],
+        start_ns: int | None,
+        end_ns: int | None,
+    ) -> None:
+        """Record a pod, with its waiting time by cause, its last start, and when it finished."""
+        job = self._open.pop(arrival.job, None) or _Job(arrival.at_ns)
+        job.pods += 1
+        job.arrival_ns = min(job.arrival_ns, arrival.at_ns)
+        if (waited_ns := sum(causes.values())) > job.waited_ns:
+            job.waited_ns, job.causes = waited_ns, causes
+        if job.recorded_ns is None or arrival.recorded_wait_ns is None:
+            job.recorded_ns = None
+        else:
+            job.recorded_ns = max(job.recorded_ns, arrival.recorded_wait_ns)
+        if start_ns is None or end_ns is None:
+            job.started &= start_ns is not None
+            job.finished = False
+        else:
+            job.end_ns = end_ns
+            job.undelayed_end_ns = max(job.undelayed_end_ns, arrival.at_ns + end_ns - start_ns)
+        if arrival.job and job.pods < arrival.job_size:
+            self._open[arrival.job] = job
+        else:
+            self._close(job)
+
+    def finish(self) -> None:
+        """Count the jobs of which only some pods have arrived."""
+        while self._open:
+            self._close(self._open.popitem()[1])
+
+    def _close(self, job: _Job) -> None:
+        for name, waited_ns in job.causes.items():
+            has_room = name in self._causes or len(self._causes) < _CAUSES_MAX
+            self._causes[name if has_room else OTHER_CAUSES] += waited_ns
+        if not job.started:
+            self._never_started += 1
+            self._only_recorded += job.recorded_ns is not None
+            return
+        self._waits.add(job.waited_ns / SECOND)
+        if job.recorded_ns is not None:
+            self._recorded.add(job.recorded_ns / SECOND)
+            self._simulated.add(job.waited_ns / SECOND)
+        if job.finished:
+            run_ns = max(job.undelayed_end_ns - job.arrival_ns, _THRESHOLD_NS)
+            self._slowdowns.add(max((job.end_ns - job.arrival_ns) / run_ns, 1.0))
+
+    def result(self) -> dict[str, Any]:
+        """Return the figures as plain data."""
+        slowdown, waited_ns = self._slowdowns.summary(), self._causes.total()
+        recorded = {
+            "waiting_s": self._recorded.summary(),
+            "simulated_waiting_s": self._simulated.summary(),
+            "never_started": self._only_recorded,
+        }
+        return {
+            "arrived": self._waits.count + self._never_started,
+            "finished": self._slowdowns.count,
+            "never_started": self._never_started,
+            "waiting_s": self._waits.summary(),
+            # The sketch would give a slowdown of 1 as 0.99.
+            "bounded_slowdown": {key: value and max(value, 1.0) for key, value in slowdown.items()},
+            "waited_for": {name: ns / waited_ns for name, ns in self._causes.most_common()},
+            "recorded": recorded if self._recorded.count or self._only_recorded else None,
+        }
