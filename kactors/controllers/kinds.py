@@ -76,6 +76,16 @@ class Kinds:
                 return attrs.evolve(resource, names=names)
         return None
 
+    def find_in_any_version(self, api_version: str, kind: str) -> KindResource | None:
+        """Return the resource of a kind, in another version of its group if this one lacks it."""
+        if found := self.find(api_version, kind):
+            return found
+        group = api_version.rpartition("/")[0]
+        for resource in REGISTRY:
+            if (resource.group, resource.kind) == (group, kind):
+                return self.find(resource.api_version, kind)
+        return next(map(defined, self._definitions.by_index(_BY_KIND, f"{group}/{kind}")), None)
+
     def custom(self) -> list[KindResource]:
         """Return the resources of custom kinds."""
         kinds = (defined(definition) for definition in self._definitions.list())

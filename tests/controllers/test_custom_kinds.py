@@ -1,13 +1,17 @@
 """Tests of controllers with kinds that users have defined, before a real apiserver."""
 
+from types import SimpleNamespace
+from typing import Any
+
 import pytest
 
 from kactors.api.errors import NotFound
 from kactors.api.meta import name_of, namespace_of, uid_of
 from kactors.api.objects import Object
+from kactors.client.indexer import Indexer
 from kactors.client.resources import GroupVersionResource
 from kactors.client.rest import Client
-from kactors.controllers.kinds import KindResource, defined
+from kactors.controllers.kinds import KindResource, Kinds, defined
 from tests.apiserver.test_custom_resources import box, definition
 from tests.controllers.test_with_apiserver import RealPlane
 
@@ -85,3 +89,20 @@ def test_what_a_custom_object_owns_goes_with_it() -> None:
         plane.cluster.world.run_for(10.0)
         assert not plane.call(namespace_is_there)
         assert plane.call(lambda client: client.resource(BOXES).list("")).items == ()
+
+
+@pytest.mark.parametrize(
+    ("api_version", "kind", "names"),
+    [
+        ("apps/v1beta2", "Deployment", GroupVersionResource("apps", "v1", "deployments")),
+        ("example.com/v0", "Box", BOXES),
+        ("extensions/v1beta1", "Deployment", None),
+    ],
+)
+def test_the_target_of_an_autoscaler_is_found_by_its_group_and_kind(
+    api_version: str, kind: str, names: GroupVersionResource | None
+) -> None:
+    definitions: Any = SimpleNamespace(indexer=Indexer())
+    definitions.indexer.put("boxes.example.com", established())
+    found = Kinds(definitions).find_in_any_version(api_version, kind)
+    assert (found and found.names) == names

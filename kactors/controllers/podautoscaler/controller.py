@@ -24,6 +24,7 @@ from kactors.client.errors import ClientError
 from kactors.client.events import NORMAL, WARNING
 from kactors.client.rate_limiter import RateLimiter
 from kactors.client.resource_client import ResourceClient
+from kactors.client.rest import retry_on_conflict
 from kactors.controllers.kinds import DEFINITIONS, Kinds
 from kactors.controllers.object_controller import ObjectController
 from kactors.controllers.podautoscaler.metrics import Metrics
@@ -159,7 +160,8 @@ class HorizontalPodAutoscalerController(ObjectController):
                     reason or "Current number of replicas below Spec.MinReplicas",
                 )
         if desired != current:
-            await self._write_replicas(autoscaler, client, scale, desired, reason, status)
+            if not await self._write_replicas(autoscaler, client, scale, desired, reason, status):
+                return self._build_status(autoscaler, current, None, metrics)
             if self.has_feature("HPAScaleToZero"):
                 status.set("ScaledToZero", *(_NOT_AT_ZERO if desired else _AT_ZERO))
             if spec.get("behavior"):
@@ -192,11 +194,11 @@ class HorizontalPodAutoscalerController(ObjectController):
         """Return the client and the ``Scale`` of an autoscaler's target.
 
         Raises:
-            _Refused: the target has no scale subresource.
+            _ScalingFailed: the target has no scale subresource.
         """
         target = autoscaler["spec"]["scaleTargetRef"]
         kind, version = target["kind"], target.get("apiVersion") or "v1"
-        resource = self.kinds.find(version, kind)
+        resource = self.kinds.find_in_any_version(version, kind)
         problem: Exception | str
         if resource is None:
             problem = f'no matches for kind "{kind}" in group "{version.rpartition("/")[0]}"'
@@ -228,23 +230,30 @@ class HorizontalPodAutoscalerController(ObjectController):
         replicas: int,
         reason: str,
         status: _Status,
-    ) -> None:
-        try:
+    ) -> bool:
+        """Scale the target; return whether that has succeeded."""
+
+        async def write() -> None:
+            nonlocal scale
             try:
                 await client.update_scale(replaced(scale, replicas, "spec", "replicas"))
             except Conflict:
                 scale = await client.get_scale(name_of(scale), namespace_of(scale))
-                await client.update_scale(replaced(scale, replicas, "spec", "replicas"))
+                raise
+
+        try:
+            await retry_on_conflict(write)
         except (ApiError, ClientError) as problem:
             message = f"New size: {replicas}; reason: {reason}; error: {problem}"
             self.recorder.event(autoscaler, WARNING, "FailedRescale", message)
             message = f"the HPA controller was unable to update the target scale: {problem}"
             status.set("AbleToScale", "False", "FailedUpdateScale", message)
-            raise _ScalingFailed from problem
+            return False
         message = f"the HPA controller was able to update the target scale to {replicas}"
         status.set("AbleToScale", "True", "SucceededRescale", message)
         message = f"New size: {replicas}; reason: {reason}"
         self.recorder.event(autoscaler, NORMAL, "SuccessfulRescale", message)
+        return True
 
     # -- the metrics -----------------------------------------------------------------------------
 
@@ -273,7 +282,7 @@ class HorizontalPodAutoscalerController(ObjectController):
                 statuses.append({"type": ""})
                 continue
             statuses.append(result.status)
-            if best is None or result.replicas > best.replicas:
+            if best is None or not best.replicas or result.replicas > best.replicas:
                 best = result
         if best is None or (failures and best.replicas < target.wanted):
             first = failures[0]

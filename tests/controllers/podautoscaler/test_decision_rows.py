@@ -51,7 +51,7 @@ class Surroundings:
         """Return a client for the target."""
         return self
 
-    find = resource
+    find_in_any_version = resource
     names = None
 
     def get_by_key(self, _: str) -> Object:
@@ -172,3 +172,24 @@ def test_an_autoscaler_returns_from_its_own_zero(minor: int, wanted: int) -> Non
         with pytest.raises(StopIteration):
             Controller(row, autoscaler, minor).reconcile("default/hpa").send(None)
     assert autoscaler["status"]["desiredReplicas"] == wanted
+
+
+def status_after(*names: str) -> Any:
+    """Return the status for the first of some rows, with the metrics of all of them."""
+    rows = [row for name in names for row in ROWS if row["row"] == name]
+    metrics = [metric for row in rows for metric in row.get("metrics", ())]
+    autoscaler = autoscaler_of(rows[0] | {"metrics": metrics})
+    with pytest.raises(StopIteration):
+        Controller(rows[0], autoscaler).reconcile("default/hpa").send(None)
+    return autoscaler["status"]
+
+
+def test_an_autoscaler_that_fails_to_scale_still_reports_what_it_has_measured() -> None:
+    status = status_after("TestConditionFailedUpdateScale")
+    assert status["currentReplicas"] == 3
+    assert status["currentMetrics"][0]["resource"]["current"]["averageValue"] == "150m"
+
+
+def test_the_last_metric_is_named_if_all_ask_for_zero() -> None:
+    status = status_after("TestScaleDownToZeroCMObject", "TestScaleDownToZeroCMExternal")
+    assert "from external metric qps" in status["conditions"][1]["message"]
