@@ -184,3 +184,13 @@ def test_new_expressions_may_not_use_includes_yet():
     validations = ("spec.validations", [{"expression": "[1].includes(1)"}])
     with pytest.raises(Invalid, match="undeclared reference to 'includes'"):
         create(37, "ValidatingAdmissionPolicy", validations)
+
+
+def test_init_containers_can_be_resized_from_1_36_on():
+    init = {"name": "init", "image": "init", "resources": {"requests": {"cpu": "1"}}}
+    old = create(35, "Pod", ("spec.initContainers", [init]))
+    new = deep_copy(old)
+    new["spec"]["initContainers"][0]["resources"]["requests"]["cpu"] = "2"
+    before_update(internal_registry(36).by_name("Pod"), deep_copy(new), old, subresource="resize")
+    with pytest.raises(Invalid, match="non-sidecar init containers are immutable"):
+        before_update(internal_registry(35).by_name("Pod"), new, old, subresource="resize")

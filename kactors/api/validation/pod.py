@@ -7,6 +7,7 @@ Source: kubernetes pkg/apis/core/validation/validation.go: `ValidatePodEphemeral
 from collections.abc import Sequence
 from typing import Final
 
+from kactors.api.features import validated_with
 from kactors.api.field_errors import FieldError, forbidden, invalid
 from kactors.api.names import is_in_range
 from kactors.api.objects import Object, deep_copy, field, take_field
@@ -382,9 +383,11 @@ def _others(container: Object) -> Object:
 
 
 def _restarts(after: Object, before: Object, path: str) -> list[FieldError]:
-    """Return an error if the resize of an init container would require a restart."""
+    """Return an error if an init container cannot be resized, or only by a restart."""
     if after == before or after.get("restartPolicy") == "Always":
         return []
+    if not validated_with("InPlacePodVerticalScalingInitContainers"):
+        return [forbidden("spec", "resources for non-sidecar init containers are immutable")]
     detail = (
         "non-sidecar init containers with a resize policy of RestartContainer cannot be resized"
     )
