@@ -211,7 +211,7 @@ def update(
         step.update_with_surge(surge, count)
     else:
         most = scaled_value(rolling.get("maxUnavailable", 1), count, round_up=True)
-        step.update_in_place(most or 1)
+        step.update_in_place(most or min(1, count))
     return step.plan()
 
 
@@ -308,10 +308,10 @@ class _Step:
 
     def update_in_place(self, most: int) -> None:
         """Delete outdated pods, while at most ``most`` nodes lack an available one."""
-        wanted = [name for name, fit in self.nodes.items() if fit.should_run]
+        known = [name for name, fit in self.nodes.items() if fit.should_run or name in self.on_node]
         unavailable = 0
         candidates: list[Object] = []
-        for name in dict.fromkeys([*wanted, *self.on_node]):
+        for name in dict.fromkeys([*known, *self.on_node]):
             pods = self.staying(name)
             if len(pods) != 1:
                 unavailable += 1  # one is to come, or a failed one to go

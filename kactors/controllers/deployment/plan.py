@@ -252,7 +252,7 @@ class _Step:
         return Plan(
             create=self.create,
             update=tuple(self.updates.values()),
-            delete=tuple(self._forgotten()) if cleans else (),
+            delete=tuple(self._forgotten()) if cleans and not is_being_deleted(deployment) else (),
             deployment=wanted,
             check_in=status.progress_check_in(deployment, new_status, now_ns) if rollout else None,
         )

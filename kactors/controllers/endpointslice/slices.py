@@ -176,7 +176,8 @@ def plan(
             elif changed := _changed(old, piece):
                 update.append(changed)
     if placeholders:
-        _keep_placeholders(service, wanted, create, delete, metadata)
+        # As upstream, an empty slice of an earlier Service serves too, and keeps its owners.
+        _keep_placeholders(service, wanted, create, delete or others, metadata)
     _recycle(create, update, delete)
     if is_being_deleted(service):
         create.clear()  # the garbage collector takes what is there

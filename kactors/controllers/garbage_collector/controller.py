@@ -180,7 +180,7 @@ class GarbageCollector(ObjectController):
         states = {owner["uid"]: await self._state_of(obj, owner) for owner in owners_of(obj)}
         uid = uid_of(obj)
         dependents = self.graph.dependents(uid)
-        circle = any(dependent.waiting for dependent in dependents)
+        circle = any(dependent.has_waited for dependent in dependents)
         match decide(obj, states, dependents=bool(dependents), circle=circle):
             case DropOwners(uids):
                 await _merge_patch(client, obj, patch_owners(obj, without=uids))

@@ -52,6 +52,7 @@ class Node:
         deleting: whether it was deleted.
         waiting: whether it is being deleted, and waits for the deletion of its dependents.
         orphaning: whether it is being deleted, and waits until its dependents are orphaned.
+        has_waited: whether it is or ever was ``waiting``; upstream never takes that mark away.
     """
 
     uid: str
@@ -60,6 +61,7 @@ class Node:
     deleting: bool = False
     waiting: bool = False
     orphaning: bool = False
+    has_waited: bool = False
 
     def blocks(self, owner_uid: str) -> bool:
         """Return whether the object blocks the foreground deletion of an owner."""
@@ -127,6 +129,8 @@ class Graph:
         """
         node = node_of(obj)
         before = self._nodes.get(node.uid)
+        if node.waiting or (before is not None and before.has_waited):
+            node = attrs.evolve(node, has_waited=True)
         self._nodes[node.uid] = node
         moved = before is None or before.owners != node.owners
         affected = self._own(before, node) if moved else {}
@@ -249,7 +253,7 @@ def decide(
     Args:
         obj: the object, as it is stored.
         owners: the state of each of its owners, by uid.
-        circle: whether a dependent is also waiting for its own dependents.
+        circle: whether a dependent has also waited for its own dependents.
     """
     references = owners_of(obj)
     if not references:

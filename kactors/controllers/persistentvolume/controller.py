@@ -104,7 +104,10 @@ class PersistentVolumeBinder(ObjectController):
             if claim is None:
                 return None
             await self._sync_claim(claim)
-            return None if BIND_COMPLETED in annotations_of(claim) else self._until_resync()
+            # A lost claim gets its volume back if that becomes free.
+            is_lost = field(claim, "status", "phase") == "Lost"
+            waits = is_lost or BIND_COMPLETED not in annotations_of(claim)
+            return self._until_resync() if waits else None
         if (volume := self.volumes.get_by_key(key)) is None:
             return None
         if self.volume_writes.behind(key):

@@ -112,7 +112,12 @@ class StatefulSetController(ObjectController):
             self._context.minor,
         )
         problem = await self._execute_plan(key, stateful_set, step)
-        await self.write_status("statefulsets", stateful_set, step.status, over_changes=True)
+        status = step.status
+        if problem is not None:  # the pods that the plan replaces are still there
+            staying = (pod for pod in pods if not is_being_deleted(pod))
+            revision = history.find(status["currentRevision"]) or history.update
+            status = status | {"currentReplicas": sum(is_made_of(pod, revision) for pod in staying)}
+        await self.write_status("statefulsets", stateful_set, status, over_changes=True)
         await self._truncate_history(stateful_set, history, pods, step)
         if problem is not None:
             raise problem

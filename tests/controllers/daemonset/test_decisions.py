@@ -276,3 +276,19 @@ def test_a_change_to_on_delete_ends_a_surge() -> None:
     assert not plan(wanted, "young", {"a": FIT}, pods, T0).delete
     wanted["spec"]["updateStrategy"]["type"] = "OnDelete"
     assert plan(wanted, "young", {"a": FIT}, pods, T0).delete == (pods[1],)
+
+
+TAINTED = Fitness(should_run=False, may_stay=True)
+
+
+@pytest.mark.parametrize(("unavailable", "deleted"), [("50%", 0), (1, 1)])
+def test_a_percentage_of_no_suitable_nodes_allows_no_update(
+    unavailable: int | str, deleted: int
+) -> None:
+    agent = daemon_set(unavailable=unavailable)
+    assert len(update(agent, "new", {"a": TAINTED}, [daemon("a", "old")], T0).delete) == deleted
+
+
+def test_an_update_may_begin_on_a_tainted_node() -> None:
+    pods = [daemon("a", "old"), daemon("b", "old")]
+    assert update(daemon_set(), "new", {"a": TAINTED, "b": FIT}, pods, T0).delete == (pods[0],)

@@ -336,3 +336,16 @@ def test_a_deployment_that_is_being_deleted_still_numbers_its_revisions() -> Non
     (renumbered,) = plan(deleted, list(cluster.sets.values()), {}, T0).update
     assert annotations_of(renumbered)[REVISION] == "3"
     assert renumbered["spec"]["replicas"] == 0
+
+
+def test_a_paused_deployment_trims_its_history_unless_it_is_being_deleted() -> None:
+    cluster = Cluster(deployment())
+    cluster.settle()
+    cluster.set("template", template("web:2"))
+    cluster.settle()
+    cluster.set("paused", True)
+    cluster.set("revisionHistoryLimit", 0)
+    sets = list(cluster.sets.values())
+    assert plan(cluster.deployment, sets, {}, T0).delete
+    deleted = replaced(cluster.deployment, "2026-01-01T00:00:00Z", "metadata", "deletionTimestamp")
+    assert not plan(deleted, sets, {}, T0).delete

@@ -229,3 +229,11 @@ def test_addresses_in_slices_have_one_spelling() -> None:
     wanted = desired(service(ipFamilies=["IPv4", "IPv6"]), [both], anywhere)
     addresses = [end.body["addresses"] for ends in wanted.values() for end in ends]
     assert addresses == [["1.2.3.4"], ["1234::5678:0:0:9abc:def0"]]
+
+
+def test_the_empty_slice_of_an_earlier_service_stays_until_there_are_endpoints() -> None:
+    store = Store()
+    store.sync([], of=replaced(service(), "earlier", "metadata", "uid"))
+    assert store.sync([]) == Changes()
+    store.sync([backend(1)])
+    assert list(store.slices) == ["slice-2"]

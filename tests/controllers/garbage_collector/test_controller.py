@@ -164,3 +164,16 @@ def test_dependents_are_released_at_the_same_time() -> None:
         plane.settle(6.0)
 
         assert not any(map(owners_of, plane.objects("configmaps").values()))
+
+
+def test_a_dependent_that_has_once_waited_is_taken_for_a_circle() -> None:
+    with ControlPlane() as plane:
+        plane.run(GarbageCollector)
+        top = plane.create("configmaps", config_map("top"))
+        held = config_map("held", plane.create("configmaps", config_map("middle", top)))
+        held["metadata"]["finalizers"] = ["test/hold"]
+        plane.create("configmaps", held)
+        for name in ("held", "top"):
+            plane.delete("configmaps", f"default/{name}", propagationPolicy="Foreground")
+            plane.settle()
+        assert plane.names("configmaps") == ["held", "middle"]

@@ -72,7 +72,7 @@ def test_a_volume_to_be_deleted_goes_if_that_can_be_done(path: str, phase: str |
         assert phases(plane).get("a") == phase
 
 
-def test_a_claim_whose_volume_is_gone_is_lost() -> None:
+def test_a_claim_whose_volume_is_gone_is_lost_until_it_returns() -> None:
     with ControlPlane() as plane:
         plane.run(PersistentVolumeBinder)
         plane.create("persistentvolumes", volume("a"))
@@ -82,6 +82,9 @@ def test_a_claim_whose_volume_is_gone_is_lost() -> None:
         plane.settle()
         assert phases(plane) == {"default/box": "Lost"}
         assert "ClaimLost" in reasons(plane)
+        plane.create("persistentvolumes", volume("a"))
+        plane.settle(15.0)
+        assert phases(plane) == {"a": "Bound", "default/box": "Bound"}
 
 
 def test_a_class_with_a_provisioner_makes_volumes_and_deletes_them() -> None:

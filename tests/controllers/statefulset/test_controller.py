@@ -211,3 +211,19 @@ def test_a_deleted_revision_returns_with_its_name() -> None:
         plane.kubelet()
         plane.settle()
         assert plane.names("controllerrevisions") == [name]
+
+
+def test_a_pod_whose_update_is_blocked_still_counts_as_current() -> None:
+    claim = {"metadata": {"name": "data"}, "spec": {"accessModes": ["ReadWriteOnce"]}}
+    wanted = stateful_set(replicas=1, podManagementPolicy="Parallel", volumeClaimTemplates=[claim])
+    with ControlPlane() as plane:
+        plane.run(StatefulSetController)
+        plane.create("statefulsets", wanted)
+        plane.settle()
+        plane.set("persistentvolumeclaims", "default/data-db-0", ["a/b"], "metadata", "finalizers")
+        plane.delete("persistentvolumeclaims", "default/data-db-0")
+        plane.settle()
+        plane.set("statefulsets", "default/db", template("web:2"), "spec", "template")
+        plane.settle()
+        assert images(plane) == ["web:1"]
+        assert plane.objects("statefulsets")["default/db"]["status"]["currentReplicas"] == 1
