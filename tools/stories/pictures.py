@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from typing import Any, Final
 
 from kactors.api.objects import Object, field
+from kactors.controllers.job.decisions import is_finished
 from tools.stories.story import MANAGERS, NAMESPACE, Outcome, Trace
 
 #: The plain values of an object, by their paths.
@@ -80,7 +81,9 @@ def _node_of(obj: Object) -> str:
 
 
 def states_of(obj: Object) -> list[str]:
-    """Return the words by which actions choose pods, the most exact one last."""
+    """Return the words by which actions choose pods and Jobs, the most exact one last."""
+    if obj.get("kind") == "Job" and is_finished(obj):
+        return ["all", "ended"]
     if not _node_of(obj):
         return ["all"]
     conditions = {item["type"]: item["status"] for item in obj["status"].get("conditions", ())}

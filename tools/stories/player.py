@@ -112,6 +112,8 @@ def _pod_status(pod: Object, state: str, address: str) -> Object:
         "conditions": [{"type": "Ready", "status": str(is_ready), "lastTransitionTime": time}],
         "containerStatuses": [
             {"name": spec["name"], "image": "web", "imageID": "web", **shared}
+            # Without this report the node does not support resizes. Stories need both cases.
+            | ({"resources": spec["resources"]} if "resizePolicy" in spec else {})
             for spec in pod["spec"]["containers"]
         ],
     }

@@ -59,9 +59,11 @@ def job(dice: Dice) -> Steps:
     spec = _job_spec(dice, restart_policy)
     yield node(0)
     yield apply("jobs", spec=spec)
+    is_suspended = "suspend" in spec
     while True:
         if dice.chance(0.04):
             yield from (cascade(dice, "jobs"), advance(), apply("jobs", spec=spec))
+            is_suspended = "suspend" in spec
         pod, size = dice.pick("live"), dice.one(*range(5))
         failure = dice.one("exit 1", "exit 42") if restart_policy == "Never" else "restart"
         removal = dice.one(delete("pods", pod), action("evict", "pods", pod))
@@ -69,7 +71,8 @@ def job(dice: Dice) -> Steps:
         if "completionMode" in spec and "completions" not in resized:
             # Which indexes are surplus would depend on the second in which each pod was created.
             resized["parallelism"] = dice.one(0, 5)
-        yield dice.weighted(
+        toggle = patch("jobs", spec={"suspend": not is_suspended})
+        step = dice.weighted(
             (4, advance()),
             (1, kubelet("ready", dice.pick("unready"))),
             (4, kubelet("exit 0", pod)),
@@ -77,13 +80,20 @@ def job(dice: Dice) -> Steps:
             (3, kubelet(failure, pod)),
             (2, [kubelet("unready", pod), removal]),  # unready for a day, so no backoff is left
             (0.5, delete("pods", dice.pick("ended"))),
-            (2, patch("jobs", spec={"suspend": dice.chance(0.35)})),
+            (20 if is_suspended else 1, toggle),
             (0.4, patch("jobs", spec={"activeDeadlineSeconds": 1})),
             (1.5, patch("jobs", spec=resized)),
             (0.7, patch("jobs", spec={dice.one("backoffLimit", "completions"): size})),
             (0.4, budget(dice)),
             (0.2, forbid_pods()),
         )
+        is_suspended ^= step is toggle
+        # Little can happen to a Job that has ended. For any other, these actions have no effect.
+        rerun = [
+            delete("jobs", dice.pick("ended"), propagationPolicy="Background"),
+            create("jobs", "web", spec=spec | {"suspend": is_suspended}),
+        ]
+        yield (step if isinstance(step, list) else [step]) + dice.one(rerun, rerun, [])
 
 
 def cronjob(dice: Dice) -> Steps:

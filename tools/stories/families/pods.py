@@ -128,14 +128,16 @@ def quota(dice: Dice) -> Steps:
         )
         bounds = dice.some(0.5, default={"cpu": "600m", "memory": "512Mi"}, min={"cpu": "200m"})
         bounds |= dice.some(0.5, max={"memory": "800Mi"}, maxLimitRequestRatio={"cpu": "4"})
+        policy = [{"resourceName": "cpu", "restartPolicy": "NotRequired"}]
+        main = sizes() | dice.some(0.8, resizePolicy=policy)
         resized = {"containers": [{"name": "main", **sizes()}]}
         service_type = dice.one("ClusterIP", "NodePort", "LoadBalancer")
         claim = claim_spec(dice.one("1Gi", "1500M"))
         yield dice.weighted(
-            (8, create("pods", f"p{number}", spec=pod_spec(sizes(), **more))),
+            (30 if number < 3 else 8, create("pods", f"p{number}", spec=pod_spec(main, **more))),
             (4, pod_event(dice)),
             (2, advance()),
-            (1, patch("pods", dice.pick("unready"), "strategic", "resize", spec=resized)),
+            (4, patch("pods", dice.pick("live"), "strategic", "resize", spec=resized)),
             (2, create("services", f"s{number}", spec=service_spec(dice))),
             (1, patch("services", dice.pick(), spec={"type": service_type})),
             (1, create("persistentvolumeclaims", f"c{number}", spec=claim)),
