@@ -244,6 +244,7 @@ def test_the_priority_of_a_slurm_job_orders_the_queue_and_does_not_preempt(tmp_p
         ("JobID|JobName|User|NodeList|Constraints|{}", "1|a|me|n1|x|y|{}"),
         ("JobID|SubmitLine|{}", '1|sh -c "ls |\n\nwc"|{}'),
         ("JobID|{}|SubmitLine", '1|{}|sh -c "ls\nls | wc"'),
+        ("Comment|JobID|SubmitLine|{}|WorkDir", "|1|ls\nwc|{}|/"),
         ("JobName|JobID|{}", "sum|1|{}"),
         ("JobName|JobID|{}", "#2|1|{}"),
     ],

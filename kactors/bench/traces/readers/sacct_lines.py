@@ -50,7 +50,8 @@ class SacctLines:
             if record and not self._continues(record, line):
                 yield record
                 record = ""
-            record += line
+            in_last_cell = self._names[-1] and record.count("|") >= len(self._names) - 1
+            record += line.replace("|", " ") if in_last_cell else line
         yield record
 
     def _continues(self, record: str, line: str) -> bool:
@@ -62,9 +63,9 @@ class SacctLines:
         )
         if bars < first_text or (bars >= last and (line.count("|") >= last or not ends_with_text)):
             return False
-        start = [*zip(self._names[:first_text], line.split("|")[:-1], strict=False)]
-        fits = [_fits(name, cell) for name, cell in start if name in _FORMS]
-        return not (fits and all(fits))
+        # A new row shows by the first of its columns that has a form.
+        cells = zip(self._names, line.split("|")[:-1], strict=False)
+        return not next((_fits(name, cell) for name, cell in cells if name in _FORMS), False)
 
     def cells(self, record: str) -> list[str]:
         """Return the cells of a row; they are too many if no text can hold its extra bars.

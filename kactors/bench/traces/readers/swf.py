@@ -6,6 +6,7 @@ Source: www.cs.huji.ac.il/labs/parallel/workload/swf.html, version 2.2.
 import re
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
+from decimal import Decimal
 from typing import Final
 
 from kactors.api.objects import Object
@@ -80,7 +81,7 @@ class SwfConverter(Converter):
             first = min(
                 submitted, key=lambda part: (number_in(part, "submit_time"), part["status"])
             )
-            seconds = sum(max(number_in(part, "run_time"), 0) for part in parts)
+            seconds = sum(max(number_in(part, "run_time"), Decimal(0)) for part in parts)
             note = "the partial executions of a job count as one run"
             yield {**first, "run_time": f"{seconds:f}", NOTES: note}
 
