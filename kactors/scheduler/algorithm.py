@@ -24,7 +24,7 @@ from kactors.scheduler.framework.plugin import (
     Status,
 )
 from kactors.scheduler.node_info import ClusterSnapshot, NodeInfo
-from kactors.scheduler.plugins.default_preemption import DefaultPreemption
+from kactors.scheduler.plugins.default_preemption import preemption_of
 from kactors.scheduler.pod_info import PodInfo
 from kactors.scheduler.record import record
 
@@ -340,8 +340,8 @@ class ExtendedCycle:
         self, framework: Framework, state: CycleState, pod: PodInfo, statuses: NodeStatuses
     ) -> Generator[ExtenderRequest, Any, PostFilterResult]:
         """Run the PostFilter plugins; extenders may spare the victims of preemption."""
-        preemption = framework.plugins.get(DefaultPreemption.name)
-        if not isinstance(preemption, DefaultPreemption):
+        preemption = preemption_of(framework)
+        if preemption is None:
             return framework.run_post_filters(state, pod, statuses)
         result = preemption.find(state, pod, statuses)
         if not isinstance(result, list):

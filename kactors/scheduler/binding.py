@@ -24,6 +24,7 @@ class Binding:
         framework: the profile that decided.
         state: the state of the scheduling cycle.
         effects: the steps that bind the pod, in order; empty while Permit plugins delay it.
+        pre_bind_count: the number of these steps that come before Bind.
         waits_for: plugins whose approval is missing, with the time at which they reject.
         nominated: whether the pod's status names the node, because the binding takes a while.
     """
@@ -35,6 +36,7 @@ class Binding:
     effects: tuple[Effect, ...] = ()
     waits_for: dict[str, int] = attrs.field(factory=dict)
     nominated: bool = False
+    pre_bind_count: int = 0
 
 
 class WaitingPods:

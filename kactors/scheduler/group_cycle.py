@@ -21,7 +21,7 @@ from kactors.scheduler.framework.cycle_state import CycleState, Handle
 from kactors.scheduler.framework.framework import Framework
 from kactors.scheduler.framework.plugin import Code, Status
 from kactors.scheduler.node_info import NodeInfo
-from kactors.scheduler.plugins.default_preemption import DefaultPreemption
+from kactors.scheduler.plugins.default_preemption import DefaultPreemption, preemption_of
 from kactors.scheduler.plugins.gang_scheduling import GangScheduling
 from kactors.scheduler.plugins.resource_scores import most_allocated
 from kactors.scheduler.plugins.victims import Candidate, best_candidate
@@ -245,10 +245,9 @@ class GroupCycle:
 
 def preemption_for(framework: Framework, pods: Sequence[PodInfo]) -> DefaultPreemption | None:
     """Return the plugin that preempts, if a profile has it and some pod could be a victim."""
-    preemption = framework.plugins.get(DefaultPreemption.name)
     highest = max(pod.priority for pod in pods)
     has_victims = any(priority < highest for priority in framework.handle.cache.priorities)
-    return preemption if isinstance(preemption, DefaultPreemption) and has_victims else None
+    return preemption_of(framework) if has_victims else None
 
 
 def domains_of(

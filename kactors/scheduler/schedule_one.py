@@ -7,7 +7,7 @@ Source: kubernetes pkg/scheduler/schedule_one.go.
 """
 
 from collections import deque
-from collections.abc import Generator, Iterator, Mapping
+from collections.abc import Callable, Generator, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, Final
 
 import attrs
@@ -30,7 +30,7 @@ from kactors.scheduler.extenders import ExtenderRequest
 from kactors.scheduler.framework.cycle_state import CycleState
 from kactors.scheduler.framework.framework import Framework
 from kactors.scheduler.framework.plugin import Code, PostFilterResult, Status
-from kactors.scheduler.plugins.default_preemption import DefaultPreemption
+from kactors.scheduler.plugins.default_preemption import DefaultPreemption, preemption_of
 from kactors.scheduler.pod_info import PodInfo
 from kactors.scheduler.queue.events import ASSIGNED_POD_DELETE, Happening
 from kactors.scheduler.queue.nominator import Nominator, QueuedPod
@@ -43,6 +43,8 @@ if TYPE_CHECKING:
 
 #: Maximum bytes of an event's message.
 NOTE_BYTES_MAX: Final = 1024
+_PREEMPTED_AT_PERMIT: Final = Status(Code.ERROR, ("waiting on permit for pod: preempted",))
+_REJECTED_AT_PERMIT: Final = Status(Code.UNSCHEDULABLE, ("preempted",), DefaultPreemption.name)
 
 
 @record
@@ -81,6 +83,8 @@ class ScheduleOne:
 
     Attributes:
         waiting: pods that Permit plugins let wait.
+        in_pre_bind: by UID, a function that cancels the effects of a pod's PreBind plugins. The
+            code that executes them keeps it here meanwhile, and reports to `pre_bind_cancelled`.
     """
 
     def __init__(
@@ -94,6 +98,7 @@ class ScheduleOne:
         extended: ExtendedCycle | None = None,
     ) -> None:
         self.waiting = WaitingPods()
+        self.in_pre_bind: dict[str, Callable[[], None]] = {}
         self._cache = cache
         self._queue = queue
         self._nominator = nominator
@@ -286,7 +291,10 @@ class ScheduleOne:
             bind = (AskExtender(question),)
         if isinstance(bind, Status):
             return bind
-        binding.effects = (*_nominate(binding), *before, *bind) if before else tuple(bind)
+        if before:
+            before = (*_nominate(binding), *before)
+            binding.pre_bind_count = len(before)
+        binding.effects = before + bind
         return None
 
     def allow(self, uid: str, plugin: str, now_ns: int) -> SchedulingAttempt | None:
@@ -330,6 +338,11 @@ class ScheduleOne:
         """Record that binding a pod has failed; it is retried."""
         failure = _Failure(reason="SchedulerError", message=message)
         return self._abandon_binding(binding, failure, now_ns).effects
+
+    def pre_bind_cancelled(self, binding: Binding, now_ns: int) -> tuple[Effect, ...]:
+        """Record that a victim of preemption has left PreBind; it is retried."""
+        self._spare(binding.pod.uid)
+        return self.binding_failed(binding, f"preempted by {DefaultPreemption.name}", now_ns)
 
     def _abandon_binding(
         self, binding: Binding, failure: _Failure, now_ns: int
@@ -383,31 +396,41 @@ class ScheduleOne:
         self._queue.requeue(queued, now_ns)
         if failure.nominated_node is not None:
             self._nominator.nominate(pod, failure.nominated_node)
+        any_unbound = self.waiting or self.in_pre_bind
         return (
-            *(self._spare_waiting(failure.effects, now_ns) if self.waiting else failure.effects),
+            *(self._spare_unbound(failure.effects, now_ns) if any_unbound else failure.effects),
             event,
             PatchPodStatus(name, failure.reason, failure.message, failure.nominated_node),
         )
 
-    def _spare_waiting(self, effects: tuple[Effect, ...], now_ns: int) -> Iterator[Effect]:
-        """Return the victims that Permit plugins delay to the queue, instead of deleting them.
+    def _spare_unbound(self, effects: tuple[Effect, ...], now_ns: int) -> Iterator[Effect]:
+        """Return the victims that are at Permit or PreBind to the queue, instead of deleting them.
 
         Source: kubernetes pkg/scheduler/framework/preemption/executor.go (``PreemptPod``).
         """
+        minor = next(iter(self._frameworks.values())).handle.minor
+        in_memory = enabled("PreemptionInMemory", minor)
         spared: set[PodName] = set()
         for effect in effects:
-            if isinstance(effect, EvictPod) and (binding := self.waiting.reject(effect.pod.uid)):
-                spared.add(effect.pod)
-                for framework in self._frameworks.values():
-                    preemption = framework.plugins.get(DefaultPreemption.name)
-                    if isinstance(preemption, DefaultPreemption):
-                        preemption.preemptions.spare(effect.pod.uid)
-                message = "waiting on permit for pod: preempted"
-                yield from self.binding_failed(binding, message, now_ns)
-            elif isinstance(effect, RecordEvent) and effect.pod in spared:
-                yield attrs.evolve(effect, message=f"{effect.message} (in kube-scheduler memory).")
-            else:
-                yield effect
+            match effect:
+                case EvictPod(victim) if binding := self.waiting.reject(victim.uid):
+                    spared.add(victim)
+                    self._spare(victim.uid)
+                    status = _PREEMPTED_AT_PERMIT if in_memory else _REJECTED_AT_PERMIT
+                    yield from self._abandon_binding(binding, _failure_of(status), now_ns).effects
+                case EvictPod(victim) if in_memory and victim.uid in self.in_pre_bind:
+                    spared.add(victim)
+                    self.in_pre_bind[victim.uid]()
+                case RecordEvent(victim, message=text) if in_memory and victim in spared:
+                    yield attrs.evolve(effect, message=f"{text} (in kube-scheduler memory).")
+                case _:
+                    yield effect
+
+    def _spare(self, victim: str) -> None:
+        """Retry the pods whose last victim stays, since no deletion will wake them."""
+        for preemption in filter(None, map(preemption_of, self._frameworks.values())):
+            for uid in preemption.preemptions.spare(victim):
+                self._queue.activate(uid)
 
 
 def _without_post_filters(framework: Framework, error: FitError) -> PostFilterResult | None:

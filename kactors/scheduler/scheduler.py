@@ -28,9 +28,11 @@ from kactors.client.leader_election import LeaderElectionConfig, LeaderElector
 from kactors.client.resources import GroupVersionResource
 from kactors.client.rest import Client
 from kactors.runtime import (
+    CancelScope,
     Event,
     Nursery,
     Semaphore,
+    cancel_scope,
     checkpoint,
     current_time_ns,
     move_on_after,
@@ -460,7 +462,11 @@ class Scheduler(Actor):
             if binding.waits_for:
                 nursery.start_soon(self._tell, attempt.effects, turn, self.core)
             else:
-                nursery.start_soon(self._bind, binding, turn, slots, self.core)
+                # The very next attempt may preempt the pod, before this task has begun.
+                scope = cancel_scope() if binding.pre_bind_count else None
+                if scope is not None:
+                    self.core.cycles.in_pre_bind[attempt.pod.uid] = scope.cancel
+                nursery.start_soon(self._bind, binding, turn, slots, self.core, scope)
         elif attempt.effects:
             self._tally.failed += 1
             evicts = any(isinstance(effect, EvictPod) for effect in attempt.effects)
@@ -477,12 +483,19 @@ class Scheduler(Actor):
             self._woken.set()
 
     async def _bind(
-        self, binding: Binding, turn: Turn, slots: Semaphore, core: SchedulerCore
+        self,
+        binding: Binding,
+        turn: Turn,
+        slots: Semaphore,
+        core: SchedulerCore,
+        pre_bind: CancelScope | None,
     ) -> None:
-        """Write a binding; if that fails, the pod is retried."""
+        """Write a binding; if that fails, or its PreBind is cancelled, the pod is retried."""
         async with turn:
             try:
-                await self._runner.bind(binding.effects, slots)
+                if pre_bind and not await self._pre_bind(binding, slots, core, pre_bind):
+                    return
+                await self._runner.bind(binding.effects[binding.pre_bind_count :], slots)
             except (ApiError, ClientError, ExtenderFailed, NotReady) as problem:
                 sometimes(_REFUSED)
                 self._tally.binding_errors += 1
@@ -493,6 +506,25 @@ class Scheduler(Actor):
                 self._tally.bound += 1
                 effects = core.cycles.bound(binding)
             await self._runner.attempt(effects)
+
+    async def _pre_bind(
+        self, binding: Binding, slots: Semaphore, core: SchedulerCore, scope: CancelScope
+    ) -> bool:
+        """Execute the effects of the PreBind plugins; return False if the pod is preempted."""
+        try:
+            with scope:
+                await self._runner.bind(binding.effects[: binding.pre_bind_count], slots)
+        except (ApiError, ClientError, NotReady):
+            if not scope.cancel_called:
+                raise
+        finally:
+            del core.cycles.in_pre_bind[binding.pod.uid]
+        if not scope.cancel_called:
+            return True
+        effects = core.cycles.pre_bind_cancelled(binding, current_time_ns())
+        self._woken.set()
+        await self._runner.attempt(effects)
+        return False
 
     @serves
     def inspect(self, request: InspectScheduler) -> SchedulerReport:

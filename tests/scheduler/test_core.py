@@ -4,6 +4,7 @@ from typing import Any
 
 import pytest
 
+from kactors.api.features import MINOR
 from kactors.api.objects import Object
 from kactors.scheduler.config import PluginChoice, Profile, SchedulerConfig
 from kactors.scheduler.core import SchedulerCore
@@ -46,12 +47,13 @@ class Gang(PermitPlugin, ReservePlugin):
         """Nothing was noted."""
 
 
-def core(*nodes: Object, **arguments: Any) -> SchedulerCore:
+def core(*nodes: Object, minor: int = MINOR, **arguments: Any) -> SchedulerCore:
     """Return a scheduler that knows some nodes."""
     registry = default_registry()
     registry["Gang"] = lambda _args, _handle: Gang()
     profile = Profile(multi_point=(*Profile().multi_point, PluginChoice("Gang")))
-    found = SchedulerCore(SchedulerConfig(profiles=(profile,)), registry=registry, **arguments)
+    config = SchedulerConfig(profiles=(profile,), minor=minor)
+    found = SchedulerCore(config, registry=registry, **arguments)
     for node_object in nodes:
         found.node_changed(None, node_object, 0)
     return found

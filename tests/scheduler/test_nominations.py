@@ -152,6 +152,33 @@ def test_a_victim_that_waits_for_permission_is_not_deleted() -> None:
     assert [binding and binding.pod.node_name for binding in (elsewhere, high)] == ["m", "n"]
 
 
+@pytest.mark.parametrize(
+    ("minor", "stage", "fate"),
+    [
+        (35, "Permit", "Unschedulable"),
+        (36, "Permit", "SchedulerError"),
+        (35, "PreBind", "deleted"),
+        (36, "PreBind", "cancelled"),
+        (36, "Bind", "deleted"),
+    ],
+)
+def test_the_fate_of_a_victim_that_is_not_bound(minor: int, stage: str, fate: str) -> None:
+    scheduler, fates = core(node("n", cpu="1"), minor=minor), list[str]()
+    labels = {"gang": "g"} if stage == "Permit" else {}
+    scheduler.pod_changed(None, pod("low", cpu="1", labels=labels), 0)
+    uid = attempted(scheduler).pod.uid
+    if stage == "PreBind":
+        scheduler.cycles.in_pre_bind[uid] = lambda: fates.append("cancelled")
+    scheduler.pod_changed(None, pod("high", cpu="1", priority=1), 0)
+
+    for effect in attempted(scheduler).effects:
+        if isinstance(effect, EvictPod | PatchPodStatus) and effect.pod.uid == uid:
+            fates += ["deleted" if isinstance(effect, EvictPod) else effect.reason]
+
+    assert fates == [fate]
+    assert scheduler.queue.pending().active == (stage == "Permit")
+
+
 @pytest.mark.parametrize(("minor", "waiting"), [(34, 0), (36, 1)])
 def test_the_binding_of_a_nominated_pod_wakes_others_until_1_34(minor: int, waiting: int) -> None:
     """That release takes the binding for the deletion of the pod, which would free its room."""

@@ -31,13 +31,18 @@ def place_of(cluster, name):
     return field(stored, "spec", "nodeName"), field(stored, "status", "nominatedNodeName")
 
 
-@pytest.mark.slow
-def test_a_restarted_scheduler_keeps_the_room_of_a_pod_that_waits_for_its_volume(cluster):
+def wait_for_volume(cluster, name):
+    """Create a large pod whose volume takes a minute."""
     slowly = {"behaviour.kactors.dev/provision-seconds": "60"}
     slow = replaced(storage_class("slow", "disk.example.com"), slowly, "metadata", "annotations")
     volumes = [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]
-    cluster.apply(slow, claim("data", "slow"), pod("db", containers=LARGE, volumes=volumes))
+    cluster.apply(slow, claim("data", "slow"), pod(name, containers=LARGE, volumes=volumes))
     cluster.world.run_for(10)
+
+
+@pytest.mark.slow
+def test_a_restarted_scheduler_keeps_the_room_of_a_pod_that_waits_for_its_volume(cluster):
+    wait_for_volume(cluster, "db")
     assert place_of(cluster, "db") == (None, "n1")
 
     cluster.world.hosts["m1"].system.kill("kube-scheduler", "a restart")
@@ -47,11 +52,29 @@ def test_a_restarted_scheduler_keeps_the_room_of_a_pod_that_waits_for_its_volume
     assert (place_of(cluster, "db"), place_of(cluster, "another")) == (("n1", None), (None, None))
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("waits_for", ["volume", "device"])
+def test_a_victim_in_pre_bind_returns_to_the_queue_at_once(cluster, waits_for):
+    if waits_for == "volume":
+        wait_for_volume(cluster, "p")
+    else:
+        wait_for_device(cluster, containers=LARGE)
+    high = {"apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass", "value": 9}
+    cluster.apply({**high, "metadata": {"name": "high"}})
+
+    cluster.apply(pod("vital", containers=LARGE, priorityClassName="high"))
+    cluster.world.run_for(0.9)
+
+    assert (place_of(cluster, "vital"), place_of(cluster, "p")) == (("n1", None), (None, None))
+    messages = [event["message"] for event in cluster.observer.objects("events", "default")]
+    assert "preempted by DefaultPreemption" in messages
+
+
 def stored_claim(cluster):
     return cluster.observer.object("resourceclaims", "c", "default")
 
 
-def wait_for_device(cluster):
+def wait_for_device(cluster, **spec):
     """Create a pod whose device has binding conditions."""
     conditions = {"bindingConditions": ["Attached"], "bindingFailureConditions": ["Broken"]}
     objects = {
@@ -61,7 +84,7 @@ def wait_for_device(cluster):
     }
     for kind, obj in objects.items():
         cluster.apply({"apiVersion": "resource.k8s.io/v1", "kind": kind, **obj})
-    cluster.apply(pod("p", resourceClaims=[{"name": "c", "resourceClaimName": "c"}]))
+    cluster.apply(pod("p", resourceClaims=[{"name": "c", "resourceClaimName": "c"}], **spec))
     cluster.world.run_for(12)
 
 

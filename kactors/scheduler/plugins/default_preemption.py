@@ -20,6 +20,7 @@ from kactors.scheduler.framework.cluster_event import (
     PluginEvent,
 )
 from kactors.scheduler.framework.cycle_state import CycleState, Handle
+from kactors.scheduler.framework.framework import Framework
 from kactors.scheduler.framework.plugin import (
     Code,
     NodeStatuses,
@@ -292,6 +293,12 @@ class DefaultPreemption(PreEnqueuePlugin, PostFilterPlugin):
 _NOTHING: Final = (-1, NO_VICTIMS)
 
 
+def preemption_of(framework: Framework) -> DefaultPreemption | None:
+    """Return the plugin that preempts, unless a profile has disabled it at PostFilter."""
+    plugins = framework.plugins.post_filter
+    return next((plugin for plugin in plugins if isinstance(plugin, DefaultPreemption)), None)
+
+
 def _no_candidates(nodes: int, failures: Mapping[str, int]) -> PostFilterResult:
     """Return the result if preemption helps on no node, with the number of nodes by reason."""
     if errors := sorted(reason for reason in failures if reason.startswith(_NO_VICTIM_NEEDED)):
@@ -347,10 +354,12 @@ class Preemptions:
         """Remove a pod whose victims are gone; no error if it is unknown."""
         self._victims.pop(uid, None)
 
-    def spare(self, victim: str) -> None:
-        """Stop waiting for a victim that goes back to the queue, and may get another node."""
-        for uid, victims in self._victims.items():
-            self._victims[uid] = tuple(other for other in victims if other != victim)
+    def spare(self, victim: str) -> list[str]:
+        """Stop waiting for a victim that goes back to the queue; return who waits for no other."""
+        waiting = [uid for uid, victims in self._victims.items() if victim in victims]
+        for uid in waiting:
+            self._victims[uid] = tuple(other for other in self._victims[uid] if other != victim)
+        return [uid for uid in waiting if not self.goes_on(uid)]
 
     def goes_on(self, uid: str) -> bool:
         """Return whether a victim of this pod still exists and is not terminating."""

@@ -214,6 +214,12 @@ class SchedulingQueue:
                 moved += queued.pod.uid not in self._waiting
         return moved
 
+    def activate(self, uid: str) -> None:
+        """Let a pod be tried without an event or a backoff."""
+        queued = self._waiting.remove(uid) or self._backoff.remove(uid)
+        if queued is not None:
+            self._move_to_active(queued)
+
     def back_off(self, uid: str, now_ns: int) -> None:
         """Move a pod to the backoff queue after an error.
 
