@@ -93,14 +93,15 @@ class Settings:
         wanted = [GangScheduling.name] * gangs + [plugin.name for plugin in self.plugins]
         enabled = {choice.name for choice in profile.multi_point}
         added = [PluginChoice(name) for name in dict.fromkeys(wanted) if name not in enabled]
-        points = {name: self._at_point(name, point) for name, point in profile.points.items()}
+        points = {name: self._at_point(name, profile) for name in profile.points}
         return attrs.evolve(profile, multi_point=(*profile.multi_point, *added), points=points)
 
-    def _at_point(self, name: str, point: PointChoice) -> PointChoice:
+    def _at_point(self, name: str, profile: Profile) -> PointChoice:
         """Keep the additional plugins at an extension point that disables ``*``."""
+        point = profile.points[name]
         named = point.disabled | {choice.name for choice in point.enabled}
         kept = [
-            PluginChoice(plugin.name)
+            PluginChoice(plugin.name, profile.weights().get(plugin.name, 0))
             for plugin in dict.fromkeys(self.plugins)
             if "*" in named
             and plugin.name not in named

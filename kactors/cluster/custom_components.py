@@ -77,7 +77,7 @@ def scheduler_with(
     profiles = tuple(
         attrs.evolve(
             profile,
-            multi_point=(*profile.multi_point, *choices),
+            multi_point=tuple({it.name: it for it in (*profile.multi_point, *choices)}.values()),
             plugin_args={**profile.plugin_args, **args},
         )
         for profile in config.profiles

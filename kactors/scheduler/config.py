@@ -13,7 +13,7 @@ from kactors import classes
 from kactors.api.features import MINOR
 from kactors.api.objects import Object
 from kactors.api.times import duration_or_none
-from kactors.scheduler.config_validation import check_configuration
+from kactors.scheduler.config_validation import API_VERSION, check_configuration
 from kactors.scheduler.errors import ConfigurationError
 from kactors.scheduler.extender import Extender
 
@@ -61,7 +61,7 @@ class PointChoice:
     """The plugins that a profile enables and disables at one extension point.
 
     Attributes:
-        enabled: these first, in this order.
+        enabled: in this order; those that MultiPoint has too come before its other plugins.
         disabled: the disabled plugins among those of MultiPoint; ``*`` for all.
     """
 
@@ -90,8 +90,9 @@ class Profile:
     def weights(self) -> dict[str, int]:
         """Return the weights of the score plugins, if they are not the default."""
         named = self.points.get("score", PointChoice()).enabled
-        choices = (*self.multi_point, *named)
-        return {choice.name: choice.weight for choice in choices if choice.weight}
+        # The first mention counts, even if it has no weight.
+        first = {choice.name: choice.weight for choice in reversed((*named, *self.multi_point))}
+        return {name: weight for name, weight in first.items() if weight}
 
 
 @classes.frozen(kw_only=True)
@@ -134,10 +135,15 @@ class SchedulerConfig:
     def from_object(cls, config: Object) -> "SchedulerConfig":
         """Read a ``KubeSchedulerConfiguration`` of ``kubescheduler.config.k8s.io/v1``.
 
+        It may be inside a ConfigMap, or in a List.
+
         Raises:
             ConfigurationError: the kind or version is wrong, or a setting is not supported.
         """
-        wanted = ("kubescheduler.config.k8s.io/v1", "KubeSchedulerConfiguration")
+        from kactors.scheduler.config_documents import KIND, configuration_in
+
+        config = configuration_in([config]) or config
+        wanted = (API_VERSION, KIND)
         actual = (config.get("apiVersion"), config.get("kind"))
         if actual != wanted:
             raise ConfigurationError(f"a configuration was {actual}: use {wanted}")
@@ -179,10 +185,11 @@ def _parse_extender(extender: Object) -> Extender:
 def _parse_profile(profile: Object) -> Profile:
     plugins = profile.get("plugins") or {}
     multi = _parse_extension_point(plugins.get("multiPoint") or {})
-    own = {choice.name: choice for choice in multi.enabled}
+    own = dict(enumerate(multi.enabled))
+    places = {choice.name: place for place, choice in own.items()}
     # A default plugin that is named again keeps its place and takes the new weight.
     inherited = tuple(
-        own.pop(choice.name, choice)
+        own.pop(places.get(choice.name, -1), choice)
         for choice in DEFAULT_PLUGINS
         if not multi.disabled & {choice.name, "*"}
     )

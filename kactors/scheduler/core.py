@@ -332,6 +332,6 @@ def _ignoring(profile: Profile, resources: Sequence[str]) -> Profile:
     if not resources:
         return profile
     args = profile.plugin_args.get("NodeResourcesFit") or {}
-    more = [*(args.get("ignoredResources") or ()), *resources]
-    fit = {"NodeResourcesFit": {**args, "ignoredResources": more}}
+    # As in upstream's ``buildExtenders``, they replace those of the profile.
+    fit = {"NodeResourcesFit": {**args, "ignoredResources": list(resources)}}
     return attrs.evolve(profile, plugin_args={**profile.plugin_args, **fit})

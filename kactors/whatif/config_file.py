@@ -5,6 +5,8 @@ from pathlib import Path
 
 from kactors.errors import KactorsError
 from kactors.scheduler.config import SchedulerConfig
+from kactors.scheduler.config_documents import NONE_FOUND, configuration_in
+from kactors.scheduler.config_validation import ignored_parts
 from kactors.wire.documents import MalformedDocument, read_documents
 
 
@@ -23,16 +25,16 @@ def read_config(
     if file is None:
         return None
     try:
-        documents = [
-            document.value for document in read_documents(file.read_bytes()) if document.value
-        ]
-        if len(documents) != 1 or not isinstance(documents[0], dict):
-            raise BadConfig("write one KubeSchedulerConfiguration in this file")
-        config = SchedulerConfig.from_object(documents[0])
+        found = configuration_in(document.value for document in read_documents(file.read_bytes()))
+        if found is None:
+            raise BadConfig(NONE_FOUND)
+        config = SchedulerConfig.from_object(found)
     except MalformedDocument as problem:
         raise BadConfig(f"{file}:{problem.line}: {problem.problem}") from problem
     except KactorsError as problem:
         raise BadConfig(f"{file}: {problem}") from problem
+    if notes := [*ignored_parts(found)]:
+        show_notes(notes)
     if config.extenders:
         urls = ", ".join(extender.url_prefix for extender in config.extenders)
         show_notes([f"the scheduler's extenders are not called: {urls}"])

@@ -31,6 +31,11 @@ def constraint(**fields: Any) -> Object:
     return {"defaultingType": "List", "defaultConstraints": [made]}
 
 
+WITHOUT_FIT = {"plugins": {"multiPoint": {"disabled": [{"name": "NodeResourcesFit"}]}}}
+IGNORING = {
+    "urlPrefix": "http://a",
+    "managedResources": [{"name": "a/b", "ignoredByScheduler": True}],
+}
 CONFIGURATIONS: list[tuple[Object, str]] = [
     ({"podMaxBackoffSeconds": "20"}, "podMaxBackoffSeconds is '20': write an integer"),
     ({"podInitialBackoffSeconds": True}, "podInitialBackoffSeconds is True"),
@@ -48,15 +53,28 @@ CONFIGURATIONS: list[tuple[Object, str]] = [
         {"profiles": [{"plugins": {"score": {"enabled": [{"name": "A", "weight": "9"}]}}}]},
         "weight is '9'",
     ),
+    ({"profiles": [{"schedulerName": "a"}, {}]}, "profiles[1].schedulerName: Required value"),
+    ({"profiles": [{"schedulerName": ""}]}, "profiles[0].schedulerName: Required value"),
     (
-        {"profiles": [{"plugins": {"score": {"enabled": [{"name": "A", "weight": -9}]}}}]},
-        "must not be negative",
+        {"profiles": [{}, {"plugins": {"queueSort": {"enabled": [{"name": "PrioritySort"}]}}}]},
+        "must be the same for all profiles",
     ),
+    ({"profiles": [WITHOUT_FIT], "extenders": [IGNORING]}, "needs NodeResourcesFit"),
+    ({"extenders": [{**IGNORING, "managedResources": [{"name": "cpu"}]}]}, "invalid extended"),
+    (
+        {
+            "profiles": [
+                {"pluginConfig": [{"name": "NodeResourcesFit", "args": {"scoringStrategy": {}}}]}
+            ]
+        },
+        'type: Unsupported value: ""',
+    ),
+    ({"clientConnection": {"burst": -1}}, "must be non-negative"),
+    ({"leaderElection": {"retryPeriod": "-1s"}}, "must be greater than zero"),
+    ({"leaderElection": {"leaseDuration": "10s"}}, "must be greater than renewDeadline"),
+    ({"leaderElection": {"resourceLock": "endpoints"}}, 'Unsupported value: "endpoints"'),
     ({"profiles": [{"pluginConfig": [{"name": "A"}, {"name": "A"}]}]}, "a second one for A"),
-    (
-        {"profiles": [{"pluginConfig": [{"name": "NodePorts", "args": {"a": 1}}]}]},
-        "NodePorts takes no arguments",
-    ),
+    ({"profiles": [{"pluginConfig": [{"name": "EBSLimits"}]}]}, "was removed"),
     (
         {"profiles": [{"pluginConfig": [{"name": "NodeAffinity", "args": {"a": 1}}]}]},
         'unknown field "profiles[0].pluginConfig[0].args.a"',
@@ -95,11 +113,7 @@ ARGUMENTS: list[tuple[str, Object, str]] = [
     ("InterPodAffinity", {"hardPodAffinityWeight": 101}, "not in valid range [0-100]"),
     ("InterPodAffinity", {"hardPodAffinityWeight": "5"}, "hardPodAffinityWeight is '5'"),
     ("InterPodAffinity", {"ignorePreferredTermsOfExistingPods": 1}, "write true or false"),
-    (
-        "NodeAffinity",
-        {"addedAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {}}},
-        "must have at least one node selector term",
-    ),
+    ("NodeAffinity", {"addedAffinity": {"nodeAffinity": {}}}, "unknown field"),
     (
         "NodeAffinity",
         {
@@ -142,7 +156,8 @@ ARGUMENTS: list[tuple[str, Object, str]] = [
     ("VolumeBinding", {"bindTimeoutSeconds": -1}, "should not be a negative value"),
     ("DynamicResources", {"filterTimeout": "-1s"}, "must be zero or positive"),
     ("DynamicResources", {"filterTimeout": "soon"}, "write a duration"),
-    ("NodeName", {"a": 1}, "takes no arguments"),
+    ("NodeResourcesFit", {"kind": "NodeResourcesFit"}, '"NodeResourcesFitArgs"'),
+    ("VolumeBinding", {"apiVersion": "kubescheduler.config.k8s.io/v1beta3"}, "Unsupported value"),
 ]
 
 
@@ -162,6 +177,8 @@ def test_arguments_that_are_refused(plugin: str, args: Object, message: str) -> 
         ("PodTopologySpread", constraint()),
         ("DefaultPreemption", {"minCandidateNodesPercentage": 0}),
         ("DynamicResources", {"filterTimeout": "1m30s"}),
+        ("NodeAffinity", {"addedAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {}}}),
+        ("NodeName", {"a": 1}),
         ("Mine", {"anything": "goes"}),
     ],
 )
@@ -176,6 +193,19 @@ def test_arguments_given_in_a_program() -> None:
 
     with pytest.raises(ConfigurationError, match="not in valid range"):
         SchedulerCore(SchedulerConfig(profiles=(profile,)))
+
+
+def test_the_ignored_resources_of_extenders_replace_those_of_a_profile() -> None:
+    profile = {
+        "pluginConfig": [{"name": "NodeResourcesFit", "args": {"ignoredResources": ["c/d"]}}]
+    }
+    config = SchedulerConfig.from_object(
+        {**VERSION, "profiles": [profile], "extenders": [IGNORING]}
+    )
+
+    fit: Any = SchedulerCore(config).frameworks["default-scheduler"].plugins.get("NodeResourcesFit")
+
+    assert fit.ignored == {"a/b"}
 
 
 def test_every_fault_is_named() -> None:

@@ -15,8 +15,8 @@ import attrs
 
 from kactors.api.meta import get_condition
 from kactors.api.objects import Object
-from kactors.bench.errors import BenchError
-from kactors.bench.workloads.document import read_document
+from kactors.bench.errors import BenchError, BrokenConfig
+from kactors.bench.workloads.config import find_scheduler_config
 from kactors.programs.command import split_env
 
 DEFAULT_NAME: Final = "default-scheduler"
@@ -240,15 +240,13 @@ def _read_config(file: Path) -> Object | None:
     """Return a KubeSchedulerConfiguration; None if the file is something else."""
     if not file.is_file():
         raise BenchError(f"--scheduler: there is no configuration file {file}")
-    document = read_document(file)
-    value = document.value
-    if not isinstance(value, dict) or value.get("kind") != "KubeSchedulerConfiguration":
+    if (value := find_scheduler_config(file)) is None:
         return None
     profiles = value.get("profiles") or []
     if not isinstance(profiles, list) or not all(
         isinstance(part, dict) for part in (value.get("clientConnection") or {}, *profiles)
     ):
-        raise document.broken("clientConnection and each of the profiles must be mappings")
+        raise BrokenConfig(file, 1, "clientConnection and each of the profiles must be mappings")
     return value
 
 

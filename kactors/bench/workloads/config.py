@@ -10,8 +10,9 @@ from typing import Final
 import attrs
 
 from kactors.api.labels import LabelSelector
-from kactors.api.objects import field
-from kactors.bench.workloads.document import Part, read_document
+from kactors.api.objects import Object, field
+from kactors.bench.errors import BrokenConfig
+from kactors.bench.workloads.document import Part, read_document, read_parts
 from kactors.bench.workloads.gates import ignored_input, open_gates
 from kactors.bench.workloads.operations import (
     CreatePods,
@@ -29,6 +30,8 @@ from kactors.bench.workloads.workload_warnings import (
     warnings_of_operations,
 )
 from kactors.scheduler.config import SchedulerConfig
+from kactors.scheduler.config_documents import NONE_FOUND, configuration_in
+from kactors.scheduler.config_validation import ignored_parts
 from kactors.scheduler.errors import SchedulerError
 
 
@@ -320,25 +323,36 @@ def _scheduler_file(case: Part) -> Path | None:
     raise part.broken(f"there is no file {part.value!r}: it was looked for in {folder}")
 
 
-def read_scheduler_config(file: Path) -> SchedulerConfig:
-    """Parse a ``KubeSchedulerConfiguration``.
+def find_scheduler_config(file: Path) -> Object | None:
+    """Return the ``KubeSchedulerConfiguration`` of a file or its ConfigMaps, if there is one.
 
     Raises:
-        BrokenConfig: the configuration is invalid.
+        BrokenConfig: the file is malformed, or has several.
     """
-    document = read_document(file)
-    if not isinstance(document.value, dict):
-        raise document.broken("this is not a KubeSchedulerConfiguration")
     try:
-        return SchedulerConfig.from_object(document.value)
+        return configuration_in(part.value for part in read_parts(file))
     except SchedulerError as problem:
-        raise document.broken(str(problem)) from problem
+        raise BrokenConfig(file, 1, str(problem)) from problem
+
+
+def read_scheduler_config(file: Path) -> SchedulerConfig:
+    """Parse the ``KubeSchedulerConfiguration`` of a file.
+
+    Raises:
+        BrokenConfig: there is none, or it is invalid.
+    """
+    if (config := find_scheduler_config(file)) is None:
+        raise BrokenConfig(file, 1, NONE_FOUND)
+    try:
+        return SchedulerConfig.from_object(config)
+    except SchedulerError as problem:
+        raise BrokenConfig(file, 1, str(problem)) from problem
 
 
 def ignored_settings(file: Path) -> tuple[str, ...]:
-    """Return a warning for each setting of a valid configuration that only limits an executable."""
-    config = read_document(file).value
-    return tuple(
+    """Return a warning for each setting of a valid configuration that our scheduler ignores."""
+    config = find_scheduler_config(file) or {}
+    return tuple(f"{file.name}: {note}" for note in ignored_parts(config)) + tuple(
         f"{'.'.join(path)} in {file.name} is ignored: it applies only to a --scheduler executable"
         for path in (("parallelism",), ("clientConnection", "qps"), ("clientConnection", "burst"))
         if field(config, *path)

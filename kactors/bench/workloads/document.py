@@ -6,6 +6,7 @@ fields are errors.
 
 from collections import defaultdict
 from collections.abc import Collection, Iterator
+from functools import partial
 from pathlib import Path as FilePath
 from typing import Any, Final, Self
 
@@ -126,6 +127,14 @@ def read_document(file: FilePath, text: str | None = None) -> Part:
     Raises:
         BrokenConfig: the file cannot be read, or is not valid YAML.
     """
+    documents = read_parts(file, text)
+    if len(documents) > 1:
+        raise documents[1].broken("a second document begins: write one in a file")
+    return documents[0] if documents else Part(file, None, (), {(): 1})
+
+
+def read_parts(file: FilePath, text: str | None = None) -> list[Part]:
+    """Return all documents of a file that are not empty; see `read_document`."""
     try:
         content = file.read_bytes() if text is None else text
         if advice := other_tool_advice(content):
@@ -135,11 +144,8 @@ def read_document(file: FilePath, text: str | None = None) -> Part:
         raise BrokenConfig(file, 1, f"cannot be read: {problem.strerror}") from problem
     except MalformedDocument as problem:
         raise BrokenConfig(file, problem.line, problem.problem) from problem
-    if len(documents) > 1:
-        raise BrokenConfig(file, documents[1].line, "a second document begins: write one in a file")
-    if not documents:
-        return Part(file, None, (), {(): 1})
     # JSON does not say where its values stand.
-    return Part(
-        file, documents[0].value, (), defaultdict(lambda: documents[0].line, documents[0].lines)
-    )
+    return [
+        Part(file, document.value, (), defaultdict(partial(int, document.line), document.lines))
+        for document in documents
+    ]

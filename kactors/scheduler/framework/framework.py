@@ -12,6 +12,7 @@ from kactors.scheduler.config import Profile
 from kactors.scheduler.effects import Effect
 from kactors.scheduler.errors import ConfigurationError, CycleError, UnknownPluginError
 from kactors.scheduler.framework.cycle_state import CycleState, Handle
+from kactors.scheduler.framework.expansion import check_weights, plugins_at, unprepared_plugins
 from kactors.scheduler.framework.plugin import (
     MAX_NODE_SCORE,
     BindPlugin,
@@ -63,6 +64,8 @@ class PluginTable:
 
     Attributes:
         score: the score plugins with their weights.
+        names: the names of the enabled plugins, by extension point.
+        unprepared: see `unprepared_plugins`.
     """
 
     def __init__(self, plugins: Mapping[str, Iterable[Plugin]], weights: Mapping[str, int]) -> None:
@@ -74,6 +77,8 @@ class PluginTable:
                 here.
         """
         at = {point: tuple(plugins.get(point, ())) for point in EXTENSION_POINTS}
+        self.names = {point: [plugin.name for plugin in at[point]] for point in at}
+        self.unprepared = unprepared_plugins(at)
         self.pre_enqueue = tuple(
             plugin for plugin in at["preEnqueue"] if isinstance(plugin, PreEnqueuePlugin)
         )
@@ -83,7 +88,11 @@ class PluginTable:
         self.pre_filter = tuple(
             plugin for plugin in at["preFilter"] if isinstance(plugin, PreFilterPlugin)
         )
-        self.filter = tuple(plugin for plugin in at["filter"] if isinstance(plugin, FilterPlugin))
+        self.filter = tuple(
+            self.unprepared.get(("filter", plugin.name), plugin)
+            for plugin in at["filter"]
+            if isinstance(plugin, FilterPlugin)
+        )
         self.post_filter = tuple(
             plugin for plugin in at["postFilter"] if isinstance(plugin, PostFilterPlugin)
         )
@@ -91,7 +100,7 @@ class PluginTable:
             plugin for plugin in at["preScore"] if isinstance(plugin, PreScorePlugin)
         )
         self.score = tuple(
-            (plugin, weights.get(plugin.name, 1))
+            (self.unprepared.get(("score", plugin.name), plugin), weights.get(plugin.name, 1))
             for plugin in at["score"]
             if isinstance(plugin, ScorePlugin)
         )
@@ -407,28 +416,11 @@ def build_framework(profile: Profile, registry: Registry, handle: Handle) -> Fra
             built[name] = registry[name](profile.plugin_args.get(name) or {}, handle)
         return built[name]
 
-    multi_point = [plugin(choice.name) for choice in profile.multi_point]
-    at_point: dict[str, list[Plugin]] = {}
-    for point, kind in EXTENSION_POINTS.items():
-        chosen = profile.points.get(point)
-        disabled = chosen.disabled if chosen else frozenset[str]()
-        named = [plugin(choice.name) for choice in (chosen.enabled if chosen else ())]
-        wrong = [plugin.name for plugin in named if not isinstance(plugin, kind)]
-        if wrong:
-            raise ConfigurationError(
-                f"{', '.join(wrong)} was enabled at {point}, it does not implement that: "
-                f"take it out of profile {profile.scheduler_name}"
-            )
-        implied = [
-            plugin
-            for plugin in multi_point
-            if isinstance(plugin, kind)
-            and plugin not in named
-            and plugin.name not in disabled
-            and "*" not in disabled
-        ]
-        # What is named for the point itself keeps its place; the others follow.
-        at_point[point] = [*named, *implied]
+    at_point = {
+        point: plugins_at(point, kind, profile, plugin, handle.minor)
+        for point, kind in EXTENSION_POINTS.items()
+    }
+    check_weights(profile, plugin)
     # Upstream refuses two, but a plugin that is added to the default ones can only mean to sort.
     sorters = [plugin for plugin in at_point["queueSort"] if plugin.name != "PrioritySort"]
     if len(sorters) > 1:

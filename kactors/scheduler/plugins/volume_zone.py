@@ -105,8 +105,11 @@ class VolumeZone(PreFilterPlugin, FilterPlugin):
         volume = view.get("PersistentVolume", "", volume_name)
         return volume or _unresolvable_status(f'persistentvolume "{volume_name}" not found')
 
-    def filter(self, state: CycleState, _pod: PodInfo, node: NodeInfo, /) -> Status | None:
+    def filter(self, state: CycleState, pod: PodInfo, node: NodeInfo, /) -> Status | None:
         """Reject the node if its zone or region differs; accept it if it has no such labels."""
+        # A profile may have disabled the PreFilter.
+        if self.name not in state.written and (status := self.pre_filter(state, pod, ())):
+            return None if status is _SKIP else status
         labels = node.known.labels
         if not any(key in labels for key in TOPOLOGY_LABELS):
             return None

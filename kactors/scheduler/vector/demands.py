@@ -171,6 +171,8 @@ class Demands:
             answer: NodeRestriction | Status | None = plugin.pre_filter(state, pod, self._nodes)
             if answer is None:
                 assert isinstance(plugin, FilterPlugin), "all of them are"
+                if plugin not in framework.plugins.filter:
+                    return None
                 if _lacks_vector_form(plugin, framework.handle.view, state, pod):
                     return None
                 answers = self._plugin_answers(framework, state, pod, plugin, topology, columns)

@@ -5,7 +5,7 @@ from typing import TypeVar
 
 import attrs
 
-from kactors.scheduler.framework.framework import Framework
+from kactors.scheduler.framework.framework import Framework, PluginTable
 from kactors.scheduler.framework.plugin import FilterPlugin, Plugin, PreFilterPlugin
 from kactors.scheduler.plugins.balanced_allocation import NodeResourcesBalancedAllocation
 from kactors.scheduler.plugins.dynamic_resources import DynamicResources
@@ -92,7 +92,7 @@ class VectorProfile:
 
     @classmethod
     def of(cls, framework: Framework) -> "VectorProfile | None":
-        """Return the vector form of a profile; None if a plugin is derived from a built-in one."""
+        """Return the vector form of a profile; None if it alters a built-in plugin."""
         table = framework.plugins
         involved: list[Plugin] = [
             *table.filter,
@@ -101,6 +101,8 @@ class VectorProfile:
             *(plugin for plugin, _ in table.score),
         ]
         if any(_is_users(plugin) and isinstance(plugin, _KNOWN) for plugin in involved):
+            return None
+        if _is_partial(table):
             return None
         built_in = [plugin for plugin in table.filter if not _is_users(plugin)]
 
@@ -154,6 +156,16 @@ class VectorProfile:
 
 def _is_users(plugin: Plugin) -> bool:
     return type(plugin) not in _KNOWN
+
+
+def _is_partial(table: PluginTable) -> bool:
+    """Return whether a plugin lacks an extension point that its vector form takes for granted."""
+    names = table.names
+    return (
+        bool(table.unprepared)
+        or any(kind.name in {*names["filter"]} - {*names["preFilter"]} for kind in DEMANDING)
+        or NodeResourcesBalancedAllocation.name in {*names["score"]} - {*names["preScore"]}
+    )
 
 
 def _is_ordered(filters: Sequence[FilterPlugin]) -> bool:

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kactors.scheduler.config import PointChoice, Profile
+from kactors.scheduler.config import PluginChoice, PointChoice, Profile
 from kactors.scheduler.node_info import NodeFacts
 from kactors.scheduler.pod_info import PodInfo
 from kactors.scheduler.vector.signature import Signature
@@ -82,6 +82,16 @@ PROFILES = {
             "filter": PointChoice(disabled=frozenset({"InterPodAffinity", "NodePorts"})),
         }
     ),
+    "a negative weight and another order": Profile(
+        points={
+            "score": PointChoice(
+                enabled=(PluginChoice("NodeAffinity", 3), PluginChoice("NodeResourcesFit", -3))
+            ),
+            "filter": PointChoice(enabled=(PluginChoice("NodeResourcesFit"),)),
+            "preFilter": PointChoice(disabled=frozenset({"NodeAffinity"})),
+            "preScore": PointChoice(disabled=frozenset({"NodeAffinity", "DynamicResources"})),
+        }
+    ),
     "no scores": Profile(points={"score": PointChoice(disabled=frozenset("*"))}),
 }
 
@@ -98,6 +108,16 @@ def test_storms_under_other_profiles(seed: int, name: str) -> None:
 
     assert twins.placed
     assert twins.vector.counted["vector"]
+
+
+def test_filters_for_volumes_can_be_disabled_without_their_pre_filters() -> None:
+    disabled = PointChoice(disabled=frozenset({"VolumeBinding", "VolumeZone"}))
+    twins = Twins(0, nodes=10, profile=Profile(points={"filter": disabled}), storage=True)
+
+    for _ in range(40):
+        twins.step("schedule")
+
+    assert twins.placed
 
 
 def test_amounts_that_are_too_large() -> None:

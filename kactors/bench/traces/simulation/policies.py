@@ -116,7 +116,8 @@ class Policy:
             args[_FIT] = {**args.get(_FIT, {}), "scoringStrategy": strategy}
             score = points.get("score", PointChoice())
             if all(choice.name != _FIT for choice in score.enabled):
-                points["score"] = attrs.evolve(score, enabled=(*score.enabled, PluginChoice(_FIT)))
+                fit = PluginChoice(_FIT, profile.weights().get(_FIT, 0))
+                points["score"] = attrs.evolve(score, enabled=(*score.enabled, fit))
         return attrs.evolve(profile, plugin_args=args, points=points)
 
 
@@ -133,7 +134,8 @@ def parts_without_effect(policy: Policy, trace: Trace, totals: Overview) -> Iter
     if len(frameworks) > 1:
         yield f"only the profile {used.name} is used, unless a pod names another one"
     args = next(dict(it.plugin_args) for it in config.profiles if it.scheduler_name == used.name)
-    scoring = {plugin.name for plugin, _ in used.plugins.score}
+    scoring = used.plugins.names["score"]
+    yield from (plugin.problem for plugin in used.plugins.unprepared.values())
     for name in dict.fromkeys((*args, *(plugin.name for plugin in policy.settings.plugins))):
         if used.plugins.get(name) is None:
             yield f"{name} has no effect, because it is not enabled at any extension point"

@@ -1,0 +1,113 @@
+"""Which plugins run at each extension point; the values are those of a real kube-scheduler."""
+
+import attrs
+import pytest
+
+from kactors.scheduler.config import SchedulerConfig
+from kactors.scheduler.core import SchedulerCore
+from kactors.scheduler.effects import EvictPod
+from kactors.scheduler.errors import ConfigurationError
+from tests.scheduler.making import ZONE, node, pod
+from tests.scheduler.test_config import VERSION
+from tests.scheduler.test_gangs import group, member
+
+
+def choices(text):
+    """Read ``A B=5 -C``: A and B are enabled, B with a weight, and C is disabled."""
+    point = {"enabled": [], "disabled": []}
+    for name, _, weight in (word.partition("=") for word in text.split()):
+        choice = {"name": name.removeprefix("-"), "weight": int(weight or 0)}
+        point["disabled" if name.startswith("-") else "enabled"].append(choice)
+    return point
+
+
+def core(minor=37, *, vector=False, **points):
+    plugins = {name: choices(text) for name, text in points.items()}
+    config = SchedulerConfig.from_object({**VERSION, "profiles": [{"plugins": plugins}]})
+    return SchedulerCore(attrs.evolve(config, minor=minor), vector=vector)
+
+
+def table(**points):
+    return core(**points).frameworks["default-scheduler"].plugins
+
+
+@pytest.mark.parametrize(
+    ("point", "name"),
+    [
+        ("preFilter", "NodeResourcesFit"),
+        ("preScore", "NodeResourcesFit"),
+        ("preFilter", "TaintToleration"),
+        ("permit", "GangScheduling"),
+    ],
+)
+def test_a_plugin_can_be_enabled_where_only_upstreams_has_work(point, name):
+    assert table(**{point: name}).names[point][0] == name
+
+
+@pytest.mark.parametrize(
+    ("points", "message"),
+    [
+        ({"preFilter": "ImageLocality"}, "does not implement"),
+        ({"preFilter": "TaintToleration", "minor": 36}, "does not implement"),
+        ({"preScore": "DynamicResources"}, "does not implement"),
+        ({"score": "ImageLocality ImageLocality=2"}, "twice at score"),
+        ({"score": "ImageLocality=-1"}, "must not be negative"),
+        ({"multiPoint": "NodeName NodeName"}, "twice at multiPoint"),
+    ],
+)
+def test_choices_of_plugins_that_are_refused(points, message):
+    with pytest.raises(ConfigurationError, match=message):
+        core(**points)
+
+
+@pytest.mark.parametrize(
+    ("score", "expected"),
+    [
+        ("", "TaintToleration=3 NodeAffinity=2"),
+        ("NodeAffinity", "NodeAffinity=1 TaintToleration=3"),
+        ("TaintToleration NodeAffinity=-2", "TaintToleration=1 NodeAffinity=-2"),
+        ("ImageLocality=5 NodeAffinity=4", "NodeAffinity=4 TaintToleration=3 ImageLocality=5"),
+        ("-TaintToleration TaintToleration=4", "NodeAffinity=2 TaintToleration=4"),
+        ("-* ImageLocality NodeAffinity", "ImageLocality=1 NodeAffinity=1"),
+    ],
+)
+def test_the_order_and_the_weights_of_plugins(score, expected):
+    common = "-* PrioritySort DefaultBinder TaintToleration=3 NodeAffinity=2"
+
+    scorers = table(multiPoint=common, score=score).score
+
+    assert " ".join(f"{plugin.name}={weight}" for plugin, weight in scorers) == expected
+
+
+@pytest.mark.parametrize("vector", [False, True])
+@pytest.mark.parametrize(
+    ("points", "failing"),
+    [
+        ({"preFilter": "-NodeResourcesFit"}, "NodeResourcesFit fails at filter"),
+        ({"preFilter": "-*"}, "NodePorts fails at filter"),
+        ({"preScore": "-*"}, "TaintToleration fails at score"),
+        ({"preFilter": "-NodeAffinity -VolumeZone -NodeVolumeLimits"}, None),
+        ({"preScore": "-NodeAffinity -NodeResourcesFit -NodeResourcesBalancedAllocation"}, None),
+        ({"preScore": "-*", "score": "-* NodeResourcesFit"}, None),
+    ],
+)
+def test_some_plugins_fail_without_their_earlier_extension_point(points, failing, vector):
+    scheduler = core(vector=vector, **points)
+    for name in "ab":
+        scheduler.node_changed(None, node(name, labels={ZONE: name}), 0)
+    scheduler.pod_changed(None, pod("p"), 0)
+
+    attempt = scheduler.schedule_one(0)
+
+    assert (None if attempt.binding else attempt.effects[-1].message.split(",")[0]) == failing
+
+
+@pytest.mark.parametrize(("post_filter", "evicts"), [("", True), ("-DefaultPreemption", False)])
+def test_a_gang_preempts_only_if_that_is_enabled_at_post_filter(post_filter, evicts):
+    scheduler = core(multiPoint="GangScheduling", postFilter=post_filter)
+    scheduler.node_changed(None, node("n", cpu="1"), 0)
+    scheduler.pod_changed(None, pod("low", cpu="1", node_name="n"), 0)
+    scheduler.object_changed("PodGroup", None, group("g", 1))
+    scheduler.pod_changed(None, member("high", priority=1), 0)
+
+    assert (EvictPod in map(type, scheduler.schedule_one(0).effects)) is evicts
