@@ -158,6 +158,7 @@ class Replay:
             elif isinstance(effect, PatchPodStatus):
                 if effect.reason:
                     self._reasons[effect.pod.uid] = effect.message
+                    self._player.rejected(effect.pod.uid, effect.message)
                 if effect.reason == "SchedulerError" and effect.pod.uid == pod.uid:
                     self.meter.problem(f"{pod.key}: {effect.message}")
                     may_wait = False

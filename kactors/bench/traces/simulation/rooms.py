@@ -1,0 +1,160 @@
+"""Counts the room that nodes have for waiting pods, which is much cheaper than an attempt."""
+
+import sys
+from bisect import bisect_left
+from collections import Counter
+from collections.abc import Sequence
+from math import inf
+from typing import Final, Self
+
+import attrs
+
+from kactors.bench.traces.gpu_sharing import GPU_MILLI, WHOLE, GpuShare
+from kactors.bench.traces.simulation.size_tree import Size
+from kactors.scheduler.framework.cycle_state import CycleState
+from kactors.scheduler.framework.framework import Framework
+from kactors.scheduler.node_info import NodeInfo
+from kactors.scheduler.plugins.default_preemption import preemption_of
+from kactors.scheduler.pod_info import PodInfo
+
+#: Filters whose answer for a node does not depend on a pod's requests, or on other nodes.
+SIZELESS_FILTERS: Final = frozenset(
+    {"NodeAffinity", "NodePorts", "NodeUnschedulable", "TaintToleration"}
+)
+#: Counting the room of so many nodes costs about as much as an attempt for one pod.
+_NODES_PER_ATTEMPT: Final = 50
+_STORAGE: Final = "ephemeral-storage"
+
+#: What a node has left: pods, the resources of a `Kind`, and the thousandths of each shared GPU.
+_Room = tuple[int, tuple[int, ...], tuple[int, ...]]
+
+
+@attrs.frozen(cache_hash=True)
+class Kind:
+    """Pods, or gangs, that differ only in their size.
+
+    Attributes:
+        constraints: all that `SIZELESS_FILTERS` read of a single pod; None for gangs.
+        sample: one of the pods.
+    """
+
+    framework: Framework
+    resources: tuple[str, ...]
+    preempts: bool
+    constraints: object
+    sample: PodInfo = attrs.field(eq=False)
+
+    @classmethod
+    def of(cls, pods: Sequence[PodInfo], framework: Framework) -> Self:
+        """Return the kind of a pod, or of the pods of a gang."""
+        needs = pods[0].needs
+        constraints = (needs.required_nodes, repr(needs.tolerations), needs.host_ports)
+        return cls(
+            framework,
+            ("cpu", "memory", _STORAGE, *needs.requests.scalars),
+            preemption_of(framework) is not None and any(pod.needs.preempts for pod in pods),
+            constraints if len(pods) == 1 else None,
+            pods[0],
+        )
+
+    def size_of(self, pods: Sequence[PodInfo], minimum: int) -> Size:
+        """Return the negated priority, how many pods must fit, and what each requests at least."""
+        variants = dict.fromkeys(pod.needs for pod in pods)
+        return (
+            -max(needs.priority for needs in variants),
+            min(minimum, len(pods)),
+            *(min(needs.requests.get(name) for needs in variants) for name in self.resources),
+        )
+
+
+class Rooms:
+    """The room for one kind of pods, as long as the cluster does not change.
+
+    Args:
+        freed: the nodes that may have more room than at the last attempt.
+    """
+
+    def __init__(self, kind: Kind, freed: Sequence[NodeInfo] = ()) -> None:
+        self._kind = kind
+        self._freed = freed
+        self._handle = handle = kind.framework.handle
+        self._lowest = min(handle.cache.priorities, default=inf) if kind.preempts else inf
+        nominated = (
+            pod for node in handle.nominator.highest for pod in handle.nominator.pods_of(node)
+        )
+        # The room is the same for all priorities between two of these.
+        self._priorities = sorted((*handle.cache.priorities, *(pod.priority for pod in nominated)))
+        self._known: dict[tuple[bool, int], Counter[_Room]] = {}
+
+    def may_fit(self, size: Size) -> bool:
+        """Return False if an attempt must fail again."""
+        return self._suffice(self._freed, size, 1) and self.may_fit_together(size)
+
+    def may_fit_together(self, size: Size) -> bool:
+        """Return False if the whole cluster lacks room for a gang."""
+        if (minimum := size[1]) <= 1:
+            return True
+        nodes = self._handle.snapshot.nodes
+        return len(nodes) > _NODES_PER_ATTEMPT * minimum or self._suffice(nodes, size, minimum)
+
+    def _suffice(self, nodes: Sequence[NodeInfo], size: Size, count: int) -> bool:
+        """Return whether some nodes have room for a number of equal pods."""
+        priority, requests = -size[0], size[2:]
+        key = (nodes is self._freed, bisect_left(self._priorities, priority))
+        if key not in self._known:
+            self._known[key] = Counter(self._room(node, priority) for node in nodes)
+        for (pods, amounts, gpus), alike in self._known[key].items():
+            slots = pods
+            for left, wanted in zip(amounts, requests, strict=True):
+                if wanted and left < slots * wanted:
+                    slots = left // wanted
+            if gpus and slots > 0:
+                slots = min(slots, _shares(gpus, requests[self._kind.resources.index(GPU_MILLI)]))
+            if slots > 0 and (count := count - slots * alike) <= 0:
+                return True
+        return False
+
+    def _room(self, node: NodeInfo, priority: int) -> _Room:
+        """Return what a node has left for a pod of some priority, without its possible victims."""
+        kind, there, has_victims = self._kind, node.known.allocatable, priority > self._lowest
+        # Even a failed attempt of a gang or a preemptor draws random numbers, so only totals count
+        # for them. To leave out more attempts would change the schedule that a seed gives.
+        only_totals = kind.constraints is None or has_victims
+        if not only_totals and node.name in self._handle.nominator.highest:
+            node = node.clone()
+            for pod in self._handle.nominator.pods_of(node.name):
+                if pod.priority >= priority:
+                    node.add(pod)
+        slots = there.pods - len(node.pods)
+        amounts = [
+            there.cpu_milli - node.cpu_milli,
+            there.memory_bytes - node.memory_bytes,
+            there.ephemeral_bytes - node.ephemeral_bytes,
+        ]
+        for name in kind.resources[3:]:
+            amounts += [there.scalars.get(name, 0) - node.scalars.get(name, 0)]
+        if has_victims:
+            lower = [pod.needs for pod in node.pods.values() if pod.needs.priority < priority]
+            slots += len(lower)
+            for needs in lower:
+                amounts[0] += needs.requests.cpu_milli
+                amounts[1] += needs.requests.memory_bytes
+            for index, name in enumerate(kind.resources[3:], 3):
+                amounts[index] += sum(needs.requests.scalars.get(name, 0) for needs in lower)
+        if only_totals:
+            amounts[kind.resources.index(_STORAGE)] = sys.maxsize
+            return slots, tuple(amounts), ()
+        gpus, state = (), CycleState()
+        for plugin in kind.framework.plugins.filter:
+            if plugin.name in SIZELESS_FILTERS and plugin.filter(state, kind.sample, node):
+                slots = 0
+            elif GPU_MILLI in kind.resources and isinstance(plugin, GpuShare):
+                gpus = plugin.free_gpus(node).tolist()
+        return slots, tuple(amounts), tuple(gpus)
+
+
+def _shares(gpus: Sequence[int], wanted: int) -> int:
+    """Return for how many equal requests the single GPUs of a node have room."""
+    if wanted < WHOLE:
+        return sum(free // wanted for free in gpus)
+    return gpus.count(WHOLE) * WHOLE // wanted
