@@ -23,12 +23,12 @@ _MARKS_PER_LINE: Final = 5
 _STEPS_MAX: Final = 7
 #: Errors of rounding must not add or drop a tick.
 _SLACK: Final = 1e-9
-_LEFT, _TOP, _RIGHT, _BOTTOM = 54, 28, 20, 42
+_LEFT, _TOP, _RIGHT, _BOTTOM = 64, 28, 20, 42
 _TIME_UNITS: Final = ((86400, "days"), (3600, "hours"), (60, "minutes"), (1, "s"), (1e-3, "ms"))
 
 CHART_STYLE: Final = (
     "".join(f".c{index} {{ stroke: var(--{color}); }}\n" for index, color in enumerate(_COLORS))
-    + """.chart { max-width: 100%; break-inside: avoid; font-size: 13px; }
+    + """.chart { max-width: 100%; overflow: visible; break-inside: avoid; font-size: 13px; }
 .chart text { fill: var(--ink); } .chart .label { font-weight: 600; }
 .grid { stroke: var(--rule); } .axes { fill: none; stroke: var(--ink); }
 .marks { fill: var(--page); stroke-width: 1.4; } .faint { opacity: .25; stroke-width: .8; }
@@ -98,7 +98,7 @@ def line_key(number: int, text: str) -> str:
     return tag("span", tag("svg", sample, width=44, height=14) + escape(text), class_="key")
 
 
-def line_chart(lines: Sequence[Line], x: Axis, y: Axis, width: int = 340, height: int = 220) -> str:
+def line_chart(lines: Sequence[Line], x: Axis, y: Axis, width: int = 520, height: int = 220) -> str:
     """Return a chart as SVG; lines are cut off where they leave the axes."""
     wide, tall = width - _LEFT - _RIGHT, height - _TOP - _BOTTOM
     y = y.rounded()
@@ -115,10 +115,12 @@ def line_chart(lines: Sequence[Line], x: Axis, y: Axis, width: int = 340, height
         parts += [path(f"M{_LEFT - 4} {top:.1f}h{wide + 4}", "grid")]
         parts += [_text(text, _LEFT - 7, top + 4, "end")]
     parts.append(path(f"M{_LEFT} {_TOP}v{tall}h{wide}", "axes"))
-    # The inner drawing clips the lines, and leaves room for marks at its top and its bottom.
+    # The inner drawing clips the lines, and leaves room for marks on the edges that none crosses.
+    above = 0 if any(value > y.high * 1.001 for line in lines for _, value in line.points) else 6
     strokes = "".join(_strokes(lines, x, y, wide, tall))
-    box = {"width": wide, "height": tall + 12, "viewBox": f"0 -6 {wide} {tall + 12}"}
-    parts.append(tag("svg", strokes, title="", x=_LEFT, y=_TOP - 6, **box))
+    shown = above + tall + 6
+    box = {"width": wide, "height": shown, "viewBox": f"0 {-above} {wide} {shown}"}
+    parts.append(tag("svg", strokes, title="", x=_LEFT, y=_TOP - above, **box))
     whole = f"0 0 {width} {height}"
     return tag("svg", "".join(parts), class_="chart", width=width, viewBox=whole)
 

@@ -34,10 +34,11 @@ _STYLE: Final = (
     + CHART_STYLE
     + """h1 { overflow-wrap: anywhere; } main { min-width: 0; } h2 { width: auto; }
 section, table { break-inside: avoid; }
-.figures { display: flex; flex-wrap: wrap; gap: 4px 36px; align-items: flex-start; }
+.figures { display: flex; flex-wrap: wrap; gap: 14px 36px; align-items: flex-start; }
 .figures th.number { text-align: right; } .figures tbody th { font-weight: 400; }
 .figures thead th:first-child { font-weight: 600; text-transform: uppercase; }
-.legend { margin-top: 4px; } .legend .key { font-size: 13px; color: var(--ink); }
+.legend { margin-top: 4px; display: flex; flex-wrap: wrap; gap: 0 8px; }
+.legend .key { font-size: 13px; color: var(--ink); }
 """
 )
 _COUNTS: Final = {

@@ -1,4 +1,4 @@
-"""What pods wait for, according to the messages with which a scheduler rejects them."""
+"""The causes of waits, according to the messages with which a scheduler rejects pods."""
 
 import re
 from collections import Counter
