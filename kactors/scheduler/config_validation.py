@@ -321,7 +321,7 @@ def _configuration_faults(config: Object) -> Iterator[FieldError]:
         "clientConnection.", connection, "burst", 0, 2**31, "must be non-negative"
     )
     yield from _election_faults(config.get("leaderElection") or {})
-    profiles, extenders = config.get("profiles") or (), config.get("extenders") or ()
+    profiles, extenders = config.get("profiles") or [], config.get("extenders") or []
     ignores = any(
         resource.get("ignoredByScheduler")
         for extender in extenders
@@ -346,7 +346,7 @@ def _names(owner: Object, *path: str) -> list[str]:
 def _queue_sort(profile: Object) -> object:
     """Return what upstream compares of the profiles' ``queueSort``."""
     point = field(profile, "plugins", "queueSort") or {}
-    weights = [plugin.get("weight") or 0 for plugin in point.get("enabled") or ()]
+    weights = [plugin.get("weight") or 0 for plugin in field(point, "enabled") or ()]
     return _names(point, "enabled"), weights, _names(point, "disabled")
 
 

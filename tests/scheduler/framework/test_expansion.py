@@ -1,4 +1,4 @@
-"""Which plugins run at each extension point; the values are those of a real kube-scheduler."""
+"""The plugins of each extension point are those that a real kube-scheduler runs."""
 
 import attrs
 import pytest

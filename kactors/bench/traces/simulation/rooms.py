@@ -34,7 +34,7 @@ class Kind:
     """Pods, or gangs, that differ only in their size.
 
     Attributes:
-        constraints: all that `SIZELESS_FILTERS` read of a single pod; None for gangs.
+        constraints: all that `SIZELESS_FILTERS` read of a pod; None in a replay with gangs.
         sample: one of the pods.
     """
 
@@ -53,7 +53,7 @@ class Kind:
             framework,
             ("cpu", "memory", _STORAGE, *needs.requests.scalars),
             preemption_of(framework) is not None and any(pod.needs.preempts for pod in pods),
-            constraints if len(pods) == 1 else None,
+            constraints if framework.gangs is None else None,
             pods[0],
         )
 
@@ -117,9 +117,9 @@ class Rooms:
     def _room(self, node: NodeInfo, priority: int) -> _Room:
         """Return what a node has left for a pod of some priority, without its possible victims."""
         kind, there, has_victims = self._kind, node.known.allocatable, priority > self._lowest
-        # Even a failed attempt of a gang or a preemptor draws random numbers, so only totals count
-        # for them. To leave out more attempts would change the schedule that a seed gives.
-        only_totals = kind.constraints is None or has_victims
+        # With gangs or victims, even a failed attempt draws random numbers or changes the order of
+        # others. To leave out more attempts would change the schedule that a seed gives.
+        only_totals = kind.framework.gangs is not None or has_victims
         if not only_totals and node.name in self._handle.nominator.highest:
             node = node.clone()
             for pod in self._handle.nominator.pods_of(node.name):
