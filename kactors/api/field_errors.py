@@ -7,6 +7,7 @@ Source: kubernetes apimachinery pkg/util/validation/field/errors.go.
 
 import json
 from collections.abc import Iterable, Sequence
+from contextvars import ContextVar
 from enum import Enum
 from typing import Any, Final
 
@@ -185,3 +186,7 @@ def too_many(path: str, count: int, limit: int) -> FieldError:
 def type_invalid(path: str, value: Any, detail: str) -> FieldError:
     """Return the error for a value of a wrong type."""
     return FieldError(FieldErrorType.TYPE_INVALID, path, value, detail)
+
+
+VALIDATION_WARNINGS: Final[ContextVar[list[str] | None]] = ContextVar("warnings", default=None)
+"""Takes the errors that validation excuses. They are warnings, even if the request is refused."""

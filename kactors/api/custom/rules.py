@@ -24,7 +24,13 @@ from kactors.api.expressions.values import (
     Timestamp,
 )
 from kactors.api.features import validated_with
-from kactors.api.field_errors import OMITTED, FieldError, FieldErrorType, invalid
+from kactors.api.field_errors import (
+    OMITTED,
+    VALIDATION_WARNINGS,
+    FieldError,
+    FieldErrorType,
+    invalid,
+)
 from kactors.api.formats import parse_openapi_duration
 from kactors.api.objects import Object, same
 from kactors.api.times import parse_time
@@ -342,9 +348,11 @@ class RuleCheck:
             except ExpressionError as problem:
                 yield _evaluation_error(rule.source, problem, path, kind)
                 continue
-            if not (rule.uses_old or account.unchanged_counts) and around and around.is_equal:
-                continue  # it was so before
-            yield self._violation_error(rule, variables, value, path, account)
+            error = self._violation_error(rule, variables, value, path, account)
+            if rule.uses_old or account.unchanged_counts or not (around and around.is_equal):
+                yield error
+            elif (warnings := VALIDATION_WARNINGS.get()) is not None:  # it was so before
+                warnings.append(str(error))
 
     def _violation_error(
         self, rule: CompiledRule, variables: Mapping[str, Any], value: Any, path: str,

@@ -16,6 +16,7 @@ from kactors.api.errors import (
     RequestEntityTooLarge,
 )
 from kactors.api.features import enabled
+from kactors.api.field_errors import VALIDATION_WARNINGS
 from kactors.api.meta import is_being_deleted, name_of, resource_version_of
 from kactors.api.names import generate_name
 from kactors.api.objects import Object, deep_copy, field, take_field
@@ -412,7 +413,13 @@ class ObjectStore:
         part = write.subresource if write.subresource in OWN_PARTS else ""
         now = self.backend.now()
         await self._hooks_of(write).check(write, new, old)
-        warnings = before_update(write.resource, new, old, status=status, subresource=part, now=now)
+        token = VALIDATION_WARNINGS.set(write.warnings)
+        try:
+            warnings = before_update(
+                write.resource, new, old, status=status, subresource=part, now=now
+            )
+        finally:
+            VALIDATION_WARNINGS.reset(token)
         write.warnings[:] = dict.fromkeys((*write.warnings, *warnings))
         return await self._complete(write, request, new)
 
