@@ -208,6 +208,8 @@ def _merged(quota: Object, usage: Usage) -> tuple[dict[str, str], list[str]]:
             if name in used and usage[name] < parse_quantity(used[name]):
                 lower.append(name)
             used[name] = str(usage[name])
+    if used != before or field(quota, "spec", "hard") != field(quota, "status", "hard"):
+        used |= {name: str(amount) for name, amount in usage.items()}  # in the objects' notation
     return used, lower
 
 

@@ -188,3 +188,14 @@ def test_new_limits_apply_at_once_although_the_usage_falls() -> None:
         plane.settle(0.5)
         status = plane.objects("resourcequotas")["default/q"]["status"]
         assert status == {"hard": {"pods": "9"}, "used": {"pods": "0"}}
+
+
+def test_a_changed_status_has_all_amounts_in_the_notation_of_the_objects() -> None:
+    status = {"hard": {"cpu": "2k", "pods": "5"}, "used": {"cpu": "1e3", "pods": "0"}}
+    with ControlPlane() as plane:
+        plane.create("pods", asking("a", "1k"))
+        plane.create("resourcequotas", quota(**status["hard"]))
+        plane.update("resourcequotas", "default/q", lambda q: q | {"status": status}, status=True)
+        plane.run(ResourceQuotaController)
+        plane.settle()
+        assert used(plane) == {"cpu": "1k", "pods": "1"}

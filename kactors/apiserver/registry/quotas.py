@@ -257,7 +257,8 @@ def _with(quota: Object, change: QuotaChange, more: Usage) -> Mapping[str, str] 
             f"exceeded quota: {name_of(quota)}, requested: {_amounts_text(over, asked)}, "
             f"used: {_amounts_text(over, before)}, limited: {_amounts_text(over, hard)}",
         )
-    return {**before, **{name: str(amount) for name, amount in used.items()}}
+    # Upstream sends the sums as text, and one without a binary suffix is read as decimal.
+    return {**before, **{name: str(parse_quantity(str(amount))) for name, amount in used.items()}}
 
 
 def _forbidden_error(change: QuotaChange, why: str) -> Forbidden:
