@@ -78,7 +78,7 @@ class JobController(ObjectController):
         self.jobs_informer = self.reconciles("jobs")
         self.jobs = self.jobs_informer.lister
         self.pods_informer = self.owns("pods", "Job", batch_seconds=BATCH_SECONDS)
-        self.observes("pods", lambda pod: adopters(self.jobs, pod))
+        self.observes("pods", lambda pod: adopters(self.jobs, pod), batch_seconds=BATCH_SECONDS)
         self.observes("pods", _orphan)
         self.pods = self.pods_informer.lister
         self.on_leading()
@@ -274,7 +274,9 @@ class JobController(ObjectController):
     async def _free_orphan(self, key: str) -> None:
         """Remove the finalizer of a pod without a Job; source: ``syncOrphanPod``."""
         pod = self.pods.get_by_key(key)
-        if pod is None or not _orphan(pod) or adopters(self.jobs, pod):
+        if pod is None or not _orphan(pod):
+            return
+        if adopters(self.jobs, pod, lambda job, _: not is_being_deleted(job)):
             return
         if owner := owner_of_controller(pod):
             # If no Job has taken the name of its owner, `_free_orphans` releases it.

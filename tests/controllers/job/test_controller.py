@@ -263,3 +263,15 @@ def test_a_deleted_pod_of_an_earlier_job_with_the_same_name_is_released() -> Non
         plane.run(JobController)
         plane.settle(10.0)
         assert not tracked(plane)
+
+
+def test_an_orphan_loses_its_finalizer_although_it_matches_a_deleted_job() -> None:
+    owner = job(selector={"matchLabels": {"app": "web"}})
+    orphan = pod("orphan", labels={"app": "web"})
+    with ControlPlane() as plane:
+        plane.create("jobs", replaced(owner, ["orphan"], "metadata", "finalizers"))
+        plane.create("pods", replaced(orphan, [TRACKING_FINALIZER], "metadata", "finalizers"))
+        plane.delete("jobs", "default/work", propagationPolicy="Orphan")
+        plane.run(JobController)
+        plane.settle()
+        assert not finalizers_of(plane.objects("pods")["default/orphan"])
