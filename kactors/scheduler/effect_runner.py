@@ -296,7 +296,8 @@ class EffectRunner:
         condition = _condition(known, "DisruptionTarget", "True", reason, effect.message)
         patch = {"metadata": {"uid": pod.uid}, "status": {"conditions": [condition]}}
         try:
-            await self._pods.patch(pod.name, patch, pod.namespace, subresource="status")
+            if _condition_differs(get_condition(known, "DisruptionTarget"), condition):
+                await self._pods.patch(pod.name, patch, pod.namespace, subresource="status")
             options = {"preconditions": {"uid": pod.uid}}
             await self._pods.delete(pod.name, pod.namespace, options=options)
         except NotFound:
