@@ -415,6 +415,8 @@ def validate_replicas(obj: Object, paths: Sequence[str]) -> Iterator[FieldError]
         value: Any = obj
         names = path.split(".")[1:]
         for depth, name in enumerate(names):
+            if value is None:
+                break
             if not isinstance(value, dict):
                 accessor = "." + ".".join(names[: depth + 1])
                 yield _accessor_error(path, accessor, value, "map[string]interface{}", at)

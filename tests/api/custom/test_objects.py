@@ -4,6 +4,7 @@ import pytest
 
 from kactors.api.custom.schema import CustomStructure
 from kactors.api.custom.strategy import CustomStrategy
+from kactors.api.custom.validation import validate_replicas
 from kactors.api.errors import BadRequest
 from kactors.api.objects import Object
 from kactors.api.patch.apply.merge import find_fault
@@ -81,3 +82,8 @@ def test_undeclared_fields(config: Object, expected: str) -> None:
     embedded = {"type": "object", "x-kubernetes-embedded-resource": True}
     structure = CustomStructure({"type": "object", "properties": {"a": embedded}})
     assert find_fault(structure.shape, config) == expected
+
+
+@pytest.mark.parametrize(("status", "count"), [(None, 0), ({"replicas": None}, 1), ("text", 1)])
+def test_a_null_above_the_replicas_counts_as_their_absence(status: object, count: int) -> None:
+    assert len(list(validate_replicas({"status": status}, ("", ".status.replicas")))) == count
