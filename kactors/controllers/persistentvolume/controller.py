@@ -63,6 +63,7 @@ class PersistentVolumeBinder(ObjectController):
 
     def setup(self) -> None:
         """Watch claims, volumes, StorageClasses, and the pods that use claims."""
+        self._order = self.random("order of claims")
         self.claims = self.observes("persistentvolumeclaims", self._keys_of_claim).lister
         handler = ResourceEventHandlerFuncs(
             add=self._on_volume, delete=self._on_volume, update=self._on_changed_volume
@@ -107,7 +108,8 @@ class PersistentVolumeBinder(ObjectController):
             # A lost claim gets its volume back if that becomes free.
             is_lost = field(claim, "status", "phase") == "Lost"
             waits = is_lost or BIND_COMPLETED not in annotations_of(claim)
-            return self._until_resync() if waits else None
+            # Upstream takes the claims from a Go map, so any of them may get a new volume.
+            return self._until_resync() + self._order.uniform(0, _CLOSE) if waits else None
         if (volume := self.volumes.get_by_key(key)) is None:
             return None
         if self.volume_writes.behind(key):

@@ -209,3 +209,20 @@ def test_a_volume_is_released_if_its_claim_goes_before_it_is_bound() -> None:
         plane.delete("persistentvolumeclaims", "default/box")
         plane.settle(PersistentVolumeBinder.resync_seconds)
         assert phases(plane) == {"a": "Released"}
+
+
+def test_the_seed_decides_which_waiting_claim_gets_a_new_volume() -> None:
+    winners = set()
+    for seed in range(6):
+        with ControlPlane(seed=seed) as plane:
+            plane.run(PersistentVolumeBinder)
+            for name in ("early", "late"):
+                plane.create(
+                    "persistentvolumeclaims",
+                    claim() | {"metadata": {"name": name, "namespace": "default"}},
+                )
+                plane.settle()
+            plane.create("persistentvolumes", volume("a"))
+            plane.settle(15.0)
+            winners.add(plane.objects("persistentvolumes")["a"]["spec"]["claimRef"]["name"])
+    assert winners == {"early", "late"}
