@@ -202,7 +202,7 @@ class _Step:
         if self._is_complete(plan):
             message = "Reached expected number of succeeded pods"
             self._add_condition("SuccessCriteriaMet", "CompletionsReached", message)
-            return self._wind_up("SuccessCriteriaMet")
+            return attrs.evolve(self._wind_up("SuccessCriteriaMet"), uncounted=True)
         if acts or (failed_to_act and not self.ending):
             self._note_suspension_change()
         return attrs.evolve(
@@ -251,10 +251,10 @@ class _Step:
             yield "SuccessCriteriaMet", "SuccessPolicy", met
 
     def _is_complete(self, plan: Plan) -> bool:
-        """Return whether enough pods have succeeded, and none is active."""
+        """Return whether enough pods have succeeded, and none stays active."""
         succeeded = self.account.total_succeeded
         enough = succeeded > 0 if self.completions is None else succeeded >= self.completions
-        return enough and not self.active and not plan.create
+        return enough and len(plan.delete) == len(self.active) and not plan.create
 
     def _wind_up(self, target: str) -> Plan:
         """Delete the active pods; after all are counted, set the final condition."""

@@ -314,3 +314,10 @@ def test_a_deleted_job_releases_a_failed_pod_that_waits_for_its_replacement() ->
     assert not plan(wanted, [failed], T0).release
     wanted["metadata"]["deletionTimestamp"] = format_time(T0)
     assert plan(wanted, [failed], T0).release == (failed,)
+
+
+def test_a_job_with_enough_successes_completes_instead_of_being_suspended() -> None:
+    wanted = job(completions=None, suspend=True) | {"status": {"succeeded": 1}}
+    step = plan(wanted, [pod("last")], T0)
+    assert [condition["type"] for condition in step.status["conditions"]] == ["SuccessCriteriaMet"]
+    assert (len(step.delete), step.uncounted, step.notes) == (1, True, ())
