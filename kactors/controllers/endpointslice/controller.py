@@ -76,6 +76,10 @@ class SliceWriter(ObjectController):
 
     def _changed(self, old: Object, new: Object) -> None:
         """Queue the Service of a slice, unless the change is our own; source: ``ShouldSync``."""
+        if labels_of(old) == labels_of(new) and all(
+            old.get(part) == new.get(part) for part in ("endpoints", "ports")
+        ):
+            return  # the generation is the same, so upstream lets a slice lose its owner
         if not any(self.own_writes.is_echo(key, new) for key in _service_of(new)):
             self._queue_service_of(old)
             self._queue_service_of(new)

@@ -112,3 +112,18 @@ def test_a_service_that_waits_for_its_finalizers_keeps_true_endpoints() -> None:
         plane.settle()
         (new,) = plane.names("endpointslices")
         assert new != old
+
+
+def test_a_slice_that_loses_its_owner_is_left_alone() -> None:
+    with ControlPlane() as plane:
+        plane.run(EndpointSliceController)
+        spec = {"selector": {"app": "web"}, "ports": [{"port": 80}]}
+        plane.create("services", make("v1", "Service", "web", spec=spec))
+        plane.create("nodes", node("n1"))
+        plane.create("pods", pod("web", labels={"app": "web"}))
+        plane.kubelet()
+        plane.settle()
+        (key,) = plane.objects("endpointslices")
+        plane.set("endpointslices", key, [], "metadata", "ownerReferences")
+        plane.settle()
+        assert list(plane.objects("endpointslices")) == [key]
