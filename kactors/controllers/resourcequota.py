@@ -217,7 +217,10 @@ def _merged(quota: Object, usage: Usage) -> tuple[dict[str, str], list[str]]:
 
 
 def _pod_releases_quota(old: Object, new: Object) -> bool:
-    if is_terminating(old) != is_terminating(new) or _resources_of(old) != _resources_of(new):
+    before, after = _resources_of(old), _resources_of(new)
+    # As upstream, a container's first report is no change, even if it was resized before.
+    is_resized = any(after.get(name, resources) != resources for name, resources in before.items())
+    if is_resized or is_terminating(old) != is_terminating(new):
         return True
     return counts_until(new) == -1 != counts_until(old)
 

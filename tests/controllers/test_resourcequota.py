@@ -199,3 +199,21 @@ def test_a_changed_status_has_all_amounts_in_the_notation_of_the_objects() -> No
         plane.run(ResourceQuotaController)
         plane.settle()
         assert used(plane) == {"cpu": "1k", "pods": "1"}
+
+
+def test_a_smaller_pod_gives_back_only_when_its_node_changes_a_report() -> None:
+    def report(cpu: str) -> None:
+        status = {"containerStatuses": [{"name": "a", "resources": {"requests": {"cpu": cpu}}}]}
+        plane.update("pods", "default/a", lambda pod: pod | {"status": status}, status=True)
+        plane.settle()
+
+    with ControlPlane() as plane:
+        plane.run(ResourceQuotaController)
+        plane.create("pods", asking("a", "3"))
+        plane.create("resourcequotas", quota(cpu="5"))
+        plane.settle()
+        plane.set("pods", "default/a", asking("a", "1")["spec"], "spec")
+        report("2")
+        assert used(plane) == {"cpu": "3"}
+        report("1")
+        assert used(plane) == {"cpu": "1"}
