@@ -46,6 +46,15 @@ def test_a_cut_link_loses_everything_and_counts_it() -> None:
     assert rules.felt("f") == 3
 
 
+@pytest.mark.parametrize(("second_owner", "delay_ms"), [("f", 11), ("g", 21)])
+def test_overlapping_hosts_get_a_rule_once_for_each_owner(second_owner, delay_ms):
+    rules, slow = table(), LinkRule(latency=Constant(0.01))
+    rules.set("f", ["a", "b"], ["a", "b", "c"], slow)
+    rules.set(second_owner, ["a", "b", "c"], ["a", "b"], slow)
+
+    assert verdicts(rules, 1) == [(delay_ms * MS,)]
+
+
 def test_a_cut_works_one_way() -> None:
     """The other direction is another link."""
     assert table(f=LinkRule(cut=True)).link("b", "a").judge(0, 0, 0) == (MS,)
