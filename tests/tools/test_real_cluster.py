@@ -213,10 +213,8 @@ def test_each_restart_of_an_init_container_is_a_milestone():
     rows = [pod | {"t": at, "new": not at, "init": [state]} for at, state in enumerate(states)]
     found = Run([{"kind": "run"}, *rows]).milestones
 
-    assert [restart.at for restart in found["a pod of web has its init container restarted"]] == [
-        1,
-        3,
-    ]
+    restarts = found["a pod of web has its init container restarted"]
+    assert [restart.at for restart in restarts] == [1, 3]
 
 
 def test_every_recording_belongs_to_a_scenario_of_its_length():

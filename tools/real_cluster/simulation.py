@@ -4,6 +4,8 @@ import time
 from contextlib import suppress
 from typing import Final
 
+import attrs
+
 from kactors.api.errors import ApiError
 from kactors.client.errors import ClientError
 from kactors.cluster.simulated import ADMIN_HOST
@@ -26,12 +28,16 @@ from tools.real_cluster.timeline import (
 
 #: The real cluster is at rest when a scenario begins, with all images in the status of its nodes.
 _SETTLING_S: Final = 12
+#: The time that kubectl needs to start. It decides races of a step with a fault of the same second.
+_KUBECTL_S: Final = 0.25
 
 
 def simulate(scenario: Scenario, seed: int, detail: str) -> list[Row]:
     """Return the timeline of a run. Seeds of different tens start different clusters."""
     timeline, began = Timeline(), time.process_time()
     scenario = at_needed_detail(with_detail(scenario, detail).drawn(seed))
+    script = [attrs.evolve(step, at_s=step.at_s + _KUBECTL_S) for step in scenario.script]
+    scenario = attrs.evolve(scenario, script=script)
     options = Options(
         oracles=(), each_second=lambda run: run.is_up and run.clock.now_s >= scenario.chaos_s
     )
@@ -53,9 +59,8 @@ def simulate(scenario: Scenario, seed: int, detail: str) -> list[Row]:
         assert not outcome.violations, outcome.violations
         for step in outcome.timeline.steps:
             if step.done:
-                timeline.note(
-                    zero + step.ended_s, "step", step=f"{step.summary} at {step.begun_s:g} s"
-                )
+                name = f"{step.summary} at {step.begun_s - _KUBECTL_S:g} s"
+                timeline.note(zero + step.ended_s, "step", step=name)
         calls += [
             (service, call.source, call.began_s, call.outcome.value)
             for service, traffic in run.traffic.items()
