@@ -162,7 +162,8 @@ class WorldHost:
         fault `Reboot` stops it gracefully.
         """
         self.deploy(factory, name, policy=policy)
-        self._processes.append(name)
+        if name not in self._processes:
+            self._processes.append(name)
 
     def undeploy(self, name: str) -> None:
         """Stop an actor gracefully, and do not start it after restarts of the host."""

@@ -85,6 +85,8 @@ _NOT_CARRIED_OUT: Final = (
 _AT_FAULT: Final = (ActorFailedError, AnswerTooLargeError, MessageTooLargeError)
 #: Status codes after which the outcome of a write is unknown.
 UNKNOWN_CODES: Final = (502, 504)
+#: The request by which a session connects anew.
+DIAL: Final = WatchActor("")
 _PAUSE_FIRST: Final = 0.05
 _PAUSE_LONGEST: Final = 1.0
 #: client-go repeats a request so often if the answer has ``Retry-After``.
@@ -230,7 +232,7 @@ class Session:
         host = Address(attempt.address.host, SYSTEM)
         try:
             with move_on_after(patience) as scope, suppress(RequestError):
-                async with self.requester.open_stream(host, WatchActor("")) as answers:
+                async with self.requester.open_stream(host, DIAL) as answers:
                     await answers.receive()
         except cancelled_class():
             attempt.abandoned()

@@ -2,7 +2,8 @@
 
 from typing import Final
 
-from kactors.actors.system_messages import SYSTEM, WatchActor
+from kactors.actors.system_messages import SYSTEM
+from kactors.client.session import DIAL
 from kactors.cluster.addresses import APISERVER, ETCD
 from kactors.node.dns.records import DnsAnswer, DnsQuery
 from kactors.node.proxy.dataplane import NETWORK_ACTOR, Connect, Connected
@@ -15,8 +16,7 @@ from kactors.wire.sharing import decode_shared
 PEER_PATIENCE_SECONDS: Final = 5.0
 #: client-go gives up 45 s after its last frame, which a kubelet gets every 10 s.
 _PATIENCE_SECONDS: Final = 40.0
-#: The request by which `Session` connects anew.
-_DIAL: Final = encode(WatchActor(""))
+_DIAL: Final = encode(DIAL)
 _PROXY: Final = "kube-proxy"
 _SERVERS: Final = (APISERVER, ETCD, "kubelet")
 

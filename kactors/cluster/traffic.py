@@ -121,7 +121,7 @@ class TrafficTarget:
         from_pods: a prefix of ``namespace/name``: the node's pods that match it take turns as the
             client. If it is empty, the nodes themselves call.
         host: the host of an HTTP request, if the name or address is that of an Ingress controller.
-        page: the path of an HTTP GET that the pod has to answer; without it any answer counts.
+        page: the path of an HTTP GET that the pod has to answer; without it none is sent.
         keep_alive: whether the connection of a served call is used again, if it has no page.
     """
 

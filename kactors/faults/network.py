@@ -40,7 +40,9 @@ def _check_ends(fault: "LinkFault | Reset") -> None:
     """Refuse a single host at both ends; a group at both ends means the links within it."""
     is_group = fault.source == ANY or (isinstance(fault.source, tuple) and len(fault.source) > 1)
     if fault.source == fault.target and not is_group:
-        raise InvalidFaultError(f"{fault!r}: a host has no link to itself: name two hosts")
+        raise InvalidFaultError(
+            f"{fault!r}: a host has no link to itself: name two hosts, or list several at both ends"
+        )
 
 
 @attrs.frozen(repr=False)

@@ -395,7 +395,10 @@ class PlayedCluster:
 
     def _coverage(self) -> Coverage:
         coverage = coverage_of(
-            self.environment, [self._goals], random_faults=self.scenario.is_drawn
+            self.environment,
+            [self._goals],
+            random_faults=self.scenario.is_drawn,
+            own_faults=self.environment.injectors[bool(self.scenario.plan) :],
         )
         # Unlike a run, a session has no oracles and need not settle, so only goals can hold.
         return coverage if self.scenario.goals else attrs.evolve(coverage, idle=_NO_GOALS)

@@ -54,8 +54,8 @@ class Calls:
         period_s: the mean time between two calls of a client; it varies by up to 50%.
         timeout_s: the timeout of a call.
         path: the path of an HTTP GET, such as ``/health``: a call is then served only with a status
-            below 400. Without it, any answer counts. A call over a new TCP connection takes two
-            round trips: one to connect, and one for the request.
+            below 400. Without it, a real program gets no request, and only has to listen. A call
+            over a new TCP connection takes two round trips.
         protocol: ``TCP``, ``UDP`` or ``SCTP``.
         keep_alive: whether a client keeps its connections open for later calls, as most HTTP and
             gRPC libraries do. A connection stays with its pod, even one that is no longer ready,

@@ -125,7 +125,7 @@ def test_readiness_is_probed_at_once_a_second_later_and_then_once_a_period(up, s
 def test_a_relist_between_sandbox_and_container_often_adds_a_readiness_probe(scale, seconds):
     with settled(timing=Timing(scale=scale)) as cluster:
         probed, found = container(readinessProbe={"httpGet": {"port": 80}}), set()
-        for name in "abcdef":
+        for name in "abcdefghij":
             cluster.run_pod(name, behaviour=INSTANT | {"up-seconds": "5"}, containers=[probed])
             cluster.until(lambda name=name: cluster.phase(name) == "Running", 30)
             found.add(round(cluster.until(lambda name=name: cluster.ready(name), 20)))
@@ -272,7 +272,7 @@ def test_a_pod_ends_two_relists_after_its_last_sidecar():
         assert 4.05 < cluster.until(lambda: cluster.phase() == "Succeeded", 9) < 4.9
 
 
-@pytest.mark.parametrize(("seconds", "downs"), [(25, [0]), (30, range(3, 9))])
+@pytest.mark.parametrize(("seconds", "downs"), [(25, [0]), (30, range(1, 11))])
 def test_after_some_long_freezes_the_runtime_counts_as_down_once(seconds, downs):
     def is_down():
         conditions = cluster.get("Node", "n1")["status"]["conditions"]

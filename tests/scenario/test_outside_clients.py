@@ -116,6 +116,14 @@ WORKERS = ("n1", "n2")
         (balanced(script=DRAIN, hook={"exec": {"command": ["drain"]}}), "exec preStop hook ends"),
         (balanced(faults=during(Delay, "n1", "*", Constant(0.7))), "the fault Delay('n1'"),
         (balanced(faults=during(Loss, "admin", "*", 0.3)), "the fault Loss('admin'"),
+        (
+            balanced(
+                faults=during(Delay, "admin", "*", Constant(0.7)),
+                script=DRAIN,
+                hook={"exec": {"command": ["sleep", "15"]}},
+            ),
+            "the fault Delay('admin'",
+        ),
         (balanced("Cluster", faults=during(Loss, WORKERS, WORKERS, 0.4)), "the fault Loss(('n1'"),
     ],
 )

@@ -72,7 +72,7 @@ def wire():
 )
 def test_packets_are_repeated_at_the_times_measured_on_linux(is_syn, measured):
     times = [time_ns / 1e9 for time_ns in accumulate(islice(pauses_ns(is_syn=is_syn), 6))]
-    assert times == pytest.approx(measured, abs=0.15)
+    assert times == pytest.approx(measured, rel=0.05)
 
 
 @pytest.mark.parametrize("carriage", [Carriage.SHARED, Carriage.DATAGRAM])

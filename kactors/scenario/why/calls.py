@@ -107,8 +107,8 @@ def _instant_hook(pod: Object) -> str:
         command = " ".join(field(hook, "exec", "command", default=()))
         if "httpGet" in hook or (command and "sleep" not in command):
             return (
-                f"; its {'exec' if command else 'httpGet'} preStop hook ends at once in a "
-                "simulated container: give its real duration as `preStop: {sleep: {seconds: N}}`"
+                f"; its {'exec' if command else 'httpGet'} preStop hook ends at once unless it runs "
+                "in a real image: simulate its duration with `preStop: {sleep: {seconds: N}}`"
             )
     return ""
 
@@ -192,7 +192,9 @@ class _CallRoute:
             called = self._at_call_time("services", namespace, service)
             if called and not field(called, "spec", "selector"):
                 return f"pod {name} {gone}, but Service {service} has no selector to update it"
-            return f"pod {name} {gone}, and {self.stale} still led to it{_instant_hook(pod)}"
+            faults_then = self._records.faults_between(self._begin_s, self._end_s)
+            hook = "" if faults_then else _instant_hook(pod)
+            return f"pod {name} {gone}, and {self.stale} still led to it{hook}"
         if trouble := self._path_problem(host):
             return f"pod {name} on {host} did not answer: {trouble}"
         if outcome is CallOutcome.REFUSED:
@@ -377,10 +379,11 @@ class _BalancedRoute(_CallRoute):
         grace_s = field(pod, "metadata", "deletionGracePeriodSeconds", default=0)
         if grace_s < NOTICE_SECONDS:
             return f"{notice}, and its grace period was only {grace_s} s"
+        if slow := self._slow_link(ADMIN_HOST):
+            return f"{notice}, and {slow}"
         sleeps = [field(hook, "sleep", "seconds", default=0) for hook in _pre_stop_hooks(pod)]
         if min(sleeps, default=0) > NOTICE_SECONDS:
-            why = self._slow_link(ADMIN_HOST) or "the reason is unknown"
-            return f", and did not answer during its preStop hook: {why}"
+            return ", and did not answer during its preStop hook, for an unknown reason"
         return notice + (_instant_hook(pod) or ", so the pod needs a longer preStop hook than that")
 
     def _update_problem(self, since_s: float) -> str:

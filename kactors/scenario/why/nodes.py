@@ -131,5 +131,5 @@ def lasting_pressure(records: Records, hosts: Iterable[str]) -> Iterator[str]:
         if names := [name for name, node in nodes.items() if node and is_true(node, condition)]:
             yield (
                 f"there is still {condition} on {listed(names, 3)}, which by default lasts for "
-                "five minutes after the shortage: give the scenario a longer `converge`"
+                "five minutes after the shortage: if that is over, set a longer `converge`"
             )
