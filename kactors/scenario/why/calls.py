@@ -107,8 +107,8 @@ def _instant_hook(pod: Object) -> str:
         command = " ".join(field(hook, "exec", "command", default=()))
         if "httpGet" in hook or (command and "sleep" not in command):
             return (
-                f"; its {'exec' if command else 'httpGet'} preStop hook ends at once unless it runs "
-                "in a real image: simulate its duration with `preStop: {sleep: {seconds: N}}`"
+                f"; its {'exec' if command else 'httpGet'} preStop hook ends at once except in "
+                "a real image: simulate its duration with `preStop: {sleep: {seconds: N}}`"
             )
     return ""
 
