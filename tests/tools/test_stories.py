@@ -192,3 +192,15 @@ def test_a_real_control_plane_refuses_to_start_without_namespaces(tmp_path):
     command = [sys.executable, "-m", "tools.stories.sandbox", "net:[0]", tmp_path, tmp_path]
     ended = subprocess.run(command, cwd=RECORDINGS.parents[2], capture_output=True, check=False)
     assert b"must have namespaces of its own" in ended.stderr
+
+
+def test_a_simulated_step_lasts_until_an_evicted_daemon_has_filled_its_node():
+    taint = {"key": "team", "effect": "NoExecute"}
+    pod = actions.pod_spec(is_bound=False, tolerations=[taint | {"tolerationSeconds": 0}])
+    surge = {"rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}}
+    story = [
+        [actions.node(0), actions.patch("nodes", "$NS-node0", spec={"taints": [taint]})],
+        [actions.apply("daemonsets", spec=actions.workload_spec(pod, updateStrategy=surge))],
+    ]
+    changes = simulate(story, "1.34.3", 0, 2)[1]["changes"]
+    assert sum(key.startswith("pods/") for key in changes) == 111

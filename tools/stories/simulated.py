@@ -29,6 +29,8 @@ _LONG_LEASES: Final = {
 _STEP_SECONDS: Final = 4
 #: Their controllers work every 15 seconds, and may need several rounds.
 _LONGER_STEPS: Final = {"horizontalpodautoscalers": 47, "persistentvolumes": 18}
+#: A step goes on while pods are added, as when a daemon is evicted until its node is full.
+_GROWTH_SECONDS_MAX: Final = 60
 #: Enough for a Lease to expire, and for informers to connect again.
 _RECOVERY_SECONDS: Final = 40
 
@@ -60,7 +62,12 @@ class _SimulatedControlPlane:
 
     def settle(self) -> tuple[()]:
         longer = (seconds for resource, seconds in _LONGER_STEPS.items() if self.objects(resource))
-        self._cluster.world.run_for(max(longer, default=_STEP_SECONDS))
+        self._cluster.world.run_for(max(longer, default=_STEP_SECONDS) - 1)
+        for _ in range(_GROWTH_SECONDS_MAX):
+            pods = len(self.objects("pods"))
+            self._cluster.world.run_for(1)
+            if len(self.objects("pods")) <= pods:
+                break
         return ()
 
     def objects(self, resource: str) -> list[Object]:
