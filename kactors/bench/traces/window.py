@@ -48,9 +48,8 @@ class Window:
         self._nodes: set[str] = set()
         # A node that is added after the last arrival may come when the replay is over.
         self._early_nodes = self._early_resources = 0
-        # The pods of the gangs and of the jobs that may consist of several submissions.
+        # The pods of the gangs that may consist of several submissions.
         self._gangs: Counter[tuple[str, str]] = Counter()
-        self._jobs: Counter[str] = Counter()
         self._left_out: Counter[tuple[str, str]] = Counter()
 
     def cut(self, entries: Iterable[Entry]) -> Iterator[Entry]:
@@ -82,11 +81,9 @@ class Window:
         _raise(self.requested, needs.requests)
         if gang := _named_gang(arrival):
             self._gangs[gang] += pods
-        if arrival.job:
-            self._jobs[arrival.job] += pods
 
     def trace(self, title: str, entries: Callable[[], Iterable[Entry]]) -> Trace:
-        """Return the trace; ``entries`` returns what `cut` has yielded, as often as needed."""
+        """Return the trace; ``entries`` returns what `cut` has yielded, with the sizes of jobs."""
         devices = filter(is_extended, [*self._offered][: self._early_resources])
         return Trace(
             title=title,
@@ -144,7 +141,7 @@ class Window:
                 pod = replaced(pod, group, "spec", "schedulingGroup")
             job = "/".join(("gang", *gang_of(pod)))
         if arrival.job:
-            job, members = f"job/{arrival.job}", self._jobs[arrival.job]
+            job, members = f"job/{arrival.job}", arrival.job_size
         job = job if members > 1 else ""
         return arrival._replace(pod=pod, gang_size=size, job=job, job_size=members)
 

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from kactors.bench import Comparison, Policy, load_trace, make_node
 from kactors.bench.traces.events import SECOND, initial_nodes
 from kactors.bench.traces.generator import generate
-from tests.bench.traces.helpers import GIB, written
+from tests.bench.traces.helpers import GIB, read, written
 from tests.bench.traces.samples import clock, date, table
 
 pytestmark = pytest.mark.slow
@@ -111,6 +111,9 @@ def test_a_limit_on_time_equals_a_file_that_ends_there(jobs, write, until, speed
     options = {"until_ns": until * SECOND, "speedup": speedup}
 
     assert figures(write(jobs), **options) == figures(write(first), **options)
+    with TemporaryDirectory() as folder:
+        pods, _ = read(Path(folder), write(jobs), **options)
+    assert len(pods) == sum(job.workers for job in first)
 
 
 @quick
@@ -149,13 +152,14 @@ def test_a_change_of_nodes_after_the_window_changes_no_figure(jobs, write, chang
 
 @pytest.mark.parametrize("seed", range(3))
 def test_generated_pods_after_the_window_change_no_figure(seed):
-    def generated(pods):
+    def generated(pods, until_ns=9 * SECOND):
         description = "duration=exponential(9s),gang=choice(1,3)"
-        return generate(description, pods, initial_nodes(NODES), seed, until_ns=9 * SECOND)
+        return generate(description, pods, initial_nodes(NODES), seed, until_ns=until_ns)
 
     endless = generated(10**12)
 
     assert figures_of(endless) == figures_of(generated(endless.pods))
+    assert endless.span_ns <= 9 * SECOND < generated(endless.pods + 1, None).span_ns
 
 
 def test_a_longer_job_or_another_recorded_wait_changes_the_figures():

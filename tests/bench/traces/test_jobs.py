@@ -9,6 +9,7 @@ from kactors.bench import Policy, load_trace, make_node
 from kactors.bench.traces import submissions
 from kactors.bench.traces.events import SECOND, PodArrival, TraceError
 from kactors.bench.traces.readers.objects import replayed_node
+from kactors.bench.traces.readers.spool import SortedRecords
 from tests.bench.traces.helpers import NODE, read, replayed, written
 from tests.bench.traces.samples import JOBS, SAMPLES, WAIT, clock, date
 from tests.bench.traces.test_formats import NODES, swf_row, task
@@ -48,6 +49,28 @@ def test_columns_give_jobs_and_waits_and_a_job_has_only_its_pods_within_the_wind
 
     found = [(pod.job_size, pod.recorded_wait_ns, pod.duration_ns) for pod in pods]
     assert found == [(2, 60 * SECOND, 30 * SECOND), (2, None, 89 * SECOND)]
+
+
+def test_jobs_whose_rows_alternate_are_counted_in_a_file(tmp_path, monkeypatch):
+    monkeypatch.setattr(SortedRecords, "RUN_RECORDS", 2)
+    content = "run,replicas,cpu\nz,2,1\ny,1,1\n,1,1\nz,1,1\nx,1,1\ny,9,1\n"
+
+    pods = arrivals(tmp_path, content, columns=["job=run"], pods=7)
+
+    assert [pod.job_size for pod in pods] == [3, 3, 2, 1, 3, 1, 2]
+
+
+@pytest.mark.parametrize(
+    ("content", "wait_ns"),
+    [
+        ("duration,cpu,wait_s,wait_min\n5,1,60,1", 60 * SECOND),
+        ("arrival,scheduled,duration,cpu,wait\n0,3,5,1,", 3 * SECOND),
+        (f"gpu_num,cpu_num,node_num,submit_time,start_time,duration\n1,1,1,0,{TIME},5", None),
+    ],
+    ids=["two columns", "empty", "invalid start"],
+)
+def test_a_job_is_read_whatever_its_recorded_wait(tmp_path, content, wait_ns):
+    assert [pod.recorded_wait_ns for pod in arrivals(tmp_path, content)] == [wait_ns]
 
 
 def test_the_recorded_pods_of_a_kubernetes_job_are_one_job(tmp_path):
@@ -100,6 +123,44 @@ def test_records_of_sacct_are_one_job_if_id_and_submit_agree(tmp_path, earlier, 
 
         assert [(pod.recorded_wait_ns / SECOND, pod.duration_ns / SECOND) for pod in pods] == runs
         assert "still ran" not in read(tmp_path, *files)[1]
+
+
+@pytest.mark.parametrize(
+    ("header", "first", "second"),
+    [
+        ("", swf_row(1, 10), swf_row(1, 20)),
+        ("", swf_row(1, 10, -1, 2), swf_row(1, 10, -1, 4)),
+        ("", swf_row(1, status=3), swf_row(1, submit=500)),
+        (
+            "",
+            swf_row(1),
+            "job_number,submit_time,run_time,allocated_processors,requested_processors\n1,0,5,1,1",
+        ),
+        ("name,cpu_milli,memory_mib,num_gpu,gpu_milli\n", "a,1,9,1,1000", "a,1,9,2,1000"),
+        ("task_name,inst_num,start_time,plan_cpu,plan_mem\n", "ps,1,5,100,1", "ps,1,5,200,1"),
+        ("name,gpu\n", "a,0.2", "a,0.7"),
+    ],
+    ids=["run time", "request", "part", "fewer columns", "GPUs", "task without job", "share"],
+)
+def test_different_jobs_may_have_the_same_number_or_name(tmp_path, header, first, second):
+    files = header + first, header + second
+
+    assert len(arrivals(tmp_path, *files)) == len(arrivals(tmp_path, *reversed(files))) == 2
+
+
+def test_the_identity_of_one_mapping_does_not_apply_to_another(tmp_path):
+    text = "columns: {cpu: c}\nidentity: [run, part]\n---\ncolumns: {cpu: d}\nidentity: [a, b, d]"
+    files = "run,part,c\n1,1,1\n", "a,b,d\n1,1,1\n1,1,2\n"
+
+    assert len(arrivals(tmp_path, *files, trace_format=str(written(tmp_path, text)))) == 3
+
+
+def test_a_google_task_may_be_scheduled_twice_at_one_time(tmp_path):
+    evicted = task(1, 0) + task(5, 1) + task(5, 2)
+    whole = evicted + task(5, 0) + task(5, 1) + task(50, 4)
+
+    for files in ([whole], [whole + whole], [evicted, whole], [whole, evicted]):
+        assert [pod[2] for pod in read(tmp_path, *files)[0]] == [0, 45]
 
 
 def test_each_slurm_cluster_has_its_own_ids(tmp_path):
@@ -193,9 +254,10 @@ LARGE = (("cpu", 128_000),)
         ([make_node("n", LARGE)], [], 0),
         ([replayed_node(make_node("n", LARGE))], [], 0),
         ([], ["node,cpu\nn,128\n"], 0),
+        ([make_node("n", LARGE)], [f"arrival,event,name,memory\n{date(900)},add-node,x,8Gi"], 0),
         ([make_node("n", (*LARGE, ("pods", 110)))], [], 60),
     ],
-    ids=["option", "dump", "list", "given limit"],
+    ids=["option", "dump", "list", "late memory", "given limit"],
 )
 def test_a_node_takes_any_number_of_batch_jobs_and_any_memory_unless_it_has_limits(
     tmp_path, nodes, files, wait
@@ -205,6 +267,14 @@ def test_a_node_takes_any_number_of_batch_jobs_and_any_memory_unless_it_has_limi
     result = replayed(tmp_path, SACCT + rows, *files, nodes=nodes)
 
     assert (result["pods"]["finished"], result["waiting_s"]["max"]) == (111, wait)
+
+
+def test_the_memory_of_batch_jobs_counts_once_a_node_is_given_some(tmp_path):
+    jobs = "".join(swf_row(job, 60, 1, memory=2**20) for job in (1, 2))
+
+    result = replayed(tmp_path, jobs, "node,cpu,memory\nn,8,1Gi", nodes=[make_node("n", LARGE)])
+
+    assert result["waiting_s"]["max"] == 60
 
 
 @pytest.mark.parametrize("processors", range(12, 16))
@@ -269,4 +339,5 @@ def test_what_slurm_jobs_waited_for_beside_their_nodes_is_reported(tmp_path):
 
     assert pods == [("1", 0, 60, None, 1, 0, 0)]
     assert "wait until Eligible" in notes
+    assert "until Eligible" not in read(tmp_path, f"Eligible|{SACCT}Unknown|{row}")[1]
     assert "the resource license/x is ignored" in notes

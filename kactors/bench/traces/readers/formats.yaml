@@ -66,7 +66,8 @@ columns: {name: machine, gpu_model: gpu_type, cpu: cap_cpu, memory: "cap_mem:GiB
 title: Alibaba 2023, pods
 family: alibaba-2023
 marks: [cpu_milli, num_gpu, gpu_milli]
-identity: [name]
+# Two lists may give the same names to different pods.
+identity: [name, cpu_milli, memory_mib, num_gpu, gpu_milli]
 columns:
   name: name
   cpu: cpu_milli
@@ -198,7 +199,7 @@ pattern: '\d+(,-?[\d.]+){17}'
 converter: swf
 reads: [job_number, status]
 # Every log counts its jobs from 1 and its seconds from 0, so the number alone does not suffice.
-identity: [job_number, wait_time, allocated_processors, user_id]
+identity: [job_number, wait_time, run_time, allocated_processors, requested_processors, user_id]
 columns:
   name: job_number
   wait: wait_time:s

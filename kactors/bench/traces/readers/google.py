@@ -7,6 +7,7 @@ Source: github.com/google/cluster-data, the schema of 2011 and clusterdata_trace
 """
 
 from abc import ABC, abstractmethod
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import groupby
 from operator import itemgetter
@@ -62,17 +63,36 @@ class _Histories(Converter, ABC):
             key = "-".join(_identifier(row, name) for name in self.KEY)
             values = [row.get(name, "") for name in self.VALUES]
             # With the length in front, task 2 comes before task 10.
-            self._records.add(((len(key), key), int(time_us), kind, values))
+            self._records.add(((len(key), key), int(time_us), kind, values, self.notes.index))
         return ()
 
     def rest(self) -> Iterator[Row]:
         self._records.flush()
         for (_, key), records in groupby(self._records, itemgetter(0)):
-            events = [(time, kind, tuple(cells)) for _, time, kind, cells in records]
-            distinct = list(dict.fromkeys(events))
-            for _ in events[len(distinct) :]:
+            events: list[_Event] = []
+            for _, simultaneous in groupby(records, itemgetter(1)):
+                found = [
+                    ((time, kind, tuple(cells)), file)
+                    for _, time, kind, cells, file in simultaneous
+                ]
+                events += self._without_copies(found) if len(found) > 1 else [found[0][0]]
+            yield from self.of_history(key, events)
+
+    def _without_copies(self, found: Sequence[tuple[_Event, int]]) -> Iterator[_Event]:
+        """Yield the distinct ones of simultaneous events, which are given with their files."""
+        # A task may be scheduled, evicted and scheduled again at one time, so the equal events of
+        # one file are copies only as far as all of them repeat.
+        left: Counter[_Event] = Counter()
+        for _, of_file in groupby(found, itemgetter(1)):
+            counts = Counter(event for event, _ in of_file)
+            copies = min(counts.values())
+            left |= Counter({event: count // copies for event, count in counts.items()})
+        for event, _ in found:
+            if left[event]:
+                left[event] -= 1
+                yield event
+            else:
                 self.notes.add("an event that is recorded more than once counts as one")
-            yield from self.of_history(key, distinct)
 
     @abstractmethod
     def of_history(self, key: str, events: Sequence[_Event]) -> Iterator[Row]:

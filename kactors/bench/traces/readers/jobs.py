@@ -62,10 +62,9 @@ class Machine:
                 yield job if job.replicas else self._divided(job)
 
     def _added(self, name: str, node: Object) -> Object:
-        if name not in self._names:
-            self._names.add(name)
-            self._sizes[size_of(node)] += 1
-            self._usual.clear()
+        self._sizes[size_of(node)] += name not in self._names
+        self._names.add(name)
+        self._usual.clear()
         amounts = field(node, "status", "allocatable", default={})
         source = field(node, "metadata", "annotations", POD_LIMIT)
         if not self._is_batch or source == "given" or str(amounts.get("pods")) != KUBELET_PODS:
@@ -84,7 +83,8 @@ class Machine:
         return self._usual[names]
 
     def _without_unknown_memory(self, job: Submission) -> Submission:
-        if self._usual_node(("memory",)) or not dict(job.requests).get("memory"):
+        is_known = any("memory" in dict(size) for size in self._sizes or self._all_sizes)
+        if is_known or not dict(job.requests).get("memory"):
             return job
         requests = tuple(pair for pair in job.requests if pair[0] != "memory")
         arrival = job.arrival._replace(pod=with_requests(job.arrival.pod, requests))

@@ -13,6 +13,7 @@ from kactors.api.objects import Object
 from kactors.bench.progress import Progress, silent
 from kactors.bench.traces.events import Amounts, NodeChange, Notes, Trace, TraceError, initial_nodes
 from kactors.bench.traces.readers.formats import Formats
+from kactors.bench.traces.readers.job_sizes import JobSizes
 from kactors.bench.traces.readers.jobs import Machine, size_of
 from kactors.bench.traces.readers.reading import Reading
 from kactors.bench.traces.readers.repeats import without_repeats
@@ -105,7 +106,7 @@ def load_trace(
     notes = [Notes(str(file), index) for index, file in enumerate(files)]
     title, window = " + ".join(file.name for file in files), Window(pods, until_ns)
     with TemporaryFile(prefix="kactors-trace-") as scratch:
-        replayed = Spool(scratch)
+        replayed, job_sizes = Spool(scratch), JobSizes(scratch)
         with _spool() as spool, Reading(Formats(trace_format, columns), by_name) as reading:
             contents, readers = _Contents(spool), map(reading.events, files, notes)
             contents.add(chain(initial_nodes(nodes), *readers, reading.rest()), progress)
@@ -119,9 +120,11 @@ def load_trace(
             for entry in window.cut(machine.fitted(contents.in_order(speedup))):
                 replayed.add(entry)
                 if isinstance(entry, Submission):
+                    job_sizes.add(entry)
                     for note in entry.origin.notes:
                         notes[entry.origin.file].add(note, entry.origin.line)
             replayed.flush()
+            job_sizes.flush()
         if not window.requested:
             raise TraceError(
                 f"{title}: no pod requests anything, so every scheduler would look the same: add "
@@ -137,7 +140,7 @@ def load_trace(
             for name in priorities or ()
             if not reading.has_priority(name)
         ]
-        trace = window.trace(title, lambda: replayed)
+        trace = window.trace(title, lambda: job_sizes.filled_in(replayed))
         yield attrs.evolve(
             trace,
             speedup=speedup,

@@ -111,7 +111,7 @@ class Reading(ExitStack):
         if key not in self._converters:
             self._converters[key] = file, kind(names, notes, self), rows
         converter = self._converters[key][1]
-        converter.notes = notes
+        converter.names, converter.notes = names, notes
         converter.begin_file(head)
         return converter
 

@@ -107,7 +107,7 @@ def _doubt(name: str, layout: Layout) -> str | None:
     field = (plain_field(name) or ("",))[0]
     if field == GPU and words[-1] == "milli" and GPU in fields:
         return f"the column {name} may be the share of a GPU: if so, add {option}gpu_share={name}"
-    if field in fields and not layout.family:
+    if field in fields and field != "wait" and not layout.family:
         return f"the columns {fields[field].names[0]} and {name} mean the same"
     if field in {"replicas", "gang", "gang_size"} and not layout.converter:
         return f"this format has no column {name}: to use it, add {option}{field}={name}"

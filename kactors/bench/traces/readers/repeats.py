@@ -7,6 +7,7 @@ ID that is used again later, or the next run of a requeued job, is thus another 
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import groupby
+from operator import attrgetter
 from typing import Final
 
 from kactors.bench.traces.events import NodeChange
@@ -50,15 +51,16 @@ def _numbers(job: Submission) -> list[int]:
 
 
 def _distinct(jobs: Sequence[Submission]) -> list[Submission]:
-    # One export may lack the last column of an identity, such as sacct's Cluster.
-    widths: dict[str, int] = {}
-    for identity in filter(None, (job.origin.identity for job in jobs)):
-        widths[identity[0]] = min(len(identity), widths.get(identity[0], len(identity)))
+    # One export of sacct may lack Cluster, which is the last column of its identity.
+    identities = (job.origin.identity for job in jobs)
+    width = min((len(found) for found in identities if found[:1] == ("sacct",)), default=0)
     places: dict[tuple[str, ...], list[int]] = {}
     for place, job in enumerate(jobs):
         identity, metadata = job.origin.identity, job.arrival.pod["metadata"]
         if identity:
-            places.setdefault(identity[: widths[identity[0]]], []).append(place)
+            places.setdefault(identity[:width] if identity[0] == "sacct" else identity, []).append(
+                place
+            )
         elif job.origin.is_named:
             places.setdefault(("", metadata["namespace"], metadata["name"]), []).append(place)
     kept = dict(enumerate(jobs))
@@ -84,10 +86,12 @@ def _ends(job: Submission) -> tuple[int | None, int | None] | None:
 
 def _are_copies(records: Sequence[Submission]) -> bool:
     """Return whether rows with one name are in different files, and none contradicts another."""
-    pods = records[0].arrival.pod, records[0].replicas
+    pods = attrgetter(
+        "replicas", "arrival.pod", "arrival.gang_size", "arrival.gpu_share", "arrival.job"
+    )
     return (
         len({record.origin.file for record in records}) == len(records)
-        and all((record.arrival.pod, record.replicas) == pods for record in records)
+        and all(pods(record) == pods(records[0]) for record in records)
         and len({*map(_ends, records)} - {None}) <= 1
         and len({record.arrival.recorded_wait_ns for record in records} - {None}) <= 1
     )

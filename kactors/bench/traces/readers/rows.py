@@ -45,6 +45,7 @@ _ACTIONS: Final = {
     "cordon": "cordon",
     "uncordon": "uncordon",
 }
+_INVALID_WAIT: Final = "a recorded wait is negative or no time, and counts as unknown"
 _PLAIN_CELL: Final = re.compile(r"[\w:-]*", re.ASCII)
 
 
@@ -287,16 +288,17 @@ class Rows:
             yield NodeChange(START if at_ns is None else at_ns, name, action, node)
 
     def _wait(self, at_ns: int | None, start_ns: int | None) -> int | None:
-        """Return the recorded wait. An invalid one is no error, since no replay depends on it."""
+        """Return the recorded wait. An invalid one is no error, as a replay can do without."""
         wait_ns = None if at_ns is None or start_ns is None else start_ns - at_ns
-        if "wait" in self._units:
+        # A converter leaves the wait empty if its times do not give it.
+        if "wait" in (self._units if self._layout.converter else self._row):
             try:
                 unit_ns = self._units["wait"] or SECOND
                 wait_ns = self._numeric("wait", lambda text: cells.duration(text, unit_ns))
             except ValueError:
                 wait_ns = -1
         if wait_ns is not None and wait_ns < 0:
-            self._row_notes.append("a recorded wait is negative or no time, and counts as unknown")
+            self._row_notes.append(_INVALID_WAIT)
             return None
         return wait_ns
 
@@ -309,7 +311,14 @@ class Rows:
         if self._row.get("duration", "").lower() in {"inf", "infinity", "forever"}:
             del self._row["duration"]
         duration_ns = self._numeric("duration", lambda text: cells.duration(text, unit_ns))
-        scheduled_ns, end_ns, finish_ns = map(self._moment, ("scheduled", "end", "finish"))
+        try:
+            scheduled_ns = self._moment("scheduled")
+        except ValueError:
+            if not self._layout.family or self._units.keys() & {"end", "finish"}:
+                raise
+            scheduled_ns = None  # it would give only the recorded wait
+            self._row_notes.append(_INVALID_WAIT)
+        end_ns, finish_ns = map(self._moment, ("end", "finish"))
         wait_ns = self._wait(at_ns, scheduled_ns)
         if at_ns is None:  # it existed before the trace began
             at_ns, scheduled_ns = 0, scheduled_ns or 0
@@ -356,10 +365,13 @@ class Rows:
         yield Submission(arrival, self._origin(given), count, requests, tuple(self._totals))
 
     def _origin(self, given: Row) -> Origin:
-        names = self._layout.identity
+        names, family = self._layout.identity, self._layout.family
+        values = [given[name] for name in names if name in given]
         identity: tuple[str, ...] = ()
-        if names and given.get(names[0], "").lower() not in _EMPTY:
-            identity = (self._layout.family, *(given[name] for name in names if name in given))
+        # A part of an identity, such as the name of a task without its job, is shared by others.
+        is_whole = len(values) == len(names) or family == "sacct"
+        if values and is_whole and values[0].lower() not in _EMPTY:
+            identity = (family or ",".join(names), *values)
         notes = tuple(self._row_notes)
         return Origin(self._notes.index, self._line, identity, "name" in self._row, notes)
 

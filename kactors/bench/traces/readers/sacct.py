@@ -94,7 +94,8 @@ class SacctConverter(Converter):
             yield "a job that still ran counts with its time so far"
         if state.startswith(("REQUEUED", "RESIZING")):
             yield "a job that was requeued or resized counts once for each Submit that it has"
-        if row.get("eligible", "") > row.get("submit", ""):
+        eligible = row.get("eligible", "")
+        if eligible.lower() not in _NO_TIME and eligible > row.get("submit", ""):
             yield "a job arrives at Submit, although it had to wait until Eligible"
         self._cluster = self._cluster or row.get("cluster", "")
         if row.get("cluster", "") not in {"", self._cluster}:

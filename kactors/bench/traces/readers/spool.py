@@ -20,7 +20,7 @@ class SortedRecords:
     Where those are equal, the order of `add` is kept.
 
     Args:
-        file: an empty file to keep the records in.
+        file: the file to which the records are appended; several instances may share it.
     """
 
     #: The number of records that are sorted in memory.

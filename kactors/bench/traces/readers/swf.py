@@ -7,12 +7,14 @@ import re
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from decimal import Decimal
+from tempfile import TemporaryFile
 from typing import Final
 
 from kactors.api.objects import Object
 from kactors.bench.traces.events import make_node
 from kactors.bench.traces.readers.converters import NOTES, SHIFT, Converter, Row, number_in
 from kactors.bench.traces.readers.jobs import PODS_MAX
+from kactors.bench.traces.readers.spool import SortedRecords
 
 #: The statuses of the parts of a job that was swapped out or checkpointed.
 _PARTIAL: Final = (2, 3, 4)
@@ -30,7 +32,7 @@ class SwfConverter(Converter):
 
     def begin(self) -> None:
         """Prepare for the first file."""
-        self._whole: set[str] = set()
+        self._whole = SortedRecords(self.stack.enter_context(TemporaryFile(prefix="kactors-")))  # noqa: SIM115 - the stack closes it
         self._partial: dict[str, dict[int, _Parts]] = {}
         self._machines: set[tuple[int, int]] = set()
         self._first_start = 0
@@ -58,7 +60,7 @@ class SwfConverter(Converter):
             files = self._partial.setdefault(job, {})
             files.setdefault(self.notes.index, Counter())[tuple(row.items())] += 1
             return ()
-        self._whole.add(job)
+        self._whole.add((job, self.notes.index, row.get("submit_time")))
         if (
             status == _CANCELLED
             and row["run_time"] == "0"
@@ -70,9 +72,14 @@ class SwfConverter(Converter):
 
     def rest(self) -> Iterator[Row]:
         """Yield the jobs that have parts, but no row that sums them up."""
-        for job, files in self._partial.items():
-            if job in self._whole:
-                continue
+        self._whole.flush()
+        for job, file, submit_time in self._whole if self._partial else ():
+            if files := self._partial.get(job):
+                times = {dict(part)["submit_time"] for parts in files.values() for part in parts}
+                # Another log has other jobs with the same numbers.
+                if file in files or submit_time in times or times == {"-1"}:
+                    del self._partial[job]
+        for files in self._partial.values():
             distinct: _Parts = Counter()
             for of_file in files.values():
                 distinct |= of_file
