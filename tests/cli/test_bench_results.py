@@ -13,6 +13,8 @@ from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 
 from kactors.bench.command.line_chart import Axis, time_axis
+from kactors.bench.traces.events import PodArrival
+from kactors.bench.traces.results.job_figures import JobFigures
 from tests.cli.test_bench import run
 from tests.seeds import usually
 
@@ -53,7 +55,7 @@ def test_changes_of_nodes_after_the_window_change_no_figure(more):
     _, overview, figures, pods = bench(trace)
     text, *late = bench(trace + "add-node,b,5000,,1,,,\ncordon,a,6000,,,,,\n")
 
-    assert [overview, {**figures, "notes": late[1]["notes"]}, pods] == late
+    assert [overview, figures, pods] == late
     assert "leaves out 1 later change of nodes" in text
 
 
@@ -186,6 +188,40 @@ def test_recorded_and_simulated_waits_are_those_of_the_same_jobs():
     assert "mean, recorded 20.0 s mean, simulated 49.5 s" in text
     assert "cannot be compared" not in text
     assert {pod["recorded_wait_s"] for pod in pods} == {"10.0", "30.0", "", "999.0"}
+
+
+def test_a_wait_after_a_preemption_is_not_compared_with_the_recorded_one():
+    trace = "arrival,duration,cpu,priority,wait\n0,100,4,0,0\n10,50,4,9,0\n"
+
+    jobs = bench(trace, "--nodes=1", "--node-size=cpu=4")[2]["jobs"]
+
+    assert (jobs["waiting_s"]["max"], jobs["bounded_slowdown"]["max"]) == (50, 1.6)
+    assert jobs["recorded"]["simulated_waiting_s"] == jobs["recorded"]["waiting_s"]
+
+
+@pytest.mark.parametrize(
+    ("rows", "cause"),
+    [
+        ("0,2,4,,,, 1,,1,9Gi,,, 1,,1,9Gi,,,", "cpu, then memory"),
+        ("0,2,4,,,, 1,,1,9Gi,,, 1,50,1,9Gi,,,", "cpu, then memory"),
+        ("0,,4,,,, 1,,,,,cordon,node-0 2,50,4,,,, 3,,,,,uncordon,node-0", "cordons, then cpu"),
+        ("0,10,1,,.6,, 0,10,1,,.6,, 1,,1,,.6,, 2,,2,,,,", "kactors.dev/gpu-milli"),
+    ],
+)
+def test_the_main_cause_agrees_with_the_node_at_the_end_of_the_wait(rows, cause):
+    trace = "\n".join(["arrival,end,cpu,memory,gpu,event,name", *rows.split()])
+    options = ("--nodes=1", "--node-size=cpu=4,memory=16Gi,gpu=2", "--until=100s", "--share-gpus")
+
+    assert bench(trace, *options)[2]["jobs"]["waited_for"][cause] > 0.9
+
+
+def test_a_job_whose_other_pods_an_interrupt_has_kept_from_arriving_is_not_finished():
+    jobs = JobFigures()
+    jobs.pod_left(PodArrival(0, {}, job="j", job_size=2), {}, 0, start_ns=0, end_ns=5)
+
+    jobs.finish()
+
+    assert (jobs.result()["arrived"], jobs.result()["finished"]) == (1, 0)
 
 
 @pytest.mark.parametrize(("option", "value"), [("--speedup", "2"), ("--inflate", "cpu=900%")])

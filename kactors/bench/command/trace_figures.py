@@ -46,7 +46,7 @@ def _statistic(summary: Result, name: str) -> float | None:
 
 
 def _of_inflation(result: Result) -> _Figures:
-    yield Figure("workload", "demand at the end", "share"), result["window_s"] / 100
+    yield Figure("workload", "limit of the demand", "share"), result["window_s"] / 100
     for name, label in (("arrived", "arrived"), ("running", "placed"), ("pending", "not placed")):
         yield Figure("workload", f"pods {label}"), result["pods"][name]
     yield Figure("workload", "preemptions"), result["preemptions"]

@@ -31,6 +31,8 @@ def waited_for(folder, rows, *, backlog=True):
         ("0,,,,,,,,cordon,n 0,10,1 5,,,,,,,,uncordon,n", {"cordons": 1}),
         ("0,,,,,,,,remove-node,n 0,10,1 5,,4,,,,,,add-node,m", {"a node": 1}),
         ("0,10,1,,,,g 5,10,1,,,,g", {"the rest of the gang": 1}),
+        ("0,10,4 0,10,1,,,,g 10,10,1,,,,g", {"the rest of the gang": 1}),
+        ("0,10,4 0,10,1,,1,,,T4", {"node selectors": 1}),
         ("0,40,2 0,10,2,,,,g 10,10,2,,,,g", {"the rest of the gang": 0.25, "cpu": 0.75}),
         ("0,10,4 0,10,1,,,4,g 50,30,1,9Gi,,2", {"cpu": 0.25, "memory": 0.75}),
     ],

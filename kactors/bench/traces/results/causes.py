@@ -82,12 +82,13 @@ class Wait:
         """Return the nanoseconds by cause, up to the present or to the end of the window.
 
         Args:
-            lacked: what the node on which the pod starts has lacked until now. A pod is not tried
+            lacked: what a node that the pod may use has lacked until now. A pod is not tried
                 while it must fail, so this shows whether its last rejection is out of date.
         """
         if end_ns <= self._since_ns:
             return self._before if end_ns == self._since_ns else self._in_window
         name = " and ".join(self.cause)
-        if lacked and self.cause != UNKNOWN and not any(part in lacked for part in self.cause):
+        is_about_nodes = self.cause not in {UNKNOWN, REST_OF_GANG}
+        if lacked and is_about_nodes and not any(part in lacked for part in self.cause):
             name += f", then {' and '.join(lacked)}"
         return {**self._before, name: self._before.get(name, 0) + end_ns - self._since_ns}

@@ -23,6 +23,7 @@ class _Job:
     Attributes:
         started, finished: whether all of them have.
         waited_ns, causes: those of the pod that has waited longest.
+        first_wait_ns: the longest wait for a first start, which is what traces record.
         undelayed_end_ns: the time at which the job would have ended without waits and evictions.
     """
 
@@ -32,6 +33,7 @@ class _Job:
     finished: bool = True
     waited_ns: int = 0
     causes: Mapping[str, int] = attrs.field(factory=dict)
+    first_wait_ns: int = 0
     recorded_ns: int | None = 0
     end_ns: int = 0
     undelayed_end_ns: int = 0
@@ -51,6 +53,7 @@ class JobFigures:
         self,
         arrival: PodArrival,
         causes: Mapping[str, int],
+        first_wait_ns: int,
         start_ns: int | None,
         end_ns: int | None,
     ) -> None:
@@ -60,6 +63,7 @@ class JobFigures:
         job.arrival_ns = min(job.arrival_ns, arrival.at_ns)
         if (waited_ns := sum(causes.values())) > job.waited_ns:
             job.waited_ns, job.causes = waited_ns, causes
+        job.first_wait_ns = max(job.first_wait_ns, first_wait_ns)
         if job.recorded_ns is None or arrival.recorded_wait_ns is None:
             job.recorded_ns = None
         else:
@@ -76,9 +80,9 @@ class JobFigures:
             self._close(job)
 
     def finish(self) -> None:
-        """Count the jobs of which only some pods have arrived."""
+        """Count the jobs of which only some pods have arrived before an interrupt."""
         while self._open:
-            self._close(self._open.popitem()[1])
+            self._close(attrs.evolve(self._open.popitem()[1], finished=False))
 
     def _close(self, job: _Job) -> None:
         for name, waited_ns in job.causes.items():
@@ -91,7 +95,7 @@ class JobFigures:
         self._waits.add(job.waited_ns / SECOND)
         if job.recorded_ns is not None:
             self._recorded.add(job.recorded_ns / SECOND)
-            self._simulated.add(job.waited_ns / SECOND)
+            self._simulated.add(job.first_wait_ns / SECOND)
         if job.finished:
             run_ns = max(job.undelayed_end_ns - job.arrival_ns, _THRESHOLD_NS)
             self._slowdowns.add(max((job.end_ns - job.arrival_ns) / run_ns, 1.0))

@@ -81,7 +81,7 @@ class _Node:
     Attributes:
         shared_gpus: the free thousandths of each GPU that has shares on it.
         closed: whether it is closed to pods, by the number of their selectors and tolerations.
-        freed_ns, room_before: when a pod last left it, and its free amounts and places until then.
+        freed_ns, room_before: when a pod last left it, and its `room` until then.
     """
 
     facts: NodeFacts
@@ -94,15 +94,26 @@ class _Node:
     room_before: Size = ()
 
     def is_closed(self, number: int, needs: Requirements) -> bool:
-        """Return whether labels, taints or a cordon keep a pod away."""
+        """Return `repels`, which is remembered by the number of a pod's constraints."""
         if number not in self.closed:
-            facts = self.facts
-            taints = (*facts.taints, CORDON) if facts.unschedulable else facts.taints
-            self.closed[number] = (
-                not needs.required_nodes.matches(facts.labels, facts.name)
-                or find_untolerated(taints, needs.tolerations) is not None
-            )
+            self.closed[number] = self.repels(needs)
         return self.closed[number]
+
+    def repels(self, needs: Requirements) -> bool:
+        """Return whether labels, taints or a cordon keep a pod away."""
+        facts = self.facts
+        taints = (*facts.taints, CORDON) if facts.unschedulable else facts.taints
+        return (
+            not needs.required_nodes.matches(facts.labels, facts.name)
+            or find_untolerated(taints, needs.tolerations) is not None
+        )
+
+    def room(self, gpu_column: int | None) -> Size:
+        """Return the largest amounts that one pod can get, and the free places for pods."""
+        room = [*self.free, self.facts.allocatable.pods - self.pods]
+        if gpu_column is not None and (parts := self.shared_gpus.values()):
+            room[gpu_column] = max(room[gpu_column] - sum(parts), *parts)
+        return tuple(room)
 
 
 class Meter:
@@ -146,6 +157,7 @@ class Meter:
         self.jobs = JobFigures()
         self._until_ns = trace.until_ns
         self._most_nodes = 0
+        self._last_freed = ""
         # These changes of nodes count only if the window grows beyond them.
         self._later: list[tuple[int, str, NodeFacts | None]] = []
         self._gpu_column = trace.resources.index(GPU_MILLI) if trace.shares_gpus else None
@@ -178,9 +190,10 @@ class Meter:
         has_pods = self._levels[_PENDING] or self._levels[_RUNNING]
         if self.complete and has_pods and self._until_ns is not None:
             self._now_ns = self._until_ns
-            self._extend_window()
+            self.extend_window()
 
-    def _extend_window(self) -> None:
+    def extend_window(self) -> None:
+        """Let the window reach the present, and count the changes of nodes until then."""
         if self._now_ns > self.window_ns:
             later, self._later = self._later, []
             for at_ns, name, facts in later:
@@ -215,10 +228,11 @@ class Meter:
             del self._nodes[name]
         else:
             node.facts, node.capacity, node.closed = facts, capacity, {}
+            self._last_freed = name
 
     def pod_arrived(self, size: Size, needs: Requirements) -> None:
         """Record a new pod."""
-        self._extend_window()
+        self.extend_window()
         self.arrived += 1
         self._levels[_PENDING] += 1
         key = (needs.required_nodes, repr(needs.tolerations))
@@ -252,9 +266,19 @@ class Meter:
     def lacked(self, size: Size, node_name: str) -> list[str]:
         """Return what a node lacked for a pod until now, if other pods have just left it."""
         node = self._nodes[node_name]
-        if node.freed_ns != self._now_ns:
-            return []
-        amounts = zip((*self._resources, POD_LIMIT), (*size, 1), node.room_before, strict=True)
+        return self._lacks(node, size) if node.freed_ns == self._now_ns else []
+
+    def still_lacked(self, size: Size, needs: Requirements) -> list[str]:
+        """Return what the node that last changed or lost a pod lacks for one that may use it.
+
+        One node is a sample; looking at all would make the cost of a pod grow with the cluster.
+        """
+        node = self._nodes.get(self._last_freed)
+        return [] if node is None or node.repels(needs) else self._lacks(node, size)
+
+    def _lacks(self, node: _Node, size: Size) -> list[str]:
+        room = node.room_before if node.freed_ns == self.window_ns else node.room(self._gpu_column)
+        amounts = zip((*self._resources, POD_LIMIT), (*size, 1), room, strict=True)
         return [name for name, wanted, free in amounts if wanted > max(free, 0)]
 
     def pod_stopped(self, size: Size, node_name: str, gpu: int | None = None) -> None:
@@ -263,7 +287,7 @@ class Meter:
 
     def pod_evicted(self, priority: int, *, preempted: bool) -> None:
         """Record that a pod was preempted, or that its node was removed."""
-        self._extend_window()
+        self.extend_window()
         if preempted:
             self._of_priority(priority).preemptions += 1
         else:
@@ -273,7 +297,7 @@ class Meter:
         """Record the fate of a pod, with its whole waiting time; None if it never had a node."""
         self._fates[fate] += 1
         if fate in FATES[:2]:  # the others are reported after the end, and stay in the curves
-            self._extend_window()
+            self.extend_window()
             self._levels[_PENDING] -= 1
         if fate == "finished":
             self._last_end_ns = self._now_ns
@@ -288,11 +312,11 @@ class Meter:
         return self._priorities.get(priority) or self._priorities.setdefault(priority, _Priority())
 
     def _move(self, size: Size, node_name: str, gpu: int | None, sign: int) -> _Node:
-        self._extend_window()
+        self.extend_window()
         node, levels = self._nodes[node_name], self._levels
         if sign < 0 and node.freed_ns != self._now_ns:
-            node.freed_ns = self._now_ns
-            node.room_before = (*node.free, node.facts.allocatable.pods - node.pods)
+            node.freed_ns, self._last_freed = self._now_ns, node_name
+            node.room_before = node.room(self._gpu_column)
         levels[_PENDING] -= sign
         levels[_RUNNING] += sign
         levels[_NODES_USED] += bool(node.pods + sign) - bool(node.pods)

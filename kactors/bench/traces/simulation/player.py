@@ -40,6 +40,7 @@ class _Pod:
         since_ns: when it began to wait.
         wait: the causes of this wait, once there are any.
         waited: the nanoseconds of its completed waits, by cause.
+        first_wait_ns: the time from its arrival to its first start.
         gpu: the GPU of its node of which it has a share.
         started_ns, last_node: the time and the node of its latest start.
     """
@@ -51,6 +52,7 @@ class _Pod:
     since_ns: int
     wait: Wait | None = None
     waited: dict[str, int] = attrs.field(factory=dict)
+    first_wait_ns: int = 0
     node: str = ""
     gpu: int | None = None
     started_ns: int | None = None
@@ -164,6 +166,8 @@ class Player:
         if node not in self._nodes:
             self._meter.problem(f"pod {name} was bound to {node}, which does not exist")
             return
+        if pod.started_ns is None:
+            pod.first_wait_ns = self.now_ns - pod.since_ns
         pod.node = pod.last_node = node
         pod.gpu, pod.started_ns = gpu, self.now_ns
         self._on_node[node][uid] = pod
@@ -213,10 +217,15 @@ class Player:
         self._meter.close_window()
         for pod in self._pods.values():
             if not pod.node:
-                pod.end_wait(self._meter.window_ns)
+                self._give_up(pod)
             self._leave(pod, "running" if pod.node else "pending")
         self._meter.jobs.finish()
         self._pods = {}
+
+    def _give_up(self, pod: _Pod) -> None:
+        """End a wait without a start, at the present end of the window."""
+        needs = requirements_of(pod.obj["spec"], pod.obj["metadata"]["namespace"])
+        pod.end_wait(self._meter.window_ns, self._meter.still_lacked(pod.size, needs))
 
     def _end_at(self, at_ns: int, uid: str) -> None:
         heappush(self._ends, (at_ns, uid))
@@ -275,7 +284,8 @@ class Player:
     def _end(self, pod: _Pod) -> None:
         fate = "finished" if pod.node else "withdrawn"
         if not pod.node:
-            pod.end_wait(self.now_ns)
+            self._meter.extend_window()
+            self._give_up(pod)
         self._delete(pod)
         self._leave(pod, fate)
         if pod.arrival.gang_size:
@@ -284,7 +294,9 @@ class Player:
     def _leave(self, pod: _Pod, fate: str) -> None:
         waited_ns = None if pod.started_ns is None else sum(pod.waited.values())
         end_ns = self.now_ns if fate == "finished" else None
-        self._meter.jobs.pod_left(pod.arrival, pod.waited, pod.started_ns, end_ns)
+        self._meter.jobs.pod_left(
+            pod.arrival, pod.waited, pod.first_wait_ns, pod.started_ns, end_ns
+        )
         self._meter.pod_left(fate, pod.priority, waited_ns)
         if self._meter.on_pod is not None:
             arrival, metadata = pod.arrival, pod.obj["metadata"]
