@@ -107,6 +107,11 @@ class ScheduleOne:
         self._extended = extended
         self._of_groups: deque[SchedulingAttempt] = deque()
 
+    @property
+    def is_within_group(self) -> bool:
+        """Whether `run` has yet to return some results of a group's attempt."""
+        return bool(self._of_groups)
+
     def run(self, now_ns: int) -> SchedulingAttempt | None:
         """Schedule the next pod; return None if the queue has none."""
         if self._of_groups:

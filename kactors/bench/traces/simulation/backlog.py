@@ -114,7 +114,9 @@ class Backlog:
             self._failed, self._stale = {}, False
         snapshot = self._core.cache.snapshot()
         nodes = [node for name in self._freed if (node := snapshot.get(name)) is not None]
-        firsts = (tree.first(Rooms(kind, nodes).may_fit) for kind, tree in self._trees.items())
+        firsts = (
+            tree.first(Rooms(kind, nodes, len(tree)).may_fit) for kind, tree in self._trees.items()
+        )
         best = min(filter(None, firsts), key=lambda line: line.first, default=None)
         if best is None:
             self._freed = {}

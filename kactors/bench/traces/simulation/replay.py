@@ -112,7 +112,8 @@ class Replay:
         released, progressed, failures = "", False, 0
         # Plugins that reject pods at Permit can make them wake each other without end.
         while failures <= 4 * len(self._waiting) + _TURN:
-            if not self._gang_failures:
+            # With only some of a gang's victims gone, a small job would overtake earlier ones.
+            if not self._gang_failures and not core.cycles.is_within_group:
                 released = released or self._backlog.release_next()
             began_ns = cpu_ns()
             attempt = core.schedule_one(now_ns)

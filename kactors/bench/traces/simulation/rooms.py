@@ -34,7 +34,7 @@ class Kind:
     """Pods, or gangs, that differ only in their size.
 
     Attributes:
-        constraints: all that `SIZELESS_FILTERS` read of a pod; None in a replay with gangs.
+        constraints: all that `SIZELESS_FILTERS` read of a pod; None if the pods differ in it.
         sample: one of the pods.
     """
 
@@ -48,12 +48,15 @@ class Kind:
     def of(cls, pods: Sequence[PodInfo], framework: Framework) -> Self:
         """Return the kind of a pod, or of the pods of a gang."""
         needs = pods[0].needs
-        constraints = (needs.required_nodes, repr(needs.tolerations), needs.host_ports)
+        constraints = {
+            (variant.required_nodes, repr(variant.tolerations), variant.host_ports)
+            for variant in dict.fromkeys(pod.needs for pod in pods)
+        }
         return cls(
             framework,
             ("cpu", "memory", _STORAGE, *needs.requests.scalars),
             preemption_of(framework) is not None and any(pod.needs.preempts for pod in pods),
-            constraints if framework.gangs is None else None,
+            constraints.pop() if len(constraints) == 1 else None,
             pods[0],
         )
 
@@ -72,9 +75,11 @@ class Rooms:
 
     Args:
         freed: the nodes that may have more room than at the last attempt.
+        waiting: the number of different sizes that wait, for each of which an attempt may be saved.
     """
 
-    def __init__(self, kind: Kind, freed: Sequence[NodeInfo] = ()) -> None:
+    def __init__(self, kind: Kind, freed: Sequence[NodeInfo] = (), waiting: int = 1) -> None:
+        self._nodes_per_pod = _NODES_PER_ATTEMPT * waiting
         self._kind = kind
         self._freed = freed
         self._handle = handle = kind.framework.handle
@@ -95,7 +100,7 @@ class Rooms:
         if (minimum := size[1]) <= 1:
             return True
         nodes = self._handle.snapshot.nodes
-        return len(nodes) > _NODES_PER_ATTEMPT * minimum or self._suffice(nodes, size, minimum)
+        return len(nodes) > self._nodes_per_pod * minimum or self._suffice(nodes, size, minimum)
 
     def _suffice(self, nodes: Sequence[NodeInfo], size: Size, count: int) -> bool:
         """Return whether some nodes have room for a number of equal pods."""
@@ -116,13 +121,13 @@ class Rooms:
 
     def _room(self, node: NodeInfo, priority: int) -> _Room:
         """Return what a node has left for a pod of some priority, without its possible victims."""
-        kind, there, has_victims = self._kind, node.known.allocatable, priority > self._lowest
-        # With gangs or victims, even a failed attempt draws random numbers or changes the order of
-        # others. To leave out more attempts would change the schedule that a seed gives.
-        only_totals = kind.framework.gangs is not None or has_victims
-        if not only_totals and node.name in self._handle.nominator.highest:
-            node = node.clone()
-            for pod in self._handle.nominator.pods_of(node.name):
+        kind, there, nominator = self._kind, node.known.allocatable, self._handle.nominator
+        if priority > self._lowest or node.name in nominator.highest:
+            running, node = node.pods.values(), node.clone()
+            for pod in running if kind.preempts else ():
+                if pod.priority < priority:
+                    node.remove(pod.uid)
+            for pod in nominator.pods_of(node.name):
                 if pod.priority >= priority:
                     node.add(pod)
         slots = there.pods - len(node.pods)
@@ -133,21 +138,11 @@ class Rooms:
         ]
         for name in kind.resources[3:]:
             amounts += [there.scalars.get(name, 0) - node.scalars.get(name, 0)]
-        if has_victims:
-            lower = [pod.needs for pod in node.pods.values() if pod.needs.priority < priority]
-            slots += len(lower)
-            for needs in lower:
-                amounts[0] += needs.requests.cpu_milli
-                amounts[1] += needs.requests.memory_bytes
-            for index, name in enumerate(kind.resources[3:], 3):
-                amounts[index] += sum(needs.requests.scalars.get(name, 0) for needs in lower)
-        if only_totals:
-            amounts[kind.resources.index(_STORAGE)] = sys.maxsize
-            return slots, tuple(amounts), ()
         gpus, state = (), CycleState()
         for plugin in kind.framework.plugins.filter:
-            if plugin.name in SIZELESS_FILTERS and plugin.filter(state, kind.sample, node):
-                slots = 0
+            if plugin.name in SIZELESS_FILTERS:
+                if kind.constraints and plugin.filter(state, kind.sample, node):
+                    slots = 0
             elif GPU_MILLI in kind.resources and isinstance(plugin, GpuShare):
                 gpus = plugin.free_gpus(node).tolist()
         return slots, tuple(amounts), tuple(gpus)
@@ -156,5 +151,5 @@ class Rooms:
 def _shares(gpus: Sequence[int], wanted: int) -> int:
     """Return for how many equal requests the single GPUs of a node have room."""
     if wanted < WHOLE:
-        return sum(free // wanted for free in gpus)
+        return sum(free // wanted if wanted else sys.maxsize for free in gpus)
     return gpus.count(WHOLE) * WHOLE // wanted
