@@ -10,7 +10,7 @@ import attrs
 from kactors import classes
 from kactors.api.objects import Object
 from kactors.cluster.errors import InvalidTopology
-from kactors.scheduler.config import PluginChoice, SchedulerConfig
+from kactors.scheduler.config import PluginChoice, PointChoice, SchedulerConfig
 from kactors.scheduler.core import SchedulerCore
 from kactors.scheduler.framework.cycle_state import Handle
 from kactors.scheduler.framework.plugin import Plugin
@@ -77,12 +77,19 @@ def scheduler_with(
     profiles = tuple(
         attrs.evolve(
             profile,
-            multi_point=tuple({it.name: it for it in (*profile.multi_point, *choices)}.values()),
+            multi_point=(*profile.multi_point, *choices),
+            points={name: _weighted(point, choices) for name, point in profile.points.items()},
             plugin_args={**profile.plugin_args, **args},
         )
         for profile in config.profiles
     )
     return attrs.evolve(config, profiles=profiles), partial(_new_scheduler_core, registry)
+
+
+def _weighted(point: PointChoice, choices: Iterable[PluginChoice]) -> PointChoice:
+    """Keep the weight of a custom plugin that an extension point names without one."""
+    custom = {PluginChoice(choice.name): choice for choice in choices}
+    return attrs.evolve(point, enabled=tuple(custom.get(named, named) for named in point.enabled))
 
 
 def _new_scheduler_core(

@@ -90,9 +90,9 @@ class Profile:
     def weights(self) -> dict[str, int]:
         """Return the weights of the score plugins, if they are not the default."""
         named = self.points.get("score", PointChoice()).enabled
-        # The first mention counts, even if it has no weight.
-        first = {choice.name: choice.weight for choice in reversed((*named, *self.multi_point))}
-        return {name: weight for name, weight in first.items() if weight}
+        # A mention at Score counts even if it has no weight.
+        last = {choice.name: choice.weight for choice in (*self.multi_point, *named)}
+        return {name: weight for name, weight in last.items() if weight}
 
 
 @classes.frozen(kw_only=True)
@@ -149,6 +149,8 @@ class SchedulerConfig:
             raise ConfigurationError(f"a configuration was {actual}: use {wanted}")
         check_configuration(config)
         profiles = tuple(_parse_profile(profile) for profile in config.get("profiles") or ())
+        for profile in profiles:
+            _check_weights(profile)
         return cls(
             profiles=profiles or (Profile(),),
             percentage_of_nodes_to_score=config.get("percentageOfNodesToScore") or 0,
@@ -158,6 +160,20 @@ class SchedulerConfig:
                 _parse_extender(extender) for extender in config.get("extenders") or ()
             ),
         )
+
+
+def _check_weights(profile: Profile) -> None:
+    """Refuse the negative weights with which upstream's own check for an overflow overflows."""
+    unscored = {choice.name for choice in DEFAULT_PLUGINS if not choice.weight} - {"VolumeBinding"}
+    weights, total = profile.weights(), 0
+    choices = (*profile.points.get("score", PointChoice()).enabled, *profile.multi_point)
+    for name in dict.fromkeys(choice.name for choice in choices if choice.name not in unscored):
+        if total < 0:
+            raise ConfigurationError(
+                f"the weights before {name} in profile {profile.scheduler_name} add up to "
+                f"{total}: their sum must not be negative"
+            )
+        total += weights.get(name, 1)
 
 
 def _parse_extender(extender: Object) -> Extender:
@@ -185,11 +201,10 @@ def _parse_extender(extender: Object) -> Extender:
 def _parse_profile(profile: Object) -> Profile:
     plugins = profile.get("plugins") or {}
     multi = _parse_extension_point(plugins.get("multiPoint") or {})
-    own = dict(enumerate(multi.enabled))
-    places = {choice.name: place for place, choice in own.items()}
+    own = {choice.name: choice for choice in multi.enabled}
     # A default plugin that is named again keeps its place and takes the new weight.
     inherited = tuple(
-        own.pop(places.get(choice.name, -1), choice)
+        own.pop(choice.name, choice)
         for choice in DEFAULT_PLUGINS
         if not multi.disabled & {choice.name, "*"}
     )

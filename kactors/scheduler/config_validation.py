@@ -21,7 +21,6 @@ from kactors.api.objects import Object, field
 from kactors.api.placement import PreferredSchedulingTerms, RequiredNodeAffinity
 from kactors.api.times import duration_or_none
 from kactors.scheduler.errors import ConfigurationError
-from kactors.scheduler.resources import is_extended
 
 API_VERSION: Final = "kubescheduler.config.k8s.io/v1"
 
@@ -93,12 +92,12 @@ _POINTS: Final = (
     "permit", "preBind", "bind", "postBind", "multiPoint",
 )  # fmt: skip
 #: The extension points for pod groups, which have fixed rules here.
-_GROUP_POINTS: Final = ("placementGenerate", "placementScore", "podGroupPostFilter")
+GROUP_POINTS: Final = ("placementGenerate", "placementScore", "podGroupPostFilter")
 _PROFILE: Final = _mapping_check(
     {
         "schedulerName": _text,
         "percentageOfNodesToScore": _integer,
-        "plugins": _mapping_check(dict.fromkeys(_POINTS + _GROUP_POINTS, _POINT)),
+        "plugins": _mapping_check(dict.fromkeys(_POINTS + GROUP_POINTS, _POINT)),
         "pluginConfig": _list_check(_mapping_check({"name": _text, "args": _anything})),
     }
 )
@@ -222,14 +221,8 @@ ARGUMENTS: Final[Mapping[str, Check]] = {
 }
 
 
-_FIT: Final = "NodeResourcesFit"
-_REMOVED: Final = ("AzureDiskLimits", "CinderLimits", "EBSLimits", "GCEPDLimits")
+FIT: Final = "NodeResourcesFit"
 _STRATEGIES: Final = ("LeastAllocated", "MostAllocated", "RequestedToCapacityRatio")
-_WITHOUT_ARGUMENTS: Final = (
-    "DefaultBinder", "GangScheduling", "ImageLocality", "NodeDeclaredFeatures", "NodeName",
-    "NodePorts", "NodeUnschedulable", "NodeVolumeLimits", "PrioritySort", "SchedulingGates",
-    "TaintToleration", "VolumeRestrictions", "VolumeZone",
-)  # fmt: skip
 
 
 def check_configuration(config: Object) -> None:
@@ -248,7 +241,7 @@ def check_configuration(config: Object) -> None:
                 raise ConfigurationError(f"{path}: a second one for {entry['name']}: keep one")
             seen[entry["name"]] = None
             # Upstream checks the values for this one plugin only when it creates it.
-            values = entry["name"] != _FIT or _enables_fit(profile)
+            values = entry["name"] != FIT or enables_fit(profile)
             check_arguments(entry["name"], entry.get("args"), f"{path}.args", values=values)
 
 
@@ -268,23 +261,8 @@ def check_arguments(
     location = path or plugin
     if plugin in ARGUMENTS:
         _raise_if_invalid(ARGUMENTS[plugin](location, args))
-        _raise_if_invalid(
-            not_supported(f"{location}.{name}", args[name], (wanted,))
-            for name, wanted in (("apiVersion", API_VERSION), ("kind", f"{plugin}Args"))
-            if (args.get(name) or wanted) != wanted
-        )
         if values:
             _raise_if_invalid(_RULES[plugin](location, args))
-
-
-def ignored_parts(config: Object) -> Iterator[str]:
-    """Yield a warning for each part of a valid configuration's profiles that has no effect."""
-    for profile in config.get("profiles") or ():
-        for entry in profile.get("pluginConfig") or ():
-            if entry["name"] in _WITHOUT_ARGUMENTS and entry.get("args"):
-                yield f"the arguments of {entry['name']} are ignored: it takes none"
-        for point in filter((profile.get("plugins") or {}).get, _GROUP_POINTS):
-            yield f"the plugins at {point} are ignored: pod groups are placed by fixed rules"
 
 
 def _raise_if_invalid(faults: Iterable[FieldError | str]) -> None:
@@ -316,61 +294,21 @@ def _configuration_faults(config: Object) -> Iterator[FieldError]:
     if longest < initial:
         detail = "must be greater than or equal to PodInitialBackoffSeconds"
         yield invalid("podMaxBackoffSeconds", longest, detail)
-    connection = config.get("clientConnection") or {}
-    yield from _range_faults(
-        "clientConnection.", connection, "burst", 0, 2**31, "must be non-negative"
-    )
-    yield from _election_faults(config.get("leaderElection") or {})
-    profiles, extenders = config.get("profiles") or [], config.get("extenders") or []
-    ignores = any(
-        resource.get("ignoredByScheduler")
-        for extender in extenders
-        for resource in extender.get("managedResources") or ()
-    )
-    for index, profile in enumerate(profiles):
-        path, scheduler = f"profiles[{index}].", profile.get("schedulerName")
-        if not scheduler and (scheduler is not None or len(profiles) > 1):
-            yield required(f"{path}schedulerName")
-        if _queue_sort(profile) != _queue_sort(profiles[0]):
-            yield forbidden(f"{path}plugins.queueSort", "must be the same for all profiles")
-        if ignores and not (_enables_fit(profile) or _FIT in _names(profile, "pluginConfig")):
-            yield required(f"{path}pluginConfig", f"ignoredByScheduler of an extender needs {_FIT}")
-        yield from _profile_faults(path, profile)
-    yield from _extender_faults(extenders)
+    for index, profile in enumerate(config.get("profiles") or ()):
+        yield from _profile_faults(f"profiles[{index}].", profile)
+    yield from _extender_faults(config.get("extenders") or ())
 
 
-def _names(owner: Object, *path: str) -> list[str]:
+def plugin_names(owner: Object, *path: str) -> list[str]:
+    """Return the names in the list of plugins at a path."""
     return [entry.get("name") for entry in field(owner, *path) or ()]
 
 
-def _queue_sort(profile: Object) -> object:
-    """Return what upstream compares of the profiles' ``queueSort``."""
-    point = field(profile, "plugins", "queueSort") or {}
-    weights = [plugin.get("weight") or 0 for plugin in field(point, "enabled") or ()]
-    return _names(point, "enabled"), weights, _names(point, "disabled")
-
-
-def _enables_fit(profile: Object) -> bool:
+def enables_fit(profile: Object) -> bool:
+    """Return whether a profile enables NodeResourcesFit anywhere."""
     plugins = profile.get("plugins") or {}
-    is_default = {_FIT, "*"}.isdisjoint(_names(plugins, "multiPoint", "disabled"))
-    return is_default or any(_FIT in _names(plugins, point, "enabled") for point in plugins)
-
-
-def _election_faults(election: Object) -> Iterator[FieldError]:
-    if election.get("leaderElect") is False:
-        return
-    times = {
-        name: (duration_or_none(election.get(name) or "0s") or 0) / 1e9 or default
-        for name, default in (("leaseDuration", 15), ("renewDeadline", 10), ("retryPeriod", 2))
-    }
-    for name, seconds in times.items():
-        if seconds < 0:
-            yield invalid(f"leaderElection.{name}", election[name], "must be greater than zero")
-    if times["leaseDuration"] <= times["renewDeadline"]:
-        lease = f"{times['leaseDuration']:g}s"
-        yield invalid("leaderElection.leaseDuration", lease, "must be greater than renewDeadline")
-    if (lock := election.get("resourceLock") or "leases") != "leases":
-        yield not_supported("leaderElection.resourceLock", lock, ("leases",))
+    is_default = {FIT, "*"}.isdisjoint(plugin_names(plugins, "multiPoint", "disabled"))
+    return is_default or any(FIT in plugin_names(plugins, point, "enabled") for point in plugins)
 
 
 def _profile_faults(path: str, profile: Object) -> Iterator[FieldError]:
@@ -378,10 +316,6 @@ def _profile_faults(path: str, profile: Object) -> Iterator[FieldError]:
     for index, entry in enumerate(profile.get("pluginConfig") or ()):
         if not entry.get("name"):
             yield required(f"{path}pluginConfig[{index}].name")
-        elif entry["name"] in _REMOVED:
-            yield invalid(
-                f"{path}pluginConfig[{index}]", entry["name"], "was removed: leave it out"
-            )
     for point, chosen in (profile.get("plugins") or {}).items():
         for kind in ("enabled", "disabled"):
             for index, plugin in enumerate((chosen or {}).get(kind) or ()):
@@ -406,8 +340,6 @@ def _extender_faults(extenders: Sequence[Object]) -> Iterator[FieldError]:
             )
             if problems := is_qualified_name(name):
                 yield invalid(name_path, name, "; ".join(problems))
-            elif not is_extended(name):
-                yield invalid(name_path, name, "is an invalid extended resource name")
             if name in managed:
                 yield invalid(name_path, name, "duplicate extender managed resource name")
             managed[name] = None
@@ -465,9 +397,7 @@ def _fit_faults(path: str, args: Object) -> Iterator[FieldError]:
     scoring = args.get("scoringStrategy")
     if scoring is None:
         return
-    group_path, kind = f"{path}.scoringStrategy", scoring.get("type") or ""
-    if not kind and path == _FIT:  # only a file must name the type, not a program's `Profile`
-        kind = "LeastAllocated"
+    group_path, kind = f"{path}.scoringStrategy", scoring.get("type") or "LeastAllocated"
     if kind not in _STRATEGIES:
         yield not_supported(f"{group_path}.type", kind, _STRATEGIES)
     for index, resource in enumerate(scoring.get("resources") or ()):

@@ -6,7 +6,7 @@ from pathlib import Path
 from kactors.errors import KactorsError
 from kactors.scheduler.config import SchedulerConfig
 from kactors.scheduler.config_documents import NONE_FOUND, configuration_in
-from kactors.scheduler.config_validation import ignored_parts
+from kactors.scheduler.config_warnings import configuration_warnings
 from kactors.wire.documents import MalformedDocument, read_documents
 
 
@@ -33,7 +33,7 @@ def read_config(
         raise BadConfig(f"{file}:{problem.line}: {problem.problem}") from problem
     except KactorsError as problem:
         raise BadConfig(f"{file}: {problem}") from problem
-    if notes := [*ignored_parts(found)]:
+    if notes := [*configuration_warnings(found)]:
         show_notes(notes)
     if config.extenders:
         urls = ", ".join(extender.url_prefix for extender in config.extenders)

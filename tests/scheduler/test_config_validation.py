@@ -1,4 +1,4 @@
-"""Configurations and arguments that upstream refuses are refused, with the field and the reason."""
+"""Invalid configurations get an error or a warning, with the field and the reason."""
 
 from typing import Any
 
@@ -7,6 +7,7 @@ import pytest
 from kactors.api.objects import Object
 from kactors.scheduler.config import Profile, SchedulerConfig
 from kactors.scheduler.config_validation import check_arguments
+from kactors.scheduler.config_warnings import configuration_warnings
 from kactors.scheduler.core import SchedulerCore
 from kactors.scheduler.errors import ConfigurationError
 
@@ -53,28 +54,7 @@ CONFIGURATIONS: list[tuple[Object, str]] = [
         {"profiles": [{"plugins": {"score": {"enabled": [{"name": "A", "weight": "9"}]}}}]},
         "weight is '9'",
     ),
-    ({"profiles": [{"schedulerName": "a"}, {}]}, "profiles[1].schedulerName: Required value"),
-    ({"profiles": [{"schedulerName": ""}]}, "profiles[0].schedulerName: Required value"),
-    (
-        {"profiles": [{}, {"plugins": {"queueSort": {"enabled": [{"name": "PrioritySort"}]}}}]},
-        "must be the same for all profiles",
-    ),
-    ({"profiles": [WITHOUT_FIT], "extenders": [IGNORING]}, "needs NodeResourcesFit"),
-    ({"extenders": [{**IGNORING, "managedResources": [{"name": "cpu"}]}]}, "invalid extended"),
-    (
-        {
-            "profiles": [
-                {"pluginConfig": [{"name": "NodeResourcesFit", "args": {"scoringStrategy": {}}}]}
-            ]
-        },
-        'type: Unsupported value: ""',
-    ),
-    ({"clientConnection": {"burst": -1}}, "must be non-negative"),
-    ({"leaderElection": {"retryPeriod": "-1s"}}, "must be greater than zero"),
-    ({"leaderElection": {"leaseDuration": "10s"}}, "must be greater than renewDeadline"),
-    ({"leaderElection": {"resourceLock": "endpoints"}}, 'Unsupported value: "endpoints"'),
     ({"profiles": [{"pluginConfig": [{"name": "A"}, {"name": "A"}]}]}, "a second one for A"),
-    ({"profiles": [{"pluginConfig": [{"name": "EBSLimits"}]}]}, "was removed"),
     (
         {"profiles": [{"pluginConfig": [{"name": "NodeAffinity", "args": {"a": 1}}]}]},
         'unknown field "profiles[0].pluginConfig[0].args.a"',
@@ -100,6 +80,49 @@ def test_configurations_that_are_refused(fields: Object, message: str) -> None:
     with pytest.raises(ConfigurationError) as caught:
         SchedulerConfig.from_object({**VERSION, **fields})
     assert message in str(caught.value)
+
+
+def enabling(point: str, *names: str) -> Object:
+    return {"profiles": [{"plugins": {point: {"enabled": [{"name": name} for name in names]}}}]}
+
+
+def with_args(plugin: str, **args: Any) -> Object:
+    return {"profiles": [{"pluginConfig": [{"name": plugin, "args": args}]}]}
+
+
+TOLERATED: list[tuple[Object, str]] = [
+    ({"profiles": [{"schedulerName": "a"}, {}]}, "profiles[1].schedulerName: Required value"),
+    ({"profiles": [{"schedulerName": ""}]}, "profiles[0].schedulerName: Required value"),
+    (
+        {"profiles": [{"schedulerName": "a"}, *enabling("queueSort", "PrioritySort")["profiles"]]},
+        "must be the same for all profiles",
+    ),
+    ({"profiles": [WITHOUT_FIT], "extenders": [IGNORING]}, "needs NodeResourcesFit"),
+    ({"extenders": [{**IGNORING, "managedResources": [{"name": "cpu"}]}]}, "invalid extended"),
+    (with_args("NodeResourcesFit", scoringStrategy={}), "type: Required value"),
+    ({"clientConnection": {"burst": -1}}, "must be non-negative"),
+    ({"leaderElection": {"retryPeriod": "-1s"}}, "must be greater than zero"),
+    ({"leaderElection": {"leaseDuration": "10s"}}, "must be greater than renewDeadline"),
+    ({"leaderElection": {"resourceLock": "endpoints"}}, 'Unsupported value: "endpoints"'),
+    ({"profiles": [{"pluginConfig": [{"name": "EBSLimits"}]}]}, "was removed"),
+    (with_args("NodeResourcesFit", kind="NodeResourcesFit"), '"NodeResourcesFitArgs"'),
+    (with_args("VolumeBinding", apiVersion="v1beta3"), "Unsupported value"),
+    (enabling("preScore", "DynamicResources"), "does not implement"),
+    (enabling("score", "ImageLocality", "ImageLocality"), "score.enabled: Duplicate"),
+    (enabling("multiPoint", "NodeName", "NodeName"), "multiPoint.enabled: Duplicate"),
+    (
+        {"profiles": [{"plugins": {"preScore": {"disabled": [{"name": "*"}]}}}]},
+        "enable TaintToleration at preScore",
+    ),
+]
+
+
+@pytest.mark.parametrize(("fields", "message"), TOLERATED)
+def test_a_mistake_that_leaves_the_meaning_clear_is_a_warning(fields: Object, message: str) -> None:
+    config = {**VERSION, **fields}
+
+    assert SchedulerCore(SchedulerConfig.from_object(config)).frameworks
+    assert message in "; ".join(configuration_warnings(config))
 
 
 ARGUMENTS: list[tuple[str, Object, str]] = [
@@ -156,8 +179,6 @@ ARGUMENTS: list[tuple[str, Object, str]] = [
     ("VolumeBinding", {"bindTimeoutSeconds": -1}, "should not be a negative value"),
     ("DynamicResources", {"filterTimeout": "-1s"}, "must be zero or positive"),
     ("DynamicResources", {"filterTimeout": "soon"}, "write a duration"),
-    ("NodeResourcesFit", {"kind": "NodeResourcesFit"}, '"NodeResourcesFitArgs"'),
-    ("VolumeBinding", {"apiVersion": "kubescheduler.config.k8s.io/v1beta3"}, "Unsupported value"),
 ]
 
 

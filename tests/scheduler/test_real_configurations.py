@@ -8,8 +8,10 @@ import attrs
 import pytest
 
 from kactors.scheduler.config import SchedulerConfig
+from kactors.scheduler.config_warnings import tolerated_faults
 from kactors.scheduler.core import SchedulerCore
 from kactors.scheduler.errors import ConfigurationError
+from kactors.scheduler.framework.expansion import missing_preparations
 from kactors.scheduler.framework.framework import EXTENSION_POINTS
 from kactors.wire.documents import read_documents
 from tests.scheduler.configurations import Configurations
@@ -53,13 +55,14 @@ def frameworks_of(config):
     return SchedulerCore(config, vector=False).frameworks.values()
 
 
-def plugins_of(framework):
+def plugins_of(framework, profile):
+    only_ours = {*NEWER, *missing_preparations(profile)}
     weights = [weight for _, weight in framework.plugins.score]
     return {
         point: [
             (name, weights[index] if point == "score" else 0)
             for index, name in enumerate(names)
-            if (point, name) not in NEWER
+            if (point, name) not in only_ours
         ]
         for point, names in framework.plugins.names.items()
     }
@@ -77,12 +80,15 @@ def arguments_of(framework):
 
 
 def ours(config):
-    """Return the plugins and the arguments of each profile, or why they are refused."""
+    """Return the plugins and the arguments of each profile, or why upstream must refuse them."""
     try:
         frameworks = frameworks_of(config)
     except ConfigurationError as problem:
         return str(problem)
-    return [*map(plugins_of, frameworks)], [*map(arguments_of, frameworks)]
+    if faults := [*tolerated_faults(config)]:
+        return str(faults)
+    profiles = SchedulerConfig.from_object(config).profiles
+    return [*map(plugins_of, frameworks, profiles)], [*map(arguments_of, frameworks)]
 
 
 def theirs(config, folder):
@@ -124,7 +130,7 @@ def defaults(tmp_path_factory):
 
 
 @pytest.mark.parametrize("seed", range(usually(20, nightly=500)))
-def test_a_configuration_is_refused_by_both_or_gives_the_same_profiles(defaults, seed, tmp_path):
+def test_a_configuration_is_invalid_for_both_or_gives_the_same_profiles(defaults, seed, tmp_path):
     config = Configurations(seed, defaults).configuration()
 
     expected, actual = theirs(config, tmp_path), ours(config)

@@ -31,7 +31,7 @@ from kactors.bench.workloads.workload_warnings import (
 )
 from kactors.scheduler.config import SchedulerConfig
 from kactors.scheduler.config_documents import NONE_FOUND, configuration_in
-from kactors.scheduler.config_validation import ignored_parts
+from kactors.scheduler.config_warnings import configuration_warnings
 from kactors.scheduler.errors import SchedulerError
 
 
@@ -350,9 +350,9 @@ def read_scheduler_config(file: Path) -> SchedulerConfig:
 
 
 def ignored_settings(file: Path) -> tuple[str, ...]:
-    """Return a warning for each setting of a valid configuration that our scheduler ignores."""
+    """Return the warnings about a valid configuration, such as settings that are ignored."""
     config = find_scheduler_config(file) or {}
-    return tuple(f"{file.name}: {note}" for note in ignored_parts(config)) + tuple(
+    return tuple(f"{file.name}: {note}" for note in configuration_warnings(config)) + tuple(
         f"{'.'.join(path)} in {file.name} is ignored: it applies only to a --scheduler executable"
         for path in (("parallelism",), ("clientConnection", "qps"), ("clientConnection", "burst"))
         if field(config, *path)

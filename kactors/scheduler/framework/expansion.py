@@ -4,24 +4,23 @@ Source: kubernetes pkg/scheduler/framework/runtime/framework.go (``updatePluginL
 ``expandMultiPointPlugins``), and the interfaces that each of upstream's plugins implements.
 """
 
-from collections.abc import Callable, Mapping, Sequence
-from typing import Final, NoReturn
+from collections.abc import Callable
+from typing import Final
 
 from kactors.api.features import enabled
 from kactors.scheduler.config import PointChoice, Profile
-from kactors.scheduler.errors import ConfigurationError, CycleError
-from kactors.scheduler.framework.plugin import FilterPlugin, Plugin, ScorePlugin
+from kactors.scheduler.errors import ConfigurationError
+from kactors.scheduler.framework.plugin import Plugin
 
-#: Whether upstream's plugin has an extension point, where ours differs. Ours have nothing to
-#: prepare there, and an empty method would cost a call for each pod.
-_UPSTREAM_HAS: Final = {
-    ("NodeResourcesFit", "preFilter"): True,
-    ("NodeResourcesFit", "preScore"): True,
-    ("GangScheduling", "permit"): True,
-    ("DynamicResources", "preScore"): False,
-}
+#: The extension points that only upstream's plugins have. Ours have nothing to do there, and an
+#: empty method would cost a call for each pod.
+_ONLY_UPSTREAM: Final = (
+    ("NodeResourcesFit", "preFilter"),
+    ("NodeResourcesFit", "preScore"),
+    ("GangScheduling", "permit"),
+)
 _RESIZE_PRE_FILTERS: Final = ("NodeName", "NodeUnschedulable", "TaintToleration")
-#: The plugins that fail at an extension point unless they have run at an earlier one.
+#: The plugins of upstream that fail at an extension point unless they have run at an earlier one.
 _NEEDS_STATE: Final = {
     ("filter", "preFilter"): (
         "DynamicResources", "InterPodAffinity", "NodeDeclaredFeatures", "NodePorts",
@@ -37,13 +36,13 @@ def plugins_at(
     """Return the plugins of one extension point, whose base class is ``kind``.
 
     Raises:
-        ConfigurationError: a plugin is enabled twice, or at a point that it does not have.
+        ConfigurationError: a plugin is enabled at a point that it does not have.
     """
 
     def has_point(name: str) -> bool:
         if point == "preFilter" and name in _RESIZE_PRE_FILTERS:
             return isinstance(build(name), kind) or enabled("PreFiltersForResizes", minor)
-        return _UPSTREAM_HAS.get((name, point), isinstance(build(name), kind))
+        return isinstance(build(name), kind) or (name, point) in _ONLY_UPSTREAM
 
     chosen = profile.points.get(point) or PointChoice()
     named = [choice.name for choice in chosen.enabled]
@@ -55,62 +54,24 @@ def plugins_at(
     implied = [
         name
         for name in (choice.name for choice in profile.multi_point)
-        if (isinstance(build(name), kind) or has_point(name))
-        and chosen.disabled.isdisjoint((name, "*"))
+        if has_point(name) and chosen.disabled.isdisjoint((name, "*"))
     ]
-    names = [
-        *(name for name in named if name in implied),
-        *(name for name in implied if name not in named),
-        *(name for name in named if name not in implied),
-    ]
-    if twice := next((name for name in names if names.count(name) > 1), None):
-        raise ConfigurationError(
-            f"{twice} was enabled twice at {point if twice in named else 'multiPoint'} of profile "
-            f"{profile.scheduler_name}: keep one"
-        )
+    # Of several mentions, the first decides the place.
+    names = dict.fromkeys((*(name for name in named if name in implied), *implied, *named))
     return [build(name) for name in names]
 
 
-def check_weights(profile: Profile, build: Callable[[str], Plugin]) -> None:
-    """Refuse the negative weights with which upstream's own check for an overflow overflows.
+def missing_preparations(profile: Profile) -> list[tuple[str, str]]:
+    """Return each extension point and plugin that a later point needs, but that is not enabled."""
 
-    Raises:
-        ConfigurationError: the sum of the weights before a plugin is negative.
-    """
-    weights, total = profile.weights(), 0
-    choices = (*profile.points.get("score", PointChoice()).enabled, *profile.multi_point)
-    for name in dict.fromkeys(choice.name for choice in choices):
-        if isinstance(build(name), ScorePlugin):
-            if total < 0:
-                raise ConfigurationError(
-                    f"the weights before {name} in profile {profile.scheduler_name} add up to "
-                    f"{total}: their sum must not be negative"
-                )
-            total += weights.get(name, 1)
+    def runs(name: str, point: str) -> bool:
+        chosen = profile.points.get(point) or PointChoice()
+        implied = profile.multi_point if chosen.disabled.isdisjoint((name, "*")) else ()
+        return any(choice.name == name for choice in (*chosen.enabled, *implied))
 
-
-class Unprepared(FilterPlugin, ScorePlugin):
-    """Stands for a plugin that lacks its state: upstream starts with it, and fails for each pod."""
-
-    name = "Unprepared"
-
-    def __init__(self, problem: str) -> None:
-        self.problem = problem
-
-    def _fail(self, *_arguments: object) -> NoReturn:
-        raise CycleError(self.problem)
-
-    filter = score = _fail
-
-
-def unprepared_plugins(at: Mapping[str, Sequence[Plugin]]) -> dict[tuple[str, str], Unprepared]:
-    """Return a substitute for each plugin that must fail, by its extension point and its name."""
-    return {
-        (point, plugin.name): Unprepared(
-            f"{plugin.name} fails at {point}, as in kube-scheduler, because it is not enabled at "
-            f"{earlier}: enable it at both or at neither"
-        )
+    return [
+        (earlier, name)
         for (point, earlier), names in _NEEDS_STATE.items()
-        for plugin in at[point]
-        if plugin.name in names and plugin not in at[earlier]
-    }
+        for name in names
+        if runs(name, point) and not runs(name, earlier)
+    ]

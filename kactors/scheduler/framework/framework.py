@@ -12,7 +12,7 @@ from kactors.scheduler.config import Profile
 from kactors.scheduler.effects import Effect
 from kactors.scheduler.errors import ConfigurationError, CycleError, UnknownPluginError
 from kactors.scheduler.framework.cycle_state import CycleState, Handle
-from kactors.scheduler.framework.expansion import check_weights, plugins_at, unprepared_plugins
+from kactors.scheduler.framework.expansion import missing_preparations, plugins_at
 from kactors.scheduler.framework.plugin import (
     MAX_NODE_SCORE,
     BindPlugin,
@@ -65,7 +65,6 @@ class PluginTable:
     Attributes:
         score: the score plugins with their weights.
         names: the names of the enabled plugins, by extension point.
-        unprepared: see `unprepared_plugins`.
     """
 
     def __init__(self, plugins: Mapping[str, Iterable[Plugin]], weights: Mapping[str, int]) -> None:
@@ -78,7 +77,6 @@ class PluginTable:
         """
         at = {point: tuple(plugins.get(point, ())) for point in EXTENSION_POINTS}
         self.names = {point: [plugin.name for plugin in at[point]] for point in at}
-        self.unprepared = unprepared_plugins(at)
         self.pre_enqueue = tuple(
             plugin for plugin in at["preEnqueue"] if isinstance(plugin, PreEnqueuePlugin)
         )
@@ -88,11 +86,7 @@ class PluginTable:
         self.pre_filter = tuple(
             plugin for plugin in at["preFilter"] if isinstance(plugin, PreFilterPlugin)
         )
-        self.filter = tuple(
-            self.unprepared.get(("filter", plugin.name), plugin)
-            for plugin in at["filter"]
-            if isinstance(plugin, FilterPlugin)
-        )
+        self.filter = tuple(plugin for plugin in at["filter"] if isinstance(plugin, FilterPlugin))
         self.post_filter = tuple(
             plugin for plugin in at["postFilter"] if isinstance(plugin, PostFilterPlugin)
         )
@@ -100,7 +94,7 @@ class PluginTable:
             plugin for plugin in at["preScore"] if isinstance(plugin, PreScorePlugin)
         )
         self.score = tuple(
-            (self.unprepared.get(("score", plugin.name), plugin), weights.get(plugin.name, 1))
+            (plugin, weights.get(plugin.name, 1))
             for plugin in at["score"]
             if isinstance(plugin, ScorePlugin)
         )
@@ -420,7 +414,8 @@ def build_framework(profile: Profile, registry: Registry, handle: Handle) -> Fra
         point: plugins_at(point, kind, profile, plugin, handle.minor)
         for point, kind in EXTENSION_POINTS.items()
     }
-    check_weights(profile, plugin)
+    for point, name in missing_preparations(profile):
+        at_point[point].append(plugin(name))
     # Upstream refuses two, but a plugin that is added to the default ones can only mean to sort.
     sorters = [plugin for plugin in at_point["queueSort"] if plugin.name != "PrioritySort"]
     if len(sorters) > 1:

@@ -161,11 +161,9 @@ def _is_users(plugin: Plugin) -> bool:
 def _is_partial(table: PluginTable) -> bool:
     """Return whether a plugin lacks an extension point that its vector form takes for granted."""
     names = table.names
-    return (
-        bool(table.unprepared)
-        or any(kind.name in {*names["filter"]} - {*names["preFilter"]} for kind in DEMANDING)
-        or NodeResourcesBalancedAllocation.name in {*names["score"]} - {*names["preScore"]}
-    )
+    return any(
+        kind.name in {*names["filter"]} - {*names["preFilter"]} for kind in DEMANDING
+    ) or NodeResourcesBalancedAllocation.name in {*names["score"]} - {*names["preScore"]}
 
 
 def _is_ordered(filters: Sequence[FilterPlugin]) -> bool:

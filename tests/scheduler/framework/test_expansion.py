@@ -3,10 +3,13 @@
 import attrs
 import pytest
 
-from kactors.scheduler.config import SchedulerConfig
+from kactors.cluster.custom_components import CustomPlugin, scheduler_with
+from kactors.scheduler.config import PluginChoice, PointChoice, Profile, SchedulerConfig
 from kactors.scheduler.core import SchedulerCore
 from kactors.scheduler.effects import EvictPod
 from kactors.scheduler.errors import ConfigurationError
+from kactors.scheduler.framework.expansion import missing_preparations
+from kactors.scheduler.framework.plugin import ScorePlugin
 from tests.scheduler.making import ZONE, node, pod
 from tests.scheduler.test_config import VERSION
 from tests.scheduler.test_gangs import group, member
@@ -49,10 +52,7 @@ def test_a_plugin_can_be_enabled_where_only_upstreams_has_work(point, name):
     [
         ({"preFilter": "ImageLocality"}, "does not implement"),
         ({"preFilter": "TaintToleration", "minor": 36}, "does not implement"),
-        ({"preScore": "DynamicResources"}, "does not implement"),
-        ({"score": "ImageLocality ImageLocality=2"}, "twice at score"),
         ({"score": "ImageLocality=-1"}, "must not be negative"),
-        ({"multiPoint": "NodeName NodeName"}, "twice at multiPoint"),
     ],
 )
 def test_choices_of_plugins_that_are_refused(points, message):
@@ -64,6 +64,7 @@ def test_choices_of_plugins_that_are_refused(points, message):
     ("score", "expected"),
     [
         ("", "TaintToleration=3 NodeAffinity=2"),
+        ("NodeAffinity=4 NodeAffinity=5", "NodeAffinity=5 TaintToleration=3"),
         ("NodeAffinity", "NodeAffinity=1 TaintToleration=3"),
         ("TaintToleration NodeAffinity=-2", "TaintToleration=1 NodeAffinity=-2"),
         ("ImageLocality=5 NodeAffinity=4", "NodeAffinity=4 TaintToleration=3 ImageLocality=5"),
@@ -81,17 +82,17 @@ def test_the_order_and_the_weights_of_plugins(score, expected):
 
 @pytest.mark.parametrize("vector", [False, True])
 @pytest.mark.parametrize(
-    ("points", "failing"),
+    ("points", "missing"),
     [
-        ({"preFilter": "-NodeResourcesFit"}, "NodeResourcesFit fails at filter"),
-        ({"preFilter": "-*"}, "NodePorts fails at filter"),
-        ({"preScore": "-*"}, "TaintToleration fails at score"),
-        ({"preFilter": "-NodeAffinity -VolumeZone -NodeVolumeLimits"}, None),
-        ({"preScore": "-NodeAffinity -NodeResourcesFit -NodeResourcesBalancedAllocation"}, None),
-        ({"preScore": "-*", "score": "-* NodeResourcesFit"}, None),
+        ({"multiPoint": "-* PrioritySort DefaultBinder", "filter": "NodeResourcesFit"}, 1),
+        ({"preFilter": "-*"}, 8),
+        ({"preScore": "-*"}, 3),
+        ({"preFilter": "-NodeAffinity -VolumeZone -NodeVolumeLimits"}, 0),
+        ({"preScore": "-NodeAffinity -NodeResourcesFit -NodeResourcesBalancedAllocation"}, 0),
+        ({"preScore": "-*", "score": "-* NodeResourcesFit"}, 0),
     ],
 )
-def test_some_plugins_fail_without_their_earlier_extension_point(points, failing, vector):
+def test_a_plugin_gets_the_earlier_extension_point_that_it_needs(points, missing, vector):
     scheduler = core(vector=vector, **points)
     for name in "ab":
         scheduler.node_changed(None, node(name, labels={ZONE: name}), 0)
@@ -99,7 +100,24 @@ def test_some_plugins_fail_without_their_earlier_extension_point(points, failing
 
     attempt = scheduler.schedule_one(0)
 
-    assert (None if attempt.binding else attempt.effects[-1].message.split(",")[0]) == failing
+    assert attempt.binding
+    assert len(missing_preparations(scheduler.config.profiles[0])) == missing
+
+
+@pytest.mark.parametrize(("named", "weight"), [(0, 5), (2, 2), (-2, -2)])
+def test_a_custom_plugin_keeps_its_weight_unless_score_names_another(named, weight):
+    class Mine(ScorePlugin):
+        name = "Mine"
+
+        def score(self, *_arguments):
+            return 0
+
+    profile = Profile(points={"score": PointChoice((PluginChoice("Mine", named),), frozenset("*"))})
+    plugins = (CustomPlugin(Mine, weight=5),)
+
+    config, make = scheduler_with(plugins, SchedulerConfig(profiles=(profile,)))
+
+    assert make(config, 0).frameworks["default-scheduler"].plugins.score[0][1] == weight
 
 
 @pytest.mark.parametrize(("post_filter", "evicts"), [("", True), ("-DefaultPreemption", False)])

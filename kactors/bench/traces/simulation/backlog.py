@@ -151,7 +151,6 @@ def _is_predictable(framework: Framework, fit_args: dict[str, Any]) -> bool:
     plugins = framework.plugins
     return (
         any(plugin.name == "NodeResourcesFit" for plugin in plugins.filter)
-        and not plugins.unprepared
         and not (fit_args.get("ignoredResources") or fit_args.get("ignoredResourceGroups"))
         and all(plugin.name in _KNOWN_POST_FILTERS for plugin in plugins.post_filter)
     )

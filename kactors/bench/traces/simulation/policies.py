@@ -135,7 +135,6 @@ def parts_without_effect(policy: Policy, trace: Trace, totals: Overview) -> Iter
         yield f"only the profile {used.name} is used, unless a pod names another one"
     args = next(dict(it.plugin_args) for it in config.profiles if it.scheduler_name == used.name)
     scoring = used.plugins.names["score"]
-    yield from (plugin.problem for plugin in used.plugins.unprepared.values())
     for name in dict.fromkeys((*args, *(plugin.name for plugin in policy.settings.plugins))):
         if used.plugins.get(name) is None:
             yield f"{name} has no effect, because it is not enabled at any extension point"
