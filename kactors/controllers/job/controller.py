@@ -264,10 +264,11 @@ class JobController(ObjectController):
         """
         namespace, _, name = key.rpartition("/")
         for pod in self.pods.list(namespace):
-            owner = owner_of_controller(pod)
-            if owner is None or owner["kind"] != "Job" or owner["name"] != name:
+            if not is_tracked(pod):
                 continue
-            if is_tracked(pod):
+            if (owner := owner_of_controller(pod)) is None:  # it may have waited for adoption
+                await self._free_orphan(key_of(pod))
+            elif owner["kind"] == "Job" and owner["name"] == name:
                 sometimes(_ORPHAN)
                 await self._release(pod)
 

@@ -275,3 +275,16 @@ def test_an_orphan_loses_its_finalizer_although_it_matches_a_deleted_job() -> No
         plane.run(JobController)
         plane.settle()
         assert not finalizers_of(plane.objects("pods")["default/orphan"])
+
+
+def test_an_orphan_loses_its_finalizer_if_the_job_that_could_adopt_it_goes() -> None:
+    orphan = pod("orphan", labels={"app": "web"})
+    with ControlPlane() as plane:
+        plane.run(JobController)
+        plane.create("jobs", job(selector={"matchLabels": {"app": "web"}}, parallelism=0))
+        plane.settle()
+        plane.create("pods", replaced(orphan, [TRACKING_FINALIZER], "metadata", "finalizers"))
+        plane.settle(0.5)
+        plane.delete("jobs", "default/work")
+        plane.settle()
+        assert not tracked(plane)
