@@ -67,7 +67,7 @@ class LifecycleApiServer(FakeApiServer):
         for name in ("creationTimestamp", "deletionTimestamp", "generation"):
             if name in old["metadata"]:
                 metadata[name] = old["metadata"][name]
-        if obj.get("spec") != old.get("spec"):
+        if any(obj.get(part) != old.get(part) for part in ("spec", "endpoints", "ports")):
             metadata["generation"] = metadata.get("generation", 0) + 1
         if metadata.get("uid", old["metadata"]["uid"]) != old["metadata"]["uid"]:
             raise Conflict(key[1], key[3], "another uid", group=key[0])

@@ -6,6 +6,7 @@ from typing import ClassVar
 from kactors.api.errors import NotFound
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import (
+    generation_of,
     is_being_deleted,
     labels_of,
     name_of,
@@ -76,10 +77,8 @@ class SliceWriter(ObjectController):
 
     def _changed(self, old: Object, new: Object) -> None:
         """Queue the Service of a slice, unless the change is our own; source: ``ShouldSync``."""
-        if labels_of(old) == labels_of(new) and all(
-            old.get(part) == new.get(part) for part in ("endpoints", "ports")
-        ):
-            return  # the generation is the same, so upstream lets a slice lose its owner
+        if generation_of(old) == generation_of(new):
+            return  # so a slice that loses its owner stays
         if not any(self.own_writes.is_echo(key, new) for key in _service_of(new)):
             self._queue_service_of(old)
             self._queue_service_of(new)

@@ -1,10 +1,12 @@
 """Tests of slices and Endpoints before an apiserver."""
 
-from kactors.api.objects import replaced
+from kactors.api.meta import is_being_deleted, name_of
+from kactors.api.objects import Object, replaced
 from kactors.controllers.endpoints import EndpointsController
 from kactors.controllers.endpointslice.controller import EndpointSliceController
 from tests.controllers.cluster import ControlPlane
 from tests.controllers.objects import make, node, pod
+from tests.controllers.test_with_apiserver import RealPlane
 
 
 def ready(plane: ControlPlane) -> tuple[list[str], list[str]]:
@@ -127,3 +129,22 @@ def test_a_slice_that_loses_its_owner_is_left_alone() -> None:
         plane.set("endpointslices", key, [], "metadata", "ownerReferences")
         plane.settle()
         assert list(plane.objects("endpointslices")) == [key]
+
+
+def test_a_deleted_slice_is_replaced_while_a_finalizer_holds_it() -> None:
+    def slices() -> list[Object]:
+        plane.cluster.world.run_for(3.0)
+        listed = plane.call(lambda client: client.resource("endpointslices").list("default"))
+        return [obj for obj in listed.items if name_of(obj).startswith("web-")]
+
+    spec = {"selector": {"app": "web"}, "ports": [{"port": 80}]}
+    service = {"metadata": {"name": "web", "namespace": "default"}, "spec": spec}
+    plane = RealPlane()
+    with plane.cluster:
+        plane.call(lambda client: client.resource("services").create(service))
+        held = replaced(slices()[0], ["test/hold"], "metadata", "finalizers")
+        plane.call(lambda client: client.resource("endpointslices").update(held))
+        plane.call(
+            lambda client: client.resource("endpointslices").delete(name_of(held), "default")
+        )
+        assert sorted(map(is_being_deleted, slices())) == [False, True]
