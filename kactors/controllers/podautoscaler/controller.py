@@ -1,6 +1,7 @@
 """The HorizontalPodAutoscaler controller, which scales the targets of autoscalers."""
 
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import ClassVar
 
 import attrs
@@ -238,7 +239,8 @@ class HorizontalPodAutoscalerController(ObjectController):
             try:
                 await client.update_scale(replaced(scale, replicas, "spec", "replicas"))
             except Conflict:
-                scale = await client.get_scale(name_of(scale), namespace_of(scale))
+                with suppress(ApiError, ClientError):  # the next attempt reads it again
+                    scale = await client.get_scale(name_of(scale), namespace_of(scale))
                 raise
 
         try:

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 import pytest
 
-from kactors.api.errors import ServiceUnavailable
+from kactors.api.errors import Conflict, ServiceUnavailable
 from kactors.api.features import enabled
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import key_of
@@ -20,6 +20,7 @@ from kactors.controllers.podautoscaler import scaling_rules
 from kactors.controllers.podautoscaler.controller import HorizontalPodAutoscalerController
 from kactors.controllers.podautoscaler.replica_calculator import MetricsError, PodMetric
 from kactors.controllers.podautoscaler.scaling_rules import ScaleEvent, ScalingHistory
+from tests.controllers.cluster import ControlPlane
 from tests.controllers.objects import at, make
 from tests.controllers.podautoscaler.test_replica_rows import pods_of
 
@@ -36,6 +37,7 @@ class Surroundings:
         self.row = row
         self.levels: list[int] = row["levels"]
         self.autoscaler: Object = {}
+        self.version = 0
         states = row["pods"] if isinstance(row["pods"], list) else ["Running"] * row["pods"]
         self.pods = pods_of({"requests": ["500m"] * len(states), **row, "pods": states})
         for pod in self.pods:
@@ -68,14 +70,20 @@ class Surroundings:
     async def get_scale(self, name: str, _: str) -> Object:
         """Return the scale of the target."""
         self._may_fail("get_scale")
+        self._may_fail(f"get_scale of version {self.version}")
         wanted, present = self.row["replicas"]
         selector = self.row.get("selector", "name=test-pod")
-        return {"metadata": {"name": name}, "spec": {"replicas": wanted},
+        metadata = {"name": name, "resourceVersion": str(self.version)}
+        return {"metadata": metadata, "spec": {"replicas": wanted},
                 "status": {"replicas": present, "selector": selector}}  # fmt: skip
 
-    async def update_scale(self, _: Object) -> None:
-        """Take the new size."""
+    async def update_scale(self, scale: Object) -> None:
+        """Take the new size, unless another writer has come first."""
         self._may_fail("update_scale")
+        if self.version < self.row.get("conflicts", 0):
+            self.version += 1
+        if scale["metadata"]["resourceVersion"] != str(self.version):
+            raise Conflict("deployments", "web", "the object has been modified")
 
     # -- metrics ---------------------------------------------------------------------------------
 
@@ -193,3 +201,22 @@ def test_an_autoscaler_that_fails_to_scale_still_reports_what_it_has_measured() 
 def test_the_last_metric_is_named_if_all_ask_for_zero() -> None:
     status = status_after("TestScaleDownToZeroCMObject", "TestScaleDownToZeroCMExternal")
     assert "from external metric qps" in status["conditions"][1]["message"]
+
+
+@pytest.mark.parametrize(
+    ("conflicts", "fails", "reason"),
+    [
+        (4, "", "SucceededRescale"),
+        (5, "", "FailedUpdateScale"),
+        (2, "get_scale of version 1", "SucceededRescale"),
+    ],
+)
+def test_an_autoscaler_tries_five_times_to_scale_a_target_that_changes(
+    conflicts: int, fails: str, reason: str
+) -> None:
+    (row,) = [row for row in ROWS if row["row"] == "TestConditionFailedUpdateScale"]
+    autoscaler = autoscaler_of(row)
+    controller = Controller(row | {"conflicts": conflicts, "fails": fails}, autoscaler)
+    with ControlPlane() as plane:
+        plane.call(lambda _: controller.reconcile("default/hpa"))
+    assert autoscaler["status"]["conditions"][0]["reason"] == reason
