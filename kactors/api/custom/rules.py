@@ -348,10 +348,13 @@ class RuleCheck:
             except ExpressionError as problem:
                 yield _evaluation_error(rule.source, problem, path, kind)
                 continue
-            error = self._violation_error(rule, variables, value, path, account)
             if rule.uses_old or account.unchanged_counts or not (around and around.is_equal):
-                yield error
+                yield self._violation_error(rule, variables, value, path, account)
             elif (warnings := VALIDATION_WARNINGS.get()) is not None:  # it was so before
+                try:
+                    error = self._violation_error(rule, variables, value, path, account)
+                except OutOfBudget as problem:
+                    error = problem.error
                 warnings.append(str(error))
 
     def _violation_error(

@@ -9,7 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from kactors.api.custom.rules import RULES, compile_rules
+from kactors.api.custom.rules import RULES, OldValue, compile_rules
+from kactors.api.field_errors import VALIDATION_WARNINGS
 from kactors.api.objects import Object
 
 CASES = [
@@ -40,3 +41,18 @@ def test_rules(case: Object) -> None:
             start = case["fails"][rule].replace("failed rule", "").strip()
             assert len(errors) == 1
             assert start in errors[0]
+
+
+def test_a_message_that_costs_too_much_is_only_a_warning_for_an_unchanged_value() -> None:
+    rule = {"rule": "false", "messageExpression": "self.contains(self) ? 'a' : 'b'"}
+    schema, text = {"type": "string", RULES: [rule]}, "x" * 20_000
+    check = compile_rules(schema)
+    assert check is not None
+    (error,) = check.errors(text)
+    assert "exceeds limit for messageExpression" in str(error)
+    token = VALIDATION_WARNINGS.set([])
+    try:
+        assert not check.errors(text, OldValue(schema, text, text))
+        assert VALIDATION_WARNINGS.get() == [str(error)]
+    finally:
+        VALIDATION_WARNINGS.reset(token)
