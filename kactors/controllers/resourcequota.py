@@ -200,17 +200,14 @@ def _merged(quota: Object, usage: Usage) -> tuple[dict[str, str], list[str]]:
     Resources that could not be counted keep their usage.
     """
     before: Mapping[str, str] = field(quota, "status", "used", default={})
-    used, lower = {}, []
-    for name in sorted(field(quota, "spec", "hard", default={})):
-        if name in before:
-            used[name] = before[name]
-        if name in usage and (name not in used or parse_quantity(used[name]) != usage[name]):
-            if name in used and usage[name] < parse_quantity(used[name]):
-                lower.append(name)
-            used[name] = str(usage[name])
-    if used != before or field(quota, "spec", "hard") != field(quota, "status", "hard"):
-        used |= {name: str(amount) for name, amount in usage.items()}  # in the objects' notation
-    return used, lower
+    hard = field(quota, "spec", "hard", default={})
+    charged = {name: parse_quantity(before[name]) for name in usage if name in before}
+    used = dict(before)
+    # Any change rewrites all amounts in the notation of the objects.
+    if charged != usage or hard != field(quota, "status", "hard"):
+        used |= {name: str(amount) for name, amount in usage.items()}
+    lower = [name for name, amount in charged.items() if usage[name] < amount]
+    return {name: used[name] for name in sorted(hard) if name in used}, lower
 
 
 # -- what gives something back without being deleted ----------------------------------------------
