@@ -259,13 +259,15 @@ class Signature:
                 needs.host_ports,
                 nodes if isinstance(rows, slice) else [nodes[row] for row in rows],
             )
+        self.feasible[rows] = mask
+        self._count_closed()
+        if self.closed == len(self.feasible):
+            return
         total = np.zeros(len(mask))
         if profile.fit_score:
             total += profile.fit_score[1] * fit_scores(profile.fit_score[0], needs, columns, rows)
         if self._balance:
             total += self._balance[1] * balance_scores(self._balance[0], needs, columns, rows)
-        self.feasible[rows] = mask
-        self._count_closed()
         self.local[rows] = total
         if self._image_scores is not None:
             self.local[rows] += self._image_scores[rows]
