@@ -56,6 +56,8 @@ class Signature:
 
     #: With more changed rows, array operations are faster than a loop over rows.
     FEW: Final = 48
+    #: The same limit for rows whose results are unlikely to be cached.
+    FEW_UNCACHED: Final = 4
     #: Maximum cached states of a node's resources.
     STATES_MAX: Final = 1000
 
@@ -135,6 +137,9 @@ class Signature:
         """Run the filters on one node of each group that is rejected for the same reason."""
         numbers = np.full(len(self._nodes), -1, np.int32)
         rows = np.flatnonzero(~self.feasible)
+        if len(rows) <= self.FEW_UNCACHED:
+            numbers[rows] = [self._refusal(self._nodes[row]) for row in rows.tolist()]
+            return numbers
         kinds = self._kinds(masks)[rows]
         _, examples, example_of = np.unique(kinds, return_index=True, return_inverse=True)
         nodes = self._nodes
@@ -261,7 +266,9 @@ class Signature:
             )
         self.feasible[rows] = mask
         self._count_closed()
-        if self.closed == len(self.feasible):
+        if len(self.feasible) - self.closed <= self.FEW_UNCACHED:
+            for row in np.flatnonzero(self.feasible).tolist():
+                self._update_row(row)
             return
         total = np.zeros(len(mask))
         if profile.fit_score:
