@@ -66,6 +66,22 @@ def test_a_generated_workload_runs_on_the_nodes_of_a_file():
     assert (written["trace"]["nodes"], written["policies"][0]["pods"]["finished"]) == (3, 20)
 
 
+def test_a_makespan_says_how_many_pods_it_leaves_out():
+    assert "leaves out 1 unfinished pod." in run(*ON_NODES, "--until=105s").stdout
+    assert "unfinished" not in run(*ON_NODES).stdout
+
+
+def test_the_output_for_a_batch_log_explains_the_waits_of_wide_jobs():
+    Path("log").write_text("JobID|Submit|Start|Elapsed|NNodes|NCPUS\n1|0|5|01:00|4|4\n")
+
+    output = " ".join(run("--trace=log", "--nodes=1").output.split())
+
+    assert "warning: the whole cluster is too small for 1 gang," in output
+    assert "4 pods on 1 node " in output
+    assert "no reservations (backfill)" in output
+    assert "1 node(s) had a pod of this job" in output
+
+
 def test_a_replay_can_stop_early():
     (policy,) = json.loads(run(*ON_NODES, "--until=50s", "--json=-").stdout)["policies"]
 

@@ -14,6 +14,7 @@ from kactors.bench.traces.events import SECOND
 from kactors.bench.traces.results.comparing import EXECUTABLE_COST, Comparison, Result
 from kactors.bench.traces.results.job_figures import OTHER_CAUSES
 from kactors.bench.traces.results.meter import PodRecord
+from kactors.bench.traces.results.overview import counted
 from kactors.bench.traces.results.summaries import PERCENTILES
 
 #: Tables show this many priorities, the highest ones; JSON and CSV have all.
@@ -223,6 +224,17 @@ def _on_window(comparison: Comparison, results: Sequence[Result]) -> Iterator[st
             "The recorded waits cannot be compared with the simulated ones, because "
             f"--speedup {trace.speedup:g} changes the load."
         )
+    elif comparison.overview().has_recorded_waits and trace.is_batch:
+        yield (
+            "The replay has no reservations (backfill), fair share or limits of users, so small "
+            "jobs overtake wide ones, which may wait much longer than recorded."
+        )
+    unfinished = {result["pods"]["running"] + result["pods"]["pending"] for result in results}
+    if any(unfinished):
+        yield (
+            "The makespan is not that of the whole workload: it leaves out "
+            f"{'up to ' * (len(unfinished) > 1)}{counted(max(unfinished), 'unfinished pod')}."
+        )
     if any(result["jobs"]["never_started"] for result in results):
         yield "Jobs that never started count only in what jobs waited for, and not in the waits."
 
@@ -274,9 +286,9 @@ def workload_text(comparison: Comparison) -> str:
     """Return the size of the workload."""
     trace = comparison.trace
     if comparison.inflation:
-        return f"pods inflated to {comparison.inflation} of {trace.nodes:,} nodes"
+        return f"pods inflated to {comparison.inflation} of {counted(trace.nodes, 'node')}"
     counts = (outcome.results[0]["nodes"] for outcome in comparison.outcomes)
-    return f"{trace.pods:,} pods on {max(counts, default=trace.nodes):,} nodes"
+    return f"{counted(trace.pods, 'pod')} on {counted(max(counts, default=trace.nodes), 'node')}"
 
 
 def as_text(comparison: Comparison) -> str:

@@ -63,7 +63,7 @@ def draw_trace_report(comparison: Comparison) -> str:
     head += "".join(
         tag("p", escape(line), class_="facts") for line in str(comparison.overview()).splitlines()
     )
-    if warnings := [*trace.notes, *comparison.warnings()]:
+    if warnings := [*trace.notes, *comparison.overview().warnings, *comparison.warnings()]:
         head += tag("ul", "".join(tag("li", escape(text)) for text in warnings), class_="warnings")
     wrong = "".join(tag("li", tag("b", escape(problem))) for problem in problems)
     tables = tag("div", "".join(_tables(comparison)), class_="clients figures")

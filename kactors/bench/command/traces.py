@@ -58,7 +58,7 @@ def compare_on_trace(options: BenchOptions) -> bool:
                 warnings += [f"policy {contender.name}: {note}" for note in notes]
             before = earlier_rounds(comparison.baseline, contender.name)
             options.require_rounds(contender.name, len(before))
-        for note in dict.fromkeys((*trace.notes, *warnings)):
+        for note in dict.fromkeys((*trace.notes, *comparison.overview().warnings, *warnings)):
             options.display.say(f"warning: {note}")
         for line in str(comparison.overview()).splitlines():
             options.display.say(line)

@@ -59,6 +59,7 @@ class PodArrival(NamedTuple):
         job: a key that only the pods of one job share; empty if the pod is a job by itself.
         job_size: the number of pods that its job has in the trace.
         recorded_wait_ns: how long it waited in the recorded cluster, if the trace says so.
+        own_node: whether it must not share a node with another such pod of its gang.
     """
 
     at_ns: int
@@ -70,6 +71,7 @@ class PodArrival(NamedTuple):
     job: str = ""
     job_size: int = 1
     recorded_wait_ns: int | None = None
+    own_node: bool = False
 
 
 class NodeChange(NamedTuple):

@@ -10,7 +10,7 @@ from kactors.bench.traces import submissions
 from kactors.bench.traces.events import SECOND, PodArrival, TraceError
 from kactors.bench.traces.readers.objects import replayed_node
 from kactors.bench.traces.readers.spool import SortedRecords
-from tests.bench.traces.helpers import NODE, read, replayed, written
+from tests.bench.traces.helpers import read, replayed, written
 from tests.bench.traces.samples import JOBS, SAMPLES, WAIT, clock, date
 from tests.bench.traces.test_formats import NODES, swf_row, task
 from tests.bench.traces.test_recordings import PODS, STATES, pod
@@ -292,10 +292,12 @@ def test_an_swf_machine_runs_every_job_up_to_its_processors_and_no_larger(tmp_pa
 
 @pytest.mark.parametrize("workers", [1, 2])
 def test_the_priority_of_a_slurm_job_orders_the_queue_and_does_not_preempt(tmp_path, workers):
-    rows = (f"{job}|{sacct_row(job, job, tres=f'cpu=4,node={workers}')}" for job in range(3))
+    nodes = [make_node(f"n{number}", (("cpu", 4000),)) for number in range(workers)]
+    tres = f"cpu={4 * workers},node={workers}"
+    rows = (f"{job}|{sacct_row(job, job, tres=tres)}" for job in range(3))
     file = written(tmp_path, f"Priority|{SACCT}{''.join(rows)}")
 
-    with load_trace([file], nodes=[NODE], columns=["priority=Priority"]) as trace:
+    with load_trace([file], nodes=nodes, columns=["priority=Priority"]) as trace:
         replay = Policy("default").replay(trace)
         replay.run()
 

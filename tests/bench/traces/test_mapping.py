@@ -140,7 +140,7 @@ def test_a_named_format_reads_a_file_that_is_not_recognized(tmp_path):
         ("gpu_milli", "gpu_share=gpu_milli"),
         ("gpus_per_node", "gpu=gpus_per_node"),
         ("req_mem", "memory=req_mem"),
-        ("nprocs", "cpu=nprocs"),
+        ("nprocs", "cpu=nprocs, followed by :per-job"),
         ("time_unit", "memory=COLUMN:GiB"),
         ("start_time", "scheduled=start_time"),
         ("elapsed", "duration=elapsed"),
@@ -159,7 +159,25 @@ def test_columns_that_only_describe_a_job_are_ignored_with_a_note(tmp_path):
 
     _, notes = read(tmp_path, f"arrival,duration,gpu,{others}\n0,9,1,,,,,,\n")
 
-    assert notes.endswith(f"these columns are ignored: {others.replace(',', ', ')}")
+    ignored, hint = notes.splitlines()
+    assert ignored.endswith(f"these columns are ignored: {others.replace(',', ', ')}")
+    assert hint.endswith("recorded waits, --column scheduled=start_time shows them")
+
+
+def test_a_built_in_format_lists_its_first_ignored_columns_as_they_are_spelled(tmp_path):
+    others = "|".join(f"MaxRSSNode{number}" for number in range(20))
+
+    _, notes = read(tmp_path, f"JobID|Submit|Elapsed|NCPUS|{others}\n1|0|00:09|1{'|' * 20}\n")
+
+    assert notes.endswith("MaxRSSNode11 and 8 more")
+
+
+@pytest.mark.parametrize(
+    ("name", "expected"), [("swf", "rows of 18 fields"), ("helios", "a header with gpu_num")]
+)
+def test_a_file_that_lacks_the_named_format_is_compared_with_it(tmp_path, name, expected):
+    with pytest.raises(TraceError, match=f"trace:2: .* 3 fields separated by ';', .* {expected}"):
+        read(tmp_path, "; a comment\n1;2;x\n", trace_format=name)
 
 
 POD = {

@@ -270,6 +270,17 @@ class Formats:
             ):
                 self._unused.pop(index, None)
 
+    def expected(self) -> str:
+        """Return what the tables of ``--format NAME`` look like, if no file has been one so far."""
+        forms = [
+            f"rows of {len(layout.header)} fields"
+            if layout.header
+            else f"a header with {', '.join(layout.marks)}"
+            for layout in self._candidates()
+            if layout.family in self._unused and (layout.header or layout.marks)
+        ]
+        return f"--format {self._family} needs {' or '.join(forms)}" if forms else ""
+
     def unused(self) -> list[str]:
         """Return a sentence on each option that no file has needed so far."""
         return list(self._unused.values())

@@ -15,7 +15,7 @@ from kactors.bench.traces.readers.files import open_source
 from kactors.bench.traces.readers.formats import Formats, Match, built_in_layouts
 from kactors.bench.traces.readers.json_records import rows_of, title_of
 from kactors.bench.traces.readers.recording import Recording, is_recorded, json_values
-from kactors.bench.traces.readers.refusals import check_columns
+from kactors.bench.traces.readers.refusals import check_columns, notes_on_ignored
 from kactors.bench.traces.readers.rows import Rows
 from kactors.bench.traces.readers.sacct import SacctConverter
 from kactors.bench.traces.readers.simkube import SimKubeTrace, is_packed_trace, unpacked_parts
@@ -126,8 +126,9 @@ class Reading(ExitStack):
         )
         try:
             converter = self._converter((table.names, layout), table.head, file, notes, rows)
-            if ignored := check_columns(table.names, layout):
-                notes.add(f"these columns are ignored: {', '.join(ignored)}")
+            ignored = {name: table.spelling(name) for name in check_columns(table.names, layout)}
+            for note in notes_on_ignored(ignored, layout):
+                notes.add(note)
             for given in table:
                 for row in converter.rows(given, table.line):
                     yield from rows.events(row, table.line)

@@ -1,7 +1,7 @@
 """Explains why a table is not read: it is unknown, or a column that matters would be ignored."""
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 from kactors.bench.traces.events import GPU
@@ -17,6 +17,7 @@ _ALIBABA_2018: Final = "Alibaba's trace of 2018: give batch_task and machine_met
 _ALIBABA_2020: Final = "Alibaba's trace of 2020: give pai_task_table and pai_machine_spec instead"
 _GOOGLE_2011: Final = "Google's trace of 2011: give task_events and machine_events instead"
 _PHILLY: Final = "the Philly trace: give cluster_job_log and cluster_machine_list instead"
+_IGNORED_SHOWN: Final = 12
 _HASH: Final = r"[\w+/]{43}="
 #: The first lines of the files that are published with a known trace, but hold no requests.
 _SIBLINGS: Final = {
@@ -100,6 +101,23 @@ def check_columns(names: Sequence[str], layout: Layout) -> list[str]:
     return ignored
 
 
+def notes_on_ignored(ignored: Mapping[str, str], layout: Layout) -> Iterator[str]:
+    """Yield the warnings about ignored columns, given with their spellings in the file."""
+    shown, more = [*ignored.values()][:_IGNORED_SHOWN], len(ignored) - _IGNORED_SHOWN
+    # In a table of the user's own, any column may be the one that matters.
+    if more > 1 and layout.family:
+        yield f"these columns are ignored: {', '.join(shown)} and {more} more"
+    elif ignored:
+        yield f"these columns are ignored: {', '.join(ignored.values())}"
+    fields = layout.columns.keys()
+    if layout.family or layout.nodes or "arrival" not in fields or fields & {"scheduled", "wait"}:
+        return
+    for name in ignored:
+        field = "wait" if _WAIT.search(name) else "scheduled" if _START.match(name) else ""
+        if field and not matches(name, layout.ignore):
+            yield f"if {name} gives the recorded waits, --column {field}={name} shows them"
+
+
 def _doubt(name: str, layout: Layout) -> str | None:
     """Return why a column cannot be ignored, with a remedy; None if it can."""
     fields, option = layout.columns, "--column node." if layout.nodes else "--column "
@@ -124,6 +142,7 @@ def _doubt(name: str, layout: Layout) -> str | None:
                 return (
                     f"the column {name} seems to hold an amount that would be lost: give its "
                     f"meaning, as in {option}{resource}={name}{':MiB' * (resource == 'memory')}"
+                    + ("" if layout.nodes else ", followed by :per-job if it is a job's total")
                 )
         if _WORKERS.search(name) and layout.nodes:
             return f"the column {name} seems to count nodes: if so, add {option}replicas={name}"

@@ -45,6 +45,8 @@ _ACTIONS: Final = {
     "cordon": "cordon",
     "uncordon": "uncordon",
 }
+#: The formats that state the nodes of a job, rather than processes that may share a node.
+_COUNTING_NODES: Final = frozenset({"sacct", "helios", "acme", "philly"})
 _INVALID_WAIT: Final = "a recorded wait is negative or no time, and counts as unknown"
 _PLAIN_CELL: Final = re.compile(r"[\w:-]*", re.ASCII)
 
@@ -361,7 +363,8 @@ class Rows:
             count = 0 if self._totals and not size else 1
         at_ns += int(given.get(SHIFT, 0)) * SECOND
         job = f"{namespace}/{row['job']}" if "job" in row else ""
-        arrival = PodArrival(at_ns, pod, ends[0], ends[1], size or 0, share, job, 1, wait_ns)
+        apart = bool(size) and workers != 1 and self._layout.family in _COUNTING_NODES
+        arrival = PodArrival(at_ns, pod, ends[0], ends[1], size or 0, share, job, 1, wait_ns, apart)
         yield Submission(arrival, self._origin(given), count, requests, tuple(self._totals))
 
     def _origin(self, given: Row) -> Origin:

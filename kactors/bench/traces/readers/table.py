@@ -49,6 +49,8 @@ class Table:
                 break
         table_start = self._find_layout(file, formats)
         if table_start is None:
+            if expected := formats.expected():
+                self._refuse(file, expected)
             raise TraceError(
                 ". ".join([f"{file}:1: {unknown_table(self.head)}", *formats.unused()])
             )
@@ -61,9 +63,25 @@ class Table:
         self.decimal_comma = self._delimiter == ";"
         self.day_first = cells.day_comes_first(" ".join(self.head[self._start :]))
 
+    def spelling(self, name: str) -> str:
+        """Return the name of a column as the header has it."""
+        return self._spellings.get(name, name)
+
+    def _refuse(self, file: str, expected: str) -> None:
+        """Say how the first row, if there is one, differs from the format that was asked for."""
+        for line, text in enumerate(self.head, 1):
+            if text.strip() and not _COMMENT.match(text):
+                width, delimiter = max((len(_split(text, it)), it) for it in _DELIMITERS)
+                found = f"{width} fields separated by {delimiter!r}" if width > 1 else "one field"
+                raise TraceError(
+                    f"{file}:{line}: this line has {found}, but {expected}: correct the file, or "
+                    "name its columns instead, as in --column arrival=2 --column cpu=5"
+                )
+
     def _find_layout(self, file: str, formats: Formats) -> tuple[int, str, Match] | None:
         """Return the index of the header or the first row, the delimiter, and the layout."""
         self._header: list[str] = []
+        self._spellings: dict[str, str] = {}
         # A comment may mention some columns, but some programs also write the header as one.
         numbered = [pair for pair in enumerate(self.head) if not _COMMENT.match(pair[1])]
         comments = [pair for pair in enumerate(self.head) if _COMMENT.match(pair[1])]
@@ -83,6 +101,7 @@ class Table:
             if headers:
                 delimiter, match, row = max(headers, key=lambda header: _known(header[1]))
                 self._header = [normal_name(cell) for cell in row]
+                self._spellings = dict(zip(match[0], map(str.strip, row), strict=True))
                 return index, delimiter, match
         for index, text in numbered:
             for delimiter in _DELIMITERS:

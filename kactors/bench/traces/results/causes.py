@@ -7,12 +7,14 @@ from functools import lru_cache
 from typing import Final
 
 from kactors.bench.traces.gpu_sharing import GPU_MILLI, GpuShare
+from kactors.scheduler.plugins.node_ports import NodePorts
 
 #: The things that a pod lacks at the same time, on the same nodes or on different ones.
 Cause = tuple[str, ...]
 
 UNKNOWN: Final[Cause] = ("unknown",)
 REST_OF_GANG: Final[Cause] = ("the rest of the gang",)
+A_NODE: Final[Cause] = ("a node",)
 POD_LIMIT: Final = "the limit on pods"
 
 _REJECTION: Final = re.compile(r"0/(\d+) nodes are available: (.+?)\.(?: |$)")
@@ -28,17 +30,18 @@ _NAMES: Final = {"Too many pods": POD_LIMIT, GpuShare.reason: GPU_MILLI}
 
 
 @lru_cache(maxsize=256)
-def cause_of(message: str) -> Cause:
+def cause_of(message: str, *, own_node: bool = False) -> Cause:
     """Return the cause in a message of kube-scheduler's form.
 
     If every node that the pod may use lacks one thing, what only some of them lack is left out.
+    With ``own_node``, the pod may not use the nodes where its own gang has taken its port.
 
     Example:
         >>> cause_of("0/3 nodes are available: 1 Insufficient cpu, 3 Insufficient memory.")
         ('memory',)
     """
     if message.startswith("no nodes available"):
-        return ("a node",)
+        return A_NODE
     if message.startswith("the pod group needs"):
         return REST_OF_GANG
     rejection = _REJECTION.match(message)
@@ -53,8 +56,10 @@ def cause_of(message: str) -> Cause:
         else:
             lacking[_NAMES.get(reason) or reason.removeprefix("Insufficient ")] += int(count)
     usable = int(rejection[1]) - closed.total()
+    if own_node:
+        usable -= lacking.pop(NodePorts.REFUSED.reasons[0], 0)
     everywhere = [name for name, count in lacking.items() if count >= usable]
-    return (*sorted(everywhere or lacking), *sorted(closed))
+    return (*sorted(everywhere or lacking), *sorted(closed)) or A_NODE
 
 
 class Wait:

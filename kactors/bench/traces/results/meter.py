@@ -157,6 +157,7 @@ class Meter:
         self.jobs = JobFigures()
         self._until_ns = trace.until_ns
         self._most_nodes = 0
+        self._largest: Size = (0,) * len(trace.resources)
         self._last_freed = ""
         # These changes of nodes count only if the window grows beyond them.
         self._later: list[tuple[int, str, NodeFacts | None]] = []
@@ -219,6 +220,7 @@ class Meter:
         if facts is not None:
             capacity = self.size_of(facts.allocatable)
             self._nodes.setdefault(name, _Node(facts, nothing, [*nothing]))
+            self._largest = tuple(map(max, self._largest, capacity))
             self._most_nodes = max(self._most_nodes, len(self._nodes))
         node = self._nodes[name]
         for column, (old, new) in enumerate(zip(node.capacity, capacity, strict=True)):
@@ -275,6 +277,11 @@ class Meter:
         """
         node = self._nodes.get(self._last_freed)
         return [] if node is None or node.repels(needs) else self._lacks(node, size)
+
+    def lacking_for_two(self, size: Size) -> tuple[str, ...]:
+        """Return the resources that nodes have, but none so far enough for two such pods."""
+        amounts = zip(self._resources, size, self._largest, strict=True)
+        return tuple(sorted(name for name, wanted, most in amounts if 0 < most < 2 * wanted))
 
     def _lacks(self, node: _Node, size: Size) -> list[str]:
         room = node.room_before if node.freed_ns == self.window_ns else node.room(self._gpu_column)

@@ -7,6 +7,7 @@ import attrs
 
 from kactors.bench.traces.cells import GIB, is_in_bytes
 from kactors.bench.traces.events import SECOND, NodeChange, PodArrival, Trace
+from kactors.bench.traces.results.oversized_gangs import OversizedGangs
 from kactors.scheduler.node_info import NodeFacts
 from kactors.scheduler.requirements import requirements_of
 from kactors.scheduler.resources import Resources
@@ -33,6 +34,7 @@ class Overview:
         later_changes: the number of times that a node is added, resized or removed afterwards.
         has_recorded_waits: whether the trace says how long any pod has waited.
         inflated: whether inflation replaces the times, so that the text leaves them out.
+        warnings: what is known to go wrong under every policy.
     """
 
     formats: tuple[tuple[str, str], ...]
@@ -48,11 +50,12 @@ class Overview:
     later_changes: int = 0
     has_recorded_waits: bool = False
     inflated: bool = False
+    warnings: tuple[str, ...] = ()
 
     def as_json(self) -> dict[str, Any]:
         """Return the overview as plain data."""
         formats = [{"file": file, "format": title} for file, title in self.formats]
-        facts = attrs.filters.exclude("later_changes", "has_recorded_waits", "inflated")
+        facts = attrs.filters.exclude("later_changes", "has_recorded_waits", "inflated", "warnings")
         return {**attrs.asdict(self, filter=facts), "formats": formats}
 
     def __str__(self) -> str:
@@ -64,8 +67,8 @@ class Overview:
             for title, names in files.items()
         ]
         when = f"over {_span(self.span_s)}" if self.span_s else "at once"
-        jobs = f"{_counted(self.jobs, 'job')} with {_counted(self.pods, 'pod')}"
-        nodes = _counted(self.nodes, "node")
+        jobs = f"{counted(self.jobs, 'job')} with {counted(self.pods, 'pod')}"
+        nodes = counted(self.nodes, "node")
         lines.append(
             f"Before inflation, the trace has {jobs}, and {nodes}."
             if self.inflated
@@ -82,13 +85,14 @@ class Overview:
                 )
         if self.later_changes:
             lines.append(
-                f"This leaves out {_counted(self.later_changes, 'later change')} of nodes, which "
+                f"This leaves out {counted(self.later_changes, 'later change')} of nodes, which "
                 "a replay applies only if it still has pods."
             )
         return "\n".join(lines)
 
 
-def _counted(count: int, noun: str) -> str:
+def counted(count: int, noun: str) -> str:
+    """Return a number with a noun in the singular or the plural."""
     return f"{count:,} {noun}{'s' * (count != 1)}"
 
 
@@ -115,6 +119,7 @@ class _Sums:
     def __init__(self, trace: Trace) -> None:
         self.resources = trace.resources
         self.has_recorded_waits = False
+        self.oversized = OversizedGangs(trace.resources)
         # The changes of nodes after `_end_ns`, at which the pods so far end if none waits.
         self.later: list[NodeChange] = []
         self._end_ns = 0
@@ -136,6 +141,8 @@ class _Sums:
     def add_node(self, change: NodeChange) -> None:
         if change.action not in {"put", "remove"}:
             return
+        if change.node is not None:
+            self.oversized.add_node(change.name, NodeFacts.of(change.node).allocatable)
         self.later.append(change)
         if change.at_ns <= self._end_ns or self._is_awaited(change):
             self.extend(change.at_ns)
@@ -180,6 +187,7 @@ class _Sums:
         requests = requirements_of(
             arrival.pod["spec"], arrival.pod["metadata"]["namespace"]
         ).requests
+        self.oversized.add_pod(arrival, requests, ends_job=arrival.job not in self._pods_to_come)
         length_ns = min(ends, default=-arrival.at_ns)
         for name in self.resources:
             if amount := requests.get(name):
@@ -220,6 +228,11 @@ def overview(trace: Trace, *, inflated: bool = False) -> Overview:
             name: counts[name] / 1000 if name == "cpu" else counts[name] for name in trace.resources
         }
 
+    oversized = sums.oversized.count()
+    warning = (
+        f"the whole cluster is too small for {counted(oversized, 'gang')}, which can never start: "
+        "use more or larger nodes"
+    )
     return Overview(
         formats=trace.formats,
         jobs=sums.jobs,
@@ -234,4 +247,5 @@ def overview(trace: Trace, *, inflated: bool = False) -> Overview:
         later_changes=len(sums.later),
         has_recorded_waits=sums.has_recorded_waits,
         inflated=inflated,
+        warnings=(warning,) if oversized else (),
     )

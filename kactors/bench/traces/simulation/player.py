@@ -4,6 +4,7 @@ The player stands for the users, the controllers and the kubelets. It does not k
 the caller tells it the time, and reports the scheduler's bindings, rejections and preemptions.
 """
 
+from collections import Counter
 from collections.abc import Collection
 from heapq import heapify, heappop, heappush
 from typing import Final, Protocol
@@ -12,8 +13,9 @@ import attrs
 
 from kactors.api.objects import Object, replaced
 from kactors.bench.traces.events import SECOND, NodeChange, PodArrival, Trace, TraceError, gang_of
-from kactors.bench.traces.results.causes import REST_OF_GANG, UNKNOWN, Cause, Wait, cause_of
+from kactors.bench.traces.results.causes import A_NODE, REST_OF_GANG, UNKNOWN, Cause, Wait, cause_of
 from kactors.bench.traces.results.meter import Meter, PodRecord, Size
+from kactors.bench.traces.simulation.gang_ports import with_gang_port
 from kactors.scheduler.node_info import NodeFacts
 from kactors.scheduler.requirements import requirements_of
 
@@ -70,11 +72,16 @@ class _Gang:
     """A gang that has pods.
 
     Attributes:
+        number: one that no other gang has at the same time.
+        nodes, has_shared: its running pods by node, and whether a node has ever had two.
         early: the UIDs of the pods that wait for further members to arrive.
         cause: why a member was last rejected.
     """
 
     group: Object
+    number: int
+    nodes: Counter[str] = attrs.field(factory=Counter)
+    has_shared: bool = False
     members: int = 0
     started: bool = False
     early: list[str] = attrs.field(factory=list)
@@ -105,6 +112,10 @@ class Player:
         self._nodes: dict[str, Object] = {}
         self._on_node: dict[str, dict[str, _Pod]] = {}
         self._gangs: dict[tuple[str, str], _Gang] = {}
+        # Numbers are used again, so that the scheduler sees few different kinds of pods.
+        self._free_numbers: list[int] = []
+        self._is_batch = trace.is_batch
+        self._sharing_gangs = 0
         self._ends: list[tuple[int, str]] = []
 
     @property
@@ -176,7 +187,12 @@ class Player:
             pod.end_wait(self.now_ns, self._meter.lacked(pod.size, node))
         pod.wait = None
         if pod.arrival.gang_size:
-            self._gangs[gang_of(pod.obj)].started = True
+            gang = self._gangs[gang_of(pod.obj)]
+            gang.started = True
+            gang.nodes[node] += 1
+            if gang.nodes[node] > 1 and not gang.has_shared:
+                gang.has_shared = True
+                self._sharing_gangs += 1
         if pod.arrival.duration_ns is not None:
             self._end_at(self.now_ns + pod.arrival.duration_ns, uid)
 
@@ -185,7 +201,10 @@ class Player:
         pod = self._pods.get(uid)
         if pod is None or pod.node:
             return
-        cause = cause_of(message)
+        cause = cause_of(message, own_node=pod.arrival.own_node)
+        if cause == A_NODE and pod.arrival.own_node and self._nodes:
+            # The filter for ports comes first, and hides what the gang's own nodes lack.
+            cause = self._meter.lacking_for_two(pod.size) or cause
         if pod.arrival.gang_size:
             # The members that would fit wait for whatever the others lack.
             gang = self._gangs[gang_of(pod.obj)]
@@ -220,6 +239,11 @@ class Player:
                 self._give_up(pod)
             self._leave(pod, "running" if pod.node else "pending")
         self._meter.jobs.finish()
+        if self._is_batch and self._sharing_gangs:
+            self._meter.notes.append(
+                f"jobs with several workers on one node: {self._sharing_gangs:,}; if each worker "
+                "stands for a node, the replay needs fewer nodes than the real cluster did"
+            )
         self._pods = {}
 
     def _give_up(self, pod: _Pod) -> None:
@@ -242,7 +266,8 @@ class Player:
         if arrival.gang_size:
             key = gang_of(obj)
             if key not in self._gangs:
-                self._gangs[key] = _Gang(_pod_group(*key, arrival.gang_size))
+                number = self._free_numbers.pop() if self._free_numbers else len(self._gangs)
+                self._gangs[key] = _Gang(_pod_group(*key, arrival.gang_size), number)
                 self._cluster.put(self._gangs[key].group)
             self._gangs[key].members += 1
         self._create(pod)
@@ -267,6 +292,8 @@ class Player:
         if arrival.duration_ns is not None:
             metadata["annotations"] = {DURATION: str(arrival.duration_ns / SECOND)}
         pod.obj = {**arrival.pod, "metadata": metadata}
+        if arrival.own_node:
+            pod.obj["spec"] = with_gang_port(pod.obj["spec"], self._gangs[gang_of(pod.obj)].number)
         self._pods[uid] = pod
         if arrival.lifetime_ns is not None:
             self._end_at(max(arrival.at_ns + arrival.lifetime_ns, self.now_ns), uid)
@@ -277,6 +304,8 @@ class Player:
         del self._pods[uid]
         if pod.node:
             del self._on_node[pod.node][uid]
+            if pod.arrival.gang_size:
+                self._gangs[gang_of(pod.obj)].nodes[pod.node] -= 1
             self._meter.pod_stopped(pod.size, pod.node, pod.gpu)
             pod.node, pod.since_ns = "", self.now_ns
         self._cluster.delete(pod.obj)
@@ -322,6 +351,7 @@ class Player:
         gang = self._gangs[key]
         gang.members -= 1
         if not gang.members:
+            self._free_numbers.append(gang.number)
             self._cluster.delete(self._gangs.pop(key).group)
         elif (
             gang.started

@@ -6,6 +6,7 @@ from types import BuiltinFunctionType, FunctionType, ModuleType
 from typing import Final
 
 from kactors.api.objects import Object, field
+from kactors.api.pods import host_ports
 from kactors.api.times import format_time
 from kactors.bench.clock import cpu_ns
 from kactors.bench.progress import Progress, silent
@@ -13,10 +14,12 @@ from kactors.bench.traces.events import SECOND, Trace
 from kactors.bench.traces.gpu_sharing import GpuShare
 from kactors.bench.traces.results.meter import STILL_WAITING, Meter
 from kactors.bench.traces.simulation.backlog import Backlog
+from kactors.bench.traces.simulation.gang_ports import has_gang_port
 from kactors.bench.traces.simulation.player import Player
 from kactors.scheduler.binding import Binding
 from kactors.scheduler.core import SchedulerCore
 from kactors.scheduler.effects import EvictPod, PatchPodStatus
+from kactors.scheduler.plugins.node_ports import NodePorts
 from kactors.scheduler.pod_groups import group_of
 from kactors.scheduler.pod_info import PodInfo
 from kactors.scheduler.queue.scheduling_queue import SchedulingQueue
@@ -250,6 +253,8 @@ class Replay:
             return
         uid, (pod, _) = next(iter(self._waiting.items()))
         reason = self._reasons.get(uid, "its gang is incomplete, or a plugin holds it back")
+        if has_gang_port(host_ports(pod["spec"])):
+            reason = reason.replace(NodePorts.REFUSED.reasons[0], "node(s) had a pod of this job")
         self.meter.notes.append(
             f"{STILL_WAITING}: {len(self._waiting):,}; the first is "
             f"{pod['metadata']['name']}: {reason}"

@@ -10,6 +10,7 @@ from typing import Final, Self
 import attrs
 
 from kactors.bench.traces.gpu_sharing import GPU_MILLI, WHOLE, GpuShare
+from kactors.bench.traces.simulation.gang_ports import has_gang_port
 from kactors.bench.traces.simulation.size_tree import Size
 from kactors.scheduler.framework.cycle_state import CycleState
 from kactors.scheduler.framework.framework import Framework
@@ -35,6 +36,7 @@ class Kind:
 
     Attributes:
         constraints: all that `SIZELESS_FILTERS` read of a pod; None if the pods differ in it.
+        apart: whether each pod needs a node of its own.
         sample: one of the pods.
     """
 
@@ -42,14 +44,16 @@ class Kind:
     resources: tuple[str, ...]
     preempts: bool
     constraints: object
+    apart: bool
     sample: PodInfo = attrs.field(eq=False)
 
     @classmethod
     def of(cls, pods: Sequence[PodInfo], framework: Framework) -> Self:
         """Return the kind of a pod, or of the pods of a gang."""
         needs = pods[0].needs
+        apart = all(has_gang_port(pod.needs.host_ports) for pod in pods)
         constraints = {
-            (variant.required_nodes, repr(variant.tolerations), variant.host_ports)
+            (variant.required_nodes, repr(variant.tolerations), () if apart else variant.host_ports)
             for variant in dict.fromkeys(pod.needs for pod in pods)
         }
         return cls(
@@ -57,6 +61,7 @@ class Kind:
             ("cpu", "memory", _STORAGE, *needs.requests.scalars),
             preemption_of(framework) is not None and any(pod.needs.preempts for pod in pods),
             constraints.pop() if len(constraints) == 1 else None,
+            apart,
             pods[0],
         )
 
@@ -140,7 +145,9 @@ class Rooms:
             amounts += [there.scalars.get(name, 0) - node.scalars.get(name, 0)]
         gpus, state = (), CycleState()
         for plugin in kind.framework.plugins.filter:
-            if plugin.name in SIZELESS_FILTERS:
+            if kind.apart and plugin.name == "NodePorts":
+                slots = min(slots, 1)
+            elif plugin.name in SIZELESS_FILTERS:
                 if kind.constraints and plugin.filter(state, kind.sample, node):
                     slots = 0
             elif GPU_MILLI in kind.resources and isinstance(plugin, GpuShare):
