@@ -20,8 +20,8 @@ from typing import Final
 import click
 
 from benchmarks.report import Row, command
-from kactors.bench.modes.algorithm import AlgorithmRun
-from kactors.bench.modes.end_to_end import EndToEndRun
+from kactors.bench.meters.algorithm import AlgorithmRun
+from kactors.bench.meters.end_to_end import EndToEndRun
 from kactors.bench.results.record import WorkloadRecord
 from kactors.bench.run import frozen_heap
 from kactors.bench.workloads.cases import workload_of

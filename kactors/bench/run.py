@@ -6,8 +6,8 @@ from contextlib import contextmanager
 from typing import Final
 
 from kactors.bench.errors import BenchError
-from kactors.bench.modes.algorithm import AlgorithmRun, plain_form
-from kactors.bench.modes.end_to_end import EndToEndRun
+from kactors.bench.meters.algorithm import AlgorithmRun, plain_form
+from kactors.bench.meters.end_to_end import EndToEndRun
 from kactors.bench.progress import Progress
 from kactors.bench.results.invariants import violations
 from kactors.bench.results.record import LIVE, WorkloadRecord
@@ -42,8 +42,8 @@ def _run_end_to_end(
 def _run_live(
     record: WorkloadRecord, progress: Progress, seed: int, masters: int, settings: Settings
 ) -> None:
-    from kactors.bench.modes.live.run import run_live  # other meters need no HTTP
-    from kactors.bench.modes.live.target import LiveTarget
+    from kactors.bench.meters.live.run import run_live  # other meters need no HTTP
+    from kactors.bench.meters.live.target import LiveTarget
 
     del seed
     run_live(record, progress, settings.target or LiveTarget(), masters)

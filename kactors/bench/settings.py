@@ -20,7 +20,7 @@ from kactors.scheduler.plugins.gang_scheduling import GangScheduling
 from kactors.scheduler.plugins.registry import default_registry
 
 if TYPE_CHECKING:
-    from kactors.bench.modes.live.target import LiveTarget
+    from kactors.bench.meters.live.target import LiveTarget
     from kactors.scheduler.pod_info import PodInfo
 
 

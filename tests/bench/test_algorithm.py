@@ -3,7 +3,7 @@
 import pytest
 
 from kactors.bench.errors import Stuck
-from kactors.bench.modes.algorithm import AlgorithmRun, plain_form
+from kactors.bench.meters.algorithm import AlgorithmRun, plain_form
 from kactors.bench.progress import silent
 from kactors.bench.results.record import WorkloadRecord
 from kactors.bench.workloads.cases import CASES, workload_of

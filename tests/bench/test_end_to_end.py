@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from kactors.bench.errors import Stuck, WorkloadRefused
-from kactors.bench.modes.end_to_end import EndToEndRun
+from kactors.bench.meters.end_to_end import EndToEndRun
 from kactors.bench.progress import silent
 from kactors.bench.results.invariants import violations
 from kactors.bench.results.record import WorkloadRecord

@@ -11,9 +11,9 @@ import pytest
 
 from kactors.api.times import parse_time
 from kactors.bench.errors import BenchError
-from kactors.bench.modes import process_usage
-from kactors.bench.modes.adapting import PodAdapter
-from kactors.bench.modes.external import read_scheduler
+from kactors.bench.meters import process_usage
+from kactors.bench.meters.adapting import PodAdapter
+from kactors.bench.meters.external import read_scheduler
 from kactors.bench.traces.events import make_pod, pod_spec
 from kactors.bench.traces.simulation.external_replay import ExternalReplay
 from tests.cli.test_bench import run

@@ -9,12 +9,12 @@ from types import SimpleNamespace
 import pytest
 
 from kactors.bench.errors import BenchError
-from kactors.bench.modes.live import run as live_run
-from kactors.bench.modes.live.kubeconfig import Kubeconfig
-from kactors.bench.modes.live.owned import LABEL
-from kactors.bench.modes.live.processes import own_control_plane
-from kactors.bench.modes.live.relay import Relay
-from kactors.bench.modes.live.target import LiveTarget
+from kactors.bench.meters.live import run as live_run
+from kactors.bench.meters.live.kubeconfig import Kubeconfig
+from kactors.bench.meters.live.owned import LABEL
+from kactors.bench.meters.live.processes import own_control_plane
+from kactors.bench.meters.live.relay import Relay
+from kactors.bench.meters.live.target import LiveTarget
 from kactors.bench.results.record import WorkloadRecord
 from kactors.bench.run import run_workload
 from kactors.bench.settings import Settings

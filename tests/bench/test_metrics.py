@@ -7,8 +7,8 @@ import pytest
 
 from kactors.bench.command.workload_figures import _p99
 from kactors.bench.errors import BenchError
-from kactors.bench.modes.external import ExternalScheduler
-from kactors.bench.modes.live.metrics import histograms_between, parse_metrics
+from kactors.bench.meters.external import ExternalScheduler
+from kactors.bench.meters.live.metrics import histograms_between, parse_metrics
 from kactors.bench.results.histogram import Histogram
 from kactors.bench.results.record import Series
 

@@ -4,7 +4,7 @@ from functools import partial
 from itertools import count
 
 from kactors.api.objects import Object
-from kactors.bench.modes.pending_pods import PodWatcher
+from kactors.bench.meters.pending_pods import PodWatcher
 from kactors.bench.progress import silent
 from kactors.bench.results.record import WorkloadRecord
 from kactors.bench.results.throughput import Throughput

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from kactors.bench.modes.external import read_scheduler
+from kactors.bench.meters.external import read_scheduler
 from kactors.bench.workloads.config import ignored_settings, read_scheduler_config
 from kactors.errors import KactorsError
 from kactors.scheduler.config import SchedulerConfig

@@ -14,9 +14,9 @@ from kactors.bench.errors import BenchError
 
 if TYPE_CHECKING:
     from kactors.api.objects import Object
-    from kactors.bench.modes.external import ExternalScheduler
-    from kactors.bench.modes.live.kubeconfig import Kubeconfig
-    from kactors.bench.modes.live.target import LiveTarget
+    from kactors.bench.meters.external import ExternalScheduler
+    from kactors.bench.meters.live.kubeconfig import Kubeconfig
+    from kactors.bench.meters.live.target import LiveTarget
     from kactors.bench.workloads.config import Workload
 
 
@@ -28,7 +28,7 @@ def external_schedulers(
     Raises:
         BenchError: a command, its configuration or a manifest is invalid.
     """
-    from kactors.bench.modes.external import read_scheduler
+    from kactors.bench.meters.external import read_scheduler
 
     return [
         read_scheduler(
@@ -65,11 +65,11 @@ def live_targets(options: BenchOptions, workloads: Sequence[Workload]) -> list[l
     Raises:
         BenchError: the kubeconfig or the scheduler is invalid, or options contradict each other.
     """
-    from kactors.bench.modes.external import DEFAULT_NAME
-    from kactors.bench.modes.live.kubeconfig import Kubeconfig
-    from kactors.bench.modes.live.owned import LABEL
-    from kactors.bench.modes.live.target import LiveTarget
-    from kactors.bench.modes.process_usage import is_running
+    from kactors.bench.meters.external import DEFAULT_NAME
+    from kactors.bench.meters.live.kubeconfig import Kubeconfig
+    from kactors.bench.meters.live.owned import LABEL
+    from kactors.bench.meters.live.target import LiveTarget
+    from kactors.bench.meters.process_usage import is_running
 
     if options.scheduler_config is not None and not options.schedulers:
         raise BenchError(
@@ -117,9 +117,9 @@ def live_targets(options: BenchOptions, workloads: Sequence[Workload]) -> list[l
 
 def remove_leftovers(options: BenchOptions, file: Path) -> None:
     """Remove the objects that killed measurements have left in the cluster of a kubeconfig."""
-    from kactors.bench.modes.live import run
-    from kactors.bench.modes.live.kubeconfig import Kubeconfig
-    from kactors.bench.modes.live.owned import LABEL
+    from kactors.bench.meters.live import run
+    from kactors.bench.meters.live.kubeconfig import Kubeconfig
+    from kactors.bench.meters.live.owned import LABEL
 
     kubeconfig = Kubeconfig.read(file)
     _ask(options, kubeconfig, f"delete all objects with the label {LABEL}")

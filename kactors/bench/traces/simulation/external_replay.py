@@ -21,10 +21,10 @@ from kactors.api.features import MINOR
 from kactors.api.meta import get_condition, name_of
 from kactors.api.objects import Object, field
 from kactors.bench.errors import BenchError, first_problem
-from kactors.bench.modes import process_usage
-from kactors.bench.modes.adapting import PodAdapter, probe_objects
-from kactors.bench.modes.cluster import CLIENT, BenchCluster, bench_world
-from kactors.bench.modes.external import ExternalScheduler, takes_no_pods
+from kactors.bench.meters import process_usage
+from kactors.bench.meters.adapting import PodAdapter, probe_objects
+from kactors.bench.meters.cluster import CLIENT, BenchCluster, bench_world
+from kactors.bench.meters.external import ExternalScheduler, takes_no_pods
 from kactors.bench.progress import Progress, silent
 from kactors.bench.traces.events import SECOND, Trace
 from kactors.bench.traces.results.meter import STILL_WAITING, Meter

@@ -13,7 +13,7 @@ from kactors.api.objects import Object, field
 from kactors.api.registry import REGISTRY
 from kactors.api.times import format_time
 from kactors.bench.errors import WorkloadRefused
-from kactors.bench.modes.adapting import OPEN_QUEUE, VOLCANO, VOLCANO_QUEUE, PodAdapter
+from kactors.bench.meters.adapting import OPEN_QUEUE, VOLCANO, VOLCANO_QUEUE, PodAdapter
 from kactors.bench.traces.events import valid_name
 from kactors.bench.workloads import making
 from kactors.client.resource_client import ResourceClient

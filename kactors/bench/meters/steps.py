@@ -14,8 +14,8 @@ from kactors.api.meta import key_of, labels_of, name_of, namespace_of
 from kactors.api.objects import Object
 from kactors.bench.clock import wall_ns
 from kactors.bench.errors import BenchError
-from kactors.bench.modes.cpu_profile import CpuProfile
-from kactors.bench.modes.pending_pods import Goal, PodWatcher
+from kactors.bench.meters.cpu_profile import CpuProfile
+from kactors.bench.meters.pending_pods import Goal, PodWatcher
 from kactors.bench.progress import Progress
 from kactors.bench.results.record import WorkloadRecord
 from kactors.bench.results.throughput import Throughput

@@ -5,8 +5,8 @@ from collections.abc import Callable
 import attrs
 
 from kactors.api.objects import Object
-from kactors.bench.modes.external import DEFAULT_NAME, ExternalScheduler
-from kactors.bench.modes.live.kubeconfig import Kubeconfig
+from kactors.bench.meters.external import DEFAULT_NAME, ExternalScheduler
+from kactors.bench.meters.live.kubeconfig import Kubeconfig
 
 
 @attrs.frozen(kw_only=True)

@@ -17,11 +17,11 @@ from kactors.api.meta import key_of
 from kactors.api.objects import Object, field
 from kactors.bench.clock import cpu_ns, wall_ns
 from kactors.bench.errors import Stuck
-from kactors.bench.modes.claim_allocation import allocate_claims
-from kactors.bench.modes.cpu_profile import CpuProfile
-from kactors.bench.modes.model_cluster import ModelCluster
-from kactors.bench.modes.pending_pods import PendingPods
-from kactors.bench.modes.profiling import MeasuredCore, watch_plugins
+from kactors.bench.meters.claim_allocation import allocate_claims
+from kactors.bench.meters.cpu_profile import CpuProfile
+from kactors.bench.meters.model_cluster import ModelCluster
+from kactors.bench.meters.pending_pods import PendingPods
+from kactors.bench.meters.profiling import MeasuredCore, watch_plugins
 from kactors.bench.progress import Progress
 from kactors.bench.results.record import Baseline, WorkloadRecord
 from kactors.bench.results.throughput import Throughput

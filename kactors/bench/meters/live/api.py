@@ -14,7 +14,7 @@ import orjson
 from kactors.api.meta import key_of, name_of, namespace_of
 from kactors.api.objects import Object
 from kactors.bench.errors import BenchError
-from kactors.bench.modes.live.kubeconfig import Endpoint
+from kactors.bench.meters.live.kubeconfig import Endpoint
 from kactors.client.informer import ResourceEventHandler
 from kactors.runtime import TooSlowError, sleep
 from kactors.transport.http.client import HttpClient

@@ -1,6 +1,6 @@
 """The benchmark mode ``end-to-end``: measures the scheduling of pods in a whole control plane.
 
-All components run in one process; see `kactors.bench.modes.cluster`. Real time is measured, while
+All components run in one process; see `kactors.bench.meters.cluster`. Real time is measured, while
 the delays of churn and sleep operations are virtual.
 """
 
@@ -16,10 +16,10 @@ from kactors.api.objects import Object, field
 from kactors.api.registry import REGISTRY
 from kactors.bench.clock import cpu_ns, wall_ns
 from kactors.bench.errors import BenchError, Stuck, WorkloadRefused, first_problem
-from kactors.bench.modes.cluster import CLIENT, BenchCluster, bench_world
-from kactors.bench.modes.pending_pods import Goal
-from kactors.bench.modes.profiling import MeasuredCore, watch_plugins
-from kactors.bench.modes.steps import WORKERS, Steps, check_controllers
+from kactors.bench.meters.cluster import CLIENT, BenchCluster, bench_world
+from kactors.bench.meters.pending_pods import Goal
+from kactors.bench.meters.profiling import MeasuredCore, watch_plugins
+from kactors.bench.meters.steps import WORKERS, Steps, check_controllers
 from kactors.bench.progress import Progress
 from kactors.bench.results.record import Baseline, WorkloadRecord
 from kactors.bench.settings import Settings

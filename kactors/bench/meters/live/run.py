@@ -16,18 +16,23 @@ from kactors.api.meta import get_condition, name_of, namespace_of
 from kactors.api.objects import Object, field, replaced
 from kactors.bench.clock import cpu_ns, wall_ns
 from kactors.bench.errors import BenchError, Stuck, first_problem
-from kactors.bench.modes import process_usage
-from kactors.bench.modes.adapting import PodAdapter, probe_objects
-from kactors.bench.modes.external import DEFAULT_NAME, ExternalScheduler, MetricsPort, takes_no_pods
-from kactors.bench.modes.live.api import EVENTS, PODS, Api, Kind
-from kactors.bench.modes.live.kubeconfig import Endpoint, Kubeconfig
-from kactors.bench.modes.live.metrics import Reading, free_port, histograms_between, read_metrics
-from kactors.bench.modes.live.owned import LABEL, LEASES, Creator, remove_labelled
-from kactors.bench.modes.live.processes import Child, own_control_plane, scheduler_process
-from kactors.bench.modes.live.relay import Relay
-from kactors.bench.modes.live.target import LiveTarget
-from kactors.bench.modes.pending_pods import Goal
-from kactors.bench.modes.steps import Steps, check_controllers
+from kactors.bench.meters import process_usage
+from kactors.bench.meters.adapting import PodAdapter, probe_objects
+from kactors.bench.meters.external import (
+    DEFAULT_NAME,
+    ExternalScheduler,
+    MetricsPort,
+    takes_no_pods,
+)
+from kactors.bench.meters.live.api import EVENTS, PODS, Api, Kind
+from kactors.bench.meters.live.kubeconfig import Endpoint, Kubeconfig
+from kactors.bench.meters.live.metrics import Reading, free_port, histograms_between, read_metrics
+from kactors.bench.meters.live.owned import LABEL, LEASES, Creator, remove_labelled
+from kactors.bench.meters.live.processes import Child, own_control_plane, scheduler_process
+from kactors.bench.meters.live.relay import Relay
+from kactors.bench.meters.live.target import LiveTarget
+from kactors.bench.meters.pending_pods import Goal
+from kactors.bench.meters.steps import Steps, check_controllers
 from kactors.bench.progress import Progress
 from kactors.bench.results.record import ATTEMPT_LATENCY, SchedulerUsage, WorkloadRecord
 from kactors.bench.workloads.config import Workload

@@ -13,7 +13,7 @@ import attrs
 
 from kactors import platforms
 from kactors.bench.errors import BenchError
-from kactors.bench.modes.external import (
+from kactors.bench.meters.external import (
     REQUESTS_PER_SECOND,
     ExternalScheduler,
     MetricsPort,

@@ -11,9 +11,9 @@ import orjson
 from kactors.api.meta import labels_of, name_of, namespace_of
 from kactors.api.objects import Object, field
 from kactors.bench.errors import BenchError, WorkloadRefused
-from kactors.bench.modes.adapting import OPEN_QUEUE, VOLCANO, VOLCANO_QUEUE, PodAdapter
-from kactors.bench.modes.live.api import EVENTS, NAMESPACES, NODES, PODS, Api, Kind, Refused
-from kactors.bench.modes.steps import concurrently
+from kactors.bench.meters.adapting import OPEN_QUEUE, VOLCANO, VOLCANO_QUEUE, PodAdapter
+from kactors.bench.meters.live.api import EVENTS, NAMESPACES, NODES, PODS, Api, Kind, Refused
+from kactors.bench.meters.steps import concurrently
 from kactors.bench.workloads import making
 from kactors.runtime import Event, current_time, sleep
 

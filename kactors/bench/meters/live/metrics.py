@@ -11,7 +11,7 @@ from typing import Final
 from prometheus_client.parser import text_string_to_metric_families
 
 from kactors.bench.errors import BenchError
-from kactors.bench.modes.external import LOOPBACK, MetricsPort
+from kactors.bench.meters.external import LOOPBACK, MetricsPort
 from kactors.bench.results.histogram import Histogram
 from kactors.bench.results.record import Series
 from kactors.runtime import TooSlowError, current_host

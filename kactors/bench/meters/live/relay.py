@@ -11,8 +11,8 @@ from contextlib import AsyncExitStack, suppress
 from pathlib import Path
 from typing import Final
 
-from kactors.bench.modes.external import LOOPBACK
-from kactors.bench.modes.live.kubeconfig import Endpoint
+from kactors.bench.meters.external import LOOPBACK
+from kactors.bench.meters.live.kubeconfig import Endpoint
 from kactors.cluster.live.data_directory import DataDirectory
 from kactors.cluster.live.identities import https_context
 from kactors.runtime import Nursery, Semaphore, cancel_scope, current_host, open_nursery
