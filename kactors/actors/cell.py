@@ -258,7 +258,11 @@ class Cell(Watched):
             return False
         draw = self.policy.start_seconds
         if draw and (seconds := draw(self.host.random("start", *self.address, self.lives))):
-            await self._stay_down(CellState.WAITING, seconds)
+            closed_s = seconds * self.policy.listens_after
+            await self._stay_down(CellState.WAITING, closed_s)
+            if closed_s < seconds and not self._dismissed and name not in kept_down:
+                with cancel_scope() as self._backoff:
+                    await sleep(seconds - closed_s)
         return not self._dismissed and name not in kept_down
 
     async def _stay_down(self, state: CellState, seconds: float) -> None:

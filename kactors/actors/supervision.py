@@ -81,6 +81,7 @@ class RestartPolicy:
         jitter: the share by which a pause may be longer or shorter.
         start_seconds: draws the time that each start takes, also with the host. Meanwhile the
             actor refuses its callers, like a process that does not listen yet.
+        listens_after: the share of that time after which callers wait instead of being refused.
 
     Raises:
         PolicyError: a number is out of range.
@@ -95,6 +96,7 @@ class RestartPolicy:
     start_seconds: Callable[[Random], float] | None = attrs.field(
         default=None, kw_only=True, repr=False
     )
+    listens_after: float = attrs.field(default=1.0, validator=share, kw_only=True, repr=False)
 
 
 class RestartHistory:

@@ -50,6 +50,7 @@ from kactors.cluster.plan import (
     HostPlan,
 )
 from kactors.cluster.processes import (
+    APISERVER_LISTENS_AFTER,
     APISERVER_START,
     ETCD_POLICY,
     ETCD_START,
@@ -208,6 +209,8 @@ def apiserver(blueprint: Blueprint, number: int) -> ActorPlan:
         **({} if is_chosen else {"service_cidr": service_cidr(topology)}),
     )
     policy = process_policy(blueprint, APISERVER_START)
+    if policy and topology.masters == 1:  # A load balancer passes over one that is starting.
+        policy = attrs.evolve(policy, listens_after=APISERVER_LISTENS_AFTER)
     return ActorPlan(APISERVER, lambda: ApiServer(config), policy)
 
 

@@ -19,6 +19,8 @@ APISERVER_START: Final = Duration(3.3, 0.15)
 SCHEDULER_START: Final = Duration(0.9)
 MANAGER_START: Final = Duration(0.9)
 PROXY_START: Final = Duration(1.2)
+#: kube-apiserver opens its port after this share of its start, and connections then wait for it.
+APISERVER_LISTENS_AFTER: Final = 0.1
 
 #: A process is restarted a second after any end. It may end by itself each time it loses a Lease.
 _PROCESS_POLICY: Final = RestartPolicy(

@@ -1,8 +1,12 @@
 """Components recover from failures of the control plane as slowly as upstream's."""
 
+from contextlib import suppress
+
 import pytest
 
+from kactors.actors import RequestError
 from kactors.api.meta import get_condition
+from kactors.apiserver.messages import Health
 from kactors.cluster import SimulatedCluster, Topology
 from kactors.faults import At, Bounce, Crash, FaultPlan, For, StopActor
 from kactors.scenario import deployment, service
@@ -124,3 +128,19 @@ def test_a_node_is_unknown_50_to_55_seconds_after_its_last_lease():
             return get_condition(observer.object("nodes", "n1"), "Ready")["status"] == "Unknown"
 
         assert 49.5 <= seconds_until(cluster, is_unknown) <= 55.5
+
+
+@pytest.mark.parametrize(
+    ("masters", "after_s", "waits"), [(1, 0, False), (1, 1, True), (3, 1, False)]
+)
+def test_the_only_api_server_lets_callers_wait_for_most_of_its_start(masters, after_s, waits):
+    with started(stopped("kube-apiserver", 1), masters=masters, nodes=1) as cluster:
+        cluster.world.run_for(1.05 + after_s)
+
+        async def is_answered(client):
+            server = client.config.replicas[0]
+            with suppress(RequestError):
+                return bool(await client.session.requester.request(server, Health(), timeout=9))
+            return False
+
+        assert cluster.call(is_answered) == waits
