@@ -82,6 +82,21 @@ def test_the_simulation_does_what_a_real_cluster_did(name):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("number", usually([306], nightly=[*range(301, 309), 310, 311, 312]))
+def test_no_interval_of_a_generated_scenario_is_far_off(number):
+    """Number 309 is left out, because its steps race; see docs/fidelity.md."""
+    scenario, simulated = scenario_named(f"generated-{number}"), []
+    real = recorded_runs(scenario.name)
+    for seed in SEEDS:
+        simulated.append(Run(simulate(scenario, seed, "exact")))
+        intervals = Comparison(scenario, real, simulated).intervals
+        if not (far := [str(interval) for interval in intervals if interval.is_far]):
+            break
+
+    assert (len(real), far) == (3, [])
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "loses_calls"),
     [("e5-changes-after-apiserver", True), ("e6-changes-after-power", False)],
@@ -220,7 +235,7 @@ def test_each_restart_of_an_init_container_is_a_milestone():
 def test_every_recording_belongs_to_a_scenario_of_its_length():
     for file in RECORDINGS.glob("*.jsonl"):
         header = read(file)[0]
-        assert header["seconds"] == SCENARIOS[header["scenario"]].chaos_s, file
+        assert header["seconds"] == scenario_named(header["scenario"]).chaos_s, file
 
 
 def test_a_behaviour_that_the_real_image_cannot_follow_is_refused():

@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Iterator
+from typing import Final
 
 from kactors.client.resources import STRATEGIC_MERGE_PATCH
 from kactors.scenario import (
@@ -14,6 +15,9 @@ from kactors.scenario import (
     SetImage,
     Uncordon,
 )
+
+#: The time after which a request of a step is given up, on both sides.
+REQUEST_TIMEOUT_S: Final = 3
 
 
 def kubectl_commands(step: object) -> Iterator[tuple[tuple[str, ...], str]]:

@@ -8,7 +8,7 @@ from random import Random
 from typing import Any, Final
 
 from kactors.api.objects import Object
-from kactors.cluster.topology import Topology
+from kactors.cluster.topology import NodePool, Topology
 from kactors.faults import At, Bounce, Cut, FaultPlan, For, KillActor, Loss, Pause, Stop, StopActor
 from kactors.faults.fault import Fault
 from kactors.scenario import Apply, Calls, Delete, Drain, Patch, Scale, Scenario
@@ -30,6 +30,8 @@ from tools.real_cluster.objects import (
 _NODES: Final = ("n1", "n2")
 _KINDS: Final = (*["Deployment"] * 3, *["StatefulSet"] * 2, "DaemonSet")
 _SECONDS: Final = 110
+#: Real nodes have the size of the recording machine, which decides where the other pods go.
+_POOL: Final = NodePool(count=3, capacity={"cpu": "2", "memory": "24Gi"})
 
 
 def _probes(random: Random) -> Object:
@@ -142,7 +144,7 @@ def generated(seed: int) -> Scenario:
     styles: list[dict[str, Any]] = [{}, {}, {"port": ECHO_PORT, "keep_alive": True}]
     return Scenario(
         name=f"generated-{seed}",
-        topology=Topology.of(1, 3, dns_replicas=0),
+        topology=Topology(masters=1, pools=(_POOL,), dns_replicas=0),
         workload=[obj for name, kind in kinds.items() for obj in _workload(random, name, kind)],
         faults=_overlapping_faults(random),
         script=[_step(random, *item, at) for item, at in zip(kinds.items(), times, strict=True)],

@@ -2,7 +2,9 @@
 
 import time
 from contextlib import suppress
+from functools import partial
 from typing import Final
+from unittest.mock import patch
 
 import attrs
 
@@ -15,6 +17,7 @@ from kactors.scenario.detail import at_needed_detail, with_detail
 from kactors.scenario.runner.ground_truth import Change
 from kactors.scenario.runner.run import Options, prepare, resume
 from kactors.scenario.runner.run_environment import RunEnvironment
+from tools.real_cluster.administrator import REQUEST_TIMEOUT_S
 from tools.real_cluster.scenarios import follows_wall_clock
 from tools.real_cluster.timeline import (
     API,
@@ -32,6 +35,8 @@ _SETTLING_S: Final = 12
 _KUBECTL_S: Final = 0.25
 
 
+# Real nodes all have the image. Simulated ones get it with a pod, so it must not attract others.
+@patch("kactors.node.runtime.images.image_bytes", lambda *_: 1)
 def simulate(scenario: Scenario, seed: int, detail: str) -> list[Row]:
     """Return the timeline of a run. Seeds of different tens start different clusters."""
     timeline, began = Timeline(), time.process_time()
@@ -55,7 +60,9 @@ def simulate(scenario: Scenario, seed: int, detail: str) -> list[Row]:
             run.world.run_for(-run.world.time % 60)
         run.clock.begin()
         zero, calls = run.world.time, _keep_reading(run)
-        outcome = resume(run, scenario, seed)
+        kubectl = partial(run.cluster.client, timeout=REQUEST_TIMEOUT_S)
+        with patch.object(run.cluster, "client", kubectl):
+            outcome = resume(run, scenario, seed)
         assert not outcome.violations, outcome.violations
         for step in outcome.timeline.steps:
             if step.done:
