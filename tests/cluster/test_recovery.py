@@ -138,7 +138,7 @@ def test_the_only_api_server_lets_callers_wait_for_most_of_its_start(masters, af
         cluster.world.run_for(1.05 + after_s)
 
         async def is_answered(client):
-            server = client.config.replicas[0]
+            server = client.session.config.replicas[0]
             with suppress(RequestError):
                 return bool(await client.session.requester.request(server, Health(), timeout=9))
             return False
