@@ -97,7 +97,7 @@ def test_the_page_has_plain_numbers_and_a_legend_only_for_what_it_draws(order):
 
     chart, _, legend = Path("r.html").read_text().partition('class="legend"')
     assert not re.search(r"\de[+-]\d+ ", chart.partition("</style>")[2])
-    assert re.findall(r'<i class="(\w+)"', legend) == ["running", "p50", "p99"]
+    assert re.findall(r'<i class="(\w+)"', legend) == ["p50", "p99"]
 
 
 def test_more_cpu_time_than_in_the_baseline_is_a_regression_at_the_same_rate(order, monkeypatch):
