@@ -76,6 +76,13 @@ def test_a_late_node_for_which_a_pod_waits_is_part_of_the_window():
     assert (figures["window_s"], figures["utilization"]["cpu"], overview["nodes"]) == (100, 0.5, 1)
 
 
+@pytest.mark.parametrize("gang", ["", "g"])
+def test_pods_start_as_soon_as_an_empty_cluster_gets_a_node(gang):
+    rows = f"pod,p,0,50,1,2,,{gang}\nremove-node,a,5,,,,,\nadd-node,b,6,,4,,,\n"
+
+    assert bench(HEADER + rows)[2]["waiting_s"]["max"] == 1
+
+
 def test_it_does_not_matter_how_long_pods_would_run_after_the_window():
     options = ("--until=100s", "--csv=r.csv", "--report=r.html")
     (text, *long), (_, *endless) = (

@@ -216,6 +216,10 @@ class Replay:
                 )
             core.pod_changed(None, obj, now_ns)
             return
+        if obj["kind"] == "Node" and not core.cache.node_count:
+            # Without nodes, pods back off as after an error, and no event ends that.
+            for uid in self._waiting:
+                core.queue.activate(uid)
         old = self._objects.get(_key(obj))
         self._objects[_key(obj)] = obj
         if obj["kind"] == "Node":
