@@ -13,6 +13,7 @@ import attrs
 import numpy as np
 from numpy.typing import NDArray
 
+from kactors.api.pods import HostPort
 from kactors.scheduler.framework.plugin import Code, NodeStatuses, Status
 from kactors.scheduler.node_info import ClusterSnapshot, NodeFacts, NodeInfo
 
@@ -44,6 +45,8 @@ class Columns:
         self._dirty: dict[int, None] = {}
         self._scalars: dict[str, tuple[Floats, Floats]] = {}
         self._images: dict[str, NDArray[np.int64]] = {}
+        # The rows that use each protocol and port, or did so; None until a pod has a port.
+        self._port_rows: dict[tuple[str, int], set[int]] | None = None
         self._set_arrays(np.zeros((10, count)))
         self._write_rows(range(count))
 
@@ -114,8 +117,29 @@ class Columns:
         for name, sizes in self._images.items():
             sizes[row] = images.get(name, 0)
 
+    def ports_taken(self, ports: Sequence[HostPort]) -> NDArray[np.bool_]:
+        """Return for each row whether one of these host ports is in use."""
+        self.refresh()
+        nodes = self._nodes
+        if self._port_rows is None:
+            self._port_rows = {}
+            self._read_ports(range(len(nodes)))
+        taken = np.zeros(len(nodes), bool)
+        for protocol, _, number in ports:
+            rows = self._port_rows.get((protocol, number), set())
+            rows -= {row for row in rows if (protocol, number) not in nodes[row].ports_in_use}
+            taken[[row for row in rows if nodes[row].conflicts(ports)]] = True
+        return taken
+
+    def _read_ports(self, rows: Iterable[int]) -> None:
+        if self._port_rows is not None:
+            for row in rows:
+                for port in self._nodes[row].ports_in_use:
+                    self._port_rows.setdefault(port, set()).add(row)
+
     def _write_rows(self, rows: Iterable[int]) -> None:
         chosen = [*rows]
+        self._read_ports(chosen)
         values: list[int] = []
         for row in chosen:
             node = self._nodes[row]

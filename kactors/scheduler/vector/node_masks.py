@@ -18,7 +18,6 @@ from kactors.api.placement import (
     NodeSelectorTerm,
     hinders_scheduling,
 )
-from kactors.api.pods import ANY_ADDRESS, HostPort
 from kactors.scheduler.node_info import NodeInfo
 from kactors.scheduler.plugins.node_affinity import NodeAffinity
 from kactors.scheduler.plugins.node_unschedulable import tolerates_cordon
@@ -312,18 +311,6 @@ class NodeMasks:
         for weight, term in (*pod.needs.preferred_nodes.terms, *plugin.added_preferences.terms):
             total += weight * self.selectors.term(term)
         return total
-
-
-def ports_taken(ports: Sequence[HostPort], nodes: Sequence[NodeInfo]) -> Mask:
-    """Return for each node whether one of these host ports is in use."""
-    taken = np.zeros(len(nodes), bool)
-    for port in ports:
-        protocol, address, number = port
-        uses = [(protocol, number) in node.ports_in_use for node in nodes]
-        if address != ANY_ADDRESS:
-            uses = [used and nodes[row].conflicts((port,)) for row, used in enumerate(uses)]
-        taken |= uses
-    return taken
 
 
 def cordon_mask(pod: PodInfo, nodes: Sequence[NodeInfo]) -> Mask:

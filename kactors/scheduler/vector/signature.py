@@ -26,7 +26,7 @@ from kactors.scheduler.vector.columns import (
     StatusTable,
     kinds_of,
 )
-from kactors.scheduler.vector.node_masks import NodeMasks, masks_of, ports_taken
+from kactors.scheduler.vector.node_masks import NodeMasks, masks_of
 from kactors.scheduler.vector.profile import VectorProfile
 from kactors.scheduler.vector.resource_columns import (
     balance_scores,
@@ -155,7 +155,7 @@ class Signature:
         if plugin is not None and plugin.added.selector is not None:
             answers.append(masks.selectors.of(plugin.added.selector))
         if self._ports is not None:
-            answers.append(ports_taken(pod.needs.host_ports, self._nodes))
+            answers.append(self._columns.ports_taken(pod.needs.host_ports))
         self._columns.refresh()
         facts = (*answers, *shortages(pod.needs, self._columns))
         return kinds_of(len(self._nodes), [fact for fact in facts if fact is not None])
@@ -259,11 +259,10 @@ class Signature:
         if profile.fit_filter:
             mask &= fit_mask(profile.fit_filter, needs, columns, rows)
         if self._ports is not None:
-            nodes = self._nodes
-            mask &= ~ports_taken(
-                needs.host_ports,
-                nodes if isinstance(rows, slice) else [nodes[row] for row in rows],
-            )
+            if isinstance(rows, slice):
+                mask &= ~columns.ports_taken(needs.host_ports)
+            else:
+                mask &= [not self._nodes[row].conflicts(needs.host_ports) for row in rows]
         self.feasible[rows] = mask
         self._count_closed()
         if len(self.feasible) - self.closed <= self.FEW_UNCACHED:

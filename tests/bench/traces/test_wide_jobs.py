@@ -2,8 +2,10 @@
 
 import pytest
 
+from kactors.api.pods import host_ports, ports_conflict
 from kactors.bench import Inflation, Policy, load_trace, make_node
 from kactors.bench.traces.results.overview import overview
+from kactors.bench.traces.simulation.gang_ports import with_gang_port
 from kactors.bench.traces.simulation.rooms import Rooms
 from kactors.runtime.random import Random
 from tests.bench.traces.helpers import replayed, written
@@ -63,6 +65,27 @@ def test_an_end_neither_tries_nor_looks_at_all_waiting_jobs(tmp_path, monkeypatc
     assert result["jobs"]["finished"] == 100
     assert result["attempt_s"]["count"] < 2.5 * result["pods"]["finished"]
     assert len(looks) < 1200
+
+
+def test_an_end_does_not_count_the_room_of_all_nodes(tmp_path, monkeypatch):
+    looks, room = [], Rooms._room
+    monkeypatch.setattr(Rooms, "_room", lambda *args: looks.append(1) or room(*args))
+    nodes = [make_node(f"n{number}", (("cpu", 8000),)) for number in range(40)]
+    rows = [f"{job}|0|{job + 9}|1|8\n" for job in range(40)]
+    rows += [f"{job}|1|99|2|16\n" for job in range(40, 60)]
+
+    result = replayed(tmp_path, SACCT + "".join(rows), nodes=nodes)
+
+    assert result["waiting_s"]["max"] == 47
+    assert len(looks) < 400
+
+
+def test_there_can_be_more_gangs_than_port_numbers():
+    specs = (with_gang_port({"containers": [{}]}, number) for number in (0, 65534, 65535))
+    (first,), (last,), (beyond,) = map(host_ports, specs)
+
+    assert (first[2], last[2], beyond[2]) == (1, 65535, 1)
+    assert not ports_conflict(first, beyond)
 
 
 def test_no_job_that_could_have_its_nodes_is_left_waiting(tmp_path):

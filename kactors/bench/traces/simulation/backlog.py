@@ -5,7 +5,7 @@ take time in proportion to the ends times the waiting pods. Nearly all of these 
 backlog leaves out those that must fail, and returns the other pods in the order of the queue.
 """
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Hashable, Sequence
 from typing import Any, Final
 
@@ -13,7 +13,7 @@ import attrs
 from sortedcontainers import SortedDict
 
 from kactors.bench.traces.gpu_sharing import GpuShare
-from kactors.bench.traces.simulation.rooms import SIZELESS_FILTERS, Kind, Rooms
+from kactors.bench.traces.simulation.rooms import SIZELESS_FILTERS, Kind, RoomCounts, Rooms
 from kactors.bench.traces.simulation.size_tree import Size, SizeTree
 from kactors.scheduler.core import SchedulerCore
 from kactors.scheduler.framework.framework import Framework
@@ -61,6 +61,7 @@ class Backlog:
         self._places: dict[str, tuple[_Line, _Place]] = {}
         self._freed: dict[str, None] = {}
         self._trees: dict[Kind, SizeTree[_Line]] = {}
+        self._counts: defaultdict[Kind, RoomCounts] = defaultdict(RoomCounts)
         # Lines that have failed since the last change stay out of the trees until the next one.
         self._failed: dict[_Line, None] = {}
         self._stale = False
@@ -115,7 +116,8 @@ class Backlog:
         snapshot = self._core.cache.snapshot()
         nodes = [node for name in self._freed if (node := snapshot.get(name)) is not None]
         firsts = (
-            tree.first(Rooms(kind, nodes, len(tree)).may_fit) for kind, tree in self._trees.items()
+            tree.first(Rooms(kind, nodes, len(tree), self._counts[kind]).may_fit)
+            for kind, tree in self._trees.items()
         )
         best = min(filter(None, firsts), key=lambda line: line.first, default=None)
         if best is None:
@@ -130,6 +132,7 @@ class Backlog:
             tree.discard(line)
             if not tree:
                 del self._trees[line.kind]
+                self._counts.pop(line.kind, None)
 
     def _release(self, line: _Line, place: _Place) -> None:
         pods, arrived_ns = line.entries.pop(place)

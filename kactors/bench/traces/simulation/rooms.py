@@ -3,7 +3,7 @@
 import sys
 from bisect import bisect_left
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from math import inf
 from typing import Final, Self
 
@@ -12,6 +12,7 @@ import attrs
 from kactors.bench.traces.gpu_sharing import GPU_MILLI, WHOLE, GpuShare
 from kactors.bench.traces.simulation.gang_ports import has_gang_port
 from kactors.bench.traces.simulation.size_tree import Size
+from kactors.scheduler.cache import Cache
 from kactors.scheduler.framework.cycle_state import CycleState
 from kactors.scheduler.framework.framework import Framework
 from kactors.scheduler.node_info import NodeInfo
@@ -75,15 +76,50 @@ class Kind:
         )
 
 
+class RoomCounts:
+    """The number of nodes with each room for one kind of pods, kept from one change to the next."""
+
+    def __init__(self) -> None:
+        self._version = (-1, -1)
+        self._position = 0
+        self._rooms: dict[NodeInfo, _Room] = {}
+        self._counts: Counter[_Room] = Counter()
+
+    def updated(self, cache: Cache, room_of: Callable[[NodeInfo], _Room]) -> Counter[_Room]:
+        """Return the counts; only nodes that have changed since the last call are looked at."""
+        snapshot = cache.snapshot()
+        if self._version != (version := (cache.forgotten, snapshot.epoch)):
+            self._version, self._position = version, len(cache.changes)
+            self._rooms = {node: room_of(node) for node in snapshot.nodes}
+            self._counts = Counter(self._rooms.values())
+        changed = (change.node for change in cache.changes[self._position :])
+        for node in dict.fromkeys(node for node in changed if node in self._rooms):
+            old, self._rooms[node] = self._rooms[node], room_of(node)
+            self._counts[self._rooms[node]] += 1
+            self._counts[old] -= 1
+            if not self._counts[old]:
+                del self._counts[old]
+        self._position = len(cache.changes)
+        return self._counts
+
+
 class Rooms:
     """The room for one kind of pods, as long as the cluster does not change.
 
     Args:
         freed: the nodes that may have more room than at the last attempt.
         waiting: the number of different sizes that wait, for each of which an attempt may be saved.
+        counts: those of earlier searches for the same kind.
     """
 
-    def __init__(self, kind: Kind, freed: Sequence[NodeInfo] = (), waiting: int = 1) -> None:
+    def __init__(
+        self,
+        kind: Kind,
+        freed: Sequence[NodeInfo] = (),
+        waiting: int = 1,
+        counts: RoomCounts | None = None,
+    ) -> None:
+        self._counts = counts
         self._nodes_per_pod = _NODES_PER_ATTEMPT * waiting
         self._kind = kind
         self._freed = freed
@@ -112,7 +148,7 @@ class Rooms:
         priority, requests = -size[0], size[2:]
         key = (nodes is self._freed, bisect_left(self._priorities, priority))
         if key not in self._known:
-            self._known[key] = Counter(self._room(node, priority) for node in nodes)
+            self._known[key] = self._count(nodes, priority)
         for (pods, amounts, gpus), alike in self._known[key].items():
             slots = pods
             for left, wanted in zip(amounts, requests, strict=True):
@@ -123,6 +159,12 @@ class Rooms:
             if slots > 0 and (count := count - slots * alike) <= 0:
                 return True
         return False
+
+    def _count(self, nodes: Sequence[NodeInfo], priority: int) -> Counter[_Room]:
+        depends_on_priority = priority > self._lowest or self._handle.nominator.highest
+        if self._counts is None or nodes is self._freed or depends_on_priority:
+            return Counter(self._room(node, priority) for node in nodes)
+        return self._counts.updated(self._handle.cache, lambda node: self._room(node, priority))
 
     def _room(self, node: NodeInfo, priority: int) -> _Room:
         """Return what a node has left for a pod of some priority, without its possible victims."""
