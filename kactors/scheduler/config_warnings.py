@@ -19,7 +19,7 @@ from kactors.api.field_errors import (
 )
 from kactors.api.objects import Object, field
 from kactors.api.times import duration_or_none
-from kactors.scheduler.config import SchedulerConfig
+from kactors.scheduler.config import PointChoice, SchedulerConfig
 from kactors.scheduler.config_validation import (
     API_VERSION,
     ARGUMENTS,
@@ -28,7 +28,7 @@ from kactors.scheduler.config_validation import (
     enables_fit,
     plugin_names,
 )
-from kactors.scheduler.framework.expansion import missing_preparations
+from kactors.scheduler.framework.expansion import missing_preparations, names_at
 from kactors.scheduler.resources import is_extended
 
 _REMOVED: Final = ("AzureDiskLimits", "CinderLimits", "EBSLimits", "GCEPDLimits")
@@ -49,6 +49,13 @@ def configuration_warnings(config: Object) -> Iterator[str]:
                 f"kube-scheduler would fail to schedule pods of {parsed.scheduler_name}: "
                 f"enable {name} at {point} too, as kactors has done"
             )
+        binders = names_at("bind", parsed)
+        for choice in parsed.points.get("bind", PointChoice()).enabled:
+            if "DefaultBinder" in binders[: binders.index(choice.name)]:
+                yield (
+                    f"kube-scheduler would never run {choice.name} at bind, unlike kactors: "
+                    "disable DefaultBinder there, and enable it again last if you need it"
+                )
     for profile in config.get("profiles") or ():
         for entry in profile.get("pluginConfig") or ():
             if entry["name"] in _WITHOUT_ARGUMENTS and entry.get("args"):

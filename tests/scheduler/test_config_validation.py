@@ -125,6 +125,16 @@ def test_a_mistake_that_leaves_the_meaning_clear_is_a_warning(fields: Object, me
     assert message in "; ".join(configuration_warnings(config))
 
 
+@pytest.mark.parametrize(("disabled", "warns"), [([], True), ([{"name": "DefaultBinder"}], False)])
+def test_a_binder_that_upstream_never_reaches_is_a_warning(
+    disabled: list[Object], warns: bool
+) -> None:
+    config = {**VERSION, **enabling("bind", "Mine", "DefaultBinder")}
+    config["profiles"][0]["plugins"]["bind"]["disabled"] = disabled
+
+    assert ("never run Mine" in "".join(configuration_warnings(config))) == warns
+
+
 ARGUMENTS: list[tuple[str, Object, str]] = [
     ("DefaultPreemption", {"minCandidateNodesPercentage": 101}, "not in valid range [0-100]"),
     ("DefaultPreemption", {"minCandidateNodesAbsolute": -1}, "not in valid range [0, inf)"),

@@ -45,33 +45,33 @@ def plugins_at(
         return isinstance(build(name), kind) or (name, point) in _ONLY_UPSTREAM
 
     chosen = profile.points.get(point) or PointChoice()
-    named = [choice.name for choice in chosen.enabled]
-    if wrong := [name for name in named if not has_point(name)]:
+    if wrong := [choice.name for choice in chosen.enabled if not has_point(choice.name)]:
         raise ConfigurationError(
             f"{', '.join(wrong)} was enabled at {point}, it does not implement that: "
             f"take it out of profile {profile.scheduler_name}"
         )
+    return [build(name) for name in names_at(point, profile) if has_point(name)]
+
+
+def names_at(point: str, profile: Profile) -> list[str]:
+    """Return in upstream's order the plugins that run at an extension point if they have it."""
+    chosen = profile.points.get(point) or PointChoice()
+    named = [choice.name for choice in chosen.enabled]
     implied = [
-        name
-        for name in (choice.name for choice in profile.multi_point)
-        if has_point(name) and chosen.disabled.isdisjoint((name, "*"))
+        choice.name
+        for choice in profile.multi_point
+        if chosen.disabled.isdisjoint((choice.name, "*"))
     ]
     # Of several mentions, the first decides the place.
-    names = dict.fromkeys((*(name for name in named if name in implied), *implied, *named))
-    return [build(name) for name in names]
+    return [*dict.fromkeys((*(name for name in named if name in implied), *implied, *named))]
 
 
 def missing_preparations(profile: Profile) -> list[tuple[str, str]]:
     """Return each extension point and plugin that a later point needs, but that is not enabled."""
-
-    def runs(name: str, point: str) -> bool:
-        chosen = profile.points.get(point) or PointChoice()
-        implied = profile.multi_point if chosen.disabled.isdisjoint((name, "*")) else ()
-        return any(choice.name == name for choice in (*chosen.enabled, *implied))
-
+    at = {point: names_at(point, profile) for points in _NEEDS_STATE for point in points}
     return [
         (earlier, name)
         for (point, earlier), names in _NEEDS_STATE.items()
         for name in names
-        if runs(name, point) and not runs(name, earlier)
+        if name in at[point] and name not in at[earlier]
     ]

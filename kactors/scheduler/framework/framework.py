@@ -410,6 +410,8 @@ def build_framework(profile: Profile, registry: Registry, handle: Handle) -> Fra
             built[name] = registry[name](profile.plugin_args.get(name) or {}, handle)
         return built[name]
 
+    for choice in profile.multi_point:  # an unknown one is an error even if it runs nowhere
+        plugin(choice.name)
     at_point = {
         point: plugins_at(point, kind, profile, plugin, handle.minor)
         for point, kind in EXTENSION_POINTS.items()
@@ -424,6 +426,8 @@ def build_framework(profile: Profile, registry: Registry, handle: Handle) -> Fra
             f"{profile.scheduler_name}: enable only one"
         )
     at_point["queueSort"] = sorters or at_point["queueSort"]
+    # Likewise a binder is meant to bind, but upstream never gets past DefaultBinder.
+    at_point["bind"].sort(key=lambda binder: binder.name == "DefaultBinder")
     for point in ("queueSort", "bind"):
         if not at_point[point]:
             raise ConfigurationError(

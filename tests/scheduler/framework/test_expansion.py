@@ -9,7 +9,8 @@ from kactors.scheduler.core import SchedulerCore
 from kactors.scheduler.effects import EvictPod
 from kactors.scheduler.errors import ConfigurationError
 from kactors.scheduler.framework.expansion import missing_preparations
-from kactors.scheduler.framework.plugin import ScorePlugin
+from kactors.scheduler.framework.plugin import BindPlugin, ScorePlugin
+from kactors.scheduler.plugins.registry import default_registry
 from tests.scheduler.making import ZONE, node, pod
 from tests.scheduler.test_config import VERSION
 from tests.scheduler.test_gangs import group, member
@@ -118,6 +119,23 @@ def test_a_custom_plugin_keeps_its_weight_unless_score_names_another(named, weig
     config, make = scheduler_with(plugins, SchedulerConfig(profiles=(profile,)))
 
     assert make(config, 0).frameworks["default-scheduler"].plugins.score[0][1] == weight
+
+
+@pytest.mark.parametrize("point", ["bind", "multiPoint"])
+def test_a_custom_binder_comes_before_the_default_one(point):
+    class Mine(BindPlugin):
+        name = "Mine"
+
+        def bind(self, *_arguments):
+            return ()
+
+    profile = {"plugins": {point: choices("Mine")}}
+    config = SchedulerConfig.from_object({**VERSION, "profiles": [profile]})
+
+    scheduler = SchedulerCore(config, registry=default_registry() | {"Mine": lambda *_: Mine()})
+
+    (framework,) = scheduler.frameworks.values()
+    assert [binder.name for binder in framework.plugins.bind] == ["Mine", "DefaultBinder"]
 
 
 @pytest.mark.parametrize(("post_filter", "evicts"), [("", True), ("-DefaultPreemption", False)])
