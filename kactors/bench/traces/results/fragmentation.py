@@ -6,6 +6,7 @@ Gradient Descent", USENIX ATC 2023, which defines this measure for GPUs.
 
 from collections import Counter
 from collections.abc import Callable, Collection, Sequence
+from itertools import islice
 from typing import Final, NamedTuple
 
 import numpy as np
@@ -55,27 +56,29 @@ def fragmentation(
     """
     room = np.array(free, np.float64).reshape(-1, resources).clip(min=0).T.copy()
     by_frequency = sizes.most_common()
-    unusable: dict[tuple[int, ...], list[float]] = {}
-    shares = []
+    typical = [
+        dict(islice((pair for pair in by_frequency if pair[0][column]), SIZES_MAX))
+        for column in range(resources)
+    ]
+    kinds = [*dict.fromkeys(size for counts in typical for size in counts)]
+    requests = np.array([size[:resources] for size in kinds], np.float64).reshape(-1, resources)
+    # These arrays have one row for each kind of pod.
+    too_small = np.logical_or.reduce(room < requests[:, :, None], axis=1)
+    unusable = np.zeros_like(requests)
+    if closed_nodes is not None and kinds:
+        too_small |= [closed_nodes(size[resources]) for size in kinds]
     if gpus is not None:
         owners = np.repeat(np.arange(len(free)), [len(parts) for parts in gpus.parts])
         parts = np.array([part for parts in gpus.parts for part in parts], np.float64)
+        for row, wanted in enumerate(size[gpus.column] for size in kinds):
+            slivers = np.bincount(owners, parts * (parts < min(wanted, gpus.whole)), len(free))
+            too_small[row] |= room[gpus.column] - slivers < wanted
+            unusable[row, gpus.column] = slivers[~too_small[row]].sum()
+    # Unlike a matrix product, this needs no copy of the mask as floats.
+    unusable += np.einsum("kn,rn->kr", too_small, room)
+    of_size, shares = dict(zip(kinds, unusable.tolist(), strict=True)), []
     for column, total in enumerate(room.sum(axis=1).tolist()):
-        typical = [(size, count) for size, count in by_frequency if size[column]][:SIZES_MAX]
-        for size, _ in typical:
-            if size not in unusable:
-                too_small = (room < np.array(size[:resources], np.float64)[:, None]).any(axis=0)
-                if closed_nodes is not None:
-                    too_small |= closed_nodes(size[resources])
-                if gpus is not None:
-                    wanted, left = size[gpus.column], room[gpus.column]
-                    rests = parts * (parts < min(wanted, gpus.whole))
-                    slivers = np.bincount(owners, rests, len(free))
-                    too_small |= left - slivers < wanted
-                unusable[size] = (room * too_small).sum(axis=1).tolist()
-                if gpus is not None:
-                    unusable[size][gpus.column] += float(slivers[~too_small].sum())
-        pods = sum(count for _, count in typical)
-        wasted = sum(unusable[size][column] * count for size, count in typical)
+        pods = sum(typical[column].values())
+        wasted = sum(of_size[size][column] * count for size, count in typical[column].items())
         shares.append(wasted / pods / total if pods and total else 0.0)
     return shares
