@@ -263,6 +263,8 @@ class Cell(Watched):
             if closed_s < seconds and not self._dismissed and name not in kept_down:
                 with cancel_scope() as self._backoff:
                     await sleep(seconds - closed_s)
+                if self._backoff.cancel_called:
+                    return False
         return not self._dismissed and name not in kept_down
 
     async def _stay_down(self, state: CellState, seconds: float) -> None:
@@ -386,6 +388,8 @@ class Cell(Watched):
     def put_down(self, reason: str) -> None:
         """Kill the actor, whose name is in `System.kept_down`, without counting a failure."""
         self._was_put_down = self.kill(reason)
+        if self.life is None and self.state is CellState.STARTING and self._backoff is not None:
+            self._backoff.cancel()
 
     def let_start(self) -> None:
         """Start the actor, whose name has been removed from `System.kept_down`."""

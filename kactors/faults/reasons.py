@@ -111,6 +111,8 @@ def why_not_started(fault: Fault, hosts: Mapping[str, WorldHost]) -> str:
             host, _, name = address.partition("/")
             # The hosts of a live cluster have their actors in other processes.
             names = list(getattr(getattr(hosts.get(host), "system", None), "cells", ()))
+            if name in names:
+                return f"{opening} when {address} was down or starting"
             topmost = sorted(names, key=lambda actor: (actor.count("/"), actor))
             near = get_close_matches(name, names, n=3) or topmost[:10]
             others = f"; there are {', '.join(near)}" if near else ""

@@ -130,6 +130,13 @@ def test_a_node_is_unknown_50_to_55_seconds_after_its_last_lease():
         assert 49.5 <= seconds_until(cluster, is_unknown) <= 55.5
 
 
+async def is_answered(client):
+    server = client.session.config.replicas[0]
+    with suppress(RequestError):
+        return bool(await client.session.requester.request(server, Health(), timeout=9))
+    return False
+
+
 @pytest.mark.parametrize(
     ("masters", "after_s", "waits"), [(1, 0, False), (1, 1, True), (3, 1, False)]
 )
@@ -137,10 +144,12 @@ def test_the_only_api_server_lets_callers_wait_for_most_of_its_start(masters, af
     with started(stopped("kube-apiserver", 1), masters=masters, nodes=1) as cluster:
         cluster.world.run_for(1.05 + after_s)
 
-        async def is_answered(client):
-            server = client.session.config.replicas[0]
-            with suppress(RequestError):
-                return bool(await client.session.requester.request(server, Health(), timeout=9))
-            return False
-
         assert cluster.call(is_answered) == waits
+
+
+def test_stopping_an_api_server_that_starts_refuses_its_waiting_callers():
+    again = StopActor("m1/kube-apiserver", start=At(2), end=For(0.5))
+    with started(stopped("kube-apiserver", 1), again, nodes=1) as cluster:
+        cluster.world.run_for(1.8)
+
+        assert not cluster.call(is_answered)

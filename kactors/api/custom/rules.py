@@ -334,6 +334,8 @@ class RuleCheck:
         seen = self._convert(value)
         before = None if old is None or old.old is None else self._convert(old.old)
         for rule in self._own:
+            if account.left < 0:
+                return
             if rule.fault:
                 yield invalid(path, kind, f"rule compile error: {rule.fault}")
                 continue
@@ -354,7 +356,7 @@ class RuleCheck:
                 try:
                     error = self._violation_error(rule, variables, value, path, account)
                 except OutOfBudget as problem:
-                    error = problem.error
+                    error, account.left = problem.error, -1
                 warnings.append(str(error))
 
     def _violation_error(

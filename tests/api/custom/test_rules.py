@@ -45,7 +45,7 @@ def test_rules(case: Object) -> None:
 
 def test_a_message_that_costs_too_much_is_only_a_warning_for_an_unchanged_value() -> None:
     rule = {"rule": "false", "messageExpression": "self.contains(self) ? 'a' : 'b'"}
-    schema, text = {"type": "string", RULES: [rule]}, "x" * 20_000
+    schema, text = {"type": "string", RULES: [rule, {"rule": "self != oldSelf"}]}, "x" * 20_000
     check = compile_rules(schema)
     assert check is not None
     (error,) = check.errors(text)
