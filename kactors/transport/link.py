@@ -350,9 +350,7 @@ class LinkRules:
         settings: list[OwnedRule] = []
         for setting in self._settings:
             # Both directions of a fault cover a link between hosts that are on both of its sides.
-            if setting.covers(link.source, link.target) and not any(
-                other.owner == setting.owner and other.rule == setting.rule for other in settings
-            ):
+            if setting.covers(link.source, link.target) and not any(map(setting.mirrors, settings)):
                 settings.append(setting)
         link.rules = tuple(
             before.get(setting) or AppliedRule(self._seed, setting, link.source, link.target)

@@ -104,6 +104,11 @@ class OwnedRule:
     def _default_key(self) -> tuple[str, str, str]:
         return (self.owner, _hosts_text(self.sources), _hosts_text(self.targets))
 
+    def mirrors(self, other: "OwnedRule") -> bool:
+        """Return whether this is the same rule of the same owner in the opposite direction."""
+        owner, sources, targets = other.key
+        return self.key == (owner, targets, sources) and self.rule == other.rule
+
     def covers(self, source: str, target: str) -> bool:
         """Return whether the rule applies to the link from one host to another.
 
