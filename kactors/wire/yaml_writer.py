@@ -63,7 +63,7 @@ class _Dumper(yaml.SafeDumper):
     def _needs_quotes(self, text: str) -> bool:
         if _UNUSUAL_BREAK.search(text) or _LOOKALIKE.fullmatch(text.replace("_", "")):
             return True
-        tag = self.resolve(yaml.ScalarNode, text, (True, False))  # type: ignore[no-untyped-call]  # PyYAML's stubs have no types for it
+        tag = self.resolve(yaml.ScalarNode, text, (True, False))  # type: ignore[no-untyped-call, unused-ignore]  # older stubs of PyYAML have no types for it
         try:
             return tag != _STRING or not isinstance(resolve_plain(text), str)
         except Infinite:
