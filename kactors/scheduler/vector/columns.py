@@ -13,7 +13,7 @@ import attrs
 import numpy as np
 from numpy.typing import NDArray
 
-from kactors.api.pods import HostPort
+from kactors.api.pods import ANY_ADDRESS, HostPort
 from kactors.scheduler.framework.plugin import Code, NodeStatuses, Status
 from kactors.scheduler.node_info import ClusterSnapshot, NodeFacts, NodeInfo
 
@@ -125,10 +125,11 @@ class Columns:
             self._port_rows = {}
             self._read_ports(range(len(nodes)))
         taken = np.zeros(len(nodes), bool)
-        for protocol, _, number in ports:
+        for protocol, address, number in ports:
             rows = self._port_rows.get((protocol, number), set())
             rows -= {row for row in rows if (protocol, number) not in nodes[row].ports_in_use}
-            taken[[row for row in rows if nodes[row].conflicts(ports)]] = True
+            on_all = address == ANY_ADDRESS  # any use conflicts, which saves a call for each node
+            taken[[row for row in rows if on_all or nodes[row].conflicts(ports)]] = True
         return taken
 
     def _read_ports(self, rows: Iterable[int]) -> None:
