@@ -327,12 +327,15 @@ class PlayedCluster:
         ]
         return sorted(spans, key=lambda span: span.begin_s)
 
+    def _injectors_by_hand(self) -> list[Injector]:
+        return self.environment.injectors[bool(self.scenario.plan) :]
+
     def faults_by_hand(self) -> list[tuple[FaultSpan, Fault]]:
         """Return the faults that were not part of the scenario, with their times."""
         clock = self.environment.clock
         return [
             (fault_spans(injector, clock)[0], span.fault)
-            for injector in self.environment.injectors[bool(self.scenario.plan) :]
+            for injector in self._injectors_by_hand()
             for span in injector.spans()
         ]
 
@@ -398,7 +401,7 @@ class PlayedCluster:
             self.environment,
             [self._goals],
             random_faults=self.scenario.is_drawn,
-            own_faults=self.environment.injectors[bool(self.scenario.plan) :],
+            own_faults=self._injectors_by_hand(),
         )
         # Unlike a run, a session has no oracles and need not settle, so only goals can hold.
         return coverage if self.scenario.goals else attrs.evolve(coverage, idle=_NO_GOALS)

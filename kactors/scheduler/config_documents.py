@@ -22,20 +22,20 @@ def configuration_in(documents: Iterable[Any]) -> Object | None:
     Raises:
         ConfigurationError: there are different ones, or that of a ConfigMap is not valid YAML.
     """
-    found = [
+    candidates = [
         candidate
         for number, document in enumerate(documents, 1)
         for candidate in _search(document, f"document {number}")
     ]
     # A script beside the configuration may mention its kind, and need not be YAML.
-    found = [candidate for candidate in found if isinstance(candidate.content, dict)] or found
-    if not found:
+    candidates = [entry for entry in candidates if isinstance(entry.content, dict)] or candidates
+    if not candidates:
         return None
-    place, content = found[0]
+    place, content = candidates[0]
     if isinstance(content, MalformedDocument):
         raise ConfigurationError(f"{place}, line {content.line}: {content.problem}")
-    if any(other.content != content for other in found):
-        places = " and ".join(other.place for other in found)
+    if any(other.content != content for other in candidates):
+        places = " and ".join(other.place for other in candidates)
         raise ConfigurationError(f"{places} have different configurations: keep one {KIND}")
     return content
 

@@ -170,7 +170,7 @@ def _coerced(name: str, value: Any, path: str, unknown: list[str]) -> Any:
     Raises:
         BadRequest: the value has another type.
     """
-    here = f"{path}.{name}" if path else name
+    here = _child_path(path, name)
     if name != "metadata":
         if not isinstance(value, str):
             raise BadRequest(f"{here}: Invalid value: {value!r}: must be a string")

@@ -22,7 +22,7 @@ WHOLE_GANG: Final = -1
 #: The number of pods that a kubelet takes by default.
 KUBELET_PODS: Final = "110"
 #: The annotation that says whether a node's limit on pods is ``given``, or the ``default``.
-POD_LIMIT: Final = "kactors.dev/pod-limit"
+POD_LIMIT_SOURCE: Final = "kactors.dev/pod-limit"
 #: The note on pods that have a `PodArrival.gpu_share`.
 ROUNDED_UP: Final = (
     f"a share of one {GPU} counts as a whole one, as Kubernetes allocates no less; "
@@ -235,7 +235,7 @@ def make_node(name: str, capacity: Amounts, labels: Mapping[str, str] | None = N
         "metadata": {
             "name": name,
             "labels": _valid_labels({"kubernetes.io/hostname": name, **(labels or {})}),
-            "annotations": {POD_LIMIT: "given" if "pods" in dict(capacity) else "default"},
+            "annotations": {POD_LIMIT_SOURCE: "given" if "pods" in dict(capacity) else "default"},
         },
         "spec": {},
         "status": {"capacity": quantities, "allocatable": quantities},

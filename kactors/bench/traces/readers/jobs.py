@@ -6,7 +6,13 @@ from math import ceil
 from typing import Final
 
 from kactors.api.objects import Object, field
-from kactors.bench.traces.events import KUBELET_PODS, POD_LIMIT, Amounts, NodeChange, TraceError
+from kactors.bench.traces.events import (
+    KUBELET_PODS,
+    POD_LIMIT_SOURCE,
+    Amounts,
+    NodeChange,
+    TraceError,
+)
 from kactors.bench.traces.submissions import CORE, Entry, Submission, with_requests
 from kactors.bench.traces.window import amounts_of
 from kactors.scheduler.node_info import NodeFacts
@@ -66,7 +72,7 @@ class Machine:
         self._names.add(name)
         self._usual.clear()
         amounts = field(node, "status", "allocatable", default={})
-        source = field(node, "metadata", "annotations", POD_LIMIT)
+        source = field(node, "metadata", "annotations", POD_LIMIT_SOURCE)
         if not self._is_batch or source == "given" or str(amounts.get("pods")) != KUBELET_PODS:
             return node
         if source is None:

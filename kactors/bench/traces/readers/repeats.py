@@ -58,9 +58,8 @@ def _distinct(jobs: Sequence[Submission]) -> list[Submission]:
     for place, job in enumerate(jobs):
         identity, metadata = job.origin.identity, job.arrival.pod["metadata"]
         if identity:
-            places.setdefault(identity[:width] if identity[0] == "sacct" else identity, []).append(
-                place
-            )
+            key = identity[:width] if identity[0] == "sacct" else identity
+            places.setdefault(key, []).append(place)
         elif job.origin.is_named:
             places.setdefault(("", metadata["namespace"], metadata["name"]), []).append(place)
     kept = dict(enumerate(jobs))

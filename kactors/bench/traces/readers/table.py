@@ -72,9 +72,9 @@ class Table:
         for line, text in enumerate(self.head, 1):
             if text.strip() and not _COMMENT.match(text):
                 width, delimiter = max((len(_split(text, it)), it) for it in _DELIMITERS)
-                found = f"{width} fields separated by {delimiter!r}" if width > 1 else "one field"
+                shape = f"{width} fields separated by {delimiter!r}" if width > 1 else "one field"
                 raise TraceError(
-                    f"{file}:{line}: this line has {found}, but {expected}: correct the file, or "
+                    f"{file}:{line}: this line has {shape}, but {expected}: correct the file, or "
                     "name its columns instead, as in --column arrival=2 --column cpu=5"
                 )
 
