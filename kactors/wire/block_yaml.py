@@ -23,6 +23,7 @@ _KEY: Final = re.compile(r"[A-Za-z$_][\w$./~-]*")
 #: Plain values that begin with these are left to the other reader.
 _INDICATORS: Final = frozenset("!&*|>%@`{}[],#?:")
 _LITERALS: Final = {"|": "\n", "|-": ""}
+_UNUSUAL_BREAK: Final = re.compile("[\r\x85\u2028\u2029]")
 _KNOWN_MAX: Final = 100_000
 
 
@@ -144,11 +145,14 @@ class BlockReader:
         if text[:1] in {"'", '"'}:
             return _quoted("\n".join([text, *parts]))
         inner = _indentation(parts[0])
-        if any(part[:inner].strip() or not part[inner:].strip() for part in parts):
+        if inner <= indentation or any(
+            part[:inner].strip(" ") or not part[inner:].strip() or _UNUSUAL_BREAK.search(part)
+            for part in parts
+        ):
             raise UnusualYaml(f"line {first + 1} begins text with unusual spaces")
         if text in _LITERALS:
             return "\n".join([part[inner:] for part in parts]) + _LITERALS[text]
-        value = _scalar(" ".join([text, *[part.strip(" ") for part in parts]]))
+        value = _scalar(" ".join([text.rstrip(" "), *[part.strip(" ") for part in parts]]))
         if not isinstance(value, str):
             raise UnusualYaml("a number goes on in the next line")
         return value
@@ -160,6 +164,8 @@ def _indentation(line: str) -> int:
 
 def _scalar(text: str) -> Any:
     """Return the value of a plain or quoted scalar."""
+    if _UNUSUAL_BREAK.search(text):
+        raise UnusualYaml("a value has an unusual line break")
     first = text[:1]
     if first in {"'", '"'}:
         inner = text[1:-1]

@@ -47,7 +47,7 @@ BYTES_MAX: Final = 64 << 20
 
 _MARK: Final = "\ufeff"
 #: Empty lines and comments, and the mark with which Notepad begins a file.
-_SPACE: Final = re.compile(r"(?:[ \t\ufeff]*(?:#.*|\r)?\n)*\ufeff*")
+_SPACE: Final = re.compile(r"(?:[ \t\ufeff]*(?:#[^\r\n\x85\u2028\u2029]*)?\r*(?:\n|\Z))*\ufeff*")
 _BRACE: Final = re.compile(r"[ \t]*(?=\{)")
 _END: Final = re.compile(r"\s*^\.\.\.[ \t]*(?:\r?\n|\Z)", re.MULTILINE)
 _SEPARATOR: Final = re.compile(r"^---[ \t]*(?:#.*)?\r?(?:\n|\Z)", re.MULTILINE)
@@ -66,7 +66,7 @@ _WIDE: Final = {
 def read_documents(
     data: bytes | str, repeated: list[tuple[int, str]] | None = None
 ) -> Iterator[Document]:
-    """Yield the documents of a file, including empty ones.
+    """Yield the documents of a file, of which an empty one is left out or has the value None.
 
     Args:
         data: the contents of the file.

@@ -159,6 +159,14 @@ class _GoParser(yaml.reader.Reader, yaml.scanner.Scanner, yaml.parser.Parser):
                 break
         return yaml.ScalarToken("".join(parts), True, begin, end)
 
+    def scan_flow_scalar(self, style: str) -> Any:
+        """Scan a quoted scalar, whose escapes PyYAML passes to `chr` unchecked."""
+        try:
+            return super().scan_flow_scalar(style)
+        except (ValueError, OverflowError):
+            problem = "found invalid Unicode character escape code"
+            raise yaml.MarkedYAMLError(problem=problem, problem_mark=self.get_mark()) from None
+
     def _is_end(self, offset: int) -> bool:
         letter = self.peek(offset)
         if letter == ":":
@@ -170,7 +178,7 @@ def _events(text: str) -> Iterator[Any]:
     """Yield the events of a text from the fast parser, or else from `_GoParser`."""
     fast = getattr(yaml, "CSafeLoader", None)  # built on libyaml, if that is there
     passed = 0
-    if fast is not None:
+    if fast is not None and (text.isascii() or not _SURROGATE.search(text)):
         parser = fast(text)
         try:
             while parser.check_event():
@@ -268,7 +276,7 @@ class _Builder:
         if self._expects_key():
             if isinstance(value, dict | list):
                 raise MalformedDocument("a key is text: quote it", line)
-            self._set_key(_key_of(value), line)
+            self._set_key(_key_of(value, False, line), line)
         else:
             self._attach(_copy(value, len(self.frames), line), size, line)
 
@@ -297,12 +305,7 @@ class _Builder:
         if event.value == "<<" and (plain or event.tag == f"{_TAG}merge"):
             self.frames[-1].key, self.frames[-1].merging = "<<", True
             return
-        try:
-            key = key_text(event.value) if plain else _key_of(_scalar_value(event, plain, line))
-        except ValueError as problem:
-            raise MalformedDocument("a key is text, and this one is null: quote it", line) from (
-                problem
-            )
+        key = _key_of(event.value if plain else _scalar_value(event, plain, line), plain, line)
         if event.anchor:
             self.anchors[event.anchor] = (key, size)
         self._set_key(joined(key) if _SURROGATE.search(key) else key, line)
@@ -343,9 +346,14 @@ class _Builder:
             frame.key = None
 
 
-def _key_of(value: Any) -> str:
-    """Return the key for a value with a tag or an anchor."""
-    return value if isinstance(value, str) else key_text(json.dumps(value))
+def _key_of(value: Any, plain: bool, line: int) -> str:
+    """Return the key for the text of a plain scalar, or for the value of another."""
+    if isinstance(value, str) and not plain:
+        return value
+    try:
+        return key_text(value if plain else json.dumps(value))
+    except ValueError as problem:
+        raise MalformedDocument("a key is text, and this one is null: quote it", line) from problem
 
 
 def _copy(value: Any, depth: int, line: int) -> Any:

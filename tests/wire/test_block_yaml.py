@@ -86,3 +86,13 @@ status:
   startTime: "2026-12-01T09:00:12Z"
 """
     assert BlockReader().read(text.removesuffix("\n").split("\n")) == general(text)
+
+
+def test_a_space_at_the_end_of_a_folded_line_is_dropped() -> None:
+    assert BlockReader().read(["a: b ", "  c"]) == general("a: b \n  c") == {"a": "b c"}
+
+
+@pytest.mark.parametrize("text", ["a: |\n  b\u2028  c", "a: 'b\x85  c'", "a: b\n\xa0c"])
+def test_unusual_breaks_and_spaces_are_left_to_the_general_reader(text: str) -> None:
+    with pytest.raises(UnusualYaml):
+        BlockReader().read(text.split("\n"))

@@ -117,6 +117,11 @@ def test_merged_keys_count_in_the_order_in_which_they_stand() -> None:
         ("{}\n---\n# c\n  a: 'b\n", "it may have been cut off", 5),
         ("```yaml\na: 1", "a code fence of Markdown, not YAML: remove it", 1),
         ("a:\xa0b\nc: 1", "there is a no-break space", 2),
+        ('a: 1\nb: "\\U00110000"', "invalid Unicode character escape", 2),
+        ('a: "\\UFFFFFFFF"', "invalid Unicode character escape", 1),
+        ("a: \udc80", "U\\+DC80", 1),
+        ("!!int x: 1", "not of the type !!int", 1),
+        ("a: &a\n*a : 1", "this one is null", 2),
         ("a: *b", "names nothing before it", 1),
         ("a: {b: 1\n", "this is not valid YAML", 2),
         ("? {a: 1}\n: 1", "a key is text", 1),
@@ -174,3 +179,8 @@ def test_any_text_is_read_or_refused(text: str | bytes) -> None:
 def _depth(value: Any) -> int:
     inner = value.values() if isinstance(value, dict) else value if isinstance(value, list) else ()
     return 1 + max((_depth(child) for child in inner), default=0)
+
+
+@pytest.mark.parametrize("text", ["# c\ra: 1\n", "# c\u2028a: 1\n", '{"a": 1}\t'])
+def test_comments_and_spaces_around_a_document_change_nothing(text: str) -> None:
+    assert read(text) == [{"a": 1}]
