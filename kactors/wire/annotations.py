@@ -80,9 +80,8 @@ class Parser:
         elif origin in (Annotated, Final):
             shape = self.parse(arguments[0], deeper)
         elif origin in (typing.Union, types.UnionType):
-            shape = self._build_union(
-                annotation, [self.parse(argument, deeper) for argument in arguments]
-            )
+            members = [self.parse(argument, deeper) for argument in _join_literals(arguments)]
+            shape = self._build_union(annotation, members)
         elif origin is Literal:
             shape = self._parse_literal(annotation, arguments)
         elif origin is not None and annotation != tuple[()]:
@@ -209,6 +208,12 @@ class Parser:
         plain = isinstance(annotation, type) and not typing.get_args(annotation)
         name = str(getattr(annotation, "__qualname__", annotation) if plain else annotation)
         return UnsupportedField(self.path, found=name, instead=instead)
+
+
+def _join_literals(members: tuple[Any, ...]) -> list[Any]:
+    """Return the members of a union, with the values of all literals in each literal."""
+    literals = tuple(member for member in members if typing.get_origin(member) is Literal)
+    return [Literal[literals] if member in literals else member for member in members]
 
 
 def _is_marker(cls: type) -> bool:

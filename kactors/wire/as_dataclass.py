@@ -15,7 +15,7 @@ import attrs
 
 from kactors import classes
 from kactors.wire.errors import DeclarationError
-from kactors.wire.records import attrs_default, constant_default, is_built_in
+from kactors.wire.records import attrs_default, constant_default, copy_mutable, is_built_in
 
 #: An annotation that is not a field; it is a string under ``from __future__ import annotations``.
 _PSEUDO_FIELD: Final = re.compile(r"(?:\w+\.)?(KW_ONLY|InitVar)\b")
@@ -55,7 +55,7 @@ def call_post_init(message: Any) -> None:
 
 def construct_as_sent(cls: Any, /, **values: Any) -> Any:
     """Make a received message: ``__post_init__`` may reject it, but not change it a second time."""
-    message = cls(**{key: _copy_container(value) for key, value in values.items()})
+    message = cls(**{key: copy_mutable(value) for key, value in values.items()})
     for field in attrs.fields(cls):
         if field.alias in values and field.converter is None:
             object.__setattr__(message, field.name, values[field.alias])
@@ -64,17 +64,17 @@ def construct_as_sent(cls: Any, /, **values: Any) -> Any:
 
 def construct_as_stored(cls: Any, /, **values: Any) -> Any:
     """Make a stored message, which must stay readable whatever ``__post_init__`` says of it now."""
-    fields = attrs.fields(cls)
-    if len(values) < len(fields) or issubclass(cls, Exception):
+    if issubclass(cls, Exception):
         return construct_as_sent(cls, **values)
     message = object.__new__(cls)
-    for field in fields:
-        object.__setattr__(message, field.name, values[field.alias])
+    for field in attrs.fields(cls):
+        if field.alias in values:
+            value = values[field.alias]
+        else:
+            default = attrs_default(field)
+            value = field.default.factory(message) if default is None else default.make()
+        object.__setattr__(message, field.name, value)
     return message
-
-
-def _copy_container(value: Any) -> Any:
-    return value.copy() if type(value) in (list, dict, set) else value
 
 
 def _undo_dataclass(cls: Any) -> dict[str, Any]:
@@ -178,7 +178,8 @@ def _accepting_names(init: Callable[..., None], aliases: dict[str, str]) -> Call
 
     @wraps(init)
     def construct(self: object, /, *values: object, **named: object) -> None:
-        init(self, *values, **{aliases.get(name, name): value for name, value in named.items()})
+        # The first spelling wins: `evolve` and `replace` append the old value under the other one.
+        init(self, *values, **{aliases.get(name, name): named[name] for name in reversed(named)})
 
     return construct
 
@@ -188,7 +189,7 @@ def _shadow_of(cls: Any) -> type:
     fields = []
     for field in attrs.fields(cls):
         options = {"repr": bool(field.repr), "compare": field.eq, "kw_only": field.kw_only}
-        if (default := attrs_default(field.default)) is not None:
+        if (default := attrs_default(field)) is not None:
             by_value = default.factory is None
             options |= (
                 {"default": default.value} if by_value else {"default_factory": default.factory}

@@ -2,6 +2,7 @@
 
 import dataclasses
 from collections.abc import Callable
+from types import WrapperDescriptorType
 from typing import Any, TypeVar, dataclass_transform
 
 import attrs
@@ -48,6 +49,7 @@ def message(
         >>> decode(encode(Greet("world", times=2)))
         Greet(whom='world', times=2)
     """
+    _require_tag(tag, "message")
 
     def declare_message(cls: type[T]) -> type[T]:
         frozen: type[T] = define(cls, frozen=True, slots=True, weakref_slot=False, kw_only=kw_only)
@@ -86,12 +88,13 @@ def remote_error(tag: str, *, registry: Registry = REGISTRY) -> Callable[[type[E
         >>> str(NotLeader("etcd-1"))
         "Only the leader accepts proposals (leader_hint='etcd-1')"
     """
+    _require_tag(tag, "remote_error")
 
     def declare_error(cls: type[E]) -> type[E]:
         if not issubclass(cls, Exception):
             raise DeclarationError(f"{cls.__qualname__} is not an exception: use @message")
         exception: type[E] = define(cls, slots=False, auto_exc=True)
-        if exception.__str__ in (BaseException.__str__, Exception.__str__):
+        if isinstance(exception.__str__, WrapperDescriptorType):  # that of a built-in exception
             exception.__str__ = _describe_error  # type: ignore[method-assign, assignment] # a default
         registry.add(exception, tag)
         return exception
@@ -106,6 +109,11 @@ def evolve(message: T, /, **changes: Any) -> T:
     """
     copy: Callable[..., T] = attrs.evolve
     return copy(message, **changes)
+
+
+def _require_tag(tag: object, decorator: str) -> None:
+    if not isinstance(tag, str):
+        raise DeclarationError(f'@{decorator} needs a tag, as in @{decorator}("shop.order")')
 
 
 def _describe_error(error: attrs.AttrsInstance) -> str:

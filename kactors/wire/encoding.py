@@ -91,7 +91,10 @@ class _EncoderWriter(ExpressionWriter):
 
     def _choice(self, shape: Choice, x: str, field_path: str) -> str:
         """Return the source of an expression that encodes one choice."""
-        return self._if(f"{x}._value_", self._has_type(shape, x), shape, x, field_path)
+        right = self._has_type(shape, x)
+        if shape.enum._missing_.__module__ != "enum":  # it may make members that no reader knows
+            right += f" and {x} in {self._source.name('members', tuple(shape.enum))}"
+        return self._if(f"{x}._value_", right, shape, x, field_path)
 
     def _extension(self, shape: Extended, x: str, field_path: str) -> str:
         del field_path

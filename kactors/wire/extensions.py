@@ -77,7 +77,13 @@ def members_of(enum: type[Enum]) -> Extension:
     """Return the form of an enumeration's members: their names, or the numbers of flags."""
     if issubclass(enum, Flag):
         return Extension(MEMBER, lambda flags: b"%d" % flags.value, lambda data: enum(int(data)))
-    return Extension(MEMBER, lambda member: member.name.encode(), lambda data: enum[data.decode()])
+    return Extension(MEMBER, _member_name, lambda data: enum[data.decode()])
+
+
+def _member_name(member: Enum) -> bytes:
+    if member.name not in type(member).__members__:
+        raise EncodeError(f"{member!r} cannot be encoded: declare it in its enumeration")
+    return member.name.encode()
 
 
 #: The classes that messages and values may hold beside those that msgpack knows.

@@ -94,7 +94,7 @@ def message_layout(cls: type, tag: str, is_message: Callable[[type], bool]) -> L
                 argument=attribute.alias or attribute.name,
                 keyword=bool(attribute.kw_only),
                 default=_describe_default(attribute.default),
-                fallback=attrs_default(attribute.default),
+                fallback=attrs_default(attribute),
                 shape=Parser(field_path, is_message).parse(hints[attribute.name]),
                 path=field_path,
             )

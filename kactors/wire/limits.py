@@ -1,5 +1,6 @@
 """Limits on the size and nesting of encoded messages."""
 
+from collections.abc import Callable
 from typing import Any, Final
 
 from msgpack import ExtraData, StackError, UnpackException, unpackb
@@ -35,7 +36,7 @@ Buffer = bytes | bytearray | memoryview
 FAILURES: Final = (ValueError, TypeError, UnpackException, MemoryError)
 
 
-def unpack(data: Buffer, limits: Limits) -> Any:
+def unpack(data: Buffer, limits: Limits, read: Callable[[Any], Any] = unpackb) -> Any:
     """Decode the single msgpack value in ``data``.
 
     msgpack ensures that the lengths in ``data`` do not exceed its size.
@@ -48,7 +49,7 @@ def unpack(data: Buffer, limits: Limits) -> Any:
     if len(data) > limits.size_bytes:
         raise FrameTooLarge(len(data), limit_bytes=limits.size_bytes)
     try:
-        return unpackb(data)
+        return read(data)
     except FAILURES as error:
         raise explained(data, error) from error
 

@@ -9,9 +9,10 @@ import dataclasses
 import sys
 import typing
 from collections.abc import Callable, Mapping
-from copy import deepcopy
+from copy import copy, deepcopy
 from decimal import Decimal
 from functools import cache, cached_property
+from types import MemberDescriptorType
 from typing import Any, Final
 
 import attrs
@@ -20,6 +21,7 @@ from msgpack import ExtType
 from kactors import classes
 from kactors.wire.errors import EncodeError, Malformed, UnknownField, UnresolvedName
 from kactors.wire.extensions import RECORD
+from kactors.wire.plain import LEAVES
 
 _EMPTY: Final = (list, dict, set, frozenset, tuple)
 
@@ -30,10 +32,12 @@ class Default:
 
     value: object = None
     factory: Callable[[], object] | None = None
+    converter: Callable[[Any], object] | None = None
 
     def make(self) -> object:
         """Return the value for a field that is missing."""
-        return self.value if self.factory is None else self.factory()
+        value = self.value if self.factory is None else self.factory()
+        return value if self.converter is None else self.converter(value)
 
     def matches(self, value: object) -> bool:
         """Return whether a value is the default; factories that may have effects are not asked."""
@@ -58,6 +62,15 @@ class Record:
     def __init__(self, cls: Any, defaults: Mapping[str, Default | None]) -> None:
         self.cls = cls
         self.defaults = defaults
+        hash_code = getattr(cls.__hash__, "__code__", None)  # without slots, only this tells
+        self._caches_hash = "_attrs_cached_hash" in (*dir(cls), *getattr(hash_code, "co_names", ()))
+        self._other_slots = [
+            name
+            for base in cls.__mro__
+            if "__attrs_attrs__" not in vars(base)  # the other slots of attrs are caches
+            for name, slot in vars(base).items()
+            if type(slot) is MemberDescriptorType and name not in defaults and name[:2] != "__"
+        ]
 
     def encode(self, name: str, value: Any, convert: Callable[[str, Any], Any]) -> list[Any]:
         """Return the array of an object, with each field as ``convert(field, value)`` gives it.
@@ -110,11 +123,13 @@ class Record:
             raise Malformed(f"{name} does not accept what was received: {error}") from error
 
     def _other_attributes(self, value: Any) -> list[str]:
+        if self._other_slots and (filled := [s for s in self._other_slots if hasattr(value, s)]):
+            return filled
         return [
             key
             for key in getattr(value, "__dict__", ())
             if key not in self.defaults
-            and key != "__orig_class__"
+            and key not in ("__orig_class__", "_attrs_cached_hash")
             and not isinstance(getattr(self.cls, key, None), cached_property)
         ]
 
@@ -127,7 +142,7 @@ class Record:
         if issubclass(self.cls, tuple):
             return tuple.__new__(self.cls, values.values())
         blank = object.__new__(self.cls)
-        if hasattr(self.cls, "_attrs_cached_hash"):
+        if self._caches_hash:
             values["_attrs_cached_hash"] = None
         for field, value in values.items():
             object.__setattr__(blank, field, value)
@@ -140,7 +155,8 @@ class _Model(Record):
     def _other_attributes(self, value: Any) -> list[str]:
         others = [*super()._other_attributes(value), *(value.model_extra or ())]
         if private := value.__pydantic_private__:
-            fresh = self._build(dict(value), set()).__pydantic_private__
+            fields = {key: part for key, part in vars(value).items() if key in self.defaults}
+            fresh = self._build(copy_mutable(fields), set()).__pydantic_private__
             others += [key for key in private if key not in fresh or fresh[key] != private[key]]
         return others
 
@@ -148,9 +164,36 @@ class _Model(Record):
         return [field for field in self.defaults if field not in value.model_fields_set]
 
     def _build(self, values: dict[str, Any], given: set[str]) -> Any:
-        model = self.cls.model_construct(_fields_set=given, **values)
-        vars(model).update(values)  # `model_post_init` has run, and may have changed them again
+        # `model_construct` would let `model_post_init` change or reject the values a second time.
+        model = self.cls.__new__(self.cls)
+        object.__setattr__(model, "__pydantic_fields_set__", given)
+        if not self.cls.__pydantic_root_model__:
+            allows_extra = self.cls.model_config.get("extra") == "allow"
+            object.__setattr__(model, "__pydantic_extra__", {} if allows_extra else None)
+            object.__setattr__(model, "__pydantic_private__", None)
+        if self.cls.__private_attributes__:  # only that method sets them
+            copies = copy_mutable(values)
+            vars(model).update(values)
+            model.model_post_init(None)
+            # An unchanged value is kept, because a private attribute may refer to its parts.
+            values |= {key: part for key, part in copies.items() if part != values[key]}
+        vars(model).update(values)
         return model
+
+
+def copy_mutable(value: Any) -> Any:
+    """Copy the containers and mutable records in a value; `deepcopy` would be much slower."""
+    kind: Any = type(value)
+    if kind in (list, tuple):
+        return kind(value if LEAVES.issuperset(map(type, value)) else map(copy_mutable, value))
+    if kind is dict:
+        return {key: copy_mutable(part) for key, part in value.items()}
+    if kind.__hash__ is not None or isinstance(value, Exception):
+        return value
+    duplicate, record = copy(value), record_of(kind)
+    for field in record.defaults if record else ():
+        object.__setattr__(duplicate, field, copy_mutable(getattr(value, field)))
+    return duplicate
 
 
 def is_record(raw: Any) -> bool:
@@ -172,7 +215,10 @@ def is_typeddict(cls: object) -> bool:
 def required_keys(cls: Any) -> list[str]:
     """Return the keys that a ``TypedDict`` must have; it cannot tell itself if they are strings."""
     hints = typing.get_type_hints(cls, include_extras=True)
-    marks = {key: typing.get_origin(hint) for key, hint in hints.items()}
+    marks = {
+        key: typing.get_origin(hint.__origin__ if hasattr(hint, "__metadata__") else hint)
+        for key, hint in hints.items()
+    }
     return [
         key
         for key, mark in marks.items()
@@ -194,9 +240,7 @@ def _record_of(cls: Any) -> Record | None:
     if cls.__new__ is not object.__new__:  # a list or an exception has more than its fields
         return None
     if attrs.has(cls):
-        return Record(
-            cls, {field.name: attrs_default(field.default) for field in attrs.fields(cls)}
-        )
+        return Record(cls, {field.name: attrs_default(field) for field in attrs.fields(cls)})
     if dataclasses.is_dataclass(cls):
         return Record(cls, {field.name: _data_default(field) for field in dataclasses.fields(cls)})
     return None
@@ -221,14 +265,18 @@ def field_types(cls: Any) -> dict[str, Any]:
         raise UnresolvedName(cls.__qualname__, cls.__module__, reason=str(error)) from error
 
 
-def attrs_default(default: Any) -> Default | None:
+def attrs_default(field: Any) -> Default | None:
     """Return the default of a field of an attrs class, unless it depends on the other fields."""
+    default = field.default
+    converter = None if isinstance(field.converter, attrs.Converter) else field.converter
     if isinstance(default, attrs.Factory):  # type: ignore[arg-type] # typed as a function
-        return None if default.takes_self else Default(factory=default.factory)
-    return None if default is attrs.NOTHING else Default(default)
+        return None if default.takes_self else Default(None, default.factory, converter)
+    return None if default is attrs.NOTHING else Default(default, None, converter)
 
 
 def _data_default(field: "dataclasses.Field[Any]") -> Default | None:
+    if type(field.default).__module__ == "pydantic.fields":  # in a dataclass of pydantic
+        return _model_default(field.default)
     if field.default_factory is not dataclasses.MISSING:
         return Default(factory=field.default_factory)
     return None if field.default is dataclasses.MISSING else Default(field.default)

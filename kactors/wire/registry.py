@@ -1,6 +1,7 @@
 """The registry of message classes, with their encoders and decoders."""
 
 import re
+import sys
 from collections.abc import Callable, Mapping
 from functools import partial
 from types import MappingProxyType
@@ -115,6 +116,8 @@ class Registry:
         except DeclarationError:
             del self._tables.classes[tag], self._tables.tags[cls]
             raise
+        if before and getattr(sys.modules.get(cls.__module__), cls.__name__, None) is before:
+            del self._layouts[cls]  # its forward references still mean the module's old classes
 
     def registered(self) -> Mapping[str, type]:
         """Return the classes by tag, sorted."""
@@ -228,7 +231,7 @@ class Registry:
 
     def decode_record(self, data: Buffer, cls: type[T], limits: Limits = DEFAULT_LIMITS) -> T:
         """Decode a NamedTuple of class ``cls``; see `decode`."""
-        raw = unpack(data, limits)
+        raw = unpack(data, limits, self._unpack)
         if type(raw) is not list:
             raise Malformed(
                 f"{len(data)} bytes are msgpack, but not the array of a {cls.__qualname__}"

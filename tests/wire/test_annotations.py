@@ -82,6 +82,7 @@ def parse(annotation: object) -> Shape:
         (Literal["a", "b"], "Literal['a', 'b']"),
         (Literal["a", 1, None, "b"], "Literal[1] | Literal['a', 'b'] | None"),
         (Literal[None], "None"),
+        (Literal["a"] | int | Literal["b"], "Literal['a', 'b'] | int"),
         (Place, "Place"),
         (Put, "Put"),
         (Put | None | Done, "None | Put | Done"),

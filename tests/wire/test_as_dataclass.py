@@ -7,9 +7,10 @@ from dataclasses import KW_ONLY, InitVar, dataclass, field
 from typing import Any, ClassVar
 
 import attrs
+import msgpack
 import pytest
 
-from kactors.wire import DeclarationError, Malformed, Registry, message, remote_error
+from kactors.wire import DeclarationError, Malformed, Registry, evolve, message, remote_error
 
 OWN = Registry()
 
@@ -137,3 +138,37 @@ def test_annotations_may_be_strings() -> None:
 def test_other_idioms_are_refused_with_a_remedy(cls: type, remedy: str) -> None:
     with pytest.raises(DeclarationError, match=remedy):
         message("test.refused", registry=Registry())(cls)
+
+
+def test_a_private_field_is_changed_under_either_of_its_names() -> None:
+    job: Any = Job("a", tries=1)
+    assert evolve(job, _token="t")._token == dataclasses.replace(job, token="t")._token == "t"
+
+
+@dataclass
+class Route:
+    """A mutable record."""
+
+    stops: list[str]
+
+
+@message("test.trip", registry=OWN)
+class Trip:
+    """Changes a part deep in a field, and has gained two fields."""
+
+    routes: dict[str, Route]
+    seats: int = 1
+    meals: int = attrs.Factory(lambda trip: 2 * trip.seats, takes_self=True)
+
+    def __post_init__(self) -> None:
+        self.routes["back"].stops.append("home")
+
+
+def test_post_init_does_not_change_nested_parts_a_second_time() -> None:
+    data = OWN.encode(Trip({"back": Route([])}))
+    assert OWN.decode(data, Trip).routes == {"back": Route(["home"])}
+
+
+def test_post_init_cannot_reject_what_was_stored_before_a_field_was_added() -> None:
+    trip = OWN.exact(strict=True).decode(msgpack.packb(["test.trip", {}]), Trip)
+    assert dataclasses.astuple(trip) == ({}, 1, 2)

@@ -144,3 +144,24 @@ def test_a_message_extends_another_by_fields_at_the_end() -> None:
     """The fields of the base class come first on the wire."""
     assert ZOO.schema(Derived) == "zoo.derived(term: int, index: int = 0)"
     assert ZOO.schema(Put) == "zoo.put(key: bytes, value: bytes, lease: int = 0)"
+
+
+@pytest.mark.parametrize("decorator", [message, remote_error])
+def test_a_decorator_without_a_tag_is_refused(decorator) -> None:
+    with pytest.raises(DeclarationError, match="needs a tag"):
+        decorator(type("Bare", (Exception,), {}))
+
+
+@pytest.mark.parametrize("base", [KeyError, TimeoutError])
+def test_an_error_below_any_built_in_one_has_its_docstring_as_text(base: type) -> None:
+    cls = type("Late", (base,), {"__doc__": "It is late.", "__annotations__": {"days": int}})
+    assert str(remote_error("test.late", registry=Registry())(cls)(2)) == "It is late (days=2)"
+
+
+def test_a_recursive_message_can_be_declared_again(monkeypatch: pytest.MonkeyPatch) -> None:
+    registry = Registry()
+    for _ in range(2):
+        cls = type("Link", (), {"__annotations__": {"rest": "Link | None"}})
+        link = message("test.link", registry=registry)(cls)
+        monkeypatch.setitem(globals(), "Link", link)
+        assert registry.decode(registry.encode(link(link(None)))) == link(link(None))

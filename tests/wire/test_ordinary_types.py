@@ -108,6 +108,7 @@ class Options(TypedDict):
 
     price: Decimal
     note: NotRequired[str]
+    code: Annotated[NotRequired[str], "of a voucher"]
 
 
 class Order(pydantic.BaseModel):
@@ -384,3 +385,114 @@ def test_a_message_that_holds_a_record_is_not_shared() -> None:
 def test_pydantic_is_not_imported() -> None:
     program = "import sys, kactors.wire.sharing; sys.exit('pydantic' in sys.modules)"
     subprocess.run([sys.executable, "-c", program], check=True)
+
+
+def stored(value: T) -> T:
+    return unpack(pack(value, COMMAND_LIMITS), COMMAND_LIMITS)
+
+
+class Fruit(enum.StrEnum):
+    """Makes members for unknown values."""
+
+    APPLE = "apple"
+
+    @classmethod
+    def _missing_(cls, value: Any) -> Fruit:
+        member = str.__new__(cls, value)
+        member._name_ = member._value_ = value
+        return member
+
+
+class Stock(NamedTuple):
+    """Is stored as the state of an entity is."""
+
+    counts: dict[str, int]
+    best: Fruit = Fruit.APPLE
+
+
+def test_a_stored_state_may_have_a_member_as_a_key_that_is_declared_as_str() -> None:
+    strict, stock = Registry().exact(strict=True), Stock({Fruit.APPLE: 1})
+    assert repr(strict.decode_record(strict.encode_record(stock), Stock)) == repr(stock)
+
+
+@pytest.mark.parametrize("write", [stored, Registry().encode_record], ids=["value", "field"])
+def test_a_member_that_no_reader_would_know_is_refused(write: Any) -> None:
+    with pytest.raises(EncodeError, match="pear"):
+        write(Stock({}, Fruit("pear")))
+
+
+class Diary(pydantic.BaseModel):
+    """Checks and changes a field when it is made, and has fields with awkward names."""
+
+    lines: list[str]
+    cls: str = ""
+    keys: list[Price] = []  # noqa: RUF012 - pydantic copies it
+
+    def model_post_init(self, _: object) -> None:
+        if not self.lines:
+            raise ValueError("there is no title")
+        self.lines.append("opened")
+
+
+class IndexedDiary(Diary):
+    """Has a private attribute that refers to the parts of a field."""
+
+    _by_cents: dict[int, Price]
+
+    def model_post_init(self, context: object) -> None:
+        super().model_post_init(context)
+        self._by_cents = {price.cents: price for price in self.keys}
+
+
+@pytest.mark.parametrize("model", [Diary, IndexedDiary])
+def test_model_post_init_changes_neither_the_original_nor_the_copy(model: type[Diary]) -> None:
+    diary = model(lines=["title"])
+    assert stored(diary) == diary
+    assert diary.lines == ["title", "opened"]
+
+
+def test_model_post_init_cannot_reject_what_was_stored() -> None:
+    diary = Diary(lines=["title"])
+    diary.lines.clear()
+    assert stored(diary) == diary
+
+
+def test_private_attributes_refer_to_the_fields_of_their_own_model() -> None:
+    diary = stored(IndexedDiary(lines=["title"], keys=[Price(1)]))
+    assert diary._by_cents[2] is diary.keys[0]
+
+
+@pydantic.dataclasses.dataclass
+class Basket:
+    """Has its default in a field of pydantic."""
+
+    items: list[str] = pydantic.Field(default_factory=list)
+
+
+@attrs.frozen(slots=False, cache_hash=True)
+class Fee:
+    """Converts its default, and has its hash among its attributes."""
+
+    amount: Decimal = attrs.field(default="1.5", converter=Decimal)
+
+
+@pytest.mark.parametrize("cls", [Basket, Fee])
+def test_a_missing_field_gets_the_value_that_the_constructor_would_give(cls: type) -> None:
+    assert unpack(as_record(cls.__name__), COMMAND_LIMITS) == cls()
+
+
+def test_a_cached_hash_is_no_obstacle() -> None:
+    assert stored({Fee()}) == {Fee()}
+
+
+class Noted(Pending):
+    """Has a slot that is not a field."""
+
+    __slots__ = ("note",)
+
+
+def test_a_slot_that_would_be_lost_is_refused() -> None:
+    noted = stored(Noted())
+    object.__setattr__(noted, "note", 1)
+    with pytest.raises(EncodeError, match="attribute note, which is not a field"):
+        stored(noted)
