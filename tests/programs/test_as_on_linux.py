@@ -1,12 +1,15 @@
 """A service starts, ends, and finds its files and connections as it would on Linux."""
 # The functions of `os` are the subject.
-# ruff: noqa: PTH102, PTH104, PTH108, PTH110, PTH115, PTH116, PTH123, PTH211
+# ruff: noqa: PTH102, PTH104, PTH108, PTH109, PTH110, PTH115, PTH116, PTH123, PTH211
 
+import _thread
 import asyncio
 import fcntl
 import importlib
 import os
 import platform
+import random
+import select
 import shutil
 import signal
 import socket
@@ -16,6 +19,7 @@ import struct
 import sys
 import threading
 import time
+import uuid
 from collections.abc import Callable
 from contextlib import chdir, closing, suppress
 from pathlib import Path
@@ -193,6 +197,31 @@ def construct_a_connection() -> Any:
     return os.path.exists("db")
 
 
+def use_descriptors_of_folders() -> object:
+    top = os.open(".", os.O_RDONLY)
+    os.chdir("d")
+    inside = os.getcwdb().endswith(b"/d")
+    os.unlink("f", dir_fd=(copy := os.dup(top)))
+    os.fchdir(top)
+    os.close(top)
+    os.close(copy)
+    return inside, sorted(Path().iterdir())
+
+
+def copy_bytecode() -> object:
+    Path("new/__pycache__").mkdir(parents=True)
+    shutil.copytree("new", "copy")
+    return list(Path("copy").iterdir())
+
+
+def wait_for_a_lock() -> object:
+    with open("f") as holder, open("f") as waiter:
+        fcntl.flock(holder, fcntl.LOCK_EX)
+        threading.Timer(0.001, holder.close).start()
+        fcntl.flock(waiter, fcntl.LOCK_EX)
+        return holder.closed
+
+
 @pytest.mark.parametrize(
     "work",
     [
@@ -202,6 +231,9 @@ def construct_a_connection() -> Any:
         change_by_descriptor,
         use_own_names,
         construct_a_connection,
+        use_descriptors_of_folders,
+        copy_bytecode,
+        wait_for_a_lock,
     ],
 )
 def test_files_behave_as_real_ones(world: World, tmp_path: Path, work: Callable[[], Any]) -> None:
@@ -321,3 +353,110 @@ def test_the_cleanup_of_a_killed_server_leaves_the_tests_signal_handlers_alone()
         world.run_for(1)
 
     assert signal.getsignal(signal.SIGINT) is handler
+
+
+class Settings(_thread._local):
+    """A class as it is if its module was imported before the first simulation."""
+
+    def __init__(self, first: int, *, second: int) -> None:
+        self.values = [first, second]
+
+
+def use_old_locals() -> object:
+    plain, settings, seen = _thread._local(), Settings(1, second=2), list[object]()
+    plain.name = "main"
+
+    def work() -> None:
+        settings.values.append(3)
+        seen.append((hasattr(plain, "name"), settings.values))
+        plain.name = "other"
+        del settings.values
+
+    (thread := threading.Thread(target=work)).start()
+    thread.join()
+    return seen, plain.name, settings.values
+
+
+def draw_after_a_seed() -> object:
+    random.seed(1)
+    first = uuid.uuid4()
+    random.seed(1)
+    return first == uuid.uuid4(), random.random()
+
+
+def register_during_a_poll() -> object:
+    one, other = socket.socketpair()
+    with one, other, select.epoll() as poller:
+        threading.Timer(1, poller.register, [one]).start()
+        poller.poll()
+        poller.register(other)
+        with pytest.raises(BlockingIOError):
+            one.recv(1, socket.MSG_DONTWAIT)
+        return poller.poll(0, 1) != poller.poll(0, 1)
+
+
+async def complete_twice() -> object:
+    return [await result for result in asyncio.as_completed([asyncio.sleep(1, "done")] * 2)]
+
+
+LINUX = pytest.mark.skipif(sys.platform != "linux", reason="only Linux has this function")
+
+
+@pytest.mark.parametrize(
+    ("work", "result"),
+    [
+        (use_old_locals, ([(False, [1, 2, 3])], "main", [1, 2])),
+        (draw_after_a_seed, (False, random.Random(1).random())),
+        (lambda: asyncio.run(complete_twice()), ["done"]),
+        (lambda: time.mktime((2020, 13, 1, 0, 0, 0, 0, 0, 0)), 1609459200),
+        (lambda: (time.strftime("%Z"), time.localtime().tm_zone), ("UTC", "UTC")),
+        (lambda: os.getpgrp() - os.getpid(), 0),
+        pytest.param(register_during_a_poll, True, marks=LINUX),
+        pytest.param(lambda: time.clock_gettime(time.CLOCK_TAI) - time.time(), 0, marks=LINUX),
+        pytest.param(lambda: len(os.sched_getaffinity(0)), 4, marks=LINUX),
+    ],
+)
+def test_calls_have_the_results_of_cpython(world: World, work: Any, result: object) -> None:
+    assert on(world, "a", work) == result
+
+
+def test_wrong_arguments_raise_as_in_cpython(world: World) -> None:
+    number: Any = 5
+    with pytest.raises(OverflowError):
+        on(world, "a", lambda: time.sleep(float("inf")))
+    with pytest.raises(TypeError):
+        on(world, "a", lambda: os.write(os.open("f", os.O_WRONLY), number))
+
+
+def test_signal_zero_tells_whether_the_process_of_a_pid_file_is_alive(world: World) -> None:
+    earlier = on(world, "a", os.getpid)
+    world.crash("a")
+    world.hosts["a"].machine.restart()
+
+    on(world, "a", lambda: os.kill(os.getppid(), 0))
+    with pytest.raises(ProcessLookupError):
+        on(world, "a", lambda: os.kill(earlier, 0))
+
+
+def test_the_order_of_the_other_tasks_does_not_depend_on_earlier_programs(world: World) -> None:
+    async def order() -> list[str]:
+        tasks = []
+        for number in range(12):
+            tasks.append(asyncio.create_task(asyncio.sleep(1), name=str(number)))
+            for _ in range(15):  # so that the hashes collide
+                await asyncio.create_task(asyncio.sleep(0))
+        return [task.get_name() for task in asyncio.all_tasks() - {asyncio.current_task()}]
+
+    async def crowd() -> None:
+        await asyncio.gather(*(asyncio.sleep(0) for _ in range(1000)))
+
+    first, _, second = (
+        on(world, "a", main)
+        for main in (
+            lambda: asyncio.run(order()),
+            lambda: asyncio.run(crowd()),
+            lambda: asyncio.run(order()),
+        )
+    )
+
+    assert first == second

@@ -32,6 +32,7 @@ from kactors.faults import (
     StalledDisk,
     UntestedWarning,
 )
+from kactors.programs.current import current
 
 STATE = Path("/var/lib/kactors-test/state")
 
@@ -445,3 +446,67 @@ def test_a_fork_of_the_simulator_has_its_own_copy(world: World) -> None:
 
     assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 3
     assert files.read("log") == b"x"
+
+
+def cut_power(world: World) -> None:
+    world.crash("a")
+    world.hosts["a"].machine.restart()
+
+
+def test_a_lock_on_a_shared_file_ends_with_its_process(world: World, project: Path) -> None:
+    def lock() -> bool:
+        fcntl.flock(os.open(project / "config", os.O_RDWR), fcntl.LOCK_EX | fcntl.LOCK_NB)
+        return True
+
+    assert on(world, "a", lock)
+    assert on(world, "b", lock)
+
+
+def test_reading_a_shared_file_is_no_change(world: World, project: Path) -> None:
+    def read() -> str:
+        (project / "config").read_text()
+        os.close(os.open(project / "config", os.O_RDONLY))
+        assert current.thread is not None
+        return current.thread.process.files.changed_shared
+
+    assert not on(world, "a", read)
+
+
+def test_a_renamed_shared_file_that_escapes_a_power_failure_is_reported(
+    world: World, project: Path
+) -> None:
+    state = on(world, "a", lambda: (project / "config").replace(project / "state"))
+    cut_power(world)
+    on(world, "a", lambda: _append(state, "more"))
+    on(world, "a", state.read_text)
+
+    assert "before a power failure" in "".join(world.simulation.limits_met)
+
+
+def test_a_process_with_a_detached_file_ends(world: World) -> None:
+    def detach() -> object:
+        file = Path("config").open("w")  # noqa: SIM115 - it cannot be closed
+        file.detach().close()
+        return file
+
+    assert on(world, "a", detach)
+
+
+def test_a_folder_is_not_taken_for_the_file_whose_inode_it_has(world: World) -> None:
+    files = world.hosts["a"].files
+    files.write("journal", "")
+    _, *rest = on(world, "a", Path("journal").stat)
+
+    assert files.content_of(os.stat_result((Path().stat().st_mode, *rest))) is None
+
+
+def test_read_errors_reach_an_open_descriptor(world: World) -> None:
+    disk: Any = world.hosts["a"].machine.disk
+
+    def read() -> None:
+        number = os.open("config", os.O_RDWR)
+        disk.faults.read_error_per_million = 1_000_000
+        os.pread(number, 1, 0)
+
+    with pytest.raises(OSError, match="Input/output"):
+        on(world, "a", read)

@@ -2,6 +2,7 @@
 
 import asyncio
 import sqlite3
+import time
 from contextlib import closing
 from pathlib import Path
 from typing import Any
@@ -11,6 +12,7 @@ import pytest
 
 from kactors.actors import World
 from kactors.runtime import current_time
+from tests.programs.test_files import on
 
 
 @pytest.mark.parametrize(
@@ -51,3 +53,45 @@ def test_code_that_cannot_wait_is_told_why(world: World, tmp_path: Path) -> None
         return current_time()
 
     assert world.call("a", main) == 0
+
+
+@pytest.mark.parametrize(
+    ("journal", "theirs", "first", "second", "seconds"),
+    [
+        ("delete", "delete from t", "select * from t", "delete from t", 0),
+        ("wal", "delete from t", "select * from t", "delete from t", 0),
+        ("delete", "delete from t", "", "delete from t", 1),
+        ("wal", "delete from t", "", "delete from t", 1),
+        ("delete", "select * from t", "insert into t values (1)", "/* all */ COMMIT", 1),
+    ],
+)
+def test_only_a_reader_that_wants_to_write_fails_at_once(
+    world: World, journal: str, theirs: str, first: str, second: str, seconds: int
+) -> None:
+    def main() -> int:
+        with (
+            closing(sqlite3.connect("db", timeout=1)) as one,
+            closing(sqlite3.connect("db")) as other,
+        ):
+            other.executescript(
+                f"pragma journal_mode={journal}; create table t (x); begin; {theirs}"
+            )
+            one.executescript(f"begin; {first}")
+            began = time.monotonic()
+            with pytest.raises(sqlite3.OperationalError, match="database is locked"):
+                one.execute(second)
+            return round(time.monotonic() - began)
+
+    assert on(world, "a", main) == seconds
+
+
+def test_a_factory_may_be_a_function_with_its_own_parameter(world: World) -> None:
+    def factory(path: str, **_: Any) -> sqlite3.Connection:
+        return sqlite3.Connection(path)
+
+    def main() -> Any:
+        options: dict[str, Any] = {"factory": factory}
+        with closing(sqlite3.connect("db", **options)) as database:
+            return database.execute("select 1").fetchone()
+
+    assert on(world, "a", main) == (1,)

@@ -276,6 +276,8 @@ class HostFiles:
 
     def content_of(self, about: os.stat_result) -> Content | None:
         """Return the mirror of the real file with this status; None if it is not the host's own."""
+        if stat.S_ISDIR(about.st_mode):  # it may have the inode of a file that SQLite has deleted
+            return None
         return self._by_inode.get((about.st_dev, about.st_ino))
 
     def forget(self, about: os.stat_result) -> None:

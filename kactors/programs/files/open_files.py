@@ -122,7 +122,6 @@ class OpenFiles:
     def _open_by_descriptor(self) -> list[Any]:
         numbered = []
         for file in self._files:
-            if not file.closed:
-                with suppress(OSError, ValueError):
-                    numbered.append((file.fileno(), file))
+            with suppress(OSError, ValueError):  # it is closed or detached
+                numbered.append((file.fileno(), file))
         return [file for _, file in sorted(numbered, key=lambda pair: pair[0])]

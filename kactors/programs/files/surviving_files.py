@@ -32,7 +32,8 @@ def note_open(process: Process, path: Any, mode: str) -> None:
         if host not in _written:
             _written[host] = {}
             host.on_crash.append(partial(_note_crash, process.stack, _written[host]))
-        _written[host][name] = False
+        if "w" in mode or "x" in mode or name not in _written[host]:  # or the old content stays
+            _written[host][name] = False
 
 
 def _note_crash(stack: TcpStack, paths: dict[str, bool]) -> None:

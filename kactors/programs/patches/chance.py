@@ -39,7 +39,8 @@ def _chance_of(thread: "ProgramThread", *, may_be_seeded: bool = False) -> rando
         return _of_modules.get(name) or _of_modules.setdefault(name, stream(0, name))
     process = thread.process
     caller = note_callers(process.host)
-    if not caller or (may_be_seeded and process in _seeded):
+    # A program's own seed must not decide `os.urandom`, or its hosts would draw the same UUIDs.
+    if may_be_seeded if process in _seeded else not caller:
         return process.random
     streams = _of_callers.setdefault(process, {})
     if caller not in streams:

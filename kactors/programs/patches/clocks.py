@@ -6,6 +6,7 @@ the methods are replaced in the types themselves.
 
 import calendar
 import gc
+import math
 import os
 import time
 from collections.abc import Iterator
@@ -13,6 +14,7 @@ from datetime import UTC, date, datetime, tzinfo
 from functools import partial, wraps
 from typing import TYPE_CHECKING, Any, Final
 
+from kactors.platforms import IS_LINUX
 from kactors.programs.patches.caches import note_callers
 from kactors.programs.patches.importing import when_imported
 from kactors.programs.patches.in_place import (
@@ -27,6 +29,10 @@ from kactors.runtime.clock import NANOSECONDS
 
 if TYPE_CHECKING:
     from kactors.programs.processes.thread import ProgramThread
+
+_WALL_CLOCKS: Final = (0, 5, 8, 11) if IS_LINUX else (time.CLOCK_REALTIME,)
+"""``CLOCK_REALTIME``, its coarse and alarm forms, which Python does not name, and ``CLOCK_TAI``."""
+_sleep: Final = copy_of(time.sleep)
 
 
 def wall_ns(thread: "ProgramThread") -> int:
@@ -54,13 +60,13 @@ def monotonic(thread: "ProgramThread") -> float:
 
 
 def _simulated_sleep(thread: "ProgramThread", seconds: float) -> None:
-    if seconds < 0:
-        raise ValueError("sleep length must be non-negative")
+    if not 0 <= seconds < math.inf:
+        _sleep(seconds)  # raises what Python does
     thread.sleep(seconds)
 
 
 def _clock_gettime_ns(thread: "ProgramThread", clock: int) -> int:
-    return wall_ns(thread) if clock == time.CLOCK_REALTIME else monotonic_ns(thread)
+    return wall_ns(thread) if clock in _WALL_CLOCKS else monotonic_ns(thread)
 
 
 def _clock_gettime(thread: "ProgramThread", clock: int) -> float:
@@ -74,8 +80,17 @@ def _simulated_gmtime(thread: "ProgramThread", seconds: float | None = None) -> 
     return _gmtime(wall(thread) if seconds is None else seconds)
 
 
+def _localtime(thread: "ProgramThread", seconds: float | None = None) -> time.struct_time:
+    return time.struct_time((*_simulated_gmtime(thread, seconds), "UTC", 0))
+
+
+def _mktime(_: "ProgramThread", moment: tuple[int, ...]) -> float:
+    years, month = divmod(moment[1] - 1, 12)
+    return float(calendar.timegm((moment[0] + years, month + 1, *moment[2:])))
+
+
 def _simulated_strftime(thread: "ProgramThread", form: str, moment: Any = None) -> str:
-    return _strftime(form, _simulated_gmtime(thread) if moment is None else moment)
+    return _strftime(form, _localtime(thread) if moment is None else moment)
 
 
 def _as_text(thread: "ProgramThread", moment: Any = None) -> str:
@@ -111,8 +126,8 @@ def replacements() -> Iterator[Replacement]:
             "clock_gettime_ns": _clock_gettime_ns,
             "sleep": _simulated_sleep,
             "gmtime": _simulated_gmtime,
-            "localtime": _simulated_gmtime,
-            "mktime": lambda _, moment: float(calendar.timegm(moment)),
+            "localtime": _localtime,
+            "mktime": _mktime,
             "strftime": _simulated_strftime,
             "asctime": _as_text,
             "ctime": _seconds_as_text,

@@ -14,6 +14,9 @@ from greenlet import GreenletExit
 from kactors.platforms import KERNEL_FOLDERS
 from kactors.programs.files.host_files import HostFiles, named
 from kactors.programs.files.open_files import OpenFiles, on_machine
+from kactors.programs.patches.in_place import copy_of
+
+_first_directory: Final = copy_of(os.getcwd)
 
 
 class Call(NamedTuple):
@@ -35,12 +38,14 @@ class Call(NamedTuple):
     def locate(self, path: Any, dir_fd: int | None = None, *, follow: bool = True) -> str:
         """Return the absolute path on the host; empty if the machine has to answer."""
         spelled = self.spelled(path, dir_fd)
-        # Cached bytecode belongs to the machine, or the first run would differ from later ones.
-        if not spelled or "__pycache__" in spelled or spelled in self.files.elsewhere:
+        if not spelled or spelled in self.files.elsewhere:
             return ""
         if sys.pycache_prefix and spelled.startswith(sys.pycache_prefix):
             return ""
-        absolute = spelled if spelled.startswith("/") else os.path.join(os.getcwd(), spelled)
+        absolute = spelled if spelled.startswith("/") else os.path.join(_first_directory(), spelled)
+        # Cached bytecode belongs to the machine, or the first run would differ from later ones.
+        if "__pycache__" in spelled and not self.host.owns(os.path.normpath(absolute)):
+            return ""
         name = self.host.resolve(absolute, follow=follow)
         is_memory = name.startswith("/dev/shm/")  # noqa: S108 - the host's
         return "" if name.startswith(KERNEL_FOLDERS) and not is_memory else name
@@ -55,12 +60,15 @@ class Call(NamedTuple):
         real += "/" * given.endswith("/")
         return os.fsencode(real) if isinstance(path, bytes) else real
 
-    def to_change(self, path: Any, dir_fd: int | None = None, *, follow: bool = True) -> str:
+    def to_change(
+        self, path: Any, dir_fd: int | None = None, *, follow: bool = True, only_reads: bool = False
+    ) -> str:
         """Return the absolute path on the host; empty if the real file is to be changed."""
         name, host = self.locate(path, dir_fd, follow=follow), self.host
         if name and not host.owns(name):
             if self.spelled(path, dir_fd).startswith("/") and host.shares(name):
-                self.files.changed_shared = name
+                if not only_reads:
+                    self.files.changed_shared = name
                 return ""
             with on_machine(), suppress(OSError):
                 if stat.S_ISFIFO(os.stat(name).st_mode):

@@ -10,6 +10,7 @@ import shutil
 import stat
 import weakref
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
@@ -23,6 +24,7 @@ if TYPE_CHECKING:
     from kactors.storage.medium import Content
 
 _WRITING: Final = os.O_WRONLY | os.O_RDWR | os.O_CREAT | os.O_TRUNC
+_LOCK_POLL_SECONDS: Final = 0.01
 
 
 # -- opening ---------------------------------------------------------------------------------
@@ -52,10 +54,10 @@ def open_descriptor(
     about = os.fstat(number)
     descriptors, entry = call.files.descriptors, (call.spelled(path, dir_fd), about)
     host.readers.pop(number, None)
-    if stat.S_ISDIR(about.st_mode) or host.content_of(about):
+    is_of_machine = stat.S_ISREG(about.st_mode) and not host.content_of(about)
+    if is_of_machine or stat.S_ISDIR(about.st_mode) or host.content_of(about):
         descriptors[number] = entry
-    elif stat.S_ISREG(about.st_mode) and (name := call.to_change(path, dir_fd)):
-        descriptors[number] = entry
+    if is_of_machine and (name := call.to_change(path, dir_fd, only_reads=True)):
         host.readers[number] = name, lambda: descriptors.get(number) is entry
     return number
 
@@ -91,7 +93,8 @@ def open_file(
         return os.open(path, flags, 0o666)
 
     is_path = opener is None and not isinstance(file, int)
-    if is_path and (call.to_change(file) or call.to_read(file) is not file):
+    only_reads = set(mode).isdisjoint("wax+")
+    if is_path and (call.to_change(file, only_reads=only_reads) or call.to_read(file) is not file):
         opener = open_on_host
     opened = call.original(file, mode, buffering, encoding, errors, newline, closefd, opener)
     buffered = getattr(opened, "buffer", opened)
@@ -101,7 +104,8 @@ def open_file(
         name, is_open = call.host.readers.get(number, ("", bool))
         if is_open():  # from now on the file object knows that
             call.host.readers[number] = name, lambda: not getattr(reference(), "closed", True)
-        call.files.descriptors.pop(number, None)
+        if call.files.descriptors.pop(number, None):
+            call.files.opened(opened)
     if call.host.content_of(os.fstat(raw.fileno())):
         _observe(call.host, raw)
         if closefd:
@@ -140,12 +144,32 @@ def close(call: Call, fd: int) -> None:
     call.original(fd)
 
 
+def duplicate(call: Call, number: int) -> int:
+    """Implement `os.dup`."""
+    copy: int = call.original(number)
+    if entry := call.files.descriptors.get(number):
+        call.files.descriptors[copy] = entry
+    return copy
+
+
+def read_descriptor(call: Call, number: int, *rest: Any) -> Any:
+    """Implement functions such as `os.read`."""
+    if _content(call, number) is not None:
+        call.host.mirror.check("read_error")
+    return call.original(number, *rest)
+
+
 def lock(call: Call, fd: Any, operation: int) -> None:
     """Implement `fcntl.flock`; a lock on the machine's file would be one for all hosts."""
     if not operation & fcntl.LOCK_UN:
         call.files.has_locked = True
         call.claim_descriptor(fd if isinstance(fd, int) else fd.fileno())
-    call.original(fd, operation)
+    while (thread := current.thread) is not None and not operation & fcntl.LOCK_NB:
+        with suppress(BlockingIOError):  # the holder could not run during a real wait
+            call.original(fd, operation | fcntl.LOCK_NB)
+            return
+        thread.sleep(_LOCK_POLL_SECONDS)
+    call.original(fd, operation | fcntl.LOCK_NB)
 
 
 # -- writing and syncing ---------------------------------------------------------------------
@@ -156,7 +180,7 @@ def _write_to(host: HostFiles, number: int, data: Any, offset: int | None = None
     if content is None:  # deleted, or closed by a crash
         return os.write(number, data)
     host.mirror.announce(DiskOperation.WRITE, content)
-    flags, data = fcntl.fcntl(number, fcntl.F_GETFL), bytes(data)
+    flags, data = fcntl.fcntl(number, fcntl.F_GETFL), bytes(memoryview(data))
     start = os.lseek(number, 0, os.SEEK_CUR) if offset is None else offset
     start = os.fstat(number).st_size if flags & os.O_APPEND else start
     data = data[: host.mirror.room_for(content, start, len(data))]

@@ -10,7 +10,9 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Final, Self
 
+from kactors.programs.current import current
 from kactors.programs.files.host_files import named, os_error
+from kactors.programs.files.surviving_files import note_open
 from kactors.programs.patches.file_calls import OF_LINKS, Call
 from kactors.storage.disk_faults import DiskOperation
 
@@ -119,6 +121,8 @@ def rename(
     new = call.to_change(dst, dst_dir_fd, follow=False)
     source = call.to_read(src, src_dir_fd, follow=False)
     target = call.to_read(dst, dst_dir_fd, follow=False)
+    if not new and current.thread is not None:
+        note_open(current.thread.process, dst, "w")
     if not old and not new:
         call.original(source, target, src_dir_fd=src_dir_fd, dst_dir_fd=dst_dir_fd)
         return

@@ -42,6 +42,8 @@ def _cache_bytecode(call: Call, loader: Any, source: str, *rest: Any) -> None:
 _OF_OS: Final[dict[Callable[..., Any], str]] = {
     file_contents.open_descriptor: "open",
     file_contents.close: "close",
+    file_contents.duplicate: "dup",
+    file_contents.read_descriptor: "read pread readv preadv",
     file_contents.write_descriptor: "write pwrite",
     file_contents.write_vector: "writev",
     file_contents.copy_in_kernel: "sendfile copy_file_range splice",
@@ -61,6 +63,7 @@ _OF_OS: Final[dict[Callable[..., Any], str]] = {
     file_names.change_directory: "chdir",
     file_names.of_descriptor(file_names.change_directory): "fchdir",
     file_names.working_directory: "getcwd",
+    lambda _: os.fsencode(Path.cwd()): "getcwdb",
 }
 _OF_OTHERS: Final[dict[str, dict[str, Callable[..., Any]]]] = {
     "io": {"open": file_contents.open_file},

@@ -18,7 +18,7 @@ from kactors.programs.patches.replacing import Replacement, for_programs, replac
 if TYPE_CHECKING:
     from kactors.programs.processes.thread import ProgramThread
 
-knowing_number: Final[WeakSet[object]] = WeakSet()
+knowing_number: Final[WeakSet[Any]] = WeakSet()
 """The processes that have called `os.getpid`."""
 
 
@@ -96,6 +96,7 @@ def replacements() -> Iterator[Replacement]:
         os,
         {
             "getpid": _getpid,
+            "getpgrp": _getpid,
             "getppid": _getppid,
             "uname": _uname,
             "_clearenv": _ignore_environment_change,

@@ -33,7 +33,7 @@ def _sorted_coroutines(_: "ProgramThread", fs: Iterable[Any], **options: Any) ->
     """Sort a set of coroutines by their names and arguments."""
     if isinstance(fs, set | frozenset):
         fs = sorted(fs, key=_sort_key)
-    return _as_completed([asyncio.ensure_future(awaitable) for awaitable in fs], **options)
+    return _as_completed(list(map(asyncio.ensure_future, dict.fromkeys(fs))), **options)
 
 
 def _sort_key(coroutine: Any) -> tuple[str, str]:
@@ -46,7 +46,7 @@ def _sort_key(coroutine: Any) -> tuple[str, str]:
 
 
 def _tasks_in_order(_: "ProgramThread", loop: Any = None) -> Any:
-    return _Ordered(_all_tasks(loop))
+    return _Ordered(sorted(_all_tasks(loop), key=hash))  # copies keep the order of collisions
 
 
 class WeakList(WeakKeyDictionary[Any, None]):

@@ -62,6 +62,7 @@ class _ProgramPoll:
     """A replacement for `select.poll` objects; the real one checks the calls and watches files."""
 
     _unit = 0.001
+    _waiting = 0
 
     def __init__(self, poller: Any) -> None:
         self._poller = poller
@@ -104,13 +105,19 @@ class _ProgramPoll:
             if events:
                 ready.append((number, events))
                 if len(ready) == most:
+                    for reported, _ in ready:  # so that the others come first in the next call
+                        self._interests[reported] = self._interests.pop(reported)
                     break
         return ready
 
     def poll(self, timeout: float | None = None, maxevents: int = -1) -> Any:
         """Return ready files, waiting up to a timeout."""
         seconds = None if timeout is None or timeout < 0 else timeout * self._unit
-        return _polled(lambda: self._look(maxevents), seconds)
+        self._waiting += 1
+        try:
+            return _polled(lambda: self._look(maxevents), seconds)
+        finally:
+            self._waiting -= 1
 
 
 class _ProgramEpoll(_ProgramPoll):
@@ -123,6 +130,11 @@ class _ProgramEpoll(_ProgramPoll):
 
     def __exit__(self, *_: object) -> None:
         self._poller.close()
+
+    def _note(self, number: int, mask: int) -> None:
+        super()._note(number, mask)
+        if self._waiting and current.thread is not None:
+            current.thread.process.sockets.changed()
 
     def _events(self, interest: _Interest, simulated: Socket) -> int:
         if interest.socket not in {None, simulated}:  # closing has ended the interest

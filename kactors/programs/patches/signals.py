@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kactors.programs.errors import NotSimulated, or_as_executable
 from kactors.programs.patches.exits import unless_killed
+from kactors.programs.patches.identity import knowing_number
 from kactors.programs.patches.replacing import Replacement, replacements_in
 from kactors.programs.processes.signals import LoopDescriptor
 
@@ -98,7 +99,15 @@ def _send(thread: "ProgramThread", number: int, target: "ProgramThread | None") 
 
 
 def _kill(thread: "ProgramThread", target: int, number: int) -> None:
-    if index(target) not in {0, thread.process.number}:
+    is_own = index(target) in {0, thread.process.number}
+    if not is_own and number == 0:  # it asks whether the process of a PID file is alive
+        alive = (other for other in knowing_number if not other.dead)
+        if target not in {
+            1,
+            *(other.number for other in alive if other.host is thread.process.host),
+        }:
+            raise OSError(errno.ESRCH, os.strerror(errno.ESRCH))
+    elif not is_own:
         raise NotSimulated(
             f"{thread.process!r} signals process {target}: a program can only signal itself; call "
             f"`Program.signal` in the test{or_as_executable(thread.process)}"

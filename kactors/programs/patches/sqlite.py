@@ -4,6 +4,7 @@ SQLite waits in C and in real time, during which the holder of the lock could no
 connections do not wait there; they sleep here, and try again.
 """
 
+import re
 from collections.abc import Callable
 from functools import cache, partial
 from types import ModuleType
@@ -20,13 +21,16 @@ _PARAMETERS: Final = (
     "cached_statements", "uri",
 )  # fmt: skip
 _PAUSE_MAX: Final = 0.1
+_COMMITTING: Final = re.compile(r"(?is)(?:\s|--.*?\n|/\*.*?\*/)*+(?:commit|end|release)")
 _CANNOT_WAIT: Final = (
     "in a simulation, only an asyncio task or a thread can wait for SQLite's lock, and not in "
     "`executescript`: use aiosqlite, and begin with `execute('BEGIN IMMEDIATE')`"
 )
 
 
-def _patiently(connection: Any, call: Callable[[], Any], *, repeatable: bool = True) -> Any:
+def _patiently(
+    connection: Any, call: Callable[[], Any], sql: str = "commit", *, repeatable: bool = True
+) -> Any:
     """Repeat a call while the database is locked, up to the connection's timeout."""
     connection.check_thread()
     waited, pause = 0.0, 0.001
@@ -36,7 +40,7 @@ def _patiently(connection: Any, call: Callable[[], Any], *, repeatable: bool = T
         except connection.OperationalError as error:
             # Other codes, such as that for a stale snapshot, are final.
             is_busy = getattr(error, "sqlite_errorname", "") == "SQLITE_BUSY"
-            if not is_busy or waited >= connection.busy_seconds:
+            if not is_busy or waited >= connection.busy_seconds or connection.would_deadlock(sql):
                 raise
             if not (repeatable and _sleep(pause)):
                 error.args = (f"{error} ({_CANNOT_WAIT})",)
@@ -67,12 +71,13 @@ def _beneath(factory: Any, patient: Any) -> Any:
 def _patient_cursor(base: Any) -> Any:
     class Cursor(base):  # type: ignore[misc]  # the base is Any
         def execute(self, sql: str, parameters: Any = (), /) -> Any:
-            result = _patiently(self.connection, partial(super().execute, sql, parameters))
+            result = _patiently(self.connection, partial(super().execute, sql, parameters), sql)
             self.connection.take_busy_timeout(sql)
             return result
 
         def executemany(self, sql: str, parameters: Any, /) -> Any:
-            return _patiently(self.connection, partial(super().executemany, sql, list(parameters)))
+            execute = partial(super().executemany, sql, list(parameters))
+            return _patiently(self.connection, execute, sql)
 
         def executescript(self, script: str, /) -> Any:
             execute = partial(super().executescript, script)
@@ -97,6 +102,15 @@ def _patient_connection(base: Any, plain_cursor: Any) -> Any:
                     f"object was created in thread id {self.own_thread} and this is thread id "
                     f"{current.thread.number}."
                 )
+
+        def would_deadlock(self, sql: str) -> bool:
+            """Return whether a reader wants to write, which SQLite does not let wait."""
+            if self.in_transaction and not _COMMITTING.match(sql):
+                try:  # Python has no other way to ask whether the transaction holds a lock
+                    plain_cursor(self).execute("pragma main.wal_checkpoint").close()
+                except self.DatabaseError as error:
+                    return bool(error.sqlite_errorname == "SQLITE_LOCKED")
+            return False
 
         def close(self) -> None:
             self.check_thread()
@@ -148,7 +162,10 @@ def _change_connect(module: ModuleType) -> None:
         options = dict(zip(_PARAMETERS, arguments, strict=False)) | options
         patient = _patient_connection(module.Connection, module.Cursor)
         patient = _beneath(options.get("factory", module.Connection), patient)
-        connection = original(**options | {"timeout": 0, "factory": patient})
+        database = [options.pop("database")] if arguments else []  # a factory may rename it
+        connection = original(*database, **options | {"timeout": 0, "factory": patient})
+        if type(connection) is module.Connection:  # the factory is a function
+            return connection
         connection.busy_seconds = options.get("timeout", 5.0)
         if current.thread is not None and options.get("check_same_thread", True):
             connection.own_thread = current.thread.number

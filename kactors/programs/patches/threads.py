@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from greenlet import GreenletExit
 
+from kactors.programs.patches import thread_locals
 from kactors.programs.patches.exits import unless_killed
 from kactors.programs.patches.locks import is_real_queue
 from kactors.programs.patches.replacing import Replacement, for_programs, replacements_in
@@ -70,7 +71,7 @@ def _start_thread(thread: "ProgramThread", new: Any) -> None:
     started = process.interpreter.threads[new] = process.start_thread(run_thread, new)
     started.blocked = thread.blocked
     new._ident = new._native_id = started.number
-    new._is_simulated = True
+    new._is_simulated, new._copies_of_locals = True, {}
     new._started.set()
 
 
@@ -189,3 +190,5 @@ def replacements() -> Iterator[Replacement]:
     counter = for_programs(_Pool._counter, lambda thread: _next_number(thread, "pool") - 1)
     yield _Pool, "_counter", staticmethod(counter)
     yield from replacements_in(os, {"cpu_count": _cpu_count, "process_cpu_count": _cpu_count})
+    yield from replacements_in(os, {"sched_getaffinity": lambda *_: set(range(_CORES))})
+    yield from thread_locals.replacements()
