@@ -27,7 +27,7 @@ def decode(line: bytes) -> dict[str, Json]:
     """Parse a line as a JSON object.
 
     Raises:
-        Found: the line is not a JSON object.
+        FieldFault: the line is not a JSON object.
     """
     try:
         decoded = json.loads(line.decode("utf-8-sig"))
@@ -108,7 +108,7 @@ def text(line: dict[str, Json], name: str) -> str:
 
 def objects(line: dict[str, Json], name: str) -> list[dict[str, Json]]:
     """Return an optional list of objects; empty by default."""
-    field_value = line.get(name, [])
+    field_value = [] if line.get(name) is None else line[name]
     if isinstance(field_value, list):
         items = [item for item in field_value if isinstance(item, dict)]
         if len(items) == len(field_value):

@@ -5,6 +5,8 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import IO
 
+import attrs
+
 from kactors.checking import fields
 from kactors.checking.actions import (
     Action,
@@ -100,11 +102,11 @@ def _parse_operation(line: dict[str, Json]) -> Operation:
         )
     result = line.get("result")
     error = None
-    if isinstance(result, dict) and "error" in result:
+    if isinstance(result, dict) and "error" in result and (result["error"] or len(result) == 1):
         error, result = fields.text(result, "error"), None
-    elif returned is not None and (reason := line.get("error")):
+    elif reason := line.get("error"):
         error = fields.text(line, "error") if isinstance(reason, str) else fields.show(reason)
-    elif returned is None and result is not None:
+    if returned is None and result is not None:
         raise FieldFault(
             "'return' is null but there is a 'result'",
             "leave the result of an unknown outcome null",
@@ -115,7 +117,7 @@ def _parse_operation(line: dict[str, Json]) -> Operation:
         result=None if returned is None or error is not None else _parse_result(action, result),
         call_ns=call,
         return_ns=returned,
-        error=error,
+        error=None if returned is None else error,
         revision=fields.optional_count(line, "revision"),
         serializable=fields.flag(line, "serializable"),
         call_sequence=call_sequence,
@@ -228,7 +230,7 @@ def _parse_txn_result(action: Txn, result: Json) -> TxnResult:
             'write {"succeeded": true or false, "results": [...]}',
         )
     branch = action.success if succeeded else action.failure
-    results = result.get("results", [])
+    results = [] if result.get("results") is None else result["results"]
     if not isinstance(results, list) or len(results) not in (0, len(branch)):
         raise FieldFault(
             f"'results' of a txn is {fields.show(results)}, its branch has {len(branch)} parts",
@@ -250,6 +252,9 @@ def to_json(operation: Operation) -> dict[str, Json]:
     action = operation.action
     if not isinstance(action, Put | Get | DeleteKey | Cas | Txn):
         raise TypeError(f"a history holds put, get, delete, cas and txn, not {action!r}")
+    if operation.error is not None and operation.return_ns is None:
+        # In a file, a null return means an unknown outcome, whatever the error.
+        operation = attrs.evolve(operation, return_ns=operation.call_ns, call_sequence=None)
     line: dict[str, Json] = {
         "client": operation.client,
         **_action_json(action),

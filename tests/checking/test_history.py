@@ -263,3 +263,22 @@ def test_an_action_without_a_form_is_not_written() -> None:
 def test_an_operation_shows_its_times_in_seconds_unless_they_only_count_events() -> None:
     assert str(op(Put("x", "1"), 13_043_800_469, None)).endswith("(13.043800 s to ?)")
     assert str(op(Put("x", "1"), 3, 17)).endswith("(3..17 ns)")
+
+
+@pytest.mark.parametrize("failure", [{"error": "timeout"}, {"result": {"error": "timeout"}}])
+def test_an_error_is_a_refusal_only_with_a_return_time(failure):
+    assert parse_one(**failure).error == "timeout"
+    assert parse_one(**failure, **{"return": None}).unknown
+
+
+def test_a_refusal_without_a_return_time_is_written_as_a_refusal():
+    refused = attrs.evolve(parse_one(), return_ns=None, error="full", call_sequence=1)
+
+    assert parse_one(**to_json(refused)).error == "full"
+
+
+@pytest.mark.parametrize("empty", [{"error": ""}, {"error": None}, {"results": None}])
+def test_empty_fields_of_a_transaction_are_like_missing_ones(empty):
+    spelled_out = parse_one(op="txn", value={"failure": None}, result={"succeeded": True, **empty})
+
+    assert spelled_out == parse_one(op="txn", value={}, result={"succeeded": True})
