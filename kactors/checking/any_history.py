@@ -10,6 +10,7 @@ import attrs
 import orjson
 
 from kactors.checking.actions import Action, Cas, Get, Put, Txn, TxnResult, keys_of
+from kactors.checking.edn import plain
 from kactors.checking.errors import MalformedHistory
 from kactors.checking.events import (
     Event,
@@ -18,7 +19,6 @@ from kactors.checking.events import (
     invocations,
     json_events,
     log_events,
-    plain,
 )
 from kactors.checking.history import in_utf8, parse_history
 from kactors.checking.model import action_of
@@ -76,15 +76,16 @@ def read_any_history(
 def _read(lines: Iterable[bytes], model: str) -> AnyHistory:
     remaining = in_utf8(lines)
     head: list[bytes] = []
+    first = b""
     for line in remaining:
         head.append(line)
-        if line.strip(b" \t\r\n\xef\xbb\xbf") and not line.startswith(b";"):
+        first = line.strip(b" \t\r\n\xef\xbb\xbf")
+        if first and not first.startswith(b";"):
             break
-    first = head[-1].strip(b" \t\r\n\xef\xbb\xbf") if head else b""
     whole: Iterable[bytes] = chain(head, remaining)
     if first.startswith(b"["):
         whole = _lines_of_list(b"".join(whole))
-        lines_with_more = (line.strip() for line in whole if not line.startswith(b";"))
+        lines_with_more = (line for line in map(bytes.strip, whole) if not line.startswith(b";"))
         first = next(filter(None, lines_with_more), b"")
     if b"\0" in first[:4]:
         raise MalformedHistory(1, "this is UTF-16 or UTF-32", "save the history as UTF-8")
@@ -92,8 +93,11 @@ def _read(lines: Iterable[bytes], model: str) -> AnyHistory:
     if format_name == "operations":
         return AnyHistory(format_name, operations=list(parse_history(whole)))
     if format_name == "porcupine":
-        calls = _with_separate_clients(list(_read_porcupine(_numbered_lines(whole))))
-        return history_of("Porcupine's operations", calls, model)
+        ignored: set[str] = set()
+        calls = _with_separate_clients(list(_read_porcupine(_numbered_lines(whole), ignored)))
+        history = history_of("Porcupine's operations", calls, model)
+        warning = f"these fields of Input and Output are ignored: {', '.join(sorted(ignored))}"
+        return _with_warning(history, warning) if ignored else history
     readers = {"json": json_events, "edn": edn_events, "log": log_events}
     name = {"json": "events in JSON", "edn": "events in EDN", "log": "a log of Jepsen's"}[
         format_name
@@ -103,13 +107,19 @@ def _read(lines: Iterable[bytes], model: str) -> AnyHistory:
         raise MalformedHistory(len(head), f"no events are in {name}", "give a history.edn instead")
     calls = list(invocations(events))
     history = history_of(name, calls, model)
+    if history.model == "lease" and all(event.time_ns is None for event in events):
+        history = _with_warning(history, "no lease expires: give each event a time in nanoseconds")
     if begun := [call.invoke.line for call in calls if call.end is None]:
         warning = (
             f"operations without an end count as unknown: {len(begun):,} of {len(calls):,}, the "
             f"first in line {begun[0]}; check whether the file is cut off or damaged"
         )
-        return attrs.evolve(history, warnings=(warning,))
+        return _with_warning(history, warning)
     return history
+
+
+def _with_warning(history: AnyHistory, warning: str) -> AnyHistory:
+    return attrs.evolve(history, warnings=(*history.warnings, warning))
 
 
 def _lines_of_list(data: bytes) -> list[bytes]:
@@ -148,45 +158,37 @@ def _format_of(first: bytes) -> str:
         value = None
     if isinstance(value, dict):
         return _format_of_object(value)
-    if ":type" in text or text[:2] in {"[{", "#j"} or text == "[":
+    if ":type" in text or re.match(r"\ufeff?(?:[\[(]\s*(?:[{#;]|$)|\{\s*:|#j)", text):
         return "edn"
     if ":invoke" in text or " :ok" in text or text.startswith((";", "INFO", "WARN", "20")):
         return "log"
     if not first or text.startswith("{"):
         return "operations"  # whose reader says best what is wrong
-    words = re.findall(r"\w+", text)
-    nearest = _most_similar_format(words)
+    nearest, shared = _most_similar_format(re.findall(r"\w+", text))
     known = f"{', '.join(_FIELDS)}, Jepsen's history.edn or its log"
     raise MalformedHistory(
         1, f"{text[:40]!r} begins no history that is known",
         f"the nearest one is {nearest}, as JSON with {', '.join(_FIELDS[nearest])}"
-        if nearest else f"write {known}",
+        if shared >= 2 else f"write {known}",
     )  # fmt: skip
 
 
-def _most_similar_format(names: Iterable[str]) -> str:
-    """Return the JSON format whose fields are most similar to ``names``; empty if none is."""
+def _most_similar_format(names: Iterable[str]) -> tuple[str, int]:
+    """Return the JSON format with the most fields that resemble ``names``, and their number."""
     present = list(names)
     shared = {
         candidate: sum(bool(get_close_matches(field, present, n=1, cutoff=0.8)) for field in fields)
         for candidate, fields in _FIELDS.items()
     }
-    nearest = max(shared, key=lambda candidate: shared[candidate])
-    return nearest if shared[nearest] >= 2 else ""
+    return max(shared.items(), key=lambda pair: pair[1])
 
 
 def _format_of_object(value: dict[str, Any]) -> str:
     names = dict(zip(_FIELDS, ("operations", "json", "porcupine"), strict=True))
-    shared = {
-        candidate: sum(
-            bool(get_close_matches(field, list(value), n=1, cutoff=0.8)) for field in fields
-        )
-        for candidate, fields in _FIELDS.items()
-    }
-    nearest = max(shared, key=lambda candidate: shared[candidate])
+    nearest, shared = _most_similar_format(value)
     if "type" in value and "f" in value:
         return "json"
-    if shared[nearest] >= 3 or not value:
+    if shared >= 3 or not value:
         return names[nearest]
     fields = ", ".join(_FIELDS[nearest])
     raise MalformedHistory(
@@ -195,8 +197,8 @@ def _format_of_object(value: dict[str, Any]) -> str:
     )  # fmt: skip
 
 
-def _read_porcupine(lines: Iterator[tuple[int, str]]) -> Iterator[Invocation]:
-    """Yield the operations in Porcupine's ``Operation`` format, as encoded by Go."""
+def _read_porcupine(lines: Iterator[tuple[int, str]], ignored: set[str]) -> Iterator[Invocation]:
+    """Yield the operations in Porcupine's format; add the unused fields to ``ignored``."""
     for number, line in lines:
         text = line.strip().removesuffix(",")
         if text in {"[", "]"}:
@@ -209,7 +211,7 @@ def _read_porcupine(lines: Iterator[tuple[int, str]]) -> Iterator[Invocation]:
             ) from problem
         for record in decoded if isinstance(decoded, list) else [decoded]:
             try:
-                yield _porcupine_invocation(number, record)
+                yield _porcupine_invocation(number, record, ignored)
             except (KeyError, TypeError, ValueError):
                 raise MalformedHistory(
                     number, "an operation is incomplete or damaged",
@@ -217,17 +219,28 @@ def _read_porcupine(lines: Iterator[tuple[int, str]]) -> Iterator[Invocation]:
                 ) from None  # fmt: skip
 
 
-def _porcupine_invocation(line: int, record: Any) -> Invocation:
+def _porcupine_invocation(line: int, record: Any, ignored: set[str]) -> Invocation:
     inputs = {str(key).lower(): value for key, value in dict(record["Input"]).items()}
     name = inputs.get("op")
+    if isinstance(name, bool):  # as in Porcupine's register
+        name = "get" if name else "put"
     name = _PORCUPINE[name] if isinstance(name, int) and 0 <= name < 3 else str(name).lower()
-    answer = record.get("Output")
-    if isinstance(answer, dict):
-        answer = next(iter(answer.values()), None)
+    output = record.get("Output")
+    fields = output if isinstance(output, dict) else {"value": output}
+    outputs = {key.lower(): value for key, value in fields.items()}
+    is_unknown = outputs.pop("unknown", False)
+    is_absent = "value" in outputs and outputs.pop("exists", True) is False
+    wanted = "ok" if name == "cas" else "value"
+    answer = outputs.pop(wanted if wanted in outputs else next(iter(outputs), ""), None)
+    if is_absent and wanted == "value":
+        answer = None
+    ignored.update(inputs.keys() - {"op", "key", "value"}, filter(outputs.get, outputs))
     call_ns, return_ns = int(record["Call"]), int(record["Return"])
     if return_ns < call_ns:
         raise MalformedHistory(line, "Return is before Call", "take both from one clock")
     invoke = Event(line, record["ClientId"], "invoke", name, inputs.get("value"), inputs.get("key"))
+    if is_unknown:
+        return Invocation(invoke, None, call_ns, None)
     return Invocation(invoke, attrs.evolve(invoke, type="ok", value=answer), call_ns, return_ns)
 
 
@@ -239,7 +252,7 @@ def _with_separate_clients(calls: list[Invocation]) -> list[Invocation]:
     """
     if any(call.invoke.process != 0 for call in calls):
         return calls
-    spans = sorted((call.call_ns, call.return_ns or 0) for call in calls)
+    spans = sorted((call.call_ns, call.return_ns or call.call_ns) for call in calls)
     if all(earlier[1] <= later[0] for earlier, later in pairwise(spans)):
         return calls
     return [
@@ -267,19 +280,18 @@ def history_of(name: str, invocations: list[Invocation], model: str = "") -> Any
         return AnyHistory(name, operations=[*map(_as_one_transaction, invocations)])
     if used & {"txn"}:
         return AnyHistory(name, transactions=invocations)
+    if model in {"", "register", *OBJECT_MODELS} and _are_keyed(invocations):
+        invocations = [*map(_with_separate_key, invocations)]
     if not model:
         model = _guess_model(used, invocations)
-    if model == "register":
-        keyed = _are_keyed(invocations)
-        actions = [_register_operation(invocation, keyed) for invocation in invocations]
-    else:
-        actions = [_call_operation(invocation) for invocation in invocations]
-    return AnyHistory(name, operations=actions, model=model)
+    convert = _register_operation if model == "register" else _call_operation
+    return AnyHistory(name, operations=[*map(convert, invocations)], model=model)
 
 
 def _with_initial_value(history: AnyHistory, initial: int | str) -> AnyHistory:
     """Return a history that begins with writes of an initial value, or has a warning why not."""
     operations, warnings = history.operations, history.warnings
+    names = dict.fromkeys(op.action.key for op in operations if isinstance(op.action, Call))
     actions: list[Put | Call]
     if history.model == "register" and not history.transactions:
         keys = (key for operation in operations for key in keys_of(action_of(operation)))
@@ -293,13 +305,12 @@ def _with_initial_value(history: AnyHistory, initial: int | str) -> AnyHistory:
             )
             warnings += (warning,)
     elif history.model == "append":
-        names = (op.action.key for op in operations if isinstance(op.action, Call))
-        actions = [Call("put", initial, name) for name in dict.fromkeys(names)]
+        actions = [Call("put", initial, name) for name in names]
     elif history.model == "counter" and isinstance(initial, int):
-        actions = [Call("add", initial)]
+        actions = [Call("add", initial, name) for name in ([None] if None in names else names)]
     else:
         warning = "--initial has no effect: it is for registers, texts, and a counter's integer"
-        return attrs.evolve(history, warnings=(*warnings, warning))
+        return _with_warning(history, warning)
     first = min((operation.call_ns for operation in operations), default=0)
     writes = [
         Operation(client="initial", action=action, call_ns=first - 2, return_ns=first - 1)
@@ -327,11 +338,11 @@ def _is_ignored_by_knossos(operation: Operation) -> bool:
 
 def _as_one_transaction(invocation: Invocation) -> Operation:
     """Convert reads and writes of several registers to a single operation."""
-    done = invocation.outcome == "ok" and invocation.end is not None
-    steps = invocation.end.value if done and invocation.end is not None else invocation.invoke.value
+    done = invocation.outcome == "ok"
+    answered = invocation.end.value if done and invocation.end is not None else None
     actions: list[Get | Put] = []
     answers: list[Any] = []
-    for step in steps or ():
+    for step in answered or invocation.invoke.value or ():
         is_step = isinstance(step, list | tuple) and len(step) == 3
         name, key, value = step if is_step else ("", None, None)
         reads = (name := str(name).removeprefix(":")) in {"r", "read", "get"}
@@ -353,15 +364,14 @@ def _as_one_transaction(invocation: Invocation) -> Operation:
 
 
 def _guess_model(used: set[str], invocations: list[Invocation]) -> str:
-    if used <= set(_STORE) and "append" not in used:
+    ends = [call.end for call in invocations if call.end and call.outcome == "ok"]
+    reads = [end.value for end in ends if _STORE.get(end.f) == "get"]
+    if used <= {"get", "put"} and "" in reads and all(isinstance(read, str) for read in reads):
+        return "append"  # as in Porcupine, a missing key is empty
+    if used <= set(_STORE):
         return "register"
     fitting = [name for name, model in OBJECT_MODELS.items() if used <= set(model.names)]
     if "set" in fitting and "counter" in fitting:  # both have add and read
-        reads = [
-            invocation.end.value
-            for invocation in invocations
-            if invocation.end and invocation.invoke.f == "read"
-        ]
         return "counter" if any(isinstance(read, int) for read in reads) else "set"
     if "lock" in fitting and "lease" in fitting:  # both are acquired and released
         lengths = [
@@ -380,21 +390,36 @@ def _guess_model(used: set[str], invocations: list[Invocation]) -> str:
     )  # fmt: skip
 
 
+def _is_pair(value: Any) -> bool:
+    return isinstance(value, list | tuple) and len(value) == 2
+
+
 def _are_keyed(invocations: list[Invocation]) -> bool:
     """Return whether values are pairs of key and value, as with Jepsen's independent keys."""
-    values = [invocation.invoke.value for invocation in invocations if invocation.invoke.f != "cas"]
-    return bool(values) and all(
-        isinstance(value, list | tuple) and len(value) == 2 for value in values
+
+    def shows_key(name: str, first: Any, second: Any) -> bool:
+        if name == "cas":
+            return isinstance(first, str | int) and _is_pair(second)
+        return second is None or _STORE.get(name) == "get"
+
+    invokes = [invocation.invoke for invocation in invocations]
+    return all(_is_pair(invoke.value) for invoke in invokes) and any(
+        shows_key(invoke.f, *invoke.value) for invoke in invokes
     )
 
 
-def _register_operation(invocation: Invocation, keyed: bool) -> Operation:
+def _with_separate_key(invocation: Invocation) -> Invocation:
+    (key, value), end = invocation.invoke.value, invocation.end
+    if end is not None and _is_pair(end.value):
+        end = attrs.evolve(end, value=end.value[1])
+    invoke = attrs.evolve(invocation.invoke, key=key, value=value)
+    return attrs.evolve(invocation, invoke=invoke, end=end)
+
+
+def _register_operation(invocation: Invocation) -> Operation:
     invoke, end = invocation.invoke, invocation.end
-    key, value = invoke.key, invoke.value
-    answer = None if end is None else end.value
-    if keyed:
-        key, value = value
-        answer = answer[1] if isinstance(answer, list | tuple) and len(answer) == 2 else answer
+    key = "register" if invoke.key is None else _as_model_value(invoke.key)
+    value, answer = invoke.value, None if end is None else end.value
     name = _STORE.get(invoke.f)
     if name is None:
         raise MalformedHistory(
@@ -402,27 +427,20 @@ def _register_operation(invocation: Invocation, keyed: bool) -> Operation:
         )
     action: Action
     if name == "get":
-        action = Get(_as_model_value(key) or "register")
+        action = Get(key)
         result: Any = _as_model_value(answer)
     elif name == "put":
-        action, result = Put(_as_model_value(key) or "register", _as_model_value(value)), None
+        action, result = Put(key, _as_model_value(value)), None
     else:
-        if not isinstance(value, list | tuple) or len(value) != 2:
+        if not _is_pair(value):
             raise MalformedHistory(
                 invoke.line, f"the value of a cas is {value!r}", "write [old new]"
             )
-        action = Cas(
-            _as_model_value(key) or "register", _as_model_value(value[0]), _as_model_value(value[1])
-        )
+        action = Cas(key, _as_model_value(value[0]), _as_model_value(value[1]))
         result = invocation.outcome == "ok" and answer is not False
     refused = invocation.outcome == "fail"
-    if (
-        refused
-        and name == "cas"
-        and end is not None
-        and end.error is None
-        and end.value is not None
-    ):
+    # Jepsen once wrote errors, such as :timed-out, in place of the value.
+    if name == "cas" and end is not None and end.error is None and not isinstance(answer, str):
         refused = False  # It has compared, and found something else.
     return _build_operation(invocation, action, result, refused)
 

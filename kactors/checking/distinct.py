@@ -67,7 +67,7 @@ class _Cluster:
 def decide(operations: Sequence[Operation]) -> Decision | None:
     """Check a history of one key; return None if values repeat or it has other actions."""
     values = [op.action.value for op in operations if isinstance(op.action, Put)]
-    if len(set(values)) < len(values):
+    if len({None, *values}) <= len(values):  # a put of None repeats the initial value
         return None
     if not all(isinstance(op.action, Put | Get) for op in operations):
         return None

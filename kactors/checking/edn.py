@@ -8,17 +8,26 @@ Example:
 """
 
 import re
+from math import inf, nan
 from typing import Any, Final
 
 from kactors.errors import KactorsError
 
 _SKIPPED: Final = re.compile(r"(?:[\s,]+|;[^\n]*)*")
-_ATOM: Final = re.compile(r"[^\s,;()\[\]{}\"]+")
+_ATOM: Final = re.compile(r"\\[^\w\s]|[^\s,;()\[\]{}\"]+")
 _STRING: Final = re.compile(r'"((?:[^"\\]|\\.)*)"', re.DOTALL)
 _INTEGER: Final = re.compile(r"[-+]?\d+N?")
-_CONSTANTS: Final = {"nil": None, "true": True, "false": False}
+_CONSTANTS: Final = {
+    "nil": None,
+    "true": True,
+    "false": False,
+    "##Inf": inf,
+    "##-Inf": -inf,
+    "##NaN": nan,
+}
 _CLOSING: Final = {"(": ")", "[": "]", "{": "}", "#{": "}"}
-_ESCAPES: Final = {"n": "\n", "t": "\t", "r": "\r", '"': '"', "\\": "\\"}
+_ESCAPE: Final = re.compile(r"((?:\\u[0-9a-fA-F]{4})+)|\\(.)")
+_ESCAPES: Final = {"n": "\n", "t": "\t", "r": "\r", "b": "\b", "f": "\f"}
 _DEPTH_MAX: Final = 100
 
 
@@ -48,17 +57,25 @@ def parse_some_edn(text: str, offset: int) -> tuple[Any, int]:
     return _parse_value(text, offset, 0)
 
 
-def _skip_whitespace(text: str, offset: int) -> int:
-    match = _SKIPPED.match(text, offset)
+def _skip_whitespace(text: str, offset: int, depth: int = 0) -> int:
+    """Return the position after whitespace, comments and discarded values."""
+    if depth > _DEPTH_MAX:
+        raise MalformedEdn(f"values are nested more than {_DEPTH_MAX} deep")
+    while (match := _SKIPPED.match(text, offset)) and text.startswith("#_", match.end()):
+        _, offset = _parse_value(text, match.end() + 2, depth + 1)
     return offset if match is None else match.end()
 
 
+def _unescaped(escape: re.Match[str]) -> str:
+    if escape[1]:
+        return bytes.fromhex(escape[1].replace("\\u", "")).decode("utf-16-be", "backslashreplace")
+    return _ESCAPES.get(escape[2], escape[2])
+
+
 def _parse_value(text: str, offset: int, depth: int) -> tuple[Any, int]:
-    offset = _skip_whitespace(text, offset)
+    offset = _skip_whitespace(text, offset, depth)
     if offset >= len(text):
         raise MalformedEdn("the text ends too early")
-    if depth > _DEPTH_MAX:
-        raise MalformedEdn(f"values are nested more than {_DEPTH_MAX} deep")
     opening = "#{" if text.startswith("#{", offset) else text[offset]
     if opening in _CLOSING:
         return _parse_collection(text, offset + len(opening), opening, depth)
@@ -66,16 +83,11 @@ def _parse_value(text: str, offset: int, depth: int) -> tuple[Any, int]:
         match = _STRING.match(text, offset)
         if match is None:
             raise MalformedEdn("a string has no end")
-        return re.sub(
-            r"\\(.)", lambda escape: _ESCAPES.get(escape[1], escape[1]), match[1]
-        ), match.end()
-    if text.startswith("#_", offset):
-        _, offset = _parse_value(text, offset + 2, depth + 1)
-        return _parse_value(text, offset, depth + 1)
+        return _ESCAPE.sub(_unescaped, match[1]), match.end()
     match = _ATOM.match(text, offset)
     if match is None:
         raise MalformedEdn(f"{opening!r} stands where a value is expected")
-    if opening == "#":  # a tag, such as that of a record
+    if opening == "#" and match[0] not in _CONSTANTS:  # a tag, such as that of a record
         return _parse_value(text, match.end(), depth + 1)
     return _parse_atom(match[0]), match.end()
 
@@ -83,7 +95,7 @@ def _parse_value(text: str, offset: int, depth: int) -> tuple[Any, int]:
 def _parse_collection(text: str, offset: int, opening: str, depth: int) -> tuple[Any, int]:
     items = []
     while True:
-        offset = _skip_whitespace(text, offset)
+        offset = _skip_whitespace(text, offset, depth)
         if text.startswith(_CLOSING[opening], offset):
             break
         item, offset = _parse_value(text, offset, depth + 1)
@@ -91,12 +103,21 @@ def _parse_collection(text: str, offset: int, opening: str, depth: int) -> tuple
     if opening == "{":
         if len(items) % 2:
             raise MalformedEdn("a map has a key without a value")
-        return dict(zip(map(_hashable, items[::2]), items[1::2], strict=True)), offset + 1
-    return (frozenset(map(_hashable, items)) if opening == "#{" else tuple(items)), offset + 1
+        return dict(zip(map(plain, items[::2]), items[1::2], strict=True)), offset + 1
+    return (frozenset(map(plain, items)) if opening == "#{" else tuple(items)), offset + 1
 
 
-def _hashable(value: Any) -> Any:
-    return tuple(value.items()) if isinstance(value, dict) else value
+def plain(value: Any) -> Any:
+    """Convert a JSON or EDN value to a hashable one: lists become tuples."""
+    if isinstance(value, list | tuple):
+        return tuple(plain(item) for item in value)
+    if isinstance(value, set | frozenset):
+        return frozenset(sorted(map(plain, value), key=repr))  # equal sets then have one repr
+    if isinstance(value, float) and value.is_integer():
+        return int(value)
+    if isinstance(value, dict):
+        return tuple(sorted(((str(key), plain(item)) for key, item in value.items()), key=repr))
+    return value
 
 
 def _parse_atom(text: str) -> Any:

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 import attrs
 
-from kactors.checking.edn import MalformedEdn, parse_some_edn
+from kactors.checking.edn import MalformedEdn, parse_some_edn, plain
 from kactors.checking.errors import MalformedHistory
 
 ENDS: Final = ("ok", "fail", "info")
@@ -60,17 +60,6 @@ class Invocation:
     def outcome(self) -> str:
         """The type of the last event: ``ok``, ``fail`` or ``info``."""
         return "info" if self.end is None else self.end.type
-
-
-def plain(value: Any) -> Any:
-    """Convert a JSON or EDN value to a hashable one: lists become tuples."""
-    if isinstance(value, list | tuple):
-        return tuple(plain(item) for item in value)
-    if isinstance(value, float) and value.is_integer():
-        return int(value)
-    if isinstance(value, dict):
-        return tuple(sorted(((str(key), plain(item)) for key, item in value.items()), key=repr))
-    return value
 
 
 def invocations(events: Iterable[Event]) -> Iterator[Invocation]:
@@ -249,7 +238,7 @@ def _parse_event(line: int, record: Any) -> Event:
     for name in ("process", "f"):
         if name not in fields:
             raise MalformedHistory(line, f"an event has no {name!r}", "say who does what")
-    time = fields.get("time")
+    time = plain(fields.get("time"))
     return Event(
         line=line,
         process=fields["process"],

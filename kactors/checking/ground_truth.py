@@ -168,7 +168,7 @@ class _Truth:
                 for index, operation in enumerate(operations)
                 if operation.return_ns is not None and operation.error is None
             ),
-            key=lambda index: operations[index].revision or 0,
+            key=lambda index: (operations[index].revision is not None, operations[index].revision),
         )
 
     def replay(self) -> list[Violation]:

@@ -187,7 +187,7 @@ class Register(Model[Value | None]):
                 return REFUSED if known and impossible else None
             case Cas():
                 swaps = state == action.expected
-                if known and operation.result is not swaps:
+                if known and operation.result != swaps:
                     return REFUSED
                 return action.new if swaps else state
             case Txn():

@@ -11,6 +11,7 @@ from typing import Any, ClassVar, Final
 
 import attrs
 
+from kactors.checking.edn import plain
 from kactors.checking.model import REFUSED, Impossible, Model, Part
 from kactors.checking.operation import Operation
 
@@ -63,12 +64,26 @@ class ObjectModel(Model[Any]):
 
     def effect(self, operation: Operation) -> Hashable | None:
         """Return the call with its result, because the client has no influence."""
-        return self.name_of(operation), operation.action, operation.unknown, operation.result
+        return self.name_of(operation), operation.action, operation.unknown, plain(operation.result)
+
+    def split(self, operations: Sequence[Operation]) -> list[Part]:
+        """Return a part for each key, if every call has one."""
+        members: defaultdict[Any, list[Operation]] = defaultdict(list)
+        for operation in operations:
+            members[getattr(operation.action, "key", None)].append(operation)
+        groups = [operations] if None in members else [*members.values()]
+        return [Part(self, tuple(group)) for group in groups]
 
 
 #: The state of a text that no read has seen, nor any that begins with it: how it came to be does
 #: not matter, which leaves few states to search.
 _UNSEEN: Final = "(a text that no read has seen)"
+
+
+def _text_of(value: object) -> str:
+    if value and isinstance(value, list | tuple):
+        raise TypeError(f"the append model holds texts, not {value!r}: use a model of your own")
+    return "" if value in (None, ()) else str(value)
 
 
 class AppendStore(ObjectModel):
@@ -100,14 +115,14 @@ class AppendStore(ObjectModel):
         match self.name_of(operation):
             case "get":
                 known = operation.return_ns is not None
-                return REFUSED if known and (operation.result or "") != state else state
+                return REFUSED if known and _text_of(operation.result) != state else state
             case "put":
-                return self._text_if_observed(str(action.argument))
+                return self._text_if_observed(_text_of(action.argument))
             case _:
                 return (
                     state
                     if state == _UNSEEN
-                    else self._text_if_observed(state + str(action.argument))
+                    else self._text_if_observed(state + _text_of(action.argument))
                 )
 
     def _text_if_observed(self, text: str) -> str:
@@ -126,7 +141,7 @@ class AppendStore(ObjectModel):
                 members[action.key].append(operation)
             elif not operation.unknown:
                 members[action.key].append(operation)
-                seen[action.key].add(str(operation.result or ""))
+                seen[action.key].add(_text_of(operation.result))
         return [
             Part(AppendStore(sorted(seen[key])), tuple(key_operations))
             for key, key_operations in members.items()
@@ -157,10 +172,8 @@ class SetModel(ObjectModel):
             case "contains":
                 return REFUSED if known and answer != (action.argument in state) else state
             case _:
-                elements = (
-                    frozenset(answer) if isinstance(answer, tuple | frozenset) else frozenset()
-                )
-                return REFUSED if known and elements != state else state
+                elements = answer if isinstance(answer, list | tuple | set | frozenset) else ()
+                return REFUSED if known and frozenset(elements) != state else state
 
 
 class QueueModel(ObjectModel):
@@ -199,13 +212,20 @@ class LockModel(ObjectModel):
 
     def step(self, state: str | None, operation: Operation) -> str | Impossible | None:
         """Return the holder of the lock after an operation."""
+        if operation.result is False:
+            return state
         if self.name_of(operation) == "acquire":
             return REFUSED if state is not None else operation.client
         return REFUSED if state != operation.client else None
 
     def effect(self, operation: Operation) -> Hashable | None:
         """Return the client with its call, because locks belong to clients."""
-        return operation.client, self.name_of(operation), operation.unknown
+        return (
+            operation.client,
+            self.name_of(operation),
+            operation.unknown,
+            operation.result is False,
+        )
 
 
 @attrs.frozen
@@ -213,13 +233,18 @@ class _Lease:
     """The holder of a lease, and the range of its end time.
 
     Attributes:
+        holder: the client; None after the end of the lease.
+        since_ns: the earliest time at which this state can have begun.
         surely_until_ns: the earliest possible end.
         at_most_until_ns: the latest possible end.
+        length_ns: the duration that was granted.
     """
 
-    holder: str
-    surely_until_ns: float
-    at_most_until_ns: float
+    holder: str | None = None
+    since_ns: float = -inf
+    surely_until_ns: float = -inf
+    at_most_until_ns: float = -inf
+    length_ns: float = 0
 
 
 class LeaseModel(ObjectModel):
@@ -243,26 +268,32 @@ class LeaseModel(ObjectModel):
     def step(self, state: _Lease | None, operation: Operation) -> _Lease | Impossible | None:
         """Return the state of the lease after an operation."""
         name, client = self.name_of(operation), operation.client
+        if operation.result is False or (name == "read" and operation.return_ns is None):
+            return state
+        lease = state or _Lease()
         end_ns = inf if operation.return_ns is None else operation.return_ns
-        may_be_over = state is None or end_ns >= state.surely_until_ns
-        may_last = state is not None and operation.call_ns <= state.at_most_until_ns
-        if name == "read":
-            if operation.return_ns is None:
-                return state
-            if operation.result is None:
-                return state if may_be_over else REFUSED
-            held = state is not None and str(operation.result) == state.holder and may_last
-            return state if held else REFUSED
-        is_holder = state is not None and state.holder == client
-        if name == "release":
-            return None if is_holder else state
-        if name == "renew" and not (is_holder and may_last):
+        at_ns = max(operation.call_ns, lease.since_ns)  # the earliest time of the effect
+        is_holder = lease.holder == client
+        finds_nobody = name == "read" and operation.result is None
+        if finds_nobody or (name == "acquire" and not is_holder):
+            at_ns = max(at_ns, lease.surely_until_ns)
+        if at_ns > end_ns or at_ns == inf:
             return REFUSED
-        if name == "acquire" and not (is_holder or may_be_over):
+        if finds_nobody or (name == "release" and is_holder):
+            return _Lease(since_ns=at_ns)
+        if name == "release":
+            return state
+        may_last = at_ns <= lease.at_most_until_ns
+        if name == "read":
+            # The lease had begun when it was seen, even if its own answer came later or never.
+            until_ns = min(lease.at_most_until_ns, end_ns + lease.length_ns)
+            is_right = str(operation.result) == lease.holder and may_last
+            return attrs.evolve(lease, at_most_until_ns=until_ns) if is_right else REFUSED
+        if name == "renew" and not (is_holder and may_last):
             return REFUSED
         action: Any = operation.action
         length_ns = inf if action.argument is None else float(action.argument) * 1e9
-        return _Lease(client, operation.call_ns + length_ns, end_ns + length_ns)
+        return _Lease(client, at_ns, at_ns + length_ns, end_ns + length_ns, length_ns)
 
     def readonly(self, operation: Operation) -> bool:
         """Return False, because even the result of a read depends on its time."""
@@ -296,6 +327,8 @@ class CounterModel(ObjectModel):
             known = operation.return_ns is not None
             return REFUSED if known and operation.result != state else state
         amount = 1 if action.argument is None else int(action.argument)
+        if isinstance(action.argument, float) and amount != action.argument:
+            raise TypeError(f"a counter holds integers: use a model of your own for {action}")
         return state + (amount if name == "add" else -amount)
 
 

@@ -14,8 +14,9 @@ from typing import Any, Final, TypeAlias
 
 import attrs
 
+from kactors.checking.edn import plain
 from kactors.checking.errors import MalformedHistory
-from kactors.checking.events import Invocation, plain
+from kactors.checking.events import Invocation
 from kactors.checking.operation import Operation
 from kactors.checking.timeline import timeline
 
@@ -105,14 +106,20 @@ class Graph:
             self.edges[source.number][other.number] = Dependency(kind, why)
 
 
+def _name_of(name: object) -> str:
+    return _NAMES.get(str(name).removeprefix(":"), "")
+
+
 def transactions_of(invocations: Sequence[Invocation]) -> list[Transaction]:
     """Convert a history to transactions.
 
     Raises:
-        MalformedHistory: an operation is not a list of reads, appends and writes.
+        MalformedHistory: an operation is not a list of reads, appends and writes, or it repeats
+            the value of another.
     """
     transactions = []
     kinds_of_writes: set[str] = set()
+    written: dict[tuple[Any, Any], int] = {}
     for number, transaction in enumerate(invocations, 1):
         value = transaction.invoke.value
         if (
@@ -123,13 +130,13 @@ def transactions_of(invocations: Sequence[Invocation]) -> list[Transaction]:
             value = transaction.end.value
         steps = plain(value)
         if not isinstance(steps, tuple) or not all(
-            isinstance(step, tuple) and len(step) == 3 and step[0] in _NAMES for step in steps
+            isinstance(step, tuple) and len(step) == 3 and _name_of(step[0]) for step in steps
         ):
             raise MalformedHistory(
                 transaction.invoke.line, f"a transaction is {value!r}",
                 "write a list of [r KEY VALUE], [append KEY VALUE] or [w KEY VALUE]",
             )  # fmt: skip
-        named = tuple((_NAMES[name], key, held) for name, key, held in steps)
+        named = tuple((_name_of(name), key, held) for name, key, held in steps)
         kinds_of_writes.update(name for name, _, _ in named if name != "r")
         if len(kinds_of_writes) > 1:
             raise MalformedHistory(
@@ -141,6 +148,14 @@ def transactions_of(invocations: Sequence[Invocation]) -> list[Transaction]:
                 transaction.invoke.line, f"a transaction is {value!r}",
                 "write only numbers or texts to registers",
             )  # fmt: skip
+        # A value that only the answer repeats is the fault of the store, and so an anomaly.
+        asked = () if transaction.outcome == "fail" else _items_of(plain(transaction.invoke.value))
+        for name, key, held in filter(asked.__contains__, steps):
+            if _name_of(name) != "r" and written.setdefault((key, held), number) != number:
+                raise MalformedHistory(
+                    transaction.invoke.line, f"{held} is written to {key} again",
+                    "write distinct values to each key, or check registers with --model register",
+                )  # fmt: skip
         transactions.append(
             Transaction(
                 number,
@@ -163,7 +178,9 @@ def dependencies(transactions: Sequence[Transaction]) -> Graph:
             if name == "r":
                 continue
             other = writers.setdefault((key, value), transaction)
-            if other is not transaction:
+            if other.outcome == "fail":
+                writers[key, value] = transaction
+            elif other is not transaction and transaction.outcome != "fail":
                 text = (
                     f"{value} was written to {key} by T{other.number} and by T{transaction.number}"
                 )
@@ -270,15 +287,14 @@ def _committed(transactions: Sequence[Transaction], writers: Writers) -> set[int
 def _add_list_dependencies(transactions: Sequence[Transaction], graph: Graph) -> None:
     writers, longest = graph.writers, _longest_lists(transactions, graph)
     unseen: defaultdict[Any, list[tuple[Any, Transaction]]] = defaultdict(list)
-    committed = _committed(transactions, writers)
+    committed, readers = _committed(transactions, writers), _readers_of(transactions)
     for (key, item), writer in writers.items():
         if writer.number in committed and item not in longest[key]:
             unseen[key].append((item, writer))
     for key, items in longest.items():
-        repeated = [item for item, count in Counter(items).items() if count > 1]
-        if repeated:
-            text = f"{repeated[0]} is in {key} more than once: {_value_text(items)}"
-            graph.anomalies.append(Anomaly("duplicate elements", text, "read-uncommitted"))
+        graph.anomalies += _misplaced_elements(key, items, writers)
+        # No cycle shows these lost updates, because no read shows the order of their appends.
+        _find_lost_update(key, items, readers.get((key, items or None), []), graph)
         known = [writers[key, item] for item in items if (key, item) in writers]
         order = list(pairwise(known))
         if known:
@@ -300,6 +316,20 @@ def _add_list_dependencies(transactions: Sequence[Transaction], graph: Graph) ->
                 graph.add(transaction, later, "rw", why)
 
 
+def _misplaced_elements(key: Any, items: tuple[Any, ...], writers: Writers) -> Iterator[Anomaly]:
+    """Yield the anomalies of a list that repeats an element, or swaps two of one transaction."""
+    if repeated := [item for item, count in Counter(items).items() if count > 1]:
+        text = f"{repeated[0]} is in {key} more than once: {_value_text(items)}"
+        yield Anomaly("duplicate elements", text, "read-uncommitted")
+        return
+    for first, second in pairwise(items):
+        if writer := writers.get((key, second)):
+            later = writer.steps[writer.steps.index(("append", key, second)) :]
+            if ("append", key, first) in later:
+                text = f"{key} has {first} before {second}, unlike {writer}"
+                yield Anomaly("incompatible order", text, "read-committed")
+
+
 def _longest_lists(
     transactions: Sequence[Transaction], graph: Graph
 ) -> defaultdict[Any, tuple[Any, ...]]:
@@ -319,36 +349,36 @@ def _longest_lists(
 def _add_register_dependencies(transactions: Sequence[Transaction], graph: Graph) -> None:
     writers, readers = graph.writers, _readers_of(transactions)
     committed = _committed(transactions, writers)
+    writers_of_key: defaultdict[Any, list[Transaction]] = defaultdict(list)
+    for (key, _), transaction in writers.items():
+        if transaction.number in committed:
+            writers_of_key[key].append(transaction)
     for (key, value), users in readers.items():
         if writer := writers.get((key, value)):
             for user in users:
                 graph.add(writer, user, "wr", f"wrote {value} to {key}, which T{user.number} read")
-        updates = [
-            user for user in users if any(at == key and name == "w" for name, at, _ in user.steps)
-        ]
-        if len(updates) > 1:
-            text = (
-                f"T{updates[0].number} and T{updates[1].number} both read {_value_text(value)} "
-                f"of {key} "
-                "and overwrote it"
-            )
-            graph.anomalies.append(Anomaly("lost update", text, "snapshot-isolation"))
-        later = updates
-        if value is None:  # every write comes after the initial state
-            later = [
-                writer
-                for (at, _), writer in writers.items()
-                if at == key and writer.number in committed
-            ]
-        for other in later:
+        _find_lost_update(key, value, users, graph)
+        # Every write comes after the initial state.
+        for other in writers_of_key[key] if value is None else _writers_among(users, key):
             _add_replacement(key, value, users, other, graph)
+
+
+def _writers_among(users: Iterable[Transaction], key: Any) -> list[Transaction]:
+    return [user for user in users if any(at == key and name != "r" for name, at, _ in user.steps)]
+
+
+def _find_lost_update(key: Any, value: Any, readers: Iterable[Transaction], graph: Graph) -> None:
+    if len(updates := _writers_among(readers, key)) > 1:
+        both = f"T{updates[0].number} and T{updates[1].number}"
+        text = f"{both} both read {_value_text(value)} of {key} and overwrote it"
+        graph.anomalies.append(Anomaly("lost update", text, "snapshot-isolation"))
 
 
 def _readers_of(transactions: Sequence[Transaction]) -> dict[tuple[Any, Any], list[Transaction]]:
     """Return the transactions that have read each pair of a key and another's value."""
     readers: dict[tuple[Any, Any], list[Transaction]] = {}
     for transaction, key, value in _external_reads(transactions):
-        users = readers.setdefault((key, value), [])
+        users = readers.setdefault((key, None if value == () else value), [])
         if not users or users[-1] is not transaction:
             users.append(transaction)
     return readers

@@ -237,6 +237,8 @@ class _Truth:
             if skipped is not None:
                 text = f"began with {delivered[0][1]}, but before it there was {skipped}"
                 yield _broken_guarantee(Guarantee.RESUMABLE, watch, number, text)
+        if watch.responses[-1].more:
+            last -= 1  # the rest of this revision was still to come
         for event in self._wanted(watch, first, last):
             if (event.revision, event.key) not in names:
                 number = next(n for n, later in delivered if later.revision >= event.revision)

@@ -4,6 +4,7 @@ import json
 from collections.abc import Sequence
 from typing import Any
 
+import attrs
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -279,3 +280,168 @@ def test_the_end_of_a_cas_says_whether_it_has_compared(end, expected: str) -> No
     ended = json.dumps({"process": 0, "f": "cas", "value": [1, 2]} | end)
 
     assert verdict(read(f"{begun}\n{ended}")) == expected
+
+
+def with_fields(events: Events, **columns: Sequence[Any]) -> str:
+    """Write events as lines of JSON, with further fields."""
+    return "\n".join(
+        json.dumps(json.loads(line) | dict(zip(columns, row, strict=True)))
+        for line, *row in zip(as_json(events).split("\n"), *columns.values(), strict=True)
+    )
+
+
+@pytest.mark.parametrize(
+    "calls",
+    [
+        [(0, "write", 1, 1), (1, "read", None, None)],
+        [(0, "cas", [None, 1], True), (1, "cas", [None, 2], True)],
+        [(0, "append", "a", "a"), (1, "read", None, "")],
+        [(0, "add", 1, 1), (1, "read", None, [])],
+        [(0, "add", 1, 1), (1, "read", None, 0)],
+        [(0, "enqueue", 1, 1), (1, "dequeue", None, None)],
+        [(0, "acquire", None, None), (1, "acquire", None, None)],
+        [(0, "acquire", 10, 10), (1, "read", None, None)],
+    ],
+)
+@pytest.mark.parametrize(("other", "expected"), [(0, "not linearizable"), ("", "linearizable")])
+def test_each_key_is_an_object_of_its_own(calls, other, expected):
+    events, keys = ordered(*calls), [0, 0, other, other]
+    pairs = [(*event[:3], [key, event[3]]) for event, key in zip(events, keys, strict=True)]
+
+    assert verdict(read(with_fields(events, key=keys))) == expected
+    assert verdict(read(as_edn(pairs))) == expected
+
+
+def test_each_counter_has_the_initial_value():
+    text = with_fields(ordered((0, "add", 1, 1), (0, "read", None, 5)), key="aabb")
+
+    assert verdict(read_any_history(text.encode().splitlines(), initial=5)) == "linearizable"
+
+
+@pytest.mark.parametrize(
+    "calls",
+    [
+        [(0, "read", None, None), (0, "write", 1, 1), (0, "write", None, None)],
+        [(0, "get", None, ""), (0, "put", "a", "a"), (0, "get", None, "a")],
+        [(0, "append", 0, 0), (0, "get", None, 0)],
+        [(0, "lock", None, True), (1, "lock", None, False)],
+        [(0, "acquire", 10, True), (1, "acquire", 10, False)],
+    ],
+)
+def test_empty_values_and_denied_locks_are_no_violations(calls):
+    assert verdict(read(as_json(ordered(*calls)))) == "linearizable"
+
+
+@pytest.mark.parametrize(("name", "value", "answer"), [("append", 1, [1]), ("inc", 0.5, 0.5)])
+def test_values_that_a_model_cannot_hold_get_no_verdict(name, value, answer):
+    with pytest.raises(TypeError, match="a model of your own"):
+        verdict(read(as_json(ordered((0, name, value, value), (0, "read", None, answer)))))
+
+
+@pytest.mark.parametrize("kind", [list, set, tuple, frozenset])
+def test_a_set_may_be_read_as_any_collection(kind):
+    add, look = read(as_json(ordered((0, "add", 1, 1), (0, "read", None, [1])))).operations
+
+    assert check([add, attrs.evolve(look, result=kind([1]))], OBJECT_MODELS["set"]())
+
+
+GRANTED = ordered((0, "acquire", 10, 10))
+UNANSWERED = [(1, "invoke", "acquire", 10), (1, "info", "acquire", 10)]
+
+
+@pytest.mark.parametrize(
+    ("events", "seconds", "expected"),
+    [
+        ([*UNANSWERED, *ordered((2, "read", None, 1))], (2, 3, 4, 5), "not linearizable"),
+        ([*UNANSWERED, *ordered((2, "read", None, 1))], (2, 3, 11, 12), "linearizable"),
+        ([*UNANSWERED, *ordered(*[(2, "read", None, 1)] * 2)], (2, 3, 11, 12, 23, 24),
+         "not linearizable"),
+        (ordered((1, "acquire", 10, 10), (2, "acquire", 1, 1)), (2, 11, 13, 14),
+         "not linearizable"),
+        (ordered((1, "acquire", 10, 10), (2, "acquire", 1, 1)), (2, 11, 13, 21), "linearizable"),
+        (ordered((1, "read", None, None), (0, "renew", 10, 10)), (10.1, 10.2, 10.3, 10.4),
+         "not linearizable"),
+    ],
+)  # fmt: skip
+@pytest.mark.parametrize("number", [int, float])
+def test_a_lease_begins_after_the_end_of_the_previous_one(events, seconds, expected, number):
+    times = [number(second * 1e9) for second in (0, 1, *seconds)]
+
+    assert verdict(read(with_fields([*GRANTED, *events], time=times))) == expected
+
+
+def test_leases_without_times_have_a_warning():
+    assert "no lease expires" in read(as_log(GRANTED)).warnings[0]
+
+
+def porcupine(*calls: tuple[Any, Any]) -> AnyHistory:
+    """Read inputs and outputs that follow each other, as Go writes them."""
+    records = [
+        {"ClientId": 0, "Input": asked, "Output": answer, "Call": at, "Return": at + 1}
+        for at, (asked, answer) in enumerate(calls)
+    ]
+    return read(json.dumps(records))
+
+
+@pytest.mark.parametrize(("put", "get"), [(1, 0), ("Put", "Get"), (False, True)])
+@pytest.mark.parametrize(
+    ("output", "expected"),
+    [
+        ({"Text": 7}, "linearizable"),
+        ({"Ok": False, "Exists": True, "Value": 7}, "linearizable"),
+        ({"Value": 7, "Exists": False}, "not linearizable"),
+        ({"Value": 0, "Unknown": True}, "linearizable"),
+        ({"Value": 0, "Unknown": False}, "not linearizable"),
+    ],
+)
+def test_the_fields_of_porcupine_are_read_by_name(put, get, output, expected):
+    assert verdict(porcupine(({"Op": put, "Value": 7}, None), ({"Op": get}, output))) == expected
+
+
+def test_ignored_fields_of_porcupine_have_a_warning():
+    history = porcupine(({"Op": 1, "Arg1": 7}, {"Err": "timeout", "Value": ""}))
+
+    assert "ignored: arg1, err" in history.warnings[0]
+
+
+@pytest.mark.parametrize("write", [as_edn, as_log])
+@pytest.mark.parametrize(
+    ("value", "expected"), [(":timed-out", "linearizable"), ("nil", "not linearizable")]
+)
+def test_a_keyword_in_place_of_the_value_of_a_failed_cas_is_its_error(write, value, expected):
+    events = [*ordered((0, "write", 1, 1)), (0, "invoke", "cas", [1, 2]), (0, "fail", "cas", 99)]
+
+    assert verdict(read(write(events).replace("99", value))) == expected
+
+
+def test_a_transaction_whose_end_has_no_value_keeps_its_writes():
+    events = ordered((0, "txn", [["w", 1, 2]], None), (0, "txn", [["r", 1, None]], [["r", 1, 2]]))
+    lines = as_json(events).encode().splitlines()
+
+    assert verdict(read_any_history(lines, "register")) == "linearizable"
+
+
+@pytest.mark.parametrize("frame", ["%s", "(%s)", "[ %s]", "  ; a comment\n%s", "\ufeff; a\n%s"])
+def test_edn_may_have_one_field_on_each_line(frame):
+    text = as_edn(STALE).replace("{", "{:time 0,\n ")
+
+    assert verdict(read(frame % text)) == "not linearizable"
+
+
+@pytest.mark.parametrize(
+    ("name", "written", "answer"),
+    [
+        ("write", "#{0 8}", "#{8 0}"),
+        ("write", "[1 #_2]", "[#_ #_ 3 4 1]"),
+        ("write", r'"\u00e9\b"', '"é\b"'),
+        ("write", r"[\( \"]", r'["(" "\""]'),
+        ("write", r'"\ud83d\ude00"', '"\U0001f600"'),
+        ("write", "##Inf", "1e999"),
+        ("add", "{:a 1 :b 2}", "#{{:b 2 :a 1}}"),
+        ("add", "[{:a {:b 2}}]", "#{[{:a {:b 2}}]}"),
+    ],
+)
+def test_equal_values_of_edn_are_equal_in_any_spelling(name, written, answer):
+    text = as_edn(ordered((0, name, 77, 77), (0, "read", None, 88)))
+
+    assert verdict(read(text.replace("77", written).replace("88", answer))) == "linearizable"

@@ -341,3 +341,16 @@ def test_ten_thousand_operations_pass_in_linear_time() -> None:
         )
 
     assert check_ground_truth(log, answered) == []
+
+
+def test_revision_zero_is_not_a_missing_revision():
+    read = op(Get("x"), 1, 2)
+
+    assert breaches([], [attrs.evolve(read, revision=0), read]) == [Breach.NO_REVISION]
+
+
+def test_both_checkers_take_one_for_true_as_the_result_of_a_cas():
+    swap = attrs.evolve(op(Cas("x", None, 1), 1, 2, 1), revision=2)
+
+    assert breaches([Applied(revision=2, action=swap.action)], [swap]) == []
+    assert check([swap])

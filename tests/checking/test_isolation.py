@@ -176,3 +176,29 @@ def test_a_cycle_is_told_and_drawn() -> None:
     ]
     assert page.count("<line") == page.count("<circle") == 2
     assert "history &lt;1&gt;" in page
+
+
+def test_an_update_of_a_list_is_lost_even_if_nobody_reads_it():
+    found = judged([[R, "x", []], [A, "x", 1]], [[R, "x", None], [A, "x", 2]])
+
+    assert [anomaly.name for anomaly in found.anomalies] == ["lost update"]
+
+
+def test_the_appends_of_one_transaction_keep_their_order():
+    found = judged([[A, "x", 1], [A, "x", 2]], [[A, "x", 3]], [[R, "x", [2, 1, 3]]])
+
+    assert found.strongest == "read-uncommitted"
+
+
+@pytest.mark.parametrize("failed", [0, 1])
+def test_the_values_of_an_aborted_transaction_may_be_written_again(failed):
+    assert not judged([[W, "x", 1]], [[W, "x", 1]], [[R, "x", 1]], failed=failed).anomalies
+
+
+def test_a_repeated_value_is_a_mistake_of_the_workload_and_no_anomaly():
+    with pytest.raises(MalformedHistory, match="line 2: 1 is written to x again"):
+        judged([[W, "x", 1]], [[W, "x", 1]])
+
+
+def test_the_names_of_steps_may_keep_their_colons():
+    assert judged([[":w", "x", 1]], [[":r", "x", 1]]).strongest == "strict-serializable"

@@ -298,3 +298,7 @@ def test_a_violation_reads_well() -> None:
         "watch of w on b'a' .. b'c' from revision 2, response 1: "
         "put b'b' = b'2' at revision 3 is missing before it"
     )
+
+
+def test_a_watch_may_end_between_the_fragments_of_a_revision():
+    assert guarantees(watch(told(A2), told(A3, more=True))) == []
