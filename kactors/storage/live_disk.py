@@ -6,10 +6,11 @@ import math
 import os
 import time  # noqa: TID251 - live only: measures the real disk
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 from typing import Final, Self, TypeVar
 
-from kactors import platforms
+from kactors import classes, platforms
 from kactors.runtime.errors import ClosedResourceError
 from kactors.runtime.live.backend import current_backend
 from kactors.storage.errors import DiskInUseError, DiskPathError, check_directory, check_path
@@ -48,7 +49,10 @@ class LiveDisk:
     """
 
     def __init__(self, root: str | os.PathLike[str], *, inline_sync: bool | None = None) -> None:
+        missing = [path for path in (Path(root), *Path(root).parents) if not path.exists()]
         Path(root).mkdir(parents=True, exist_ok=True)
+        for path in missing:
+            _sync_directory(path.parent)
         self._root = Path(root).resolve(strict=True)
         self._lock = _lock(self._root)
         seconds = LOOP_SECONDS if inline_sync is None else math.inf if inline_sync else 0.0
@@ -120,15 +124,7 @@ class LiveDisk:
     async def sync_directory(self, name: str = "") -> None:
         """Wait until creations, renames and deletions in a directory survive a crash."""
         path = self._path(check_directory(name))
-
-        def sync_entries() -> None:
-            descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
-            try:
-                platforms.sync_file(descriptor)
-            finally:
-                os.close(descriptor)
-
-        await _in_thread(sync_entries)
+        await _in_thread(lambda: _sync_directory(path))
 
     def _path(self, name: str) -> Path:
         """Return the real path of ``name``, unless symbolic links lead out of the root.
@@ -147,10 +143,18 @@ class LiveDisk:
         return path
 
 
+@classes.define
+class _Inode:
+    """The size of a file, writes under way included, which all its open handles share."""
+
+    identity: tuple[int, int]
+    size: int
+
+
 class LiveFile:
     """An open file of a `LiveDisk`. See `kactors.runtime.File`."""
 
-    __slots__ = ("_at_work", "_closed", "_descriptor", "_disk", "_size", "_unsynced_bytes", "name")
+    __slots__ = ("_at_work", "_closed", "_descriptor", "_disk", "_inode", "_unsynced_bytes", "name")
 
     def __init__(self, disk: LiveDisk, name: str, descriptor: int) -> None:
         self.name = name
@@ -158,32 +162,38 @@ class LiveFile:
         self._descriptor = descriptor
         self._at_work = 0  # threads that use the descriptor: it must not be closed under them
         self._closed = False
-        self._size = os.fstat(descriptor).st_size
+        status = os.fstat(descriptor)
+        new = _Inode((status.st_dev, status.st_ino), status.st_size)
+        shared = (file._inode for file in disk._open if file._inode.identity == new.identity)
+        self._inode: _Inode = next(shared, new)
         self._unsynced_bytes = 0
 
     @property
     def size(self) -> int:
         """The file's length in bytes, including unsynced writes."""
-        return self._size
+        return self._inode.size
 
     async def append(self, data: bytes) -> int:
         """Write at the end; return the offset at which ``data`` begins."""
-        offset = self._size
+        offset = self._inode.size
         await self.write(offset, data)
         return offset
 
     async def write(self, offset: int, data: bytes) -> None:
         """Write at ``offset``, within the file or at its end."""
         self._check_offset(offset)
-        self._size = max(self._size, offset + len(data))
+        self._inode.size = max(self._inode.size, offset + len(data))
         self._unsynced_bytes += len(data)
         try:
             if len(data) <= INLINE_BYTES:
                 _write_all(self._descriptor, data, offset)
             else:
-                await self._in_thread(lambda: _write_all(self._descriptor, data, offset))
+                # A cancellation would leave a hole, as later appends begin behind these bytes.
+                with current_backend().cancel_scope(shield=True):
+                    await self._in_thread(lambda: _write_all(self._descriptor, data, offset))
+                await current_backend().checkpoint_if_cancelled()
         except OSError:
-            self._size = os.fstat(self._descriptor).st_size
+            self._inode.size = os.fstat(self._descriptor).st_size
             raise
 
     async def read(self, offset: int, size: int) -> bytes:
@@ -214,19 +224,19 @@ class LiveFile:
     def write_through(self, offset: int, data: bytes) -> None:
         """Write and sync on the event loop; where the system can, in one call."""
         self._check_offset(offset)
-        self._size = max(self._size, offset + len(data))
+        self._inode.size = max(self._inode.size, offset + len(data))
         began = time.perf_counter()
         try:
             _write_through(self._descriptor, data, offset)
         except OSError:
-            self._size = os.fstat(self._descriptor).st_size
+            self._inode.size = os.fstat(self._descriptor).st_size
             raise
         self._disk._sync_place.note(time.perf_counter() - began)
 
     async def truncate(self, size: int) -> None:
         """Cut the file to ``size`` bytes, or extend it with zeros."""
         await self._in_thread(lambda: os.ftruncate(self._descriptor, size))
-        self._size = size
+        self._inode.size = size
 
     async def close(self) -> None:
         """Close without syncing; closing twice does nothing."""
@@ -251,8 +261,8 @@ class LiveFile:
 
     def _check_offset(self, offset: int) -> None:
         self._check_open()
-        if not 0 <= offset <= self._size:
-            raise ValueError(f"{self.name!r} has {self._size} bytes: nothing begins at {offset}")
+        if not 0 <= offset <= self._inode.size:
+            raise ValueError(f"{self.name!r} has {self.size} bytes: nothing begins at {offset}")
 
     async def _in_thread(self, function: Callable[[], T]) -> T:
         """Call a blocking function in a thread; the file is not closed meanwhile."""
@@ -281,9 +291,18 @@ def _lock(root: Path) -> int:
         raise DiskInUseError(
             f"{str(root)!r} is open in process {holder}: stop that one, or use another directory"
         ) from None
-    os.ftruncate(descriptor, 0)
-    os.pwrite(descriptor, str(os.getpid()).encode(), 0)
+    with suppress(OSError):  # a full disk must open, too; only the message above needs the holder
+        os.ftruncate(descriptor, 0)
+        os.pwrite(descriptor, str(os.getpid()).encode(), 0)
     return descriptor
+
+
+def _sync_directory(path: Path) -> None:
+    descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+    try:
+        platforms.sync_file(descriptor)
+    finally:
+        os.close(descriptor)
 
 
 def _sync(descriptor: int) -> float:
@@ -315,6 +334,7 @@ def _write_through(descriptor: int, data: bytes, offset: int) -> None:
 
 def _read_all(descriptor: int, offset: int, size: int) -> bytes:
     """Read up to the end of the file, repeating partial reads."""
+    size = min(size, os.fstat(descriptor).st_size)  # `pread` allocates all that it is asked for
     pieces = [os.pread(descriptor, size, offset)]
     left = size - len(pieces[0])
     while left and pieces[-1]:

@@ -118,7 +118,8 @@ class Mirror:
         """Record a creation, a deletion, or the renaming of a file."""
         names = self._disk._names
         for earlier in filter(None, map(self.file, (removed, added))):
-            self._named.pop(earlier, None)
+            if earlier in self._named and self._named[earlier][0] in {removed, added}:
+                del self._named[earlier]
         if _TOP not in names.seen:
             names.change(added=_TOP)
         names.change(

@@ -38,6 +38,10 @@ class NameChange:
         """Return the directories in which names change."""
         return set(map(parent_of, self.names()))
 
+    def destination(self) -> tuple[str, ...]:
+        """Return the directories without which a move between directories would lose its file."""
+        return ancestors_of(self.added) if self.added and len(self.directories()) > 1 else ()
+
     def apply(self, names: dict[str, Content | None]) -> None:
         """Apply the change to the names on the medium."""
         if self.removed is not None:
@@ -63,8 +67,8 @@ class Names:
         self.last_number = 0
 
     def contents(self) -> list[Content]:
-        """Return every file's content, in the order of the files' creation."""
-        return [node for node in self.seen.values() if node is not None]
+        """Return every file's content once, in the order of the files' creation."""
+        return [node for node in dict.fromkeys(self.seen.values()) if node is not None]
 
     def is_directory(self, name: str) -> bool:
         """Return whether ``name`` is a directory."""
@@ -103,7 +107,7 @@ class Names:
                 or any(name in built_on for name in change.names())
             ):
                 removed.add(change.removed)
-                built_on.update(dict.fromkeys(change.names()))
+                built_on.update(dict.fromkeys((*change.names(), *change.destination())))
                 settled.append(change)
             else:
                 waiting.append(change)
@@ -116,7 +120,7 @@ class Names:
         lost: dict[str, None] = {}
         with_losses: set[str] = set()
         for change in self._pending:
-            builds_on_lost = any(name in lost for name in change.names())
+            builds_on_lost = any(name in lost for name in (*change.names(), *change.destination()))
             if not builds_on_lost and change.removed not in with_losses and chance.below(2):
                 change.apply(self._durable)
             else:

@@ -107,10 +107,14 @@ class SimDisk:
         for hook in self.on_power_failure:
             hook()
         chance = self._survival("crash")
+        self._crash_files(chance)
+        self._names.crash(chance)
+        self._crash_files(chance)  # files that were deleted or replaced may have returned
+
+    def _crash_files(self, chance: Chance) -> None:
         for content in self._names.contents():
             if content.crash(chance, torn=self.faults.torn_writes):
                 self.felt["torn_write"] += 1
-        self._names.crash(chance)
 
     def _survival(self, kind: str) -> Chance:
         """Return the stream that decides which unsynced changes a power failure keeps."""
@@ -310,7 +314,7 @@ class SimDisk:
     def _content(self, name: str) -> Content:
         """Return a file's content; raises `OSError` for a missing file or a directory."""
         if name not in self._names.seen:
-            raise _os_error(errno.ENOENT, name)
+            raise self._lookup_error(name)
         content = self._names.seen[name]
         if content is None:
             raise _os_error(errno.EISDIR, name)
@@ -321,7 +325,11 @@ class SimDisk:
 
     def _check_directory(self, name: str) -> None:
         if not self._names.is_directory(name):
-            raise _os_error(errno.ENOTDIR if name in self._names.seen else errno.ENOENT, name)
+            raise self._lookup_error(name)
+
+    def _lookup_error(self, name: str) -> OSError:
+        meets_file = any(map(self._names.seen.get, (*ancestors_of(name), name)))
+        return _os_error(errno.ENOTDIR if meets_file else errno.ENOENT, name)
 
 
 class SimFile:
@@ -363,7 +371,9 @@ class SimFile:
         """Return up to ``size`` bytes from ``offset``; fewer only at the end of the file."""
         await self._begin(DiskOperation.READ)
         disk, faults = self._disk, self._disk.faults
-        await disk._take_time(DiskOperation.READ, size)
+        if offset < 0 or size < 0:
+            raise _os_error(errno.EINVAL, self.name)
+        await disk._take_time(DiskOperation.READ, min(size, self.size))
         disk._maybe_fail("read_error", faults.read_error_per_million, self.name)
         span = min(offset + size, self.size) - offset
         if span > 0 and disk._strikes("bit_rot", faults.bit_rot_per_million):
@@ -397,6 +407,8 @@ class SimFile:
     async def truncate(self, size: int) -> None:
         """Cut the file to ``size`` bytes, or extend it with zeros."""
         await self._begin(DiskOperation.TRUNCATE)
+        if size < 0:
+            raise _os_error(errno.EINVAL, self.name)
         disk = self._disk
         disk._maybe_fail("write_error", disk.faults.write_error_per_million, self.name)
         self._check_space(size, size)

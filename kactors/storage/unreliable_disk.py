@@ -100,7 +100,8 @@ class UnreliableDisk:
 
     async def make_directory(self, name: str) -> None:
         """Create a directory and its parents; no error if it exists."""
-        async with self.operation("write", name, growth=1):
+        is_new = not await self._inner.exists(name)
+        async with self.operation("write", name, growth=int(is_new)):
             await self._inner.make_directory(name)
 
     async def rename(self, old: str, new: str) -> None:

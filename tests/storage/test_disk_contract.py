@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable
 
 import pytest
 
-from kactors.runtime import ClosedResourceError
+from kactors.runtime import ClosedResourceError, cancel_scope, current_time
 from kactors.runtime.disk import Disk
 from kactors.storage.errors import DiskPathError
 from tests.storage.conftest import Run
@@ -182,6 +182,8 @@ FAILURES: dict[str, tuple[int, Callable[[Disk], Awaitable[object]]]] = {
     "create a directory's name": (errno.EEXIST, lambda disk: disk.open("d", create=True)),
     "open a directory": (errno.EISDIR, lambda disk: disk.open("d")),
     "create below a file": (errno.ENOTDIR, lambda disk: disk.open("f/x", create=True)),
+    "open below a file": (errno.ENOTDIR, lambda disk: disk.open("f/x")),
+    "list below a file": (errno.ENOTDIR, lambda disk: disk.list("f/x/y")),
     "list what is not there": (errno.ENOENT, lambda disk: disk.list("x")),
     "list a file": (errno.ENOTDIR, lambda disk: disk.list("f")),
     "make a directory of a file": (errno.EEXIST, lambda disk: disk.make_directory("f")),
@@ -232,5 +234,48 @@ def test_nothing_leads_out_of_the_disk(run: Run) -> None:
         for use in uses:
             with pytest.raises(DiskPathError):
                 await use()
+
+    run(main)
+
+
+def test_a_file_that_is_open_twice_has_one_end(run: Run) -> None:
+    async def main(disk: Disk) -> bytes:
+        first, second = await disk.open("f", create=True), await disk.open("f")
+        await first.append(b"one ")
+        await second.append(b"two")
+        return await first.read(0, first.size)
+
+    assert run(main) == b"one two"
+
+
+def test_a_cancelled_append_leaves_no_hole(run: Run) -> None:
+    async def main(disk: Disk) -> set[int]:
+        file = await disk.open("f", create=True)
+        with cancel_scope() as scope:
+            scope.cancel("the caller has given up")
+            await file.append(b"x" * 300_000)
+        await file.append(b"x")
+        return set(await file.read(0, file.size))
+
+    assert run(main) == set(b"x")
+
+
+def test_a_read_costs_only_as_much_as_the_file_has(run: Run) -> None:
+    async def main(disk: Disk) -> None:
+        await write_file(disk, "f", b"data")
+        began = current_time()
+        assert await (await disk.open("f")).read(0, 1 << 50) == b"data"
+        assert current_time() - began < 60
+
+    run(main)
+
+
+def test_negative_offsets_and_sizes_are_invalid(run: Run) -> None:
+    async def main(disk: Disk) -> None:
+        file = await disk.open("f", create=True)
+        await file.append(b"data")
+        for use, *arguments in ((file.read, 0, -1), (file.read, -1, 1), (file.truncate, -1)):
+            with pytest.raises(OSError, match="Invalid argument"):
+                await use(*arguments)
 
     run(main)

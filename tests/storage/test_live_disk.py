@@ -1,5 +1,6 @@
 """Real files: what only they have."""
 
+import errno
 import os
 import subprocess
 import sys
@@ -8,10 +9,13 @@ from pathlib import Path
 
 import pytest
 
+from kactors import platforms
 from kactors.runtime import ClosedResourceError, checkpoint, open_nursery
 from kactors.storage import live_disk
-from kactors.storage.errors import DiskInUseError, DiskPathError
+from kactors.storage.errors import DiskInUseError, DiskPathError, WalBrokenError
 from kactors.storage.live_disk import INLINE_BYTES, LOCK_NAME, LiveDisk, SyncExecutor
+from kactors.storage.snapshot import SnapshotStore
+from kactors.storage.wal import Wal
 from tests.loops import both_loops, run_chosen
 
 pytestmark = pytest.mark.live
@@ -261,3 +265,44 @@ def test_after_a_failed_write_the_size_is_what_it_is(
 
     with LiveDisk(tmp_path) as disk:
         assert run_chosen(main, disk) == 3
+
+
+def refuse(*_: object) -> int:
+    """Fail as a full disk does."""
+    raise OSError(errno.ENOSPC, "No space left on device")
+
+
+@both_loops
+def test_failed_logs_and_snapshots_leave_no_file_open(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def main(disk: LiveDisk) -> list[str]:
+        store = await SnapshotStore.open(disk, "snapshots")
+        wal, _ = await Wal.open(disk, "log", create=True, segment_bytes=2048, preallocate=True)
+        monkeypatch.setattr(os, "ftruncate", refuse)
+        with pytest.raises(WalBrokenError):
+            await wal.cut()
+        await wal.close()
+        monkeypatch.setattr(os, "pwrite", refuse)
+        with pytest.raises(OSError, match="space"):
+            await store.create(1)
+        return [file.name for file in disk._open]
+
+    with LiveDisk(tmp_path) as disk:
+        assert run_chosen(main, disk) == []
+
+
+def test_a_full_disk_can_be_opened(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(os, "pwrite", refuse)
+
+    with LiveDisk(tmp_path), pytest.raises(DiskInUseError, match="process unknown"):
+        LiveDisk(tmp_path)
+
+
+def test_the_name_of_a_new_root_is_synced(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    synced: set[int] = set()
+    monkeypatch.setattr(platforms, "sync_file", lambda number: synced.add(os.fstat(number).st_ino))
+
+    LiveDisk(tmp_path / "a" / "b").close()
+
+    assert synced == {tmp_path.stat().st_ino, (tmp_path / "a").stat().st_ino}

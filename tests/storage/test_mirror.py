@@ -15,3 +15,19 @@ def test_a_file_that_is_kept_again_has_only_its_new_content_after_a_crash() -> N
     disk.crash()
 
     assert mirror.file("/settings").cache == b"short"
+
+
+def test_a_file_with_two_names_takes_its_space_once_and_is_synced_with_the_remaining_one() -> None:
+    disk, content = SimDisk(), Content()
+    disk.faults.loses_all_unsynced = True
+    mirror = Mirror(disk, lambda: 0)
+    mirror.change(added="/temporary", content=content)
+    mirror.write(content, 0, b"data")
+    mirror.change(added="/final", content=content)
+    used_bytes = disk.used_bytes
+
+    mirror.change(removed="/temporary")
+    mirror.sync(content, None)
+    disk.crash()
+
+    assert (used_bytes, mirror.has("/final")) == (4, True)

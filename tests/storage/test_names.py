@@ -149,3 +149,18 @@ def test_no_file_survives_below_a_name_that_is_no_directory_any_more() -> None:
                 names.settle("", names.last_number)
             names.crash(choice)
             assert "d/a" not in names.seen or names.seen["d"] is None
+
+
+def test_a_durable_file_that_is_moved_into_a_new_directory_keeps_one_of_its_names() -> None:
+    for synced in ("nothing", "d/e"):
+        choice = EveryChoice()
+        for _ in choice:
+            names = Names()
+            made("a")(names)
+            names.settle("", names.last_number)
+            names.change(added="d")
+            names.change(added="d/e")
+            renamed("a", "d/e/a")(names)
+            names.settle(synced, names.last_number)
+            names.crash(choice)
+            assert ("a" in names.seen) != ("d/e/a" in names.seen)

@@ -458,3 +458,14 @@ def test_every_fault_is_documented() -> None:
     ]
 
     assert undocumented == []
+
+
+def test_a_deleted_file_that_a_crash_brings_back_loses_its_unsynced_writes() -> None:
+    disk, file = disk_with(b"synced")
+    disk.faults.loses_all_unsynced = True
+    drive(file.append(b" and more"))
+    drive(disk.delete("f"))
+
+    disk.crash()
+
+    assert disk.content("f") == b"synced"

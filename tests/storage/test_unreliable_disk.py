@@ -118,3 +118,15 @@ def test_a_slow_disk_takes_longer(tmp_path: Path) -> None:
             await file.sync()
 
     assert play(tmp_path, story).felt == {"slow": 2}
+
+
+@both_loops
+def test_a_directory_that_exists_needs_no_room(tmp_path: Path) -> None:
+    async def story(disk: UnreliableDisk) -> None:
+        await disk.make_directory("d")
+        disk.faults.capacity_bytes = 0
+        await disk.make_directory("d")
+        with pytest.raises(OSError, match="space"):
+            await disk.make_directory("e")
+
+    assert play(tmp_path, story).felt == {"full": 1}
