@@ -1,13 +1,14 @@
 """The end of a log on its disk: the segment that is being written, and how the next begins."""
 
 from collections.abc import Collection, Iterable, Sequence
+from contextlib import suppress
 from typing import Final, Self
 
 from kactors.runtime.disk import Disk, File
 from kactors.runtime.synchronization import Event
 from kactors.storage.errors import join
 from kactors.storage.recovery import FoundLog
-from kactors.storage.segment import CUT, END, MARK, Framer, Record, SegmentHeader
+from kactors.storage.segment import CUT, END, MARK, UNIT_BYTES, Framer, Record, SegmentHeader
 
 TEMPORARY_SUFFIX: Final = ".tmp"
 
@@ -63,10 +64,8 @@ class SegmentSupply:
         the present one, and gets the error when it needs another.
         """
         while True:
-            try:
+            with suppress(OSError):
                 await self.prepare()
-            except OSError:
-                self._ready = None
             await self._taken.wait()
 
     async def take(self, header: SegmentHeader) -> tuple[File, int]:
@@ -97,17 +96,15 @@ class SegmentSupply:
         self._files_made += 1
         path = join(self._directory, f"next-{self._files_made}{TEMPORARY_SUFFIX}")
         async with await self._disk.open(path, create=True) as file:
-            offset = 0
-            while offset < self._filled_bytes:
-                offset += await self._write_zeros(file, offset)
-            if offset:
-                await file.sync()
+            try:
+                for offset in range(0, self._filled_bytes, len(_ZEROS)):
+                    await file.write(offset, _ZEROS[: self._filled_bytes - offset])
+                if self._filled_bytes:
+                    await file.sync()
+            except OSError:
+                await self._disk.delete(path)  # it may have taken all the remaining space
+                raise
         return path
-
-    async def _write_zeros(self, file: File, offset: int) -> int:
-        size = min(len(_ZEROS), self._filled_bytes - offset)
-        await file.write(offset, _ZEROS[:size])
-        return size
 
 
 class LogEnd:
@@ -291,11 +288,11 @@ class LogEnd:
         self._records_end = self._proven_end = header.size
         self.segments.append(header)
         # The announcement lets recovery notice if the new segment should ever be missing.
-        await before.write(framer.end, framer.frame([Record(END, b"")]))
-        if before.size > framer.end:
-            await before.truncate(framer.end)
-        await before.sync()
-        await before.close()
+        async with before:
+            await before.write(framer.end, framer.frame([Record(END, b"")]))
+            if before.size > framer.end:
+                await before.truncate(framer.end)
+            await before.sync()
 
     async def mark(self) -> None:
         """Write a proof that everything is durable, unless later frames prove it already."""
@@ -319,16 +316,16 @@ class LogEnd:
 async def _mend_tail(file: File, log: FoundLog) -> None:
     """Rewrite the frames that are not proven durable, and zero the bytes after them.
 
-    After a failed sync, the page cache contains data that no further sync would write, so records
+    After a failed sync, the page cache contains data that no further sync would write, so frames
     that may not be durable are written again. While the rest is overwritten with zeros, a note
     after the log's end marks it.
     """
     framer = log.tail.framer
-    end = framer.end
-    doubtful = framer.durable if framer.durable < log.tail.records_end else end
+    doubtful, end = framer.durable, framer.end
     again = log.tail_data[doubtful:end]
     if log.debris_end > end:
-        note = Framer(framer.seed, framer.chain, end, log.debris_end).frame([Record(CUT, b"")])
+        cut_end = log.debris_end + -log.debris_end % UNIT_BYTES  # a frame would round it down
+        note = Framer(framer.seed, framer.chain, end, cut_end).frame([Record(CUT, b"")])
         await file.write(doubtful, again + note.ljust(log.debris_end - end, b"\0"))
         await file.sync()
         await file.write(end, bytes(len(note)))

@@ -1,6 +1,8 @@
 """Snapshot files: written aside, synced, put in place by a rename, checked when read."""
 
+import re
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Final, Self
 
 from kactors.runtime.disk import Disk, File
@@ -68,15 +70,22 @@ class SnapshotWriter:
         """Add data, in pieces of any size.
 
         Raises:
-            OSError: the disk failed, and the content of the file is unknown: call `abort`.
-            ClosedResourceError: the writer was closed.
+            OSError: the disk failed. The file is discarded, so that it does not fill the disk.
+            ClosedResourceError: the writer was closed, or an earlier write did not finish.
         """
         self._check_open()
         data = self._rest + data
         size = self._header.block_bytes
         whole = len(data) // size * size
         self._rest = data[whole:]
-        await self._add([data[begin : begin + size] for begin in range(0, whole, size)])
+        try:
+            await self._add([data[begin : begin + size] for begin in range(0, whole, size)])
+        except OSError:
+            await self.abort()
+            raise
+        except BaseException:
+            await self.close()  # the blocks are counted, but may not be in the file
+            raise
 
     async def commit(self) -> Snapshot:
         """Sync the snapshot, rename it to its final name, and sync the directory.
@@ -94,11 +103,12 @@ class SnapshotWriter:
                 await self._add([rest])
             await self._file.append(self._header.encode_trailer(size, self._digest))
             await self._file.sync()
+            await self._disk.rename(self._temporary, self._final)
         except OSError:
             await self.abort()
             raise
-        await self.close()
-        await self._disk.rename(self._temporary, self._final)
+        finally:
+            await self.close()
         await self._disk.sync_directory(parent_of(self._final))
         return Snapshot(
             index=self._header.index,
@@ -108,13 +118,14 @@ class SnapshotWriter:
         )
 
     async def abort(self) -> None:
-        """Delete the unfinished file.
+        """Delete the unfinished file; may be called again.
 
         Raises:
             OSError: the disk failed; a later start of the transfer replaces the file.
         """
         await self.close()
-        await self._disk.delete(self._temporary)
+        with suppress(FileNotFoundError):
+            await self._disk.delete(self._temporary)
 
     async def close(self) -> None:
         """Close the file, keeping its data for `SnapshotStore.resume`; may be called again."""
@@ -281,11 +292,12 @@ class SnapshotStore:
             OSError: the disk failed.
         """
         path = self._path_of(index, WHOLE)
-        if not await self._disk.exists(path):
+        try:
+            reader = await SnapshotReader.open(self._disk, path)
+        except FileNotFoundError:
             raise SnapshotMissingError(
                 f"there is no snapshot {index} in {self._directory!r}: see indices()"
-            )
-        reader = await SnapshotReader.open(self._disk, path)
+            ) from None
         if reader.snapshot.index != index:
             await reader.close()
             raise SnapshotCorruptError(
@@ -340,7 +352,6 @@ class SnapshotStore:
             else:
                 await disk.delete(partial)
         file = await disk.open(partial, create=True)
-        await file.write(0, header.encode())
         writer = SnapshotWriter(
             disk,
             partial,
@@ -349,10 +360,15 @@ class SnapshotStore:
             file=file,
             done=lambda: self._writing.pop(index, None),
         )
-        if await disk.exists(resumed):
-            if resume:
-                await self._take_over(writer, header, resumed)
-            await disk.delete(resumed)
+        try:
+            await file.write(0, header.encode())
+            if await disk.exists(resumed):
+                if resume:
+                    await self._take_over(writer, header, resumed)
+                await disk.delete(resumed)
+        except BaseException:
+            await file.close()
+            raise
         return writer
 
     async def _take_over(self, writer: SnapshotWriter, header: SnapshotHeader, path: str) -> None:
@@ -370,7 +386,7 @@ class SnapshotStore:
         files: list[tuple[int, str]] = []
         for name in await self._disk.list(self._directory):
             stem, dot, suffix = name.rpartition(".")
-            if dot + suffix in _SUFFIXES and len(stem) == 16:
+            if dot + suffix in _SUFFIXES and re.fullmatch(r"[0-9a-f]{16}", stem):
                 files.append((int(stem, 16), dot + suffix))
         return sorted(files)
 

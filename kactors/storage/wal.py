@@ -240,12 +240,13 @@ class Wal:
                 await self._turn.wait_over()
             else:
                 await self._in_turn(self._write)
-            self._check_usable()
+            self._check_unbroken()
 
     async def sync(self) -> None:
         """Wait until everything appended so far survives a crash.
 
-        Tasks that call this while a sync is under way share the next one.
+        Tasks that call this while a sync is under way share the next one. A cancellation does not
+        interrupt the task that writes; it takes effect when that task next waits elsewhere.
 
         Raises:
             WalBrokenError: the disk has failed; records that were not durable may be lost.
@@ -258,7 +259,7 @@ class Wal:
                 await self._turn.wait_over()
             else:
                 await self._in_turn(self._write_and_sync)
-            self._check_usable()
+            self._check_unbroken()
 
     async def cut(self) -> None:
         """Make everything durable and begin a new segment.
@@ -312,15 +313,17 @@ class Wal:
         Raises:
             WalBrokenError: the disk failed now; a log that was broken before just closes.
         """
-        if self._closed:
-            return
+        self._closed = True
         try:
             if self._failure is None:
+                while self._turn.busy:
+                    with cancel_scope(shield=True):
+                        await self._turn.wait_over()
+                self._check_unbroken()
                 await self._in_turn(self._write_and_sync)
                 # The last records have no later frame that proves them durable.
                 await self._in_turn(self._end.mark)
         finally:
-            self._closed = True
             await self._end.close()
 
     async def __aenter__(self) -> Self:
@@ -332,6 +335,9 @@ class Wal:
     def _check_usable(self) -> None:
         if self._closed:
             raise ClosedResourceError(f"the log in {self._directory!r} was closed: open it again")
+        self._check_unbroken()
+
+    def _check_unbroken(self) -> None:
         if self._failure is not None:
             raise WalBrokenError(
                 f"the log in {self._directory!r} has failed before: restart and open it again"

@@ -100,3 +100,13 @@ def test_a_full_disk_is_the_takers_concern() -> None:
         await supply.take(HEADER)
 
     run_simulated(main)
+
+
+def test_a_segment_that_does_not_fit_gives_its_space_back() -> None:
+    disk = SimDisk()
+    disk.faults.capacity_bytes = 2048
+
+    with pytest.raises(OSError, match="space"):
+        drive(SegmentSupply(disk, "", filled_bytes=4096).prepare())
+
+    assert disk.paths() == ()

@@ -6,8 +6,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kactors.runtime import ClosedResourceError
+from kactors.runtime import ClosedResourceError, move_on_after
 from kactors.runtime.disk import Disk
+from kactors.storage.disk_faults import DiskOperation
 from kactors.storage.errors import (
     SnapshotBusyError,
     SnapshotCorruptError,
@@ -16,7 +17,7 @@ from kactors.storage.errors import (
 from kactors.storage.sim_disk import SimDisk
 from kactors.storage.snapshot import SnapshotStore
 from kactors.storage.snapshot_reader import Snapshot
-from tests.storage.conftest import Run
+from tests.storage.conftest import Run, run_simulated
 from tests.storage.driver import drive
 
 ALWAYS = 1_000_000
@@ -425,3 +426,61 @@ def test_metadata_is_bounded() -> None:
 
     with pytest.raises(ValueError, match="do not fit into a snapshot's header"):
         drive(store.create(1, bytes((1 << 20) + 1)))
+
+
+def test_a_snapshot_that_does_not_fit_gives_its_space_back() -> None:
+    disk, store = new_store()
+    disk.faults.capacity_bytes = 2048
+    writer = drive(store.create(1))
+
+    with pytest.raises(OSError, match="space"):
+        drive(writer.write(DATA))
+
+    assert disk.paths() == ()
+    drive(writer.abort())
+
+
+def test_a_snapshot_cannot_be_committed_after_a_cancelled_write() -> None:
+    async def main(disk: SimDisk) -> None:
+        store = await SnapshotStore.open(disk, "s", block_bytes=100)
+        writer = await store.create(1)
+        disk.faults.stalled = True
+        with move_on_after(1):
+            await writer.write(DATA)
+        disk.faults.stalled = False
+        with pytest.raises(ClosedResourceError):
+            await writer.commit()
+
+    run_simulated(main)
+
+
+def purge_before(wanted: DiskOperation, disk: SimDisk, store: SnapshotStore) -> None:
+    """Let a purge overtake each operation of one kind."""
+    disk.observers.append(lambda operation, _: operation is wanted and drive(store.purge()))
+
+
+def test_a_purge_spares_a_snapshot_that_is_being_committed() -> None:
+    disk, store = new_store()
+    drive(store.save(2, DATA))
+    purge_before(DiskOperation.RENAME, disk, store)
+
+    drive(store.save(1, DATA))
+
+    assert drive(store.indices()) == (1, 2)
+
+
+def test_a_snapshot_that_is_purged_while_it_is_opened_is_missing() -> None:
+    disk, store = new_store(keep=1)
+    drive(store.save(1, DATA))
+    drive(store.save(2, DATA))
+    purge_before(DiskOperation.OPEN, disk, store)
+
+    with pytest.raises(SnapshotMissingError):
+        drive(store.open_snapshot(1))
+
+
+def test_a_foreign_name_of_the_usual_length_is_no_snapshot() -> None:
+    disk, store = new_store()
+    drive(disk.open("s/backup-yesterday.snap", create=True))
+
+    assert drive(store.indices()) == ()

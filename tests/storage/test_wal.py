@@ -463,3 +463,83 @@ def test_a_write_through_that_fails_breaks_the_log(fault: str) -> None:
             await wal.sync()
 
     run_simulated(main, SimDisk(seed=1))
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_records_after_a_failed_close_survive_a_power_failure(seed: int) -> None:
+    records = (Record(1, b"x" * 480), numbered(2))  # the mark between them ends its sector
+
+    async def main(disk: SimDisk) -> Recovery:
+        wal = await new_log(disk)
+        wal.append(records[:1])
+        await wal.sync()
+        disk.faults.sync_error_per_million = ALWAYS
+        with pytest.raises(WalBrokenError):
+            await wal.close()
+        disk.faults.heal()
+        wal, _ = await Wal.open(disk, "log")
+        wal.append(records[1:])
+        await wal.sync()
+        disk.crash()
+        return await reopen(disk)
+
+    assert run_simulated(main, seed=seed).records == records
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_a_torn_tail_is_cut_to_its_last_byte_after_a_failed_recovery(seed: int) -> None:
+    record = Record(1, b"x" * 496)  # it ends where the last byte of the torn tail was
+
+    async def main(disk: SimDisk) -> Recovery:
+        await (await new_log(disk, segment_bytes=2048, preallocate=True)).close()
+        async with await disk.open(disk.paths()[0]) as file:
+            await file.write(1024, b"x")
+            await file.sync()
+
+        def fail_syncs(operation: DiskOperation, _: str) -> None:
+            disk.faults.sync_error_per_million = ALWAYS * (operation is DiskOperation.SYNC)
+
+        disk.observers.append(fail_syncs)
+        with pytest.raises(OSError, match="error"):
+            await reopen(disk)
+        disk.observers.clear()
+        disk.faults.heal()
+        wal, _ = await Wal.open(disk, "log")
+        wal.append([record])
+        await wal.sync()
+        disk.crash()
+        return await reopen(disk)
+
+    assert run_simulated(main, seed=seed).records == (record,)
+
+
+def test_a_cancelled_close_still_syncs_after_the_sync_of_another_task() -> None:
+    async def main(disk: SimDisk) -> Recovery:
+        wal = await new_log(disk)
+        wal.append([numbered(1)])
+        async with open_nursery() as nursery:
+            nursery.start_soon(wal.sync)
+            with move_on_after(0.001):
+                async with wal:
+                    await sleep(0.0005)
+                    wal.append([numbered(2)])
+        return await reopen(disk)
+
+    assert run_simulated(main, latency=SLOW).records == (numbered(1), numbered(2))
+
+
+def test_a_close_serves_the_tasks_that_sync_or_close_meanwhile() -> None:
+    async def main(disk: SimDisk) -> int:
+        wal = await new_log(disk)
+        wal.append([numbered(1)])
+        async with open_nursery() as nursery:
+            nursery.start_soon(wal.sync)
+            await sleep(0.001)
+            wal.append([numbered(2)])
+            nursery.start_soon(wal.sync)
+            await sleep(0.001)
+            nursery.start_soon(wal.close)
+            await wal.close()
+        return wal.durable_number
+
+    assert run_simulated(main, latency=SLOW) == 2

@@ -1,12 +1,14 @@
 """A log against a list, under whatever comes to Hypothesis' mind."""
 
+from contextlib import suppress
+
 import pytest
 from hypothesis import HealthCheck, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
 from kactors.runtime.random import stream
-from kactors.storage.disk_faults import Chance
+from kactors.storage.disk_faults import Chance, DiskOperation
 from kactors.storage.errors import WalBrokenError
 from kactors.storage.recovery import Recovery
 from kactors.storage.segment import TYPE_MAX, Record
@@ -172,3 +174,25 @@ TestWal.settings = settings(
     deadline=None,
     suppress_health_check=[HealthCheck.too_slow],
 )
+
+
+@pytest.mark.usefixtures("at_once")
+@pytest.mark.parametrize("seed", range(10))
+def test_a_log_survives_many_lives_in_which_any_sync_may_fail(seed: int) -> None:
+    chance, disk = stream(seed, "lives"), SimDisk(seed=seed)
+    acknowledged: tuple[Record, ...] = ()
+
+    def fail_some_syncs(operation: DiskOperation, _: str) -> None:
+        disk.faults.sync_error_per_million = ALWAYS // 4 * (operation is DiskOperation.SYNC)
+
+    disk.observers.append(fail_some_syncs)
+    for _ in range(40):
+        with suppress(OSError, WalBrokenError):
+            wal, recovery = drive(Wal.open(disk, "log", create=True, segment_bytes=4096))
+            assert recovery.records[: len(acknowledged)] == acknowledged
+            record = Record(1, b"x" * (480, 480, 496, 497)[chance.below(4)])  # near a sector's end
+            wal.append([record])
+            drive(wal.sync())
+            acknowledged = (*recovery.records, record)
+            drive(wal.close())
+        disk.crash(power=not chance.below(3))
