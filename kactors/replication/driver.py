@@ -23,7 +23,8 @@ should not lead: see `Driver.disk_hangs`.
 The order of the steps is that of `kactors.raft.ready`.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from typing import Any, Final, Generic, Protocol, TypeVar
 
 from kactors import classes
@@ -34,11 +35,14 @@ from kactors.raft.messages import Message
 from kactors.raft.ready import ChunkRequest, Ready
 from kactors.raft.role import Role
 from kactors.replication.applier import Applier, PendingProposal, Proposer, ResultT, StoreT
+from kactors.replication.membership import is_active
 from kactors.replication.peer_batcher import PeerBatcher
 from kactors.replication.reads import Reader, Reads
 from kactors.replication.storage import Installed, ReplicaStorage
 from kactors.replication.wakeup import Wakeup
 from kactors.runtime import Waiter, current_time, open_nursery, sleep_until, waiter
+from kactors.runtime.errors import ClosedResourceError
+from kactors.storage.errors import WalBrokenError
 from kactors.wire import maker
 
 ErrorT = TypeVar("ErrorT", bound=Exception)
@@ -64,7 +68,7 @@ class DriverCallbacks(Protocol):
         """Called when this member's role or its leader has changed."""
 
     def applied(self) -> None:
-        """Called after entries or a snapshot were applied."""
+        """Called after entries or a snapshot were applied, or a snapshot could not be read."""
 
     def ticked(self) -> None:
         """Called at each tick of the Raft clock."""
@@ -159,7 +163,7 @@ class Driver(Generic[StoreT, ResultT, ErrorT]):
         return self._errors.not_leader(self.raft.leader)
 
     def hand_over(self) -> bool:
-        """Transfer the leadership, if this member leads, to the voter with the longest log.
+        """Transfer the leadership, if this member leads, to an active voter with the longest log.
 
         Returns:
             Whether this member leads and there is such a voter.
@@ -172,6 +176,7 @@ class Driver(Generic[StoreT, ResultT, ErrorT]):
         ]
         if not (self.leads() and voters):
             return False
+        voters = [voter for voter in voters if is_active(raft, voter)] or voters
         raft.transfer_leadership(max(voters, key=lambda voter: raft.progress[voter].match_index))
         self.wake()
         return True
@@ -291,6 +296,15 @@ class Driver(Generic[StoreT, ResultT, ErrorT]):
             # A task's name decides its order among simultaneous ones, so another name changes all
             # runs.
             nursery.start_soon(self._batcher.run, name="PeerMail.run")
+
+    @contextmanager
+    def until_closed(self) -> Iterator[None]:
+        """End a block without an error if `close` takes its files away."""
+        try:
+            yield
+        except (ClosedResourceError, WalBrokenError):
+            if not self._closing:
+                raise
 
     async def close(self) -> None:
         """Write all pending data and close the disk."""
@@ -450,25 +464,26 @@ class Driver(Generic[StoreT, ResultT, ErrorT]):
             self._around.role_changed()
 
     async def _run_writer(self) -> None:
-        while True:
-            await self._writer.wait()
-            while self._unwritten and not self._closing:
-                batch, self._unwritten = self._unwritten, []
-                self._writing, self._writing_since = True, self.raft.now
-                installed = await self.storage.write(batch)
-                self._writing = False
-                alone = sum([len(ready.entries) for ready in batch]) <= 1
-                self._alone_writes = self._alone_writes + 1 if alone else 0
-                for installation in installed:
-                    self._install(installation)
-                self.raft.persisted(batch[-1].number)
-                for installation in installed:
-                    self.raft.applied(installation.snapshot.index)
-                for ready in batch:
-                    self._batcher.put(ready.messages)
-                if installed:
-                    self._around.applied()
-                self._turn()
+        with self.until_closed():
+            while True:
+                await self._writer.wait()
+                while self._unwritten and not self._closing:
+                    batch, self._unwritten = self._unwritten, []
+                    self._writing, self._writing_since = True, self.raft.now
+                    installed = await self.storage.write(batch)
+                    self._writing = False
+                    alone = sum([len(ready.entries) for ready in batch]) <= 1
+                    self._alone_writes = self._alone_writes + 1 if alone else 0
+                    for installation in installed:
+                        self._install(installation)
+                    self.raft.persisted(batch[-1].number)
+                    for installation in installed:
+                        self.raft.applied(installation.snapshot.index)
+                    for ready in batch:
+                        self._batcher.put(ready.messages)
+                    if installed:
+                        self._around.applied()
+                    self._turn()
 
     def _install(self, installation: Installed[Any]) -> None:
         """Replace the state with a leader's snapshot."""
@@ -490,6 +505,7 @@ class Driver(Generic[StoreT, ResultT, ErrorT]):
                 )
                 if data is None:
                     self.raft.chunk_unavailable(request)
+                    self._around.applied()  # a new snapshot may be due
                 else:
                     self.raft.send_chunk(request, data)
                 self._pump.set()

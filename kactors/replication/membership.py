@@ -10,9 +10,13 @@ from kactors.raft.core import Raft
 _CAUGHT_UP: Final = (9, 10)
 
 
-def is_active(raft: Raft, member: int) -> bool:
-    """Return whether the leader has heard from a member within an election timeout."""
-    return member == raft.member or snapshot.is_active(raft, raft.progress[member])
+def is_active(raft: Raft, member: int, since: int = 0) -> bool:
+    """Return whether a member has its disk, and has answered lately and since a tick."""
+    if member == raft.member:
+        return True
+    progress = raft.progress[member]
+    has_answered = progress.active_tick >= since and snapshot.is_active(raft, progress)
+    return has_answered and not progress.recovering
 
 
 def has_caught_up(raft: Raft, learner: int) -> bool:
@@ -22,10 +26,10 @@ def has_caught_up(raft: Raft, learner: int) -> bool:
     return progress is not None and progress.match_index * whole >= raft.log.last_index * share
 
 
-def keeps_majority(raft: Raft, leaving: int) -> bool:
+def keeps_majority(raft: Raft, leaving: int, since: int = 0) -> bool:
     """Return whether the active voters are still a majority after a member is removed."""
     remaining = [voter for voter in raft.membership.active.voters if voter != leaving]
-    return sum([is_active(raft, voter) for voter in remaining]) > len(remaining) // 2
+    return sum([is_active(raft, voter, since) for voter in remaining]) > len(remaining) // 2
 
 
 def due_change(raft: Raft) -> MemberChange | None:
@@ -39,7 +43,6 @@ def due_change(raft: Raft) -> MemberChange | None:
         if voter != raft.member and raft.progress[voter].recovering:
             return MemberChange(Action.ADD_LEARNER, voter)
     for learner in configuration.learners:
-        ready = has_caught_up(raft, learner) and not raft.progress[learner].recovering
-        if ready and is_active(raft, learner):
+        if has_caught_up(raft, learner) and is_active(raft, learner):
             return MemberChange(Action.ADD_VOTER, learner)
     return None

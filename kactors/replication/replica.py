@@ -13,7 +13,7 @@ from kactors.raft.config import Config
 from kactors.raft.configuration import Action, ConfChange, MemberChange
 from kactors.raft.core import Raft
 from kactors.raft.errors import ConfChangeRefused
-from kactors.raft.messages import Message
+from kactors.raft.messages import Heartbeat, Message
 from kactors.replication.addresses import AddressBook, set_address
 from kactors.replication.comparison import Comparison
 from kactors.replication.config import ELECTION_TICKS, ReplicaConfig, host_names
@@ -55,18 +55,21 @@ from kactors.replication.state import (
     StateStorage,
 )
 from kactors.replication.state_checker import SimulatedHost, StateChecker
-from kactors.replication.values import COMMAND_LIMITS, unpack
+from kactors.replication.values import COMMAND_LIMITS, RESULT_LIMITS, pack, unpack
 from kactors.runtime import move_on_after, open_nursery, sleep
 from kactors.storage.errors import WalBrokenError
 from kactors.transport.envelope import Address
 from kactors.transport.errors import EndpointError
-from kactors.wire import WireError, encode
+from kactors.wire import WireError, encode, evolve
 
 MachineT = TypeVar("MachineT", bound=StateMachine)
 _Driver = Driver[ReplicatedState, bytes | SessionExpired, Redirect | LeadershipLost]
 
 #: A later member's ID is this plus the index of the entry that adds it, so no ID is used twice.
 _ADDED_IDS: Final = 1000
+#: Above these bits, the ID that a client gets for its session has a mark of the group. Otherwise a
+#: client that outlives its group would use another client's session in a newly founded one.
+_SESSION_BITS: Final = 47
 _INFLIGHT_BYTES_MAX: Final = 8 << 20
 _CLOSE_SECONDS: Final = 1.0
 #: Errors of the disk that need an operator, unlike a lack of space.
@@ -143,9 +146,9 @@ class Replica(Actor, Generic[MachineT]):
 
     async def on_stop(self) -> None:
         """Transfer the leadership, write pending data and close the disk."""
-        if self._driver is not None:
+        if (driver := self._driver) is not None:
             await self._hand_over()
-            await self._driver.close()
+            await driver.close()
 
     async def _hand_over(self) -> None:
         if self._running_driver().hand_over():
@@ -269,6 +272,11 @@ class Replica(Actor, Generic[MachineT]):
             self._addresses = tuple(self._state.addresses.items())
             self._book.learn(self.life.system, self._addresses)
             self.logger.info("the members are %s", ", ".join(self._hosts) or "not known yet")
+            if self._first_hosts == (self.host.name,) and len(self._hosts) > 1:
+                self.logger.warning(
+                    "with an empty disk this replica would found a second group: list the other "
+                    "hosts in its members before its next start"
+                )
 
     def ticked(self) -> None:
         """Let another member lead while this one cannot serve the others; compare states."""
@@ -290,11 +298,17 @@ class Replica(Actor, Generic[MachineT]):
             return
         head = self._driver.storage.head
         if (batch.group, batch.target) != (head.cluster_id, head.member_id):
+            is_claimed = batch.target == head.member_id and sender.host not in self._hosts
+            if is_claimed and any(isinstance(message, Heartbeat) for message in batch.messages):
+                raise GaveUpError(
+                    f"this replica has founded a second group beside the one that {sender.host} "
+                    "leads: move its directory away, and list that group's hosts in its members"
+                )
             if not self._warned_of_other_id:
                 self._warned_of_other_id = True
                 self.logger.warning(
                     "%s takes this replica for another member. If this host was removed and added "
-                    "again, stop it and delete the replica's directory.",
+                    "again, stop it, delete the replica's directory, and list present members.",
                     sender.host,
                 )
         elif self._peers.setdefault(batch.sender, sender.host) == sender.host:
@@ -328,7 +342,12 @@ class Replica(Actor, Generic[MachineT]):
     @serves
     async def on_open_session(self, _request: OpenSession) -> Result:
         """Open a session through the log."""
-        return await self._propose(NewSession(self._config.sessions_max))
+        mark = self._session_mark()
+        result = await self._propose(NewSession(self._config.sessions_max))
+        return evolve(result, value=pack(unpack(result.value, RESULT_LIMITS) ^ mark, RESULT_LIMITS))
+
+    def _session_mark(self) -> int:
+        return (self._running_driver().storage.head.cluster_id % 0xFFFF + 1) << _SESSION_BITS
 
     @serves
     async def on_submit(self, request: Submit) -> Result:
@@ -336,6 +355,9 @@ class Replica(Actor, Generic[MachineT]):
         self._decoded(request.command)  # a command that no replica can decode would stop them all
         if self.leads:
             self._refuse_if_doubted()
+        if request.session >> _SESSION_BITS:  # the sessions of earlier releases have no mark
+            session = request.session ^ self._session_mark()
+            request = Submit(session, request.sequence, request.oldest, request.command)
         return await self._propose(request)
 
     async def _propose(self, entered: NewSession | MemberAddress | Submit) -> Result:
@@ -390,14 +412,19 @@ class Replica(Actor, Generic[MachineT]):
     async def on_remove_member(self, request: RemoveMember) -> Group:
         """Remove a member, unless the others could not continue without it."""
         raft = await self._current_leader()
-        host = self._state.hosts.get(request.id)
-        if host is not None:
+        # Only answers from now on count: a new leader takes every member for active at first.
+        since = raft.now + 1
+        while (host := self._state.hosts.get(request.id)) is not None:
+            if keeps_majority(raft, request.id, since):
+                await self._change(ConfChange((MemberChange(Action.REMOVE, request.id),)))
+                break
             if not keeps_majority(raft, request.id):
                 raise MembershipRefused(
                     f"without {host}, the members that are up would not be a majority: start the "
                     "others, or remove those that are down first"
                 )
-            await self._change(ConfChange((MemberChange(Action.REMOVE, request.id),)))
+            await sleep(self._config.tick_seconds)
+            raft = await self._current_leader()
         return self._group()
 
     async def _current_leader(self) -> Raft:

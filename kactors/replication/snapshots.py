@@ -72,10 +72,16 @@ class Snapshotter:
         self._warn = warn
         self._next_index = driver.storage.log.snapshot.index + policy.entries
         self._next_bytes = policy.size_bytes
+        self._replaced_index = 0
         self._due = Wakeup()
 
     def follow(self) -> None:
         """Check whether a snapshot is due after entries were applied; never waits."""
+        storage = self._driver.storage
+        if self._replaced_index < storage.unreadable_index == storage.log.snapshot.index:
+            index = self._replaced_index = storage.unreadable_index
+            self._warn(f"the snapshot at {index} is damaged or missing, and will be replaced")
+            self._next_index = index + 1
         if self._is_due():
             self._due.set()
 
@@ -85,11 +91,12 @@ class Snapshotter:
         Raises:
             WalBrokenError: writing the log has failed.
         """
-        while True:
-            await self._due.wait()
-            if self._is_due():
-                await self.snapshot()
-                self._schedule_next()
+        with self._driver.until_closed():
+            while True:
+                await self._due.wait()
+                if self._is_due():
+                    await self.snapshot()
+                    self._schedule_next()
 
     def _is_due(self) -> bool:
         return (

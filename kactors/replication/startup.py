@@ -151,7 +151,7 @@ class Startup:
     def _damaged(self, problem: Exception) -> MemberFailed:
         return MemberFailed(
             f"{problem}: delete the directory {self._directory} on this host's disk, and the "
-            "replica gets the state from the others"
+            "replica gets the state from the others. But keep it unless a majority still serves."
         )
 
     def _random_number(self, bound: int) -> int:

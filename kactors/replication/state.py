@@ -336,7 +336,12 @@ class ReplicatedState:
         """Replace the state with a snapshot."""
         self.applied_index = saved.applied_index
         machine = self._factory()
-        machine.restore(self._read("snapshot", saved.machine, SNAPSHOT_LIMITS))
+        try:
+            machine.restore(self._read("snapshot", saved.machine, SNAPSHOT_LIMITS))
+        except AssertionError as error:
+            if self.raises_assertions:
+                raise
+            raise GaveUpError(text_of(error)) from error
         self.machine = machine
         self.addresses = dict(saved.addresses)
         self.hosts = dict(saved.hosts)

@@ -90,6 +90,7 @@ class ReplicaStorage(ABC, Generic[ContentT]):
         head: the metadata of the log as last written, except the hard state, which is in ``log``.
         store: the content of the snapshot with which the member starts.
         wal: the files of the log.
+        unreadable_index: the index of the latest snapshot that could not be read, or 0.
     """
 
     def __init__(
@@ -105,6 +106,7 @@ class ReplicaStorage(ABC, Generic[ContentT]):
         self.log = log
         self.head = head
         self.store = store
+        self.unreadable_index = 0
         self._snapshots = snapshots
         self._numbers = numbers
         self._hard_state = head.hard_state
@@ -318,15 +320,19 @@ class ReplicaStorage(ABC, Generic[ContentT]):
 
     async def _take_chunk(self, chunk: Chunk) -> None:
         if chunk.offset == 0:
-            if self._incoming is not None:
-                await self._incoming.writer.close()
+            await self._discard_incoming()
             metadata = chunk.snapshot
             writer = await self._snapshots.create(metadata.index, _file_metadata(metadata))
-            self._incoming = _Incoming(writer, self.new_decoder())
+            self._incoming = _Incoming(metadata.index, writer, self.new_decoder())
         incoming = self._incoming
         assert incoming is not None, "the first chunk of a snapshot comes first"
         assert chunk.offset == incoming.writer.size, f"the snapshot has a gap at {chunk.offset}"
         await incoming.take(chunk.data)
+
+    async def _discard_incoming(self) -> None:
+        incoming, self._incoming = self._incoming, None
+        if incoming is not None:
+            await incoming.writer.abort()
 
     async def _finish_incoming(self, snapshot: SnapshotMetadata) -> Installed[ContentT]:
         incoming, self._incoming = self._incoming, None
@@ -350,10 +356,12 @@ class ReplicaStorage(ABC, Generic[ContentT]):
         Raises:
             OSError: the disk has failed. The snapshot is discarded, and the member may continue.
         """
+        if self._incoming is not None and self._incoming.index <= metadata.index:
+            await self._discard_incoming()  # another leader has sent the entries instead
         size = checksum = 0
         async with await self._snapshots.create(metadata.index, _file_metadata(metadata)) as writer:
             async for piece in pieces:
-                await writer.write(piece)
+                await _write_or_discard(writer, piece)
                 size += len(piece)
                 checksum = crc32c(piece, checksum)
             await writer.commit()
@@ -383,8 +391,10 @@ class ReplicaStorage(ABC, Generic[ContentT]):
         self.head = evolve(self.head, start=position)
         self.wal.append([Record(POSITION, encode(position))])
         marker = self.wal.last_number
+        # Before the sync, because records that replace entries meanwhile may not be durable.
+        needed = self._number_of(upto + 1, otherwise=marker)
         await self.wal.sync()
-        await self.wal.release(self._number_of(upto + 1, otherwise=marker))
+        await self.wal.release(needed)
         await self._snapshots.purge()
 
     def _number_of(self, index: int, *, otherwise: int) -> int:
@@ -396,7 +406,7 @@ class ReplicaStorage(ABC, Generic[ContentT]):
         return min(self._numbers[0].record, otherwise)
 
     async def read_snapshot(self, index: int, offset: int, size_bytes: int) -> bytes | None:
-        """Return a part of a snapshot for another member; None if it was deleted.
+        """Return a part of a snapshot for another member; None if it is deleted or damaged.
 
         Raises:
             OSError: the disk has failed.
@@ -404,14 +414,18 @@ class ReplicaStorage(ABC, Generic[ContentT]):
         try:
             async with await self._snapshots.open_snapshot(index) as reader:
                 return await reader.read(offset, size_bytes)
-        except (SnapshotMissingError, SnapshotCorruptError):
+        except (SnapshotMissingError, SnapshotCorruptError, FileNotFoundError):
+            self.unreadable_index = max(self.unreadable_index, index)
             return None
 
 
 class _Incoming(Generic[ContentT]):
     """A snapshot that is being received from the leader; it is written and parsed at once."""
 
-    def __init__(self, writer: SnapshotWriter, reader: SnapshotDecoder[ContentT]) -> None:
+    def __init__(
+        self, index: int, writer: SnapshotWriter, reader: SnapshotDecoder[ContentT]
+    ) -> None:
+        self.index = index
         self.writer = writer
         self.reader = reader
         self.checksum = 0
@@ -420,7 +434,15 @@ class _Incoming(Generic[ContentT]):
         """Check a chunk of the snapshot, and write it."""
         self.reader.feed(data)
         self.checksum = crc32c(data, self.checksum)
-        await self.writer.write(data)
+        await _write_or_discard(self.writer, data)
+
+
+async def _write_or_discard(writer: SnapshotWriter, data: bytes) -> None:
+    try:
+        await writer.write(data)
+    except OSError:
+        await writer.abort()  # or the unfinished file would keep the disk full
+        raise
 
 
 async def _newest(

@@ -92,7 +92,7 @@ DISKS = (
         invariant="a member comes back with what it had",
         apply=_edit(
             "replication.storage:ReplicaStorage.compact",
-            "await self.wal.release(self._number_of(upto + 1, otherwise=marker))",
+            "await self.wal.release(needed)",
             "await self.wal.release(marker)",
         ),
         notes="segments with entries behind the snapshot are deleted",

@@ -212,3 +212,11 @@ def test_a_process_whose_replica_differs_ends_with_an_error(tmp_path: Path) -> N
 
     with pytest.raises(GaveUpError, match="does not serve, because its state at position"):
         run_on_loop("asyncio", main)
+
+
+def test_a_live_replica_whose_restore_fails_an_assertion_gives_up() -> None:
+    class Strict(Journal):
+        def restore(self, snapshot: Any) -> None:
+            raise AssertionError("an unknown shape")
+
+    assert "an unknown shape" in stopped(Group(hosts=("a",), machine=Strict))["a"]

@@ -41,3 +41,15 @@ def test_a_member_that_leads_again_answers_the_proposers_of_entries_that_it_has_
     group.world.run_for(1)
 
     assert [type(outcome) for outcome in outcomes] == [LeadershipLost]
+
+
+def test_an_idle_leader_hands_over_to_a_member_that_is_up() -> None:
+    group = Group()
+    leader = group.leader()
+    down, other = (host for host in group.replicas if host != leader)
+    group.world.run_for(1)
+    group.world.crash(down)
+    group.world.run_for(2)
+
+    assert group.replicas[leader]._driver.hand_over()
+    assert group.world.run_until(lambda: group.replicas[other].leads, timeout=0.5)

@@ -149,3 +149,55 @@ def test_a_replica_whose_restore_fails_gives_up_at_once() -> None:
     group.restart("a")
     group.world.run_for(1)
     assert group.world.given_up == [("a", "a/journal cannot go on: KeyError: 'count'")]
+
+
+def test_a_snapshot_that_does_not_fit_leaves_the_room_to_the_log() -> None:
+    group = Group(hosts=("a",))
+    group.apply("x" * 600_000)
+    disk = group.world.hosts["a"].system.host.disk
+    disk.faults.capacity_bytes = disk.used_bytes + 300_000
+    for _ in range(20):
+        group.apply("x" * 5000)
+    assert not group.world.hosts["a"].system.failures
+
+
+def leave_behind(group: Group) -> str:
+    """Crash a follower, and write until it needs a snapshot; return its host."""
+    follower = next(host for host in HOSTS if host != group.leader())
+    group.world.crash(follower)
+    for number in range(9):
+        group.apply(number)
+    group.world.run_for(0.1)
+    return follower
+
+
+def test_a_leader_replaces_its_damaged_snapshot(caplog: pytest.LogCaptureFixture) -> None:
+    group = Group()
+    follower = leave_behind(group)
+    disk = group.world.hosts[group.leader()].system.host.disk
+    disk.rot(max(path for path in disk.paths() if path.endswith(".snap")), 20)
+    group.restart(follower)
+    group.world.run_for(3)
+    assert group.replicas[follower].machine.lines == list(range(9))
+    assert "is damaged or missing" in caplog.text
+
+
+@pytest.mark.parametrize("microseconds", range(0, 500, 100))
+def test_a_replica_stops_cleanly_while_it_takes_a_snapshot(microseconds: int) -> None:
+    group = Group()
+    follower = next(host for host in HOSTS if host != group.leader())
+    for number in range(6):
+        group.apply(number)
+    system = group.world.hosts[follower].system
+
+    def writes_snapshot() -> bool:
+        return any(path.endswith(".part") for path in system.host.disk.paths())
+
+    async def stop(_: System) -> None:
+        system.stop("journal")
+
+    assert group.world.run_until(writes_snapshot, timeout=3)
+    group.world.run_for(microseconds / 1e6)
+    group.world.call(follower, stop)
+    group.world.run_for(1)
+    assert not system.failures

@@ -15,6 +15,7 @@ from kactors.replication import (
     ReplicaClient,
     ReplicaConfig,
 )
+from kactors.replication.membership import keeps_majority
 from kactors.storage.live_disk import LiveDisk
 from kactors.transport import UnixTransport
 from tests.loops import run_on_loop
@@ -199,3 +200,51 @@ def test_a_loss_of_power_at_any_moment_of_the_founding_does_no_harm(seed: int) -
         group.world.inject(Reboot(host, start=At(moment), end=For(0.001)))
     assert group.apply("line") == 0
     assert group.voters() == list(HOSTS)
+
+
+@pytest.mark.parametrize("leads", [False, True])
+def test_a_member_that_has_just_crashed_does_not_count_for_a_removal(leads: bool) -> None:
+    group = Group()
+    down = next(host for host in HOSTS if (host == group.leader()) == leads)
+    group.apply("first")
+    group.world.crash(down)
+    other = next(host for host in HOSTS if host not in (down, group.leader()))
+    with pytest.raises(MembershipRefused, match="would not be a majority"):
+        group.call(group.client.remove_member, other)
+    assert group.apply("second") == 1
+
+
+def test_a_voter_that_has_lost_its_disk_does_not_count_for_a_removal() -> None:
+    group = Group()
+    raft = group.replicas[group.leader()]._driver.raft
+    wiped, other = raft.others
+    group.lose_disk(HOSTS[wiped - 1])
+    assert group.world.run_until(lambda: raft.progress[wiped].recovering, timeout=5)
+    assert not keeps_majority(raft, other)
+
+
+def test_the_only_founder_does_not_serve_a_second_group_after_losing_its_disk(
+    caplog: pytest.LogCaptureFixture,
+) -> None:
+    group = Group(hosts=("a",))
+    for host in "bc":
+        group.deploy(host)
+        group.call(group.client.add_member, host)
+    assert "would found a second group" in caplog.text
+    group.apply("line")
+    group.lose_disk("a")
+    group.world.run_for(5)
+    assert "has founded a second group" in dict(group.world.given_up)["a"]
+    assert group.query() == ["line"]
+
+
+def test_a_session_of_an_earlier_group_is_not_taken_for_one_of_the_present() -> None:
+    group = Group(hosts=("a",))
+    for number in range(3):
+        group.apply(number)
+    group.lose_disk("a")
+    newer = group.new_client()
+    group.call(newer.apply, "first")
+    group.apply("second")
+    group.call(newer.apply, "third")
+    assert group.query() == ["first", "second", "third"]
