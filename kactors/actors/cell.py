@@ -68,9 +68,9 @@ class Cell(Watched):
     """
 
     __slots__ = (
-        "__weakref__", "_backoff", "_early", "_factory", "_has_policy", "_is_resting", "context",
-        "error", "generation", "handlers", "is_isolated", "last_failure", "life", "lives", "log",
-        "may_rest", "run",
+        "__weakref__", "_backoff", "_early", "_factory", "_has_policy", "_is_resting", "_starting",
+        "context", "error", "generation", "handlers", "is_isolated", "last_failure", "life",
+        "lives", "log", "may_rest", "run",
     )  # fmt: skip
 
     def __init__(
@@ -97,6 +97,7 @@ class Cell(Watched):
         self._early: list[tuple[int, Envelope]] | None = None
         self._is_resting = False
         self._backoff: CancelScope | None = None
+        self._starting: CancelScope | None = None  # of the time that the latest start takes
 
     def __repr__(self) -> str:
         return f"<actor {self.address}, life {self.lives}, {self.state.value}>"
@@ -175,6 +176,9 @@ class Cell(Watched):
         self.system.life_begins(self)
 
     def _new_life(self) -> Life:
+        if self.address.name in self.system.kept_down:  # by a fault that this start has triggered
+            self._was_put_down = True
+            raise KilledError("stopped by a fault")
         life = self.life = Life(self, self._factory(), self.lives)
         if not self._has_policy:  # only the instance tells which class the factory makes
             self.policy = life.actor.restart_policy or self.policy
@@ -259,12 +263,13 @@ class Cell(Watched):
         draw = self.policy.start_seconds
         if draw and (seconds := draw(self.host.random("start", *self.address, self.lives))):
             closed_s = seconds * self.policy.listens_after
-            await self._stay_down(CellState.WAITING, closed_s)
-            if closed_s < seconds and not self._dismissed and name not in kept_down:
-                with cancel_scope() as self._backoff:
-                    await sleep(seconds - closed_s)
-                if self._backoff.cancel_called:
-                    return False
+            with cancel_scope() as self._starting:
+                await self._stay_down(CellState.WAITING, closed_s)
+                if closed_s < seconds and not self._dismissed:
+                    with cancel_scope() as self._backoff:
+                        await sleep(seconds - closed_s)
+            if self._starting.cancel_called:
+                return False
         return not self._dismissed and name not in kept_down
 
     async def _stay_down(self, state: CellState, seconds: float) -> None:
@@ -388,8 +393,8 @@ class Cell(Watched):
     def put_down(self, reason: str) -> None:
         """Kill the actor, whose name is in `System.kept_down`, without counting a failure."""
         self._was_put_down = self.kill(reason)
-        if self.life is None and self.state is CellState.STARTING and self._backoff is not None:
-            self._backoff.cancel()
+        if self._starting is not None:
+            self._starting.cancel()
 
     def let_start(self) -> None:
         """Start the actor, whose name has been removed from `System.kept_down`."""

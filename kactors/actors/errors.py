@@ -343,6 +343,8 @@ def text_of(error: BaseException) -> str:
     text = f"{type(error).__name__}: {message}" if message else type(error).__name__
     if any(sign in message for sign in _WITHOUT_ASYNCIO):
         text = f"{text[: TEXT_MAX // 2]} ({_ASYNCIO_REMEDY})"
+    elif type(error) is AttributeError and error.name == "life" and hasattr(error.obj, "on_start"):
+        text += " (an actor has no host or address in `__init__`: use `on_start`)"
     return text[:TEXT_MAX].encode(errors="replace").decode()
 
 

@@ -14,6 +14,7 @@ from kactors.actors import (
     serves,
 )
 from kactors.actors.ending import CellState
+from kactors.faults import ActorStarted, FaultPlan, For, StopActor, When
 from kactors.runtime import sleep, sleep_forever
 from kactors.wire import message
 from tests.actors.cast import (
@@ -662,3 +663,45 @@ def test_a_cell_says_what_it_is() -> None:
 
     assert repr(world.hosts["b"].system.cells["server"]) == "<actor b/server, life 1, running>"
     assert repr(world.hosts["b"].system) == "<system of b, incarnation 1>"
+
+
+@pytest.mark.parametrize("listens_after", [0.1, 0.9, 1.0])
+def test_an_actor_that_is_kept_down_while_it_starts_begins_anew(listens_after: float) -> None:
+    world = small_world()
+    policy = RestartPolicy(start_seconds=lambda _: 10.0, listens_after=listens_after)
+    lives = serve(world, policy=policy)
+    world.run_for(5.0)
+    world.hosts["b"].keep_down("server")
+    world.run_for(2.0)
+    world.hosts["b"].let_start("server")
+
+    world.run_for(9.9)
+    assert len(lives) == 0
+    world.run_for(0.2)
+    assert len(lives) == 1
+
+
+@pytest.mark.parametrize("awake_max", [0, 128])
+def test_a_fault_stops_the_actor_whose_start_triggers_it(
+    awake_max: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    world = small_world()
+    monkeypatch.setattr("kactors.actors.cell.AWAKE_MAX", awake_max)
+    stop = StopActor("b/server", start=When(ActorStarted("b/server")), end=For(5))
+    world.inject(FaultPlan((stop,)))
+    serve(world, policy=exact(RestartCondition.TEMPORARY))
+
+    assert ask(world, Ask(1)).state == "kept down"
+    world.run_for(5.0)
+    assert ask(world, Ask(1)) == Answer(1)
+
+
+def test_the_use_of_the_host_in_a_constructor_is_explained() -> None:
+    class Hasty(Actor):
+        def __init__(self) -> None:
+            self.clock = self.host.clock
+
+    world = small_world()
+    serve(world, Hasty)
+
+    assert "use `on_start`" in world.hosts["b"].system.cells["server"].last_failure
