@@ -12,13 +12,19 @@ import math
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping
 from functools import partial
+from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.actors.actor import Actor
-from kactors.actors.errors import OverloadedError, StreamBrokenError
+from kactors.actors.errors import HandlerError, OverloadedError, StreamBrokenError
 from kactors.actors.handlers import Handler, HandlerKind, is_handler
 from kactors.actors.peers import Peer
-from kactors.actors.pending_reply import DirectReply, PendingReply, encode_failure
+from kactors.actors.pending_reply import (
+    DirectReply,
+    PendingReply,
+    encode_failure,
+    report_handler_error,
+)
 from kactors.actors.stream_writer import StreamKey, StreamWriter
 from kactors.actors.system_messages import SYSTEM
 from kactors.actors.turns import in_turn, outside_of_turn
@@ -115,10 +121,13 @@ class PlainMessages(BoundHandler):
 
     def handle(self, message: object, sender: Address) -> None:
         """Call the actor's handler with the message."""
-        if self.wants_sender:
-            self.method(message, sender)
-        else:
-            self.method(message)
+        result = self.method(message, sender) if self.wants_sender else self.method(message)
+        if result is not None and type(result) is CoroutineType:
+            result.close()
+            raise HandlerError(
+                f"the plain handler {self.name} of {self.life.address} returns a coroutine, which "
+                "would never run: make the handler and the wrappers of its decorators async"
+            )
 
 
 class AsyncMessages(BoundHandler):
@@ -175,7 +184,7 @@ class LaterRequests(BoundHandler):
         try:
             life.call(self.method, message, reply)
         except Exception as error:  # noqa: BLE001 - the supervisor gets it, unless it travels
-            reply.refuse(error)
+            report_handler_error(life, reply, error)
 
     def take_directly(self, message: object, reply: DirectReply) -> None:
         """Serve a request from an actor on this host, which was not encoded."""
@@ -193,7 +202,7 @@ class LaterRequests(BoundHandler):
                 life.call(self._admit, message, reply.source)
             life.call(self.method, message, reply)
         except Exception as error:  # noqa: BLE001 - the supervisor gets it, unless it travels
-            reply.refuse(error)
+            report_handler_error(life, reply, error)
 
 
 class AsyncRequests(BoundHandler):

@@ -7,9 +7,9 @@ have any name. A subclass that overrides a handler need not mark it again.
 """
 
 import inspect
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Coroutine, Mapping
 from enum import Enum
-from types import MappingProxyType, UnionType
+from types import MappingProxyType, SimpleNamespace, UnionType
 from typing import Any, Final, TypeVar, Union, get_args, get_origin, get_type_hints
 from weakref import WeakKeyDictionary
 
@@ -123,6 +123,15 @@ def is_handler(actor_class: type, name: str) -> bool:
     return _mark_of_method(actor_class, name) is not None
 
 
+def hook_of(actor: object, name: str) -> Callable[[], Coroutine[Any, Any, None]]:
+    """Return an actor's ``on_start`` or ``on_stop``; an empty one if a handler has that name."""
+    return _do_nothing if is_handler(type(actor), name) else getattr(actor, name)
+
+
+async def _do_nothing() -> None:
+    pass
+
+
 def handlers_of(actor_class: type) -> Mapping[type, Handler]:
     """Collect the handlers of an actor class and its bases, by message type.
 
@@ -141,11 +150,16 @@ def _collect_handlers(actor_class: type) -> dict[type, Handler]:
         check_reply_types(base)
     by_type: dict[type, Handler] = {}
     for name in sorted(_marked_names(actor_class)):
-        kind, function = _mark_of_method(actor_class, name), getattr(actor_class, name, None)
+        kind = _mark_of_method(actor_class, name)
+        function = inspect.unwrap(getattr(actor_class, name), stop=inspect.isfunction)
         if kind is None or not inspect.isfunction(function):
             continue
         handler_name = f"{actor_class.__qualname__}.{name}"
-        parameters = list(inspect.signature(function).parameters)[1:]
+        parameters = [
+            parameter.name
+            for parameter in inspect.signature(function).parameters.values()
+            if parameter.kind is not parameter.KEYWORD_ONLY or parameter.default is parameter.empty
+        ][1:]
         handler = Handler(
             name, kind, inspect.iscoroutinefunction(function), wants_sender=len(parameters) == 2
         )
@@ -198,8 +212,11 @@ def _check_form(
 
 
 def _annotation_of(function: Callable[..., Any], parameter: str, handler_name: str) -> Any:
+    # Only this one is read, because the others may name what only type checkers import.
+    hints = {name: hint for name, hint in function.__annotations__.items() if name == parameter}
+    holder = SimpleNamespace(__annotations__=hints, __wrapped__=function)
     try:
-        return get_type_hints(function).get(parameter)
+        return get_type_hints(holder).get(parameter)
     except NameError as error:
         raise HandlerError(
             f"{handler_name}: the annotation of {parameter!r} cannot be read: {error}"

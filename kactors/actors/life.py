@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Final, cast
 from kactors.actors.dispatch import AsyncMessages, BoundHandler, PlainMessages, QueuedRequest, bind
 from kactors.actors.errors import OverloadedError, leaves
 from kactors.actors.family import POLL_SECONDS, Family, stop_siblings
-from kactors.actors.handlers import handlers_of
+from kactors.actors.handlers import handlers_of, hook_of
 from kactors.actors.killed import KilledOutgoing
 from kactors.actors.mailbox import Mailbox
 from kactors.actors.resting import LINGER_SECONDS, LifeTasks, never_waits, run_to_end
@@ -105,12 +105,12 @@ class Life(LifeTasks):
     def start_at_rest(self) -> None:
         """Start without a task if `Actor.on_start` never waits, or else ask for one."""
         self.call = self._call_at_rest
-        if not never_waits(self.actor.on_start):
+        if not never_waits(on_start := hook_of(self.actor, "on_start")):
             self._wake()
             return
         self._context = copy_context()
         try:
-            run_to_end(self._context, self.actor.on_start())
+            run_to_end(self._context, on_start())
         except Exception as error:  # noqa: BLE001 - the supervisor gets it, whatever it is
             self.fail(error)
         else:
@@ -119,13 +119,14 @@ class Life(LifeTasks):
 
     def stop_at_rest(self) -> bool:
         """Run an `Actor.on_stop` that never waits; return whether the life needs no task to end."""
-        if self.owed or self._stopping or not never_waits(self.actor.on_stop):
+        on_stop = hook_of(self.actor, "on_stop")
+        if self.owed or self._stopping or not never_waits(on_stop):
             return False
         self._stopping = True
         self.cell.note_end(None)
         self._close_mailbox()
         try:
-            self.call(run_to_end, self._context, self.actor.on_stop())
+            self.call(run_to_end, self._context, on_stop())
         except Exception as error:  # noqa: BLE001 - the supervisor gets it, whatever it is
             self.fail(error)
         return self._unstarted is None
@@ -181,7 +182,7 @@ class Life(LifeTasks):
             if not self._started:
                 if self._failing or self.refuses_requests:  # it has ended before it got a task
                     await self.runtime.sleep_forever()
-                start = self.actor.on_start
+                start = hook_of(self.actor, "on_start")
                 await (self._take_turn(start) if self.actor.serial is True else start())
                 self._started = True
                 self.cell.begin_running()
@@ -275,7 +276,7 @@ class Life(LifeTasks):
             return
         self._stopping = True
         with move_on_after(STOP_GRACE, shield=True) as scope:
-            await self.actor.on_stop()
+            await hook_of(self.actor, "on_stop")()
         if scope.cancelled_caught:
             self.system.note(self.cell, "stop-cut-short", reason=f"took more than {STOP_GRACE} s")
             self.cell.log.warn(f"on_stop was cancelled after {STOP_GRACE:g} s")

@@ -181,6 +181,14 @@ class DirectReply(PendingReply[Any]):
         return answer is not None
 
 
+def report_handler_error(life: ServingLife, reply: PendingReply[Any], error: Exception) -> None:
+    """Refuse a request whose handler has raised; an undeclared error counts after a reply too."""
+    if reply in life.owed:
+        reply.refuse(error)
+    elif not travels(error):
+        life.fail(error)
+
+
 def encode_failure(actor: Supervised, error: Exception) -> tuple[bytes, bool]:
     """Encode a handler's error; also return whether it is declared for the wire."""
     address, note = actor.address, ""

@@ -6,12 +6,13 @@ from asyncio import CancelledError
 from collections.abc import Callable
 from contextlib import suppress
 from math import inf
+from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import unquote
 
 from kactors.actors.actor import Actor
 from kactors.actors.errors import RequestCycleError, RequestError, leaves, text_of, travels
-from kactors.actors.handlers import HandlerKind, serves
+from kactors.actors.handlers import HandlerKind, hook_of, serves
 from kactors.actors.request import check_plain_answer, is_answered_by
 from kactors.actors.supervision import RestartCondition, RestartPolicy
 from kactors.entities.entity import Entity, Kind, handler_for
@@ -167,7 +168,7 @@ class Activation(Actor):
             entity.admit(message, sender)
         method = getattr(entity, handler.method)
         result: Any = method(message, sender) if handler.wants_sender else method(message)
-        if handler.is_async:
+        if handler.is_async or type(result) is CoroutineType:  # as under a plain decorator
             result = await result
         if handler.kind is HandlerKind.HANDLES:
             result = None
@@ -186,7 +187,7 @@ class Activation(Actor):
         entity.id = unquote(self._key.partition(":")[2], errors="surrogatepass")
         entity.state = self._kind.decode(self._record.state)
         entity._entity_client, entity._entity_reminders = self._region.client, reminders
-        await entity.on_start()
+        await hook_of(entity, "on_start")()
         self._entity, self._is_committed = entity, False
         return entity
 
@@ -256,7 +257,7 @@ class StoppingActivation(Activation):
             if not self._may_continue:
                 self._restore(entity)
             try:
-                await entity.on_stop()
+                await hook_of(entity, "on_stop")()
             except SystemExit:
                 entity.logger.exception("has failed in on_stop")
             self.warn_of_unsaved_changes()

@@ -1,6 +1,7 @@
 """An actor class says which messages it takes; what it says wrongly is refused."""
 
 from collections.abc import AsyncIterator, Callable
+from functools import cache
 from typing import Any
 
 import pytest
@@ -17,7 +18,18 @@ from kactors.actors import (
     streams,
 )
 from kactors.actors.handlers import Handler, HandlerKind, handlers_of
-from tests.actors.cast import Answer, Ask, Count, Note, SlowAsk, ask, serve, small_world
+from tests.actors.cast import (
+    Answer,
+    Ask,
+    Count,
+    Note,
+    SlowAsk,
+    ask,
+    forever,
+    serve,
+    small_world,
+    tell,
+)
 from tests.loops import every_world
 
 
@@ -214,3 +226,57 @@ def test_a_wrong_declaration_ends_the_run() -> None:
 
     with pytest.raises(HandlerError, match="not a message"):
         serve(world, Wrong)
+
+
+def for_type_checkers(self: Any, request: "Ask", sender: "NotImported") -> Answer:  # type: ignore[name-defined]  # noqa: F821 - the point
+    """Name a type that is not there when the program runs."""
+    return Answer(1)
+
+
+def with_option(self: Any, request: Ask, *, number: int = 1) -> Answer:
+    """Have a parameter for other callers."""
+    return Answer(number)
+
+
+@cache
+def cached(self: Any, request: "Ask") -> Answer:
+    """Be wrapped in an object."""
+    return Answer(1)
+
+
+@pytest.mark.parametrize("function", [for_type_checkers, with_option, cached])
+def test_an_unusual_handler_serves(function: Callable[..., Any]) -> None:
+    world = small_world()
+    serve(world, type("Unusual", (Actor,), {"method": serves(function)}))
+
+    assert ask(world, Ask(1)) == Answer(1)
+
+
+@pytest.mark.parametrize("awake_max", [0, 128])
+@pytest.mark.parametrize("name", ["on_start", "on_stop"])
+def test_a_handler_may_have_the_name_of_a_hook(
+    name: str, awake_max: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def stop(self: Actor, request: Ask) -> Answer:
+        self.stop()
+        return Answer(1)
+
+    world = small_world()
+    monkeypatch.setattr("kactors.actors.cell.AWAKE_MAX", awake_max)
+    serve(world, type("Player", (Actor,), {name: serves(stop)}))
+
+    assert ask(world, Ask(1)) == Answer(1)
+    assert world.hosts["b"].system.failures == 0
+
+
+def test_a_plain_handler_that_returns_a_coroutine_ends_the_run() -> None:
+    class Hidden(Actor):
+        @handles
+        def takes(self, note: Note) -> Any:
+            return forever()
+
+    world = small_world()
+    serve(world, Hidden)
+
+    with pytest.raises(HandlerError, match="takes of b/server returns a coroutine"):
+        tell(world, Note(1))

@@ -1,5 +1,7 @@
 """Requests that are answered later, without a task."""
 
+import pytest
+
 from kactors.actors import (
     Actor,
     ActorFailedError,
@@ -172,3 +174,19 @@ def test_an_asker_who_has_given_up_throws_the_answer_away() -> None:
 
     assert answers == {1: DeadlineExceededError}
     assert world.hosts["a"].system.dead_letters.counts == {"answer that nobody waits for": 1}
+
+
+@every_world
+@pytest.mark.parametrize(("how", "failures"), [("undeclared", 1), ("declared", 0)])
+def test_an_undeclared_error_after_the_answer_is_a_failure(how: str, failures: int) -> None:
+    class Careless(Actor):
+        @serves_later
+        def fails(self, request: Fail, reply: PendingReply[Answer]) -> None:
+            reply.answer(Answer(1))
+            fail(request.how)
+
+    world = small_world()
+    serve(world, Careless)
+
+    assert ask(world, Fail(how)) == Answer(1)
+    assert world.hosts["b"].system.failures == failures

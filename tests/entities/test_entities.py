@@ -484,3 +484,15 @@ def test_a_client_whose_clock_is_far_behind_is_served():
     site.world.run_for(0.1)
     site.client = EntityClient(site.world.hosts["client"].system, MEMBERS)
     assert site.ask(Append("c")) == "abc"
+
+
+def test_the_coroutine_of_a_plain_handler_with_the_name_of_a_hook_is_awaited():
+    class Unusual(Entity[int]):
+        @serves
+        def on_start(self, _: Read) -> str:
+            return self.read()
+
+        async def read(self):
+            return "awaited"
+
+    assert Site(Unusual).ask(Read()) == "awaited"

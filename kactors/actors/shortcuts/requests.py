@@ -13,7 +13,7 @@ from kactors.actors.errors import DeadlineExceededError
 from kactors.actors.large_messages import LargeAnswer
 from kactors.actors.outgoing import REQUEST_TIMEOUT, Outgoing, decode_answer
 from kactors.actors.peers import Peer
-from kactors.actors.pending_reply import PendingReply, encode_failure
+from kactors.actors.pending_reply import PendingReply, encode_failure, report_handler_error
 from kactors.actors.shortcuts.ways import ALWAYS, FITNESS, NEVER, SWEEP_NS, Shortcuts, Way, sealed
 from kactors.actors.turns import TURN
 from kactors.runtime.clock import NANOSECONDS
@@ -167,7 +167,7 @@ class _LaterServer:
         try:
             self.life.call(self._bound.method, call.message, reply)
         except Exception as error:  # noqa: BLE001 - the supervisor gets it, unless it travels
-            reply.refuse(error)
+            report_handler_error(self.life, reply, error)
 
 
 class _AsyncServer:
