@@ -44,6 +44,7 @@ EventT = TypeVar("EventT")
 REQUEST_TIMEOUT: Final = 10.0
 """Seconds that a request waits for its response by default."""
 
+_SECONDS_MAX: Final = 9e9  # an envelope has 63 bits for the nanoseconds of a deadline
 _FAILURE: Final = Kind.FAILURE  # looked up once: it costs more than comparing
 
 
@@ -165,7 +166,7 @@ class Outgoing:
             if deadline == -inf:
                 await runtime.checkpoint()  # which raises: this work is cancelled already
             allowed = min(seconds, max(0.0, deadline - self._now()))
-        deadline_ns = -1 if allowed == inf else int(allowed * NANOSECONDS)
+        deadline_ns = -1 if allowed > _SECONDS_MAX else int(allowed * NANOSECONDS)
         kind = type(message)
         try:
             payload = self._encode(message)

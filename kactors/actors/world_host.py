@@ -123,6 +123,7 @@ class WorldHost:
         self.system.kept_down, self.system.processes = self._kept_down, self._processes
         machine.boot = self._boot
         machine.on_crash.append(self._silence_system)
+        machine.on_change.append(self._renew_system)
         if recorder is not None:
             machine.on_change.append(lambda event: recorder.record(machine, "", event))
         machine.start()
@@ -220,11 +221,14 @@ class WorldHost:
     def _silence_system(self) -> None:
         self.system.silence()
 
-    async def _boot(self) -> None:
-        """Run the host's actor system for one incarnation."""
-        if self.machine.incarnation > self.system.incarnation:
+    def _renew_system(self, event: str) -> None:
+        # Not in `_boot`, because the caller of `restart` may use the system before that task runs.
+        if event == "restart":
             self.system = self._new_system()
             self.system.kept_down, self.system.processes = self._kept_down, self._processes
+
+    async def _boot(self) -> None:
+        """Run the host's actor system for one incarnation."""
         try:
             await self.system.run(self._start_deployments)
         except BaseExceptionGroup as group:

@@ -571,3 +571,22 @@ class TestTheNetwork:
         assert isinstance(error, UnreadableAnswerError)
         assert isinstance(error, RequestError)
         assert "b/server" in str(error)
+
+
+@every_world
+def test_a_host_can_ask_right_after_its_restart() -> None:
+    world = small_world()
+    serve(world)
+    world.hosts["a"].machine.restart()
+
+    assert ask(world, Ask(1)) == Answer(1)
+
+
+def test_a_timeout_that_no_frame_can_hold_travels_as_none() -> None:
+    world = small_world()
+    serve(world)
+    world.network.on_send.append(
+        lambda envelope: Verdict.PASS if envelope.deadline_ns == -1 else Verdict.DROP
+    )
+
+    assert ask(world, Ask(1), timeout=2**63) == Answer(1)
