@@ -155,7 +155,7 @@ def find_use(*code: object) -> Use:
     seen: dict[int, object] = {}
     queue = list(code)
     for thing in queue:  # breadth first: the list grows meanwhile
-        if isinstance(thing, Use):
+        if type(thing) is Use:
             use |= thing
         elif type(thing) not in _PLAIN and id(thing) not in seen and len(seen) < _OBJECTS_MAX:
             seen[id(thing)] = thing

@@ -46,7 +46,7 @@ class MailboxPolicy:
     """
 
     capacity: int = attrs.field(default=10_000, validator=at_least(1))
-    when_full: WhenFull = WhenFull.DROP_NEWEST
+    when_full: WhenFull = attrs.field(default=WhenFull.DROP_NEWEST, converter=WhenFull)
     requests_max: int = attrs.field(default=10_000, validator=at_least(1))
     ordered: bool = False
 

@@ -188,3 +188,9 @@ def test_the_framework_loads_asyncio_only_on_demand_and_kubernetes_never() -> No
     )
 
     assert done.stdout.splitlines() == ["[]", "['asyncio', 'trio']"]
+
+
+def test_a_lazy_proxy_is_not_resolved() -> None:
+    proxy = type("Proxy", (), {"__class__": property(lambda _: 1 / 0)})()
+
+    assert find_use(lambda: proxy) is Use.NOTHING

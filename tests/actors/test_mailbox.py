@@ -195,3 +195,10 @@ def test_a_reader_that_is_cancelled_is_idle_no_more() -> None:
         assert not mailbox.idle
 
     sim.run(main)
+
+
+def test_the_treatment_of_a_full_mailbox_may_be_given_as_text() -> None:
+    text: Any = "drop oldest"
+    mailbox: Mailbox[int] = Mailbox(MailboxPolicy(1, text))
+
+    assert [mailbox.put(number) for number in (1, 2, 3)] == [None, 1, 2]
