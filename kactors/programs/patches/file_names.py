@@ -121,7 +121,7 @@ def rename(
     new = call.to_change(dst, dst_dir_fd, follow=False)
     source = call.to_read(src, src_dir_fd, follow=False)
     target = call.to_read(dst, dst_dir_fd, follow=False)
-    if not new and current.thread is not None:
+    if not new and call.locate(dst, follow=False) and current.thread is not None:  # not bytecode
         note_open(current.thread.process, dst, "w")
     if not old and not new:
         call.original(source, target, src_dir_fd=src_dir_fd, dst_dir_fd=dst_dir_fd)
