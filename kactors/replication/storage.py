@@ -44,6 +44,7 @@ from kactors.replication.log_records import (
 )
 from kactors.runtime.disk import Disk
 from kactors.storage.errors import SnapshotCorruptError, SnapshotMissingError, WalBrokenError, join
+from kactors.storage.log_end import TEMPORARY_SUFFIX
 from kactors.storage.segment import Record
 from kactors.storage.snapshot import SnapshotStore, SnapshotWriter
 from kactors.storage.wal import Wal
@@ -129,7 +130,8 @@ class ReplicaStorage(ABC, Generic[ContentT]):
     async def exists(disk: Disk, directory: str = "") -> bool:
         """Return whether the disk contains a member's log."""
         path = join(directory, WAL_DIRECTORY)
-        return await disk.exists(path) and bool(await disk.list(path))
+        names = await disk.list(path) if await disk.exists(path) else ()
+        return any(not name.endswith(TEMPORARY_SUFFIX) for name in names)
 
     @classmethod
     async def create(
@@ -361,7 +363,7 @@ class ReplicaStorage(ABC, Generic[ContentT]):
         size = checksum = 0
         async with await self._snapshots.create(metadata.index, _file_metadata(metadata)) as writer:
             async for piece in pieces:
-                await _write_or_discard(writer, piece)
+                await writer.write(piece)
                 size += len(piece)
                 checksum = crc32c(piece, checksum)
             await writer.commit()
@@ -414,7 +416,7 @@ class ReplicaStorage(ABC, Generic[ContentT]):
         try:
             async with await self._snapshots.open_snapshot(index) as reader:
                 return await reader.read(offset, size_bytes)
-        except (SnapshotMissingError, SnapshotCorruptError, FileNotFoundError):
+        except (SnapshotMissingError, SnapshotCorruptError):
             self.unreadable_index = max(self.unreadable_index, index)
             return None
 
@@ -434,15 +436,7 @@ class _Incoming(Generic[ContentT]):
         """Check a chunk of the snapshot, and write it."""
         self.reader.feed(data)
         self.checksum = crc32c(data, self.checksum)
-        await _write_or_discard(self.writer, data)
-
-
-async def _write_or_discard(writer: SnapshotWriter, data: bytes) -> None:
-    try:
-        await writer.write(data)
-    except OSError:
-        await writer.abort()  # or the unfinished file would keep the disk full
-        raise
+        await self.writer.write(data)
 
 
 async def _newest(

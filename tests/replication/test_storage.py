@@ -105,3 +105,16 @@ def test_a_snapshot_that_is_deleted_while_it_is_opened_is_unavailable(monkeypatc
         storage = drive(filled_storage(SimDisk()))
         monkeypatch.setattr(SimDisk, "exists", existed)
         assert drive(storage.read_snapshot(5, 0, 3)) is None
+
+
+def test_a_log_whose_creation_was_interrupted_does_not_exist() -> None:
+    disk = SimDisk()
+    disk.faults.capacity_bytes = 1
+    with immediate():
+        with pytest.raises(OSError, match="No space"):
+            drive(StateStorage.create(disk, HEAD, None, **OPTIONS))
+        assert disk.paths()
+        assert not drive(StateStorage.exists(disk))
+        disk.faults.heal()
+        drive(StateStorage.create(disk, HEAD, None, **OPTIONS))
+        assert drive(StateStorage.exists(disk))
