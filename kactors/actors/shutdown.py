@@ -43,6 +43,7 @@ async def shut_down(hosts: Collection[WorldHost], seconds: float) -> None:
                 cell.dismiss()
                 await cell.wait_until_ended()
             await stop_siblings(cells)  # one by one, the others might not get their turn
+        await _wait_while([partial(_owes_large_answer, host.system) for host in hosts], deadline)
     if scope.cancelled_caught:
         left = [str(cell.address) for cell in _in_order_of_deployment(hosts)]
         names = ", ".join(left[:_NAMED_MAX])
@@ -76,6 +77,10 @@ def _in_flight(system: System) -> Iterator[Callable[[], bool]]:
         if (life := cell.life) is not None and (life.owed or _has_messages(life)):
             yield from (partial(contains, life.owed, reply) for reply in life.owed)
             yield partial(_has_messages, life)
+
+
+def _owes_large_answer(system: System) -> bool:
+    return bool(system.large_answers.kept_bytes or system.fetches)
 
 
 def _has_messages(life: Life) -> bool:

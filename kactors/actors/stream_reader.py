@@ -6,7 +6,7 @@ from collections.abc import Callable
 from math import inf
 from typing import TYPE_CHECKING, Any, Final, Generic, Self, TypeVar
 
-from kactors.actors.errors import StreamBrokenError
+from kactors.actors.errors import NotAliveError, StreamBrokenError
 from kactors.actors.large_messages import LARGE_LIMITS, EventPart
 from kactors.actors.stream_writer import KEPT_BYTES_MAX, StreamTiming
 from kactors.runtime import EndOfChannel, Waiter, checkpoint, waiter
@@ -114,9 +114,10 @@ class StreamReader(Generic[EventT]):
     # -- methods for the reader ---------------------------------------------------------
 
     async def __aenter__(self) -> Self:
-        self.heard_at = self._streams.now()
-        self._streams.add_reader(self)
-        self._send_open()
+        if self._failure is None:
+            self.heard_at = self._streams.now()
+            self._streams.add_reader(self)
+            self._send_open()
         return self
 
     async def __aexit__(self, *_: object) -> None:
@@ -175,6 +176,8 @@ class StreamReader(Generic[EventT]):
             event = self._decode_event(self._take())
             if not isinstance(event, EventPart):
                 return event
+            if not event.data:  # the sending of the earlier parts was cancelled
+                self._parts.clear()
             self._parts += event.data
             if event.last or len(self._parts) > LARGE_LIMITS.size_bytes:
                 parts, self._parts = self._parts, bytearray()
@@ -190,7 +193,7 @@ class StreamReader(Generic[EventT]):
         payload = self._arrived.pop(0)
         self._consumed += 1
         self._consumed_bytes += len(payload)
-        if self._last is None:
+        if self._last is None and self._failure is None:
             due = self._consumed + self._window - self._granted >= self._window // 2
             if due or self._consumed_bytes >= GRANT_BYTES:
                 self._send_credit()
@@ -220,6 +223,8 @@ class StreamReader(Generic[EventT]):
 
     async def _wait_for_event(self, seconds: float) -> None:
         assert self._waiting is None, f"two tasks read {self!r}: let one read for both"
+        if not self._incarnation and self._streams.reader_of(self.id) is None:
+            raise NotAliveError(f"the stream from {self.target} is not open: use `async with`")
         waiting = self._waiting = waiter()
         try:
             await waiting.wait_for(seconds, None)

@@ -183,7 +183,7 @@ class StreamTable:
             stream_writer.on_resend(number)
         elif kind == Kind.STREAM_OPEN:
             stream_writer.welcome()
-        elif kind == Kind.STREAM_CONFIRM:
+        elif kind == Kind.STREAM_CONFIRM and stream_writer.ending:  # not that of an old refusal
             self.forget_writer(stream_writer)
         else:
             stream_writer.on_break("the reader has left")

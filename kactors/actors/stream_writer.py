@@ -16,6 +16,7 @@ no message from the other side has arrived for too long. No event is ever skippe
 
 from __future__ import annotations
 
+from itertools import chain
 from typing import TYPE_CHECKING, Any, Final, Generic, NamedTuple, NoReturn, TypeVar
 
 import attrs
@@ -104,6 +105,7 @@ class StreamWriter(Generic[EventT]):
         "_cutting",
         "_doubt",
         "_granted",
+        "_has_unfinished_event",
         "_heard_at",
         "_kept_bytes",
         "_last_word",
@@ -145,11 +147,10 @@ class StreamWriter(Generic[EventT]):
         self._window = max(1, window)
         self._granted = min(self._window, KEPT_MAX)
         self._sent = 0
-        self._unconfirmed_events: list[
-            bytes
-        ] = []  # events _sent - len(_unconfirmed_events) + 1 .. _sent
+        self._unconfirmed_events: list[bytes] = []  # the last one has the number `_sent`
         self._kept_bytes = 0
         self._cutting = False  # a task sends a large event in parts
+        self._has_unfinished_event = False  # stays set if that task is cancelled
         self._waiting: dict[Waiter[None], None] = {}
         self._last_word: tuple[Kind, bytes] | None = None
         self._broken: str | None = None
@@ -184,7 +185,7 @@ class StreamWriter(Generic[EventT]):
             StreamBrokenError: the reader is gone, or the handler has returned.
             WireError: the event cannot be encoded; it is not counted.
         """
-        while (self._full or self._cutting) and self._broken is None:
+        while (self._full or self._cutting) and self._is_open:
             await self._wait_for_credit()
         try:
             payload = self._streams.encode(event, LARGE_LIMITS)
@@ -221,6 +222,10 @@ class StreamWriter(Generic[EventT]):
         """True if the reader's window is full."""
         return self._sent >= self._granted or self._kept_bytes >= KEPT_BYTES_MAX
 
+    @property
+    def _is_open(self) -> bool:
+        return self._broken is None and self._last_word is None
+
     def _put(self, payload: bytes) -> bool:
         """Send an event unless the stream is over; return whether it was sent."""
         if self._broken is not None or self._last_word is not None:
@@ -240,15 +245,16 @@ class StreamWriter(Generic[EventT]):
         """Send a large event in parts; break the stream if the reader consumes nothing."""
         left = len(payload)
         patience = self._streams.timing.silence
-        for part in parts_of(payload):
+        for part in chain([b""] if self._has_unfinished_event else [], parts_of(payload)):
             left -= len(part)
-            while self._full and self._broken is None:
+            while self._full and self._is_open:
                 with move_on_after(patience) as scope:
                     await self._wait_for_credit()
                 if scope.cancelled_caught:
                     self.on_break(f"nothing of a large event was read for {patience} s")
             if not self._put(encode(EventPart(part, last=not left))):
                 await self._raise_broken()
+            self._has_unfinished_event = left > 0
 
     async def _wait_for_credit(self) -> None:
         sleeper: Waiter[None] = waiter()
@@ -274,7 +280,7 @@ class StreamWriter(Generic[EventT]):
 
     def _finish(self, kind: Kind, payload: bytes) -> bool:
         """Send the last message of the stream, unless it was sent, or the reader has gone."""
-        open_still = self._broken is None and self._last_word is None
+        open_still = self._is_open
         if open_still:
             self._last_word = (kind, payload)
             self._send_to_reader(kind, self._sent, payload)

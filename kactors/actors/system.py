@@ -78,6 +78,7 @@ class System:
         outgoing: the outgoing messages, requests and streams of this host's actors.
         dead_letters: the messages that no actor has received.
         large_answers: answers that wait to be fetched.
+        fetches: the number of large answers that are being sent.
         failures: the number of times that an actor ended with an error.
         family: the top-level actors, while the system runs.
         shutdown_deadline: the time by `now` for work in flight, once a shutdown has begun.
@@ -102,7 +103,7 @@ class System:
         self.cells: dict[str, Cell] = {}
         self.kept_down: Set[str] = frozenset()
         self.processes: Collection[str] = ()
-        self.failures = 0
+        self.failures = self.fetches = 0
         self.family: Family | None = None
         self.shutdown_deadline: float | None = None
         self.dead_letters = DeadLetters(host, recorder, expected=expect_crashes)
@@ -249,7 +250,7 @@ class System:
         """
         family = self.family if nursery is None else Family(nursery, may_rest=False)
         if family is None:
-            raise NotAliveError(f"{self!r} is not running: it cannot start actors")
+            raise NotAliveError(f"{self!r} is not running: it cannot start actors; use `deploy`")
         return self.start_in(family, factory, name, policy)
 
     def start_in(
@@ -396,8 +397,12 @@ class SystemActor(Actor):
         """Send an answer that was too large for one envelope to the host that has asked."""
         key = out.key
         payload = self._system.large_answers.take(key.host, key.incarnation, request.number)
-        for part in parts_of(payload):
-            await out.send(AnswerPart(part))
+        self._system.fetches += 1
+        try:
+            for part in parts_of(payload):
+                await out.send(AnswerPart(part))
+        finally:
+            self._system.fetches -= 1
 
     @serves
     async def enqueue(self, request: Enqueue, sender: Address) -> Enqueued:

@@ -24,11 +24,12 @@ from kactors.actors import (
 )
 from kactors.actors import PendingReply as Waiting
 from kactors.actors.large_messages import KEPT_SECONDS, FetchAnswer
-from kactors.runtime import open_nursery, sleep
+from kactors.actors.shutdown import shut_down
+from kactors.runtime import move_on_after, open_nursery, sleep
 from kactors.transport.envelope import Envelope, Kind
 from kactors.transport.link import LinkRule
 from kactors.wire import Limits, message
-from tests.actors.cast import LATENCY, ask, serve, small_world, tell
+from tests.actors.cast import LATENCY, Note, ask, serve, small_world, tell
 from tests.loops import every_world
 
 SMALL = Limits(size_bytes=50_000)
@@ -316,3 +317,40 @@ class TestEvents:
                 return len([event async for event in stream])
 
         assert world.call("a", reader) == 30
+
+
+def test_a_cancelled_large_event_does_not_damage_later_ones() -> None:
+    large = bulk(stream_writer.ENVELOPE_BYTES_MAX)
+
+    class Impatient(Actor):
+        @streams
+        async def stream(self, _: StreamBulk, out: StreamWriter[Any]) -> None:
+            with move_on_after(1.0):
+                await out.send(large)
+            await out.send(Note(1))
+            await out.send(large)
+
+    async def reader(system: System) -> list[object]:
+        async with system.ref("b/server").open_stream(StreamBulk(())) as events:
+            await sleep(2.0)
+            return [event async for event in events]
+
+    world = small_world(timing=stream_writer.StreamTiming(window=2))
+    serve(world, Impatient)
+
+    assert world.call("a", reader) == [Note(1), large]
+
+
+def test_a_shutdown_waits_until_a_large_answer_is_fetched() -> None:
+    size = stream_writer.ENVELOPE_BYTES_MAX
+    world = small_world(timing=stream_writer.StreamTiming(window=2))
+    serve(world, Bulky)
+
+    async def stop(_: System) -> None:
+        await sleep(1.5 * LATENCY)
+        await shut_down([world.hosts["b"]], 10.0)
+        world.crash("b")
+
+    world.hosts["b"].spawn(stop)
+
+    assert ask(world, AskBulk(size)) == bulk(size)

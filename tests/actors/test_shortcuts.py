@@ -9,7 +9,7 @@ from kactors.actors.errors import ActorStoppedError, DeadlineExceededError, Stre
 from kactors.actors.request import Request, StreamRequest
 from kactors.actors.requester import HostRequester
 from kactors.actors.stream_writer import StreamWriter
-from kactors.faults import At, Cut, Drop, For, Loss, Messages
+from kactors.faults import At, Crash, Cut, Drop, For, Loss, Messages
 from kactors.runtime import current_effective_deadline, current_time, move_on_after, sleep
 from kactors.wire import message
 
@@ -203,3 +203,25 @@ def test_a_trace_has_the_messages_of_shortcuts_and_does_not_change_the_digest():
 
     assert traced.digest == plain.digest
     assert deliveries(traced) == deliveries(usual) > 20
+
+
+def test_a_full_stream_continues_after_its_grants_were_lost():
+    async def story(client, _):
+        with move_on_after(60):
+            async with client.open_stream(SERVER, Count(100, 0.0)) as numbers:
+                await sleep(2)
+                return [number.value async for number in numbers]
+
+    values, _, _ = play(story, Cut("client", "server", start=At(1), end=For(2)))
+
+    assert values == list(range(100))
+
+
+@pytest.mark.filterwarnings("error::kactors.faults.UntestedWarning")
+def test_a_host_that_only_uses_shortcuts_feels_a_fault():
+    async def story(client, _):
+        await client.request(SERVER, Sleep(0.0))
+
+    _, _, world = play(story, Crash("server", start=At(0.5)))
+
+    assert all(world.hosts[name].system.activity for name in ("client", "server"))

@@ -15,6 +15,7 @@ from kactors.actors import (
     World,
     streams,
 )
+from kactors.actors.errors import NotAliveError
 from kactors.actors.stream_reader import StreamReader
 from kactors.runtime import EndOfChannel, move_on_after, open_nursery, sleep
 from kactors.transport.envelope import Envelope, Kind
@@ -471,3 +472,50 @@ class TestForgery:
 
         assert isinstance(error, StreamBrokenError)
         assert len([envelope for envelope in opened if envelope.kind == Kind.STREAM_OPEN]) >= 6
+
+
+def test_a_stream_that_was_not_entered_cannot_be_read() -> None:
+    async def reader(system: System) -> None:
+        with pytest.raises(NotAliveError, match="async with"):
+            await system.ref("b/server").open_stream(Count(1)).receive_within(1.0)
+
+    small_world().call("a", reader)
+
+
+def test_a_stream_that_was_left_is_not_opened_again() -> None:
+    world = small_world()
+    serve(world)
+
+    async def reader(system: System) -> None:
+        async with system.ref("b/server").open_stream(Count(1, 60.0)) as stream:
+            pass
+        with pytest.raises(StreamBrokenError, match="it was left"):
+            async with stream:
+                await stream.receive()
+
+    world.call("a", reader)
+    assert forgotten(world)
+
+
+def test_reading_the_rest_of_a_broken_stream_sends_nothing() -> None:
+    world = small_world(timing=QUICK)
+    serve(world, Feed)
+    later(world, 0.1, lambda: world.crash("b"))
+
+    async def reader(system: System) -> None:
+        async with system.ref("b/server").open_stream(Follow("stay")) as stream:
+            await sleep(5.0)
+            activity = system.activity
+            assert await stream.receive() == Note(1)
+        await sleep(5.0)
+        assert system.activity == activity
+
+    world.call("a", reader)
+
+
+def test_a_stream_reaches_a_host_by_its_alias() -> None:
+    world = small_world("a")
+    world.add_host("b", aliases=["db"])
+    serve(world)
+
+    assert read(world, Count(2), to="db/server") == ([1, 2], None)

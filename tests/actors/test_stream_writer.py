@@ -9,6 +9,7 @@ from kactors.actors import (
     Actor,
     ActorFailedError,
     ActorStoppedError,
+    NoSuchActorError,
     OverloadedError,
     PolicyError,
     RequestError,
@@ -40,6 +41,7 @@ from tests.actors.cast import (
     LATENCY,
     Count,
     DeclaredError,
+    Lives,
     Note,
     Server,
     fail,
@@ -597,3 +599,31 @@ def test_an_outbox_says_what_it_is() -> None:
         return repr(out)
 
     assert sim.run(main) == "<stream 1 to a/me, 1 events sent>"
+
+
+@every_world
+def test_a_sender_that_waits_for_room_learns_that_the_handler_has_returned() -> None:
+    world = small_world(timing=StreamTiming(window=3))
+    lives = serve(world, Feed)
+
+    async def send_beside_handler(system: System) -> None:
+        async with system.ref("b/server").open_stream(Follow("rest")):
+            await sleep(1.0)
+            with pytest.raises(StreamBrokenError, match="it has ended"), move_on_after(5.0):
+                await lives.last.outs[0].send(Note(4))
+
+    world.call("b", send_beside_handler)
+
+
+def test_a_late_refusal_cancels_the_handler_of_a_repeated_opening() -> None:
+    world = small_world()
+    lives = Lives(Feed)
+    world.network.rules.set("slow", "b", "a", LinkRule(clog=True))
+    later(world, 0.2, lambda: world.hosts["b"].deploy(lives, "server"))
+    later(world, 0.7, world.network.rules.clear_all)
+
+    _, error = read(world, Follow("stay"))
+
+    assert isinstance(error, NoSuchActorError)
+    assert forgotten(world)
+    assert lives.last.ended == ["Cancelled"]

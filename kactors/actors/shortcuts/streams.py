@@ -70,9 +70,13 @@ class ShortReader(StreamReader[Any]):
         self._on_progress()
         return True
 
-    def hear_heartbeat(self) -> None:
-        """Act as if a heartbeat had arrived."""
+    def hear_heartbeat(self) -> int:
+        """Act as if a heartbeat had arrived; return the latest grant, which may have been lost."""
         self._note_writer_alive(self._incarnation)
+        return self._granted
+
+    def _decode_event(self, payload: Any) -> Any:
+        return payload.event if type(payload) is _Unencoded else super()._decode_event(payload)
 
     def _take_event(self, otherwise: Any) -> Any:
         arrived: list[Any] = self._arrived
@@ -80,7 +84,7 @@ class ShortReader(StreamReader[Any]):
             return super()._take_event(otherwise)
         writer = self.writer
         if writer is None or self._last is not None or not writer.is_connected():
-            return self._take().event  # type: ignore[attr-defined]  # as checked above
+            return self._decode_event(self._take())
         self._consumed += 1
         writer.take_grant(self._next_grant())
         return arrived.pop(0).event
@@ -170,8 +174,8 @@ class ShortWriter(StreamWriter[Any]):
         """See `StreamWriter.on_round`; on an open way no heartbeat is due."""
         if not (self.is_connected() and self._other_end.is_level(self._sent)):
             return super().on_round(now, timing)
-        self._other_end.hear_heartbeat()
-        self.heard = self._spoke_this_round = True
+        self.take_grant(self._other_end.hear_heartbeat())
+        self._spoke_this_round = True
         return super().on_round(now, timing)
 
 

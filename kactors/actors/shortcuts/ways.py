@@ -109,6 +109,7 @@ class Way:
         network.digest.add(
             kernel.now_ns, kernel.sequence, header.source, header.target, body, brief=True
         )
+        self.route.port.received += 1
         if flow:
             self.route.trace_delivery(sealed(header, message), flow)
         if is_separate():
@@ -146,9 +147,9 @@ class Shortcuts:
         return self._ways.setdefault(source, {})
 
     def way(self, source: str, target: str) -> Way | None:
-        """Return the way between two hosts; None if there is no such target."""
+        """Return the way between two hosts; None if a name is unknown, or is an alias."""
         way = self.ways_from(source).get(target)
-        if way is None and target in self._world.hosts:
+        if way is None and source in self._world.hosts and target in self._world.hosts:
             way = self._ways[source][target] = Way(self._world, source, target)
             if source != target:
                 way.back = self.ways_from(target)[source] = Way(self._world, target, source)
