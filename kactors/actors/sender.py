@@ -18,7 +18,7 @@ from kactors.wire import WireError, decode, encode, tag_of
 from kactors.wire.answers import PLAIN_ANSWER
 
 LOCAL_MAX: Final = BURST_MAX
-"""The maximum number of a host's queued envelopes to itself, where no transport carries them."""
+"""The length of a host's queue to itself at which further messages and requests are dropped."""
 
 
 LOCAL_ROUNDS: Final = 3
@@ -70,6 +70,7 @@ class Sender:
         self._transport = transport
         self._dead_letters = dead_letters
         self._local: list[Envelope] = []
+        self._round: deque[Envelope] = deque()  # taken from `_local`, but not delivered yet
         self._idle: Waiter[None] | None = None
         self._deliver: Deliver | None = None
 
@@ -119,7 +120,7 @@ class Sender:
         return (
             self._deliver is not None
             and target.host == self._host
-            and not (self._local or self.silent)
+            and not (self._local or self._round or self.silent)
         )
 
     def cancel(self, source: Address, target: Address, number: int) -> None:
@@ -180,9 +181,9 @@ class Sender:
         """
         if envelope.target.host != self._host:
             self._transport.send(envelope)
-        elif not self._local and envelope.kind in _ANSWERS and self._deliver is not None:
+        elif not (self._local or self._round) and envelope.kind in _ANSWERS and self._deliver:
             self._deliver(envelope)
-        elif len(self._local) >= LOCAL_MAX:
+        elif len(self._local) >= LOCAL_MAX and envelope.kind in (_SEND, _REQUEST):
             self._dead_letters.add_envelope("too many to this host itself", envelope)
         else:
             self._local.append(envelope)
@@ -198,9 +199,10 @@ class Sender:
                 idle = self._idle = waiter()
                 await idle.wait()
             for _ in range(LOCAL_ROUNDS):
-                arrived, self._local = self._local, []
-                for envelope in arrived:
-                    deliver(envelope)
+                self._round.extend(self._local)
+                self._local.clear()
+                while self._round:
+                    deliver(self._round.popleft())
                 if not self._local:
                     break
             await checkpoint()

@@ -197,3 +197,43 @@ def test_a_crash_in_real_time_is_no_orderly_end() -> None:
     in_live_world(body, orderly=Orderly)
 
     assert stopped == [False, True]
+
+
+@both_loops
+def test_a_request_does_not_overtake_a_message_of_the_present_round() -> None:
+    answers: list[object] = []
+
+    class Counter(Server):
+        @handles
+        def begin(self, _: Answer) -> None:
+            self.request_later(self.address, Ask(0), answers.append)
+
+        @serves
+        def ask(self, _: Ask) -> Answer:
+            return Answer(len(self.notes))
+
+    async def body(world: LiveWorld) -> None:
+        counter = world.hosts["b"].system.ref("b/counter")
+        counter.send(Answer(0))
+        counter.send(Note(1))
+        await until(lambda: answers)
+
+    in_live_world(body, counter=Counter)
+
+    assert answers == [Answer(1)]
+
+
+@both_loops
+def test_a_full_queue_does_not_drop_an_answer(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("kactors.actors.sender.LOCAL_MAX", 1)
+
+    class Talker(Server):
+        @serves
+        def ask(self, request: Ask) -> Answer:
+            self.send(self.address, Note(1))
+            return Answer(request.number)
+
+    async def body(world: LiveWorld) -> Answer:
+        return await world.hosts["b"].system.ref("b/talker").request(Ask(1))
+
+    assert in_live_world(body, talker=Talker) == Answer(1)
