@@ -30,7 +30,7 @@ def check_reply_type(function: Callable[..., Any], name: str, *, returns_reply: 
     Args:
         name: the name of the handler, for messages.
         returns_reply: whether it returns its reply; otherwise the reply's type is the argument of
-            the type of its last parameter, as in ``StreamWriter[Event]``.
+            the type of the parameter after the request, as in ``StreamWriter[Event]``.
 
     Returns:
         Whether the annotations could be read; they may name a class that is defined later.
@@ -44,9 +44,9 @@ def check_reply_type(function: Callable[..., Any], name: str, *, returns_reply: 
     except Exception:  # noqa: BLE001 - an annotation may be any expression
         return False
     _, *parameters = inspect.signature(function).parameters or [""]
-    if not parameters:
+    if len(parameters) < (1 if returns_reply else 2):
         return True
-    reply = hints.get("return") if returns_reply else argument_of(hints.get(parameters[-1]))
+    reply = hints.get("return") if returns_reply else argument_of(hints.get(parameters[1]))
     given = [kind for kind in alternatives(reply) if kind is not type(None)]
     for request in alternatives(hints.get(parameters[0])):
         _refuse_unencodable(request, declared_reply(request))

@@ -87,7 +87,9 @@ class RestartPolicy:
         PolicyError: a number is out of range.
     """
 
-    restart: RestartCondition = RestartCondition.TRANSIENT
+    restart: RestartCondition = attrs.field(
+        default=RestartCondition.TRANSIENT, converter=RestartCondition
+    )
     intensity: int = attrs.field(default=5, validator=at_least(0))
     period: float = attrs.field(default=60.0, validator=above(0))
     backoff: float = attrs.field(default=0.1, validator=at_least(0))

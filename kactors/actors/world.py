@@ -185,6 +185,11 @@ class World:
         """Return the host that an alias or another spelling stands for; else the name itself."""
         return name if name in self.hosts else self.network.tcp.names.host(name)
 
+    def _host(self, name: str) -> WorldHost:
+        if (host := self.hosts.get(self.host_name(name))) is None:
+            raise KeyError(f"there is no host {name!r}: choose one of {', '.join(self.hosts)}")
+        return host
+
     def _watch_program(self, program: Lives) -> None:
         from kactors.programs.watch import ProgramWatch
 
@@ -200,12 +205,13 @@ class World:
 
         Only actors that start afterwards use them.
         """
-        host, machine = self.hosts[name], self.simulation.hosts[name]
+        host = self._host(name)
+        machine = self.simulation.hosts[host.name]
 
         def kill(actor: str, reason: str) -> None:
             host.system.kill(actor, reason)  # the system of the host's present life
 
-        machine.hardware = self.hardware[name] = SimHardware(
+        machine.hardware = self.hardware[host.name] = SimHardware(
             machine, kill, cores=cores, memory_bytes=memory_bytes, speed=speed
         )
 
@@ -241,7 +247,7 @@ class World:
         """
         self._power, self._has_faults = power, True
         try:
-            self.hosts[self.host_name(name)].machine.crash()
+            self._host(name).machine.crash()
         finally:
             self._power = True
 
@@ -260,7 +266,9 @@ class World:
         self.given_up.append((host.name, reason))
         if self.recorder is not None:
             self.recorder.record(host.machine, "", "gave-up", Level.EVENT, reason=reason)
+        has_faults = self._has_faults
         self.crash(host.name, power=False)
+        self._has_faults = has_faults  # this crash is a failure, which must not excuse others
 
     def close(self) -> None:
         """Cancel all tasks silently; nothing can run in this world afterwards.
@@ -289,8 +297,8 @@ class World:
                 unhandled.report(other)
                 raise
             finally:
-                for listener in self.on_end:
-                    listener(failed)
+                while self.on_end:
+                    self.on_end.pop(0)(failed)
         finally:
             unhandled.silence()
             self.simulation.close()
@@ -326,7 +334,7 @@ class World:
         self, host: str, async_fn: Callable[[System, *ArgsT], Awaitable[ResultT]], *args: *ArgsT
     ) -> ResultT:
         """Run ``async_fn(system, *args)`` on a host until it ends; return its result."""
-        world_host = self.hosts[self.host_name(host)]
+        world_host = self._host(host)
         with probing(self.probes), self._waiting():
             result: ResultT = self.simulation.run_until_done(world_host.spawn(async_fn, *args))
         return result

@@ -153,6 +153,8 @@ class WorldHost:
         elif name in self._deployments:
             raise NameTakenError(f"{self.name}/{name} already exists: choose another name")
         self._deployments[name] = Deployment(factory, name, policy)
+        if name in self._processes:  # an earlier actor with this name was one
+            self._processes.remove(name)
 
     def deploy_process(
         self, factory: Callable[[], Actor], name: str, *, policy: RestartPolicy | None = None
@@ -163,8 +165,7 @@ class WorldHost:
         fault `Reboot` stops it gracefully.
         """
         self.deploy(factory, name, policy=policy)
-        if name not in self._processes:
-            self._processes.append(name)
+        self._processes.append(name)
 
     def undeploy(self, name: str) -> None:
         """Stop an actor gracefully, and do not start it after restarts of the host."""
@@ -290,9 +291,9 @@ def run_program(
     from kactors.programs.program import make_program, name_of
 
     if not name:  # such as "uvicorn", and "uvicorn-2" for a second one
-        first, taken = name_of(program), host._deployments
+        first = name_of(program)
         numbered = (f"{first}-{number}" for number in count(2))
-        name = next(option for option in chain((first,), numbered) if option not in taken)
+        name = next(option for option in chain((first,), numbered) if not host.has_actor(option))
     installed = make_program(
         host,
         program,

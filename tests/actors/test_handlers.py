@@ -280,3 +280,12 @@ def test_a_plain_handler_that_returns_a_coroutine_ends_the_run() -> None:
 
     with pytest.raises(HandlerError, match="takes of b/server returns a coroutine"):
         tell(world, Note(1))
+
+
+def test_an_option_of_a_handler_is_not_taken_for_its_writer(recwarn) -> None:
+    class Limited(Actor):
+        @streams
+        async def count(self, _: Count, out: StreamWriter[Note], *, limit: int | None = None):
+            pass
+
+    assert not recwarn

@@ -93,3 +93,7 @@ def test_jitter_stays_within_its_share(seed: int, jitter: float) -> None:
         assert pause is not None
         assert plain * (1 - jitter) - 1e-9 <= pause <= plain * (1 + jitter) + 1e-9
         assert pause == other.note(0.0)
+
+
+def test_a_restart_condition_may_be_text() -> None:
+    assert RestartPolicy(restart="permanent").restart is RestartCondition.PERMANENT

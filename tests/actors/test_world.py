@@ -1,12 +1,14 @@
 """A world goes on from another seed: what was is common, what comes is that seed's own."""
 
+import asyncio
 from contextlib import suppress
 
 import pytest
 
-from kactors.actors import World
+from kactors.actors import Actor, RestartPolicy, World
 from kactors.actors.system import System
 from kactors.evidence.digest import Digest
+from kactors.programs import ProgramError
 from kactors.storage.sim_disk import SimDisk
 from tests.actors.cast import Ask, serve, small_world
 from tests.storage.driver import drive
@@ -77,3 +79,58 @@ def test_a_call_raises_what_ends_the_run(error: type[BaseException]) -> None:
 
     with small_world(seed=1) as world, pytest.raises(error):
         world.call("a", end)
+
+
+def test_a_host_is_limited_by_its_alias() -> None:
+    with World() as world:
+        world.add_host("a", aliases=["db"])
+        world.limit("db", 1, 2**30)
+        assert list(world.hardware) == ["a"]
+
+
+def test_the_error_for_an_unknown_host_names_the_known_ones() -> None:
+    with pytest.raises(KeyError, match="there is no host 'c': choose one of a, b"):
+        small_world().crash("c")
+
+
+def test_a_world_ends_only_once() -> None:
+    ends: list[bool] = []
+    with World() as world:
+        world.on_end.append(ends.append)
+        world.close()
+    assert ends == [False]
+
+
+def test_a_supervisor_that_gives_up_does_not_excuse_a_failed_program() -> None:
+    async def main() -> None:
+        await asyncio.sleep(60)
+        raise ValueError("planted")
+
+    world = small_world()
+    world.hosts["a"].run_program(main)
+    serve(world, policy=RestartPolicy(intensity=0))
+    world.hosts["b"].system.kill("server", "planted")
+    world.run_for(61)
+
+    assert world.given_up
+    with pytest.raises(ProgramError):
+        world.close()
+
+
+def test_a_program_does_not_take_the_name_of_one_that_still_stops() -> None:
+    async def main() -> None:
+        await asyncio.sleep(60)
+
+    with small_world() as world:
+        host = world.hosts["a"]
+        host.undeploy(host.run_program(main).name)
+        assert host.run_program(main).name == "main-2"
+
+
+def test_an_actor_with_the_name_of_an_undeployed_process_is_no_process() -> None:
+    world = small_world()
+    world.hosts["b"].deploy_process(Actor, "server")
+    world.hosts["b"].undeploy("server")
+    world.run_for(1)
+
+    assert not serve(world).last.life.cell.is_in_process
