@@ -228,6 +228,23 @@ def test_threads_open_their_own_files(boundary: str, c_program: Compile) -> None
     assert run_as(Account(boundary), _threads_open, c_program("own_files")) == "0 wrong\n"
 
 
+def _follow_links(_: Path) -> str:
+    script = (
+        "cd /srv; mkdir -p a/b; ln -s /srv/a/b folder; ln -s /srv/folder/file link; echo 1 > link; "
+        "cat folder/../b/file; cp /bin/cat a; ln -s /srv/a/cat cat; ./cat link; "
+        "test -f link -a -L link && readlink link; rm link; ls a/b"
+    )
+    with World(seed=1) as world:
+        program = world.add_host("a").run_program(f"sh -c '{script}'")
+        world.run_for(1.0)
+        return str(program.output)
+
+
+@pytest.mark.parametrize("boundary", ["namespaces", "landlock"])
+def test_absolute_links_lead_to_the_files_of_the_host(boundary: str) -> None:
+    assert run_as(Account(boundary), _follow_links) == "1\n1\n/srv/folder/file\nfile\n"
+
+
 _COMPUTES = """
 import os, sys
 from kactors import platforms

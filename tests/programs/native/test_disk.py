@@ -1,12 +1,13 @@
 """The files of an executable are its host's disk, with what disks do to them."""
 
+import shlex
 from collections.abc import Iterator
 from typing import Any
 
 import pytest
 
 from kactors.actors import World
-from tests.programs.native.conftest import Compile
+from tests.programs.native.conftest import Compile, Run, needs_namespaces
 
 
 @pytest.fixture
@@ -78,3 +79,48 @@ def test_synchronous_writes_survive_a_power_failure(c_program: Compile) -> None:
 
         assert program.output.split() == ["0", "3", "6", "9", "12", "15", "18"]
         assert not program.process.unheld
+
+
+@pytest.mark.parametrize(
+    ("script", "fits"),
+    [
+        ("fill a; fill b", False),
+        ("fill a; fill a", True),
+        ("fill a; rm a; fill b", True),
+        ("fill a; ln a link; rm a; fill b", False),
+        ("fill a; touch empty; mv empty a; fill b", True),
+        ("fill a; truncate -s 0 a; fill b", True),
+        ("fallocate -l 64K a; fill b", False),
+        ("fallocate -l 64K a; fill a conv=notrunc", True),
+        ("truncate -s 1M b; fill a; fill b conv=notrunc", False),
+        ("fill a; test $(stat -f -c %a/%b .) = 0/26214400", True),
+        ("fill a; echo >> a; fill /dev/shm/b", True),
+    ],
+)
+@needs_namespaces
+def test_files_take_and_give_back_the_free_space(script: str, fits: bool) -> None:
+    prelude = "cd /srv; fill() { dd if=/dev/zero of=$1 $2 bs=64K count=1 status=none; }"
+    with World(seed=1) as world:
+        host = world.add_host("a")
+        host.machine.disk.faults.capacity_bytes = 65537
+        program = host.run_program(f"sh -c {shlex.quote(f'{prelude}; {script}; echo $?')}")
+        world.run_for(1.0)
+
+        assert program.output.split()[-1] == ("0" if fits else "1")
+
+
+def test_a_long_listing_outlasts_many_others(run: Run) -> None:
+    code = """if True:
+        import os
+        os.chdir("/srv")
+        for number in range(300):
+            os.mkdir(f"{number:0200}")
+        for entry in os.scandir():
+            os.rmdir(entry)
+            for _ in range(4 * (int(entry.name) < 140)):
+                os.listdir("/var")
+                os.dup(1)
+        print(os.listdir())
+    """
+
+    assert run(f"env python3 -S -c {shlex.quote(code)}").output == "[]\n"

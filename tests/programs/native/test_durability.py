@@ -65,6 +65,7 @@ def outcomes(start):
         "map 1 mremap 4 store 1",
         "map_read_only 4 mprotect 4 store 1",
         "write 1 o_dsync 0",
+        "write_pages 4 o_dsync 0",
         "write 1 rwf_dsync 0",
         "write 1 syncfs_shm 0",
         "map_private 4 write 1 msync 1",
@@ -89,6 +90,8 @@ def test_a_page_that_was_not_synced_may_be_lost_or_kept(outcomes, steps):
         f"{MAP} store 1 child_fsync 0 o_dsync 2",
         f"{MAP} store 3 truncate 3 store 1 fsync 0",
         "write 0 write 4 rwf_dsync 1",
+        f"truncate 0 fsync 0 write 3 {MAP} store 1 msync 1",
+        "write 1 close_soon 0 fsync 0",
     ],
 )
 def test_a_page_that_was_synced_is_kept(outcomes, steps):
@@ -176,6 +179,31 @@ def test_a_page_of_a_failed_sync_stays_lost_after_a_restart(start, c_program, su
         world.run_for(1.0)
 
         assert pages_after_power_failure(world, machine)[1] == page
+
+
+@pytest.mark.parametrize(
+    ("fault", "steps", "pages"),
+    [
+        ("sync_error", "write_pages 4 fsync 0", ".x.."),
+        ("sync_error", "truncate 0 write_pages 4 fsync 0", ".x"),
+        ("lost_write", "write_pages 4", ".x.."),
+        ("lost_write", "write 0 write 0", ".x.."),
+        ("lost_write", "truncate 0 write 3", ".x."),
+    ],
+)
+def test_a_write_after_a_fault_saves_exactly_its_own_page(start, fault, steps, pages):
+    with start(f"sleep 2 {steps} sleep 2 write 1 fsync 0") as (world, machine, _):
+        setattr(machine.disk.faults, f"{fault}_per_million", 1_000_000)
+        world.run_for(2.0)
+        machine.disk.faults.heal()
+        world.run_for(2.0)
+
+        assert pages_after_power_failure(world, machine) == pages
+
+
+def test_a_descriptor_of_a_mere_path_cannot_be_synced(start):
+    with start("fsync_path 0") as (_, _, program):
+        assert program.output == "fsync_path: Bad file descriptor\n"
 
 
 @pytest.mark.slow

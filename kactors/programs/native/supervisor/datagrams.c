@@ -41,6 +41,7 @@ static int apply_control(const struct cmsghdr *item, struct datagram *header) {
   bool ipv4 = item->cmsg_level == IPPROTO_IP;
   struct address source;
   int value = 0;
+  if (item->cmsg_level == IPPROTO_UDP) return -EINVAL; /* UDP_SEGMENT, which setsockopt refuses too */
   if (!ipv4 && item->cmsg_level != IPPROTO_IPV6) return 0;
   if (item->cmsg_type == (ipv4 ? IP_PKTINFO : IPV6_PKTINFO)) {
     if (size < (ipv4 ? sizeof(struct in_pktinfo) : sizeof(struct in6_pktinfo))) return -EINVAL;
@@ -246,6 +247,7 @@ void receive_datagrams(struct thread *t, struct sock *s) {
   bool several = t->regs.orig_rax == SYS_recvmmsg;
   while (!several || t->done < (uint32_t)t->regs.rdx) {
     long result = read_transfer(t, t->done, &transfer);
+    if (!result && !transfer.size && !transfer.header && t->regs.orig_rax != SYS_recvfrom) break; /* an empty read takes no datagram */
     if (!result && transfer.flags & MSG_ERRQUEUE) result = -EAGAIN;
     if (!result && !t->done) result = -take_error(s);
     if (!result && !s->pending) {

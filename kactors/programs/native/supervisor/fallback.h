@@ -27,7 +27,7 @@ void begin_names(const struct launch *launch);
 const char *shown_source(int index);
 bool is_below(const char *path, const char *folder);
 const char *as_seen(const char *real);
-bool absolute_name(struct thread *t, int folder, const char *path, char *to);
+bool absolute_name(struct thread *t, int folder, const char *path, bool follows, char *to);
 int resolve(pid_t pid, const char *seen, enum use use, char *to);
 int list_both_layers(int folder, struct dirent ***entries, int (*order)(const struct dirent **, const struct dirent **));
 

@@ -36,9 +36,11 @@ const char *as_seen(const char *real) {
   return real;
 }
 
-/* Writes the absolute path that a thread means, without "." and "..". */
-bool absolute_name(struct thread *t, int folder, const char *path, char *to) {
-  char joined[3 * PATH], base[PATH] = "";
+/* Writes the absolute path that a thread means, without "." and "..". The links on the disk are resolved here, the last
+ * one only if it `follows`, since the kernel would look for their targets on the machine. */
+bool absolute_name(struct thread *t, int folder, const char *path, bool follows, char *to) {
+  char joined[3 * PATH], base[PATH] = "", real[PATH], target[3 * PATH];
+  int links_left = 40; /* as on Linux */
   size_t size = 0;
   if (path[0] != '/') {
     int file = open_descriptor(t, folder);
@@ -52,6 +54,14 @@ bool absolute_name(struct thread *t, int folder, const char *path, char *to) {
     if (!strcmp(part, "..")) { while (size && to[--size] != '/') {} continue; }
     if (size + strlen(part) + strlen(host_disk) + 2 > PATH) return false;
     size += (size_t)sprintf(to + size, "/%s", part);
+    bool is_last = !rest || !rest[strspn(rest, "/")];
+    snprintf(real, sizeof real, "%s%s", host_disk, to);
+    ssize_t length = links_left && (follows || !is_last) ? readlink(real, target, PATH) : -1;
+    if (length <= 0) continue;
+    links_left--;
+    if (snprintf(target + length, 2 * PATH, "/%s", rest ? rest : "") >= 2 * PATH) return false;
+    size = target[0] == '/' ? 0 : size - strlen(part) - 1;
+    rest = strcpy(joined, target);
   }
   strcpy(to + size, size ? "" : "/");
   return true;

@@ -6,6 +6,7 @@
  */
 #include "fallback.h"
 #include <stddef.h>
+#include <sys/inotify.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 
@@ -70,6 +71,22 @@ static bool is_device(const char *real) {
 
 static int folder_in(struct thread *t, struct path_argument operand) { return operand.folder < 0 ? AT_FDCWD : (int)*argument(t, operand.folder); }
 
+/* Returns whether a call means the target of a link at the end of its path. */
+static bool means_target(struct thread *t, struct path_argument operand) {
+  const struct user_regs_struct *r = &t->regs;
+  uint64_t flags = *argument(t, operand.path + 1);
+  switch (r->orig_rax) {
+    case SYS_open: case SYS_openat: return !(flags & (O_NOFOLLOW | O_EXCL));
+    case SYS_inotify_add_watch: return !(flags & IN_DONT_FOLLOW);
+    case SYS_statx: return !(flags & AT_SYMLINK_NOFOLLOW);
+    case SYS_newfstatat: case SYS_faccessat2: return !(r->r10 & AT_SYMLINK_NOFOLLOW);
+    case SYS_fchownat: case SYS_execveat: return !(r->r8 & AT_SYMLINK_NOFOLLOW);
+    case SYS_lstat: case SYS_lchown: case SYS_readlink: case SYS_readlinkat: case SYS_lgetxattr: case SYS_llistxattr: return false;
+    case SYS_execve: return operand.follows;
+    default: return operand.follows || operand.use == READS;
+  }
+}
+
 /* Puts the real path in the place of an argument; returns 0, or an error. */
 static int translate(struct thread *t, struct path_argument operand, int slot, char *real) {
   struct process *p = &processes[t->process];
@@ -78,9 +95,11 @@ static int translate(struct thread *t, struct path_argument operand, int slot, c
   real[0] = 0;
   if (at && !read_text(p, at, path, sizeof path)) return EFAULT;
   if (!path[0]) return operand.use != READS && is_foreign(open_descriptor(t, folder_in(t, operand))) ? EROFS : 0;
-  if (!absolute_name(t, folder_in(t, operand), path, seen)) return path[0] == '/' ? ENAMETOOLONG : EBADF;
+  if (!absolute_name(t, folder_in(t, operand), path, means_target(t, operand), seen)) return path[0] == '/' ? ENAMETOOLONG : EBADF;
   int error = resolve(p->pid, seen, operand.use, real);
   if (error) return error;
+  /* Scripts see the name by which they are executed, so that stays the link's if the kernel can follow it. */
+  if (t->regs.orig_rax == SYS_execve && !operand.follows && access(real, F_OK)) { operand.follows = true; return translate(t, operand, slot, real); }
   if (operand.use != READS && leads_to_machine(t, real, operand.follows) && !(operand.use == WRITES && is_device(real))) return EROFS;
   write_memory(p, address, real, strlen(real) + 1);
   *argument(t, operand.path) = address;
@@ -105,7 +124,7 @@ static void on_readlink(struct thread *t, const char *real, int index) {
 
 static void on_getcwd(struct thread *t) {
   char seen[PATH];
-  if (!absolute_name(t, AT_FDCWD, ".", seen)) answer(t, -ENOENT);
+  if (!absolute_name(t, AT_FDCWD, ".", false, seen)) answer(t, -ENOENT);
   else if (strlen(seen) >= t->regs.rsi) answer(t, -ERANGE);
   else answer_text(t, t->regs.rdi, seen, strlen(seen) + 1);
 }
@@ -142,7 +161,7 @@ static long translate_address(struct thread *t, uint64_t at, uint32_t size) {
   read_memory(p, at, &given.address, size);
   if (given.address.sun_family != AF_UNIX) return 0;
   if (given.address.sun_path[0]) {
-    if (!absolute_name(t, AT_FDCWD, given.address.sun_path, seen)) return -ENAMETOOLONG;
+    if (!absolute_name(t, AT_FDCWD, given.address.sun_path, t->regs.orig_rax != SYS_bind, seen)) return -ENAMETOOLONG;
     if (resolve(p->pid, seen, t->regs.orig_rax == SYS_bind ? CREATES : READS, path)) return -EADDRINUSE;
     if (leads_to_machine(t, path, true)) return -EACCES;
     size = (uint32_t)strlen(path) + 1;

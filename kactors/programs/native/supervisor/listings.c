@@ -8,7 +8,7 @@
 #define LISTINGS 512
 
 /* The names that a folder had when a descriptor began to read it. The position is the descriptor's own. */
-static struct listing { pid_t pid; int fd, count; struct inode *folder; struct dirent **entries; } listings[LISTINGS];
+static struct listing { pid_t pid; int fd, count; struct inode *folder; struct dirent **entries; bool is_in_use; } listings[LISTINGS];
 
 static int by_name(const struct dirent **a, const struct dirent **b) { return strcmp((*a)->d_name, (*b)->d_name); }
 
@@ -25,6 +25,7 @@ static struct listing *listing_of(pid_t pid, int fd, int folder, const struct st
   for (int i = 0; i < LISTINGS && !listing; i++)
     if (listings[i].pid == pid && listings[i].fd == fd) listing = &listings[i];
   if (listing && !begins && listing->folder == inode_of(about)) return listing;
+  for (int i = 0; i < LISTINGS && !listing && listings[next % LISTINGS].is_in_use; i++) next++;
   if (!listing) listing = &listings[next++ % LISTINGS];
   clear_listing(listing);
   struct dirent **entries;
@@ -64,6 +65,7 @@ void on_read_folder(struct thread *t) {
   /* /proc has a fixed order already. Errors are left to the kernel. */
   if (position >= 0 && !fstat(folder, &about) && S_ISDIR(about.st_mode) && !fstatfs(folder, &system) && system.f_type != PROC_SUPER_MAGIC) {
     struct listing *listing = listing_of(p->pid, fd, folder, &about, !position);
+    if (listing) listing->is_in_use = position < listing->count;
     if (listing) { answer_entries(t, listing, folder, position); note_access(folder); }
   }
   close(folder);

@@ -12,7 +12,8 @@ static pid_t holder_of_lock(struct thread *t) {
   struct flock lock;
   int ours = borrow(p, (int)t->asked.rdi);
   read_memory(p, t->asked.rdx, &lock, sizeof lock);
-  bool free = fcntl(ours, t->asked.rsi == F_SETLKW ? F_GETLK : F_OFD_GETLK, &lock) || lock.l_type == F_UNLCK;
+  /* Asked about F_UNLCK, newer kernels report the open file's own lock. */
+  bool free = lock.l_type == F_UNLCK || fcntl(ours, t->asked.rsi == F_SETLKW ? F_GETLK : F_OFD_GETLK, &lock) || lock.l_type == F_UNLCK;
   close(ours);
   return free || (t->asked.rsi == F_SETLKW && lock.l_pid == p->pid) ? 0 : lock.l_pid ? lock.l_pid : -1;
 }

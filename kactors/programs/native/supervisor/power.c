@@ -15,7 +15,7 @@
 enum fate { PENDING, LOST, DROPPED }; /* LOST by a fault of the disk, or DROPPED by a sync that has failed: no later sync saves them */
 
 /* `was_revived`: later writes may be on the disk before it. `astray`: where a misdirected write lands, from 1. */
-struct write { uint64_t number; int64_t time; enum fate fate; bool was_revived, is_mapped; off_t at, size, old_length, astray; char *before; size_t before_size; };
+struct write { uint64_t number; int64_t time; enum fate fate; bool was_revived, is_mapped, is_length_saved; off_t at, size, old_length, astray; char *before; size_t before_size; };
 struct file { struct file *next; struct inode *inode; int fd, reader, uses; struct write *writes; size_t count, room, unsaved; uint64_t own_range_sync; };
 struct change { uint64_t number; int64_t time; enum name_change kind; struct file *file, *folder, *target_folder, *replaced; char *name, *target; };
 
@@ -82,16 +82,41 @@ static void write_back(void) {
   forget_saved(written_back_before(clocks[NOW]));
 }
 
+/* Makes two writes of one that crosses a position, so that their fates can differ. */
+static void split_write(struct file *file, size_t index, off_t at) {
+  if (at <= file->writes[index].at || at >= file->writes[index].at + file->writes[index].size) return;
+  file->writes = with_room(file->writes, file->count, &file->room, sizeof *file->writes);
+  struct write *head = &file->writes[index], *tail = memmove(head + 1, head, (file->count++ - index) * sizeof *head);
+  head->size = at - head->at;
+  if (head->before_size > (size_t)head->size) head->before_size = (size_t)head->size;
+  tail->at = at;
+  tail->size -= head->size;
+  tail->before_size -= head->before_size;
+  tail->astray = 0;
+  if (tail->old_length < at) tail->old_length = at;
+  if (!(tail->before = malloc(tail->before_size + 1))) fail("no memory left");
+  if (tail->before_size) memcpy(tail->before, head->before + head->size, tail->before_size);
+  if (!(head->before = realloc(head->before, head->before_size + 1))) fail("no memory left");
+  file->unsaved += tail->fate != PENDING;
+}
+
+/* Splits a write at the first edge of a range that it crosses. The range is widened to whole units. */
+static void split_at_range(struct file *file, size_t index, off_t begin, off_t end, off_t unit) {
+  split_write(file, index, begin / unit * unit);
+  if (end <= NEVER - unit) split_write(file, index, (end + unit - 1) / unit * unit);
+}
+
 /* Saves the writes before a number to the pages of a range. The file's length is saved with any range. */
 static void save_range(struct file *file, uint64_t number, off_t begin, off_t end) {
   bool is_before_resize = false;
+  for (size_t i = 0; i < file->count; i++) split_at_range(file, i, begin, end, PAGE);
   for (size_t i = file->count; i-- > 0;) {
     struct write *write = &file->writes[i];
     if (write->number > number) continue;
     is_before_resize |= !write->size;
     bool is_in_range = (write->at + write->size - 1) / PAGE >= begin / PAGE && write->at / PAGE <= (end - 1) / PAGE;
     if (is_in_range || is_before_resize) write->time = INT64_MIN; /* so `forget_saved` takes it for written back */
-    else write->was_revived = true;
+    else write->was_revived = write->is_length_saved = true;
   }
   file->own_range_sync = file->inode->range_synced;
 }
@@ -181,11 +206,12 @@ static struct file *hold(int fd, struct stat *about) {
   return files = file;
 }
 
-/* Lets a sync save again the writes that a new change overlaps: Linux writes whole pages. */
+/* Lets a sync save again the parts of writes that a new change overlaps: Linux writes whole pages. */
 static void revive(struct file *file, off_t begin, off_t end, uint64_t number) {
   for (size_t i = 0; i < file->count && file->unsaved; i++) {
+    off_t unit = file->writes[i].fate == DROPPED ? PAGE : 1;
+    if (file->writes[i].fate != PENDING) split_at_range(file, i, begin, end, unit);
     struct write *write = &file->writes[i];
-    off_t unit = write->fate == DROPPED ? PAGE : 1;
     if (write->fate == PENDING || (write->at + write->size - 1) / unit < begin / unit || write->at / unit > (end - 1) / unit) continue;
     write->fate = PENDING;
     write->was_revived = true;
@@ -196,14 +222,14 @@ static void revive(struct file *file, off_t begin, off_t end, uint64_t number) {
   }
 }
 
-static struct write *keep_content(int fd, off_t at, off_t size) {
+static struct write *keep_content(int fd, off_t at, off_t size, bool lost) {
   struct stat about;
   before_file_change(fd, at, size);
   write_back();
   struct file *file = hold(fd, &about);
   if (!file) return NULL;
   struct write write = {.number = next_change(), .time = clocks[NOW], .at = at, .old_length = about.st_size};
-  if (size > 0) revive(file, at, at + size, write.number);
+  if (size > 0 && !lost) revive(file, at, at + size, write.number);
   if (size > 0 && at < about.st_size) {
     write.before_size = (size_t)(size < about.st_size - at ? size : about.st_size - at);
     if (write.before_size > MOST_DIRTY_BYTES) { note_sync(file->inode, next_change(), 0, NEVER); return NULL; }
@@ -219,7 +245,7 @@ static struct write *keep_content(int fd, off_t at, off_t size) {
 
 void note_write(int fd, off_t at, size_t size, bool lost, off_t astray) {
   struct stat about;
-  struct write *write = keep_content(fd, at, (off_t)size);
+  struct write *write = keep_content(fd, at, (off_t)size, lost);
   if (write) write->size = (off_t)size;
   if (write && lost) { write->fate = LOST; write->astray = astray + 1; hold(fd, &about)->unsaved++; }
 }
@@ -231,7 +257,7 @@ void note_mapped_page(int fd, off_t at, const char *before, size_t size, uint64_
   struct file *file = hold(fd, &about);
   char *content = malloc(size);
   if (!file || !content) { free(content); return; }
-  revive(file, at, at + (off_t)size, number);
+  if (!lost) revive(file, at, at + (off_t)size, number);
   file->writes = with_room(file->writes, file->count, &file->room, sizeof *file->writes);
   file->writes[file->count++] = (struct write){.number = number, .time = time, .fate = lost ? LOST : PENDING, .is_mapped = true, .at = at, .size = (off_t)size,
                                                .old_length = about.st_size, .before = memcpy(content, before, size), .before_size = size};
@@ -240,7 +266,7 @@ void note_mapped_page(int fd, off_t at, const char *before, size_t size, uint64_
 }
 
 /* Notes a change of a file's length, or the clearing of a part; `size` bytes at `from` are lost by it. */
-void note_resize(int fd, off_t from, off_t size) { keep_content(fd, from, size); }
+void note_resize(int fd, off_t from, off_t size) { keep_content(fd, from, size, false); }
 
 static struct file *use(int fd) {
   struct stat about;
@@ -294,8 +320,9 @@ static void restore_length(int fd, const struct write *write, off_t torn) {
   has_torn |= torn && length < end;
   if (write->fate == PENDING && !write->was_revived) { if (ftruncate(fd, length)) {} return; }
   /* Later writes may be on the disk: then this one leaves zeros, and the file keeps its length. */
+  if (length < write->at) length = write->at; /* they may also be in the gap before it */
   if (end <= length || fstat(fd, &about)) return;
-  if (about.st_size <= end) { if (about.st_size > length && ftruncate(fd, length)) {} }
+  if (about.st_size <= end && !write->is_length_saved) { if (about.st_size > length && ftruncate(fd, length)) {} }
   else fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, length, end - length);
 }
 

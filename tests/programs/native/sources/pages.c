@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/aio_abi.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -29,6 +30,8 @@ static long submit(long at) {
   return syscall(SYS_io_submit, context, 1, &(struct iocb *){&job});
 }
 
+static void *close_soon(void *unused) { usleep(10); close(file); return NULL; }
+
 static long take(const char *step, long number) {
   long at = number * PAGE;
   if (IS("map")) return map_file(number, PROT_READ | PROT_WRITE, MAP_SHARED);
@@ -42,6 +45,9 @@ static long take(const char *step, long number) {
   if (IS("msync")) return msync(map + at, PAGE, MS_SYNC);
   if (IS("msync_async")) return msync(map + at, PAGE, MS_ASYNC);
   if (IS("write")) return pwrite(file, page, PAGE, at);
+  if (IS("write_pages")) return pwrite(file, memset(malloc(at), 'x', at), at, 0);
+  if (IS("close_soon")) return pthread_create(&(pthread_t){0}, NULL, close_soon, NULL);
+  if (IS("fsync_path")) return fsync(open(PATH, O_PATH));
   if (IS("o_dsync")) return pwrite(open(PATH, O_WRONLY | O_DSYNC), page, PAGE, at);
   if (IS("o_direct")) return pwrite(open(PATH, O_WRONLY | O_DIRECT), memset(aligned_alloc(PAGE, PAGE), 'x', PAGE), PAGE, at);
   if (IS("rwf_dsync")) return pwritev2(file, &(struct iovec){page, PAGE}, 1, at, RWF_DSYNC);

@@ -27,6 +27,7 @@ from socket import AF_INET, AF_INET6, IPPROTO_IP, IPPROTO_IPV6, IPPROTO_TCP, SOC
 HOME = "127.0.0.1"
 IP_PKTINFO = 8
 UDP_CORK = 1
+UDP_SEGMENT = 103
 ABORT = struct.pack("ii", 1, 0)
 HALF_A_SECOND = struct.pack("ll", 0, 500_000)
 
@@ -409,6 +410,20 @@ def fact_multicasts_and_broadcasts_reach_all_sockets():
     sender.setsockopt(SOL_SOCKET, socket.SO_BROADCAST, 1)
     sender.sendto(b"all", ("127.255.255.255", 18_001))
     assert [receiver.recv(99) for receiver in receivers] == [b"all"] * 2
+
+
+def fact_an_empty_read_takes_no_datagram():
+    receiver = bound(kind=SOCK_DGRAM)
+    receiver.sendto(b"kept", receiver.getsockname())
+    assert os.read(receiver.fileno(), 0) == b""
+    assert receiver.recv(9, socket.MSG_DONTWAIT) == b"kept"
+
+
+def fact_segments_never_arrive_as_one_datagram():
+    receiver = bound(kind=SOCK_DGRAM)
+    control = [(socket.IPPROTO_UDP, UDP_SEGMENT, struct.pack("H", 2))]
+    error = error_of(receiver.sendmsg, [b"aabb"], control, 0, receiver.getsockname())
+    assert error == errno.EINVAL or receiver.recv(9) == b"aa"
 
 
 def fact_the_loopback_interface_is_the_first():

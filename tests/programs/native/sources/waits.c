@@ -178,6 +178,12 @@ CHECK(a_cycle_of_locks_is_refused) {
   EXPECT(!close(file) && !status_of(child));
 }
 
+CHECK(unlocking_an_open_file_does_not_wait) {
+  int file = creat("lock", 0600);
+  EXPECT(!fcntl(file, F_OFD_SETLKW, &(struct flock){.l_type = F_WRLCK}));
+  EXPECT(!fcntl(file, F_OFD_SETLKW, &(struct flock){.l_type = F_UNLCK}));
+}
+
 CHECK(large_transfers_are_whole) {
   for (int local = 0; local < 2; local++) {
     int ends[2];
