@@ -36,6 +36,7 @@ _FAILURES: Final = (Exception, SystemExit, CancelledError)
 #: The version before the first message has loaded the record.
 _UNKNOWN: Final = -1
 _NO_RECORD: Final = Record(b"", {})
+_BASE_ATTRIBUTES: Final = frozenset({"life", "logger", *Entity.__annotations__})
 
 
 class Activation(Actor):
@@ -122,10 +123,7 @@ class Activation(Actor):
     def warn_of_unsaved_changes(self) -> None:
         """Log a warning if a task, a timer or ``on_stop`` has changed what only handlers store."""
         entity = self._entity
-        if entity is not None and self._may_continue:
-            with suppress(Exception):  # a state that cannot be encoded has been changed, too
-                if self._record_of(entity) == self._record:
-                    return
+        if entity is not None and self._may_continue and self._has_changed(entity):
             self._may_continue = False
             entity.logger.warning(
                 "the state or a reminder was changed outside of a handler, and this is lost: let "
@@ -200,6 +198,11 @@ class Activation(Actor):
             state = b""  # so that an entity that is only read needs no row
         return Record(state, reminders, record.receipts, record.horizon)
 
+    def _has_changed(self, entity: Entity[Any]) -> bool:
+        with suppress(Exception):  # a state that cannot be encoded has been changed, too
+            return self._record_of(entity) != self._record
+        return True
+
     def _restore(self, entity: Entity[Any]) -> None:
         entity.state = self._kind.decode(self._record.state)
         entity._entity_reminders = self._record.reminders
@@ -217,10 +220,13 @@ class Activation(Actor):
         if is_answer and is_own and travels(error):
             with suppress(WireError):
                 outcome = pack(error, VALUE_LIMITS)
-                if entity is not None and self._is_committed:
-                    self._restore(entity)
-                else:
+                if entity is None or not self._is_committed:
                     self._may_continue = False  # it would lack what `on_start` has changed
+                elif self._has_changed(entity):
+                    self._restore(entity)
+                    # An attribute of its own may refer to a part of the discarded state.
+                    if vars(entity).keys() - _BASE_ATTRIBUTES or getattr(entity, "__slots__", ()):
+                        self._may_continue = False
                 return outcome
         self._may_continue = False
         (self if entity is None else entity).logger.error(

@@ -14,6 +14,7 @@ import attrs
 from kactors.actors.actor import Actor
 from kactors.actors.errors import (
     DeadlineExceededError,
+    KilledError,
     NotAliveError,
     RequestCycleError,
     RequestError,
@@ -65,7 +66,7 @@ class _Call:
     deadline: float
     stamp: int = 0
     in_doubt: bool = False
-    problem: str = "the request has had to wait for earlier ones of this client"
+    problem: str = "there was no time for an attempt"
 
 
 class EntityClient:
@@ -99,6 +100,8 @@ class EntityClient:
         #: The host and the key of each attempt without an answer, by the number of its request.
         self._attempts: dict[int, tuple[str, str]] = {}
         self._is_checking = False
+        #: Whether a request has ended without an outcome, perhaps too soon to ask for the view.
+        self._doubts_view = False
 
     def ref(
         self, kind: type[Entity[Any]] | str, entity_id: str, *, sender: Actor | None = None
@@ -133,6 +136,8 @@ class EntityClient:
         seconds = self._timeout if timeout is None else timeout
         call = _Call(key, body, self._owner if sender is None else sender, current_time() + seconds)
         outcome, places = None, self._places
+        if not places.value:
+            call.problem = "the request has had to wait for earlier ones of this client"
         if sender is not None:  # an entity must not wait for the places of those that wait for it
             outcome = await self._deliver(call)
         elif await take_place(places, call.deadline):
@@ -154,12 +159,13 @@ class EntityClient:
         """Make attempts until one has an outcome; return None if the time is up first."""
         waiting = self._waiting.setdefault(call.key, {})
         waiting[self._renew_stamp(call)] = None
-        pause = 0.0
+        pause, outcome = 0.0, None
         try:
             while (seconds := call.deadline - current_time()) > 0:
                 placement = self._placement
                 try:
-                    return await self._attempt(call, next(iter(waiting)), seconds)
+                    outcome = await self._attempt(call, next(iter(waiting)), seconds)
+                    break
                 except TryAgain as refusal:
                     if refusal.view is not None and refusal.view.epoch > self._placement.view.epoch:
                         self._adopt(refusal.view)
@@ -177,10 +183,11 @@ class EntityClient:
                         await self._refresh()
                 pause = min(pause + _PAUSE_SECONDS, _PAUSE_SECONDS_MAX)
         finally:
+            self._doubts_view |= outcome is None
             del waiting[call.stamp]
             if not waiting:
                 del self._waiting[call.key]
-        return None
+        return outcome
 
     def _renew_stamp(self, call: _Call, horizon: int = 0) -> int:
         now_us = self._system.host.clock.wall_ns() // 1000
@@ -195,15 +202,16 @@ class EntityClient:
         """
         key, was_in_doubt = call.key, call.in_doubt
         host = self._placement.owner(key)
+        # The first request may come before the system runs, and then only asks for the view.
+        if not self._is_checking and (host is not None or self._system.running):
+            self._start_soon(self._check_attempts)
+            self._is_checking = True
         if host is None:
             call.problem = self._view_problem or f"no host runs the kind {kind_of(key)}"
             raise TryAgain(call.problem)
         number, epoch = self._system.outgoing.next_number, self._placement.view.epoch
         request = Deliver(call.body, self._id, call.stamp, oldest, was_in_doubt, epoch)
         call.in_doubt, call.problem = True, f"{host} has not answered"
-        if not self._is_checking:
-            self._start_soon(self._check_attempts)
-            self._is_checking = True
         self._attempts[number] = host, key
         try:
             return await call.sender.ref(address_of(host, key)).request(request, timeout=seconds)
@@ -226,12 +234,15 @@ class EntityClient:
         outside_of_turn(self._system.start_soon, async_fn, *args, name="entity client")
 
     async def _check_attempts(self) -> None:
-        """Find the attempts that were lost, for as long as there are attempts.
+        """Find the attempts that were lost, for as long as there are requests.
 
         A timeout for each would be simpler, but would cancel every handler that takes longer.
         """
-        while self._attempts:
-            newest = next(reversed(self._attempts))
+        while self._waiting or self._doubts_view:
+            if self._doubts_view:
+                self._doubts_view = False
+                self._start_soon(self._refresh)
+            newest = next(reversed(self._attempts), 0)
             await sleep(_CHECK_SECONDS)
             late: defaultdict[str, list[int]] = defaultdict(list)
             for number, (host, _) in self._attempts.items():
@@ -260,7 +271,7 @@ class EntityClient:
             if self._refreshed_at < asked_at:
                 try:
                     self._adopt(await self._group.query(GetView(), timeout=_VIEW_SECONDS))
-                except ClusterUnavailable as error:
+                except (ClusterUnavailable, KilledError) as error:  # a check outlives its owner
                     self._view_problem = str(error)
                 self._refreshed_at = current_time()
 

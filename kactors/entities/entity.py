@@ -66,7 +66,7 @@ class Entity(Actor, Generic[StateT]):
 
     def entity(self, kind: type[Entity[Any]] | str, entity_id: str) -> EntityRef:
         """Return a reference to another entity."""
-        return self._entity_client.ref(kind, entity_id, sender=self)
+        return self._entity_client.ref(kind, entity_id, sender=self.life.actor)
 
     def remind(
         self, name: str, message: object, after: float, *, every: float | None = None

@@ -24,7 +24,7 @@ _SAVE: Final = """
     INSERT INTO {table} AS stored
     SELECT * FROM unnest($1::text[], $2::bigint[], $3::bytea[], $4::bigint[], $5::text[])
         AS given (key, version, data, due_ms, shard)
-    WHERE version = 1 OR (SELECT true FROM {table} WHERE key = given.key) ORDER BY key
+    WHERE version = 1 OR (SELECT true FROM {table} AS present WHERE key = given.key) ORDER BY key
     ON CONFLICT (key) DO UPDATE
     SET version = excluded.version, data = excluded.data, due_ms = excluded.due_ms
     WHERE stored.version = excluded.version - 1

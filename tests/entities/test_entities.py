@@ -9,6 +9,7 @@ from itertools import cycle
 import pytest
 
 from kactors.actors import (
+    Actor,
     Request,
     RequestCycleError,
     message,
@@ -24,7 +25,7 @@ from kactors.entities import (
 )
 from kactors.faults import At, Bounce, ClockJump, Drop, For, Isolate, Messages, Pause
 from kactors.replication import ReplicaClient, ReplicaConfig, SnapshotPolicy
-from kactors.runtime import open_nursery, sleep
+from kactors.runtime import move_on_after, open_nursery, sleep
 from kactors.transport.hooks import Verdict
 from kactors.wire import FrameTooLarge
 from tests.entities.notebooks import (
@@ -201,12 +202,43 @@ def test_large_states_are_loaded_and_saved_in_several_batches():
 
 
 def test_a_declared_error_reaches_the_caller_and_changes_nothing():
-    site, events = eventful_site()
+    starts = []
+
+    class Counted(Notebook):
+        async def on_start(self):
+            starts.append(self.id)
+
+    site = Site(Counted)
     site.ask(Append("a"))
     with pytest.raises(Missing):
         site.ask(Erase("b"))
     assert site.ask(Read()) == "a"
-    assert len(events) == 1, "the activation has gone on"
+    assert len(starts) == 1, "the activation has gone on"
+
+
+@pytest.mark.parametrize(("change", "activations"), [("", 1), ("!", 2)])
+def test_an_attribute_still_refers_to_the_state_after_a_declared_error(change, activations):
+    starts = []
+
+    class Indexed(Notebook):
+        async def on_start(self):
+            starts.append(self.id)
+            self.lines = self.state.lines
+
+        def note(self, note: Note) -> None:
+            self.lines.append(note.text)
+
+        def erase(self, _: Erase) -> None:
+            self.lines.extend(change)
+            raise Missing
+
+    site = Site(Indexed)
+    site.ask(Note("a"))
+    with pytest.raises(Missing):
+        site.ask(Erase("c"))
+    site.ask(Note("b"))
+    assert site.ask(Read()) == "ab"
+    assert len(starts) == activations
 
 
 @pytest.mark.parametrize(
@@ -358,6 +390,52 @@ def test_the_entities_of_a_lost_host_move_within_seconds(fault):
     site.world.inject(fault(site.host_of(), start=NOW, end=For(20)))
     site.world.run_for(0.01)
     assert site.ask(Append("b"), timeout=8) == "ab"
+
+
+@pytest.mark.parametrize("has_view", [False, True])
+@pytest.mark.parametrize(("timeout", "cancel_after"), [(0.2, 30), (30, 0.2)])
+def test_an_impatient_client_gets_past_a_lost_host(has_view, timeout, cancel_after):
+    site = Site()
+    site.world.inject(Isolate(site.host_of() if has_view else "a", start=NOW, end=For(60)))
+    site.world.run_for(8)
+
+    async def read():
+        with move_on_after(cancel_after):
+            return await call(site, "1", Read(), timeout=timeout)()
+
+    together(site, read)
+    site.world.run_for(3)
+    assert site.run(read) == ""
+
+
+def test_a_process_that_is_killed_during_a_request_harms_no_host():
+    class Caller(Actor):
+        async def on_start(self):
+            await EntityClient(self, MEMBERS).ref(Notebook, "2").request(Append("a", 20))
+
+    site = Site()
+    host = site.world.hosts["client"]
+    host.deploy_process(Caller, "caller")
+    site.world.run_for(0.1)
+    [owner] = site.active()["Notebook:2"]
+    site.world.crash(owner)
+    site.world.run_for(1)
+    assert host.system.cells["caller"].kill("a test")
+    site.world.run_for(3)
+    assert site.ask(Read()) == ""
+    assert not site.world.given_up
+
+
+def test_a_request_without_time_does_not_blame_others():
+    with pytest.raises(ClusterUnavailable, match="no time for an attempt"):
+        Site().ask(Read(), timeout=0)
+
+
+def test_an_entity_with_an_attribute_named_ref_reaches_others():
+    class Order(Eventful):
+        kind, ref = "Eventful", "order 1"
+
+    assert Site(Order).ask(Forward(("2",))) == "12"
 
 
 def test_a_host_that_leaves_hands_its_entities_over_at_once():

@@ -154,7 +154,7 @@ def test_both_stores_give_the_same_answers(server, batches):
         return results
 
     async def main():
-        postgres = PostgresStore(server.dsn, "public.compared")
+        postgres = PostgresStore(server.dsn, "public.given")  # a statement has this alias
         await postgres._fetch("TRUNCATE {table}")
         assert await answers(postgres) == await answers(ReplicatedStore(Unreplicated()))
 
