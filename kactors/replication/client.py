@@ -34,13 +34,15 @@ from kactors.replication.messages import (
     Submit,
 )
 from kactors.replication.values import COMMAND_LIMITS, RESULT_LIMITS, pack, unpack
-from kactors.runtime import Lock, Semaphore, current_time, move_on_at, sleep
+from kactors.runtime import Lock, Semaphore, cancelled_class, current_time, move_on_at, sleep
 from kactors.transport.envelope import Address
 
 ResultT = TypeVar("ResultT")
 AnswerT = TypeVar("AnswerT", bound=Result | Group)
 
 _PAUSE_SECONDS: Final = 0.05
+#: An attempt that is cancelled sooner says nothing about its replica.
+_SILENCE_SECONDS: Final = 0.02
 #: The calls in flight. More would only wait at the leader, time out there, and be sent again.
 _SMALL_CALLS_MAX: Final = 256
 _LARGE_CALLS_MAX: Final = 8
@@ -271,7 +273,7 @@ class ReplicaClient:
         """Send a request to one replica after the other, until one of them executes it."""
         attempts = 0
         while (remaining := call.deadline - current_time()) > 0:
-            host = self._target
+            host, began = self._target, current_time()
             leader: str | None = None
             try:
                 answer = await self._requester.request(
@@ -292,6 +294,11 @@ class ReplicaClient:
             except (RequestError, LeadershipLost) as error:
                 call.problems[host] = str(error)
                 call.in_doubt |= writes and not isinstance(error, NOT_EXECUTED)
+            except cancelled_class():
+                # Or callers that give up before an attempt does would ask a dead replica for ever.
+                if self._target == host and current_time() - began > _SILENCE_SECONDS:
+                    self._target = self._host_after(host)
+                raise
             else:
                 self._hosts = _hosts_in(answer)
                 self._learn(addresses_of(answer) if isinstance(answer, Group) else answer.addresses)

@@ -25,7 +25,7 @@ from kactors.replication import (
 )
 from kactors.replication.messages import OpenSession, Submit
 from kactors.replication.values import COMMAND_LIMITS, RESULT_LIMITS, pack, unpack
-from kactors.runtime import open_nursery, sleep
+from kactors.runtime import move_on_after, open_nursery, sleep
 from kactors.storage.live_disk import LiveDisk
 from kactors.wire import WireError, message, remote_error
 from kactors.wire.errors import FrameTooLarge
@@ -386,3 +386,16 @@ def test_two_groups_share_real_disks_on_every_loop(live_loop: str, tmp_path: Pat
             disks = {name: stack.enter_context(LiveDisk(tmp_path / name)) for name in HOSTS}
             journals = run_on_loop(live_loop, partial(main, disks))
         assert journals == [[0, 2, 4, 6] * starts, [1, 3, 5, 7] * starts]
+
+
+def test_calls_that_are_cancelled_early_get_past_a_dead_replica() -> None:
+    group = Group()
+    group.apply("a")
+    group.world.crash(group.leader())
+    group.world.run_for(5)
+
+    async def query() -> Any:
+        with move_on_after(0.3):
+            return await group.client.query()
+
+    assert [group.call(query), group.call(query)] == [None, ["a"]]
