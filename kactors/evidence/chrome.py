@@ -2,12 +2,15 @@
 
 A host is shown as a process, an actor on it as a thread. Messages are arrows from sender to
 receiver. Faults, pauses and the incarnations of a host are spans; all other records are instants.
+Perfetto drops a span that partly overlaps another of its thread, so faults that are active together
+get different threads.
 
 Source: "Trace Event Format", the document that Chromium's about:tracing refers to.
 """
 
 import json
 from collections.abc import Iterable, Iterator
+from itertools import count
 from typing import Any, TextIO
 
 from kactors.evidence.trace import Level, Record
@@ -25,8 +28,8 @@ ENDS: dict[str, tuple[str, ...]] = {
 
 _ARROWS = {"send": "s", "deliver": "f", "lost": "f"}
 
-# A slice of no length carries no arrow in Perfetto.
-_MESSAGE_US = 1.0
+# A slice of no length carries no arrow in Perfetto, and a longer one could overlap the next.
+_MESSAGE_US = 0.001
 
 
 class ChromeTrace:
@@ -39,7 +42,8 @@ class ChromeTrace:
     def __init__(self) -> None:
         self._processes: dict[str, int] = {}
         self._threads: dict[tuple[str, str], int] = {}
-        self._open: dict[tuple[int, str, str], dict[str, Any]] = {}
+        #: The spans without an end, by the host, the actor and the kind of their first record.
+        self._open: dict[tuple[str, str, str], dict[str, Any]] = {}
         self._last_us = 0.0
 
     def events(self, records: Iterable[Record]) -> Iterator[dict[str, Any]]:
@@ -52,6 +56,8 @@ class ChromeTrace:
 
     def _trace_events(self, record: Record) -> Iterator[dict[str, Any]]:
         microseconds = self._last_us = record.true_ns / 1000
+        if record.what in ("fault begins", "fault ends"):
+            record = record._replace(actor=self._lane_of(record))
         process, thread, names = self._track_of(record)
         yield from names
         here: dict[str, Any] = {"ts": microseconds, "pid": process, "tid": thread}
@@ -60,17 +66,16 @@ class ChromeTrace:
             "incarnation": record.incarnation,
             **record.fields,
         }
-        # Several faults are open at once in one place; their owners distinguish them.
-        owner = str(record.fields.get("owner", ""))
         ended = [
-            self._open.pop((process, event, owner), None) for event in ENDS.get(record.what, ())
+            self._open.pop((record.host, record.actor, event), None)
+            for event in ENDS.get(record.what, ())
         ]
         for event in filter(None, ended):
             yield {**event, "dur": microseconds - event["ts"]}
         if record.what in SPANS:
             title = str(record.fields.get("kind", SPANS[record.what]))
             span = {"ph": "X", "cat": "span", "name": title, **here, "args": facts}
-            self._open[process, record.what, owner] = span
+            self._open[record.host, record.actor, record.what] = span
         elif any(ended):
             return
         elif record.what in _ARROWS and "flow" in record.fields:
@@ -85,6 +90,15 @@ class ChromeTrace:
                 **here,
                 "args": facts,
             }
+
+    def _lane_of(self, record: Record) -> str:
+        """Return the name of the thread of a fault that ends, or else that of a free one."""
+        if record.what == "fault ends":
+            for (_, lane, _), span in self._open.items():
+                if span["args"].get("owner") == record.fields.get("owner"):
+                    return lane
+        lanes = (f"faults {number}" for number in count(1))
+        return next(lane for lane in lanes if (record.host, lane, "fault begins") not in self._open)
 
     def _message(
         self, record: Record, here: dict[str, Any], facts: dict[str, Any]

@@ -110,7 +110,8 @@ def _differing_lines(first: E | None, other: E | None) -> tuple[E | None, E | No
     """Reduce two events with several lines of text to the first lines that differ."""
     if not (isinstance(first, DigestEvent) and isinstance(other, DigestEvent)):
         return first, other
-    if not (first.payload.startswith(TEXT) and other.payload.startswith(TEXT)):
+    are_texts = first.payload.startswith(TEXT) and other.payload.startswith(TEXT)
+    if not are_texts or first.payload == other.payload:
         return first, other
     lines = zip_longest(
         first.payload.split(b"\n"), other.payload.split(b"\n"), fillvalue=b"nothing"

@@ -118,6 +118,27 @@ def test_faults_are_spans_of_the_world() -> None:
     assert (tick["name"], tick["s"]) == ("tick", "t")
 
 
+@pytest.mark.parametrize("second", ["one", "two"])
+def test_faults_that_overlap_have_different_threads(second: str) -> None:
+    """Equal faults of two plans have the same owner."""
+    events = written(
+        record(1, "fault begins", host="", owner="one"),
+        record(2, "fault begins", host="", owner=second),
+        record(3, "fault ends", host="", owner="one"),
+        record(4, "fault begins", host="", owner="three"),
+        record(5, "fault ends", host="", owner=second),
+    )
+
+    spans = [(e["tid"], e["ts"], e["dur"]) for e in named(events, "X")]
+    assert spans == [(1, 1000, 2000), (2, 2000, 3000), (1, 4000, 1000)]
+
+
+def test_messages_in_quick_succession_do_not_overlap() -> None:
+    first, second = named(written(record(0, "send", flow=1), record(1e-6, "send", flow=2)), "X")
+
+    assert first["ts"] < first["ts"] + first["dur"] <= second["ts"]
+
+
 def test_pauses_and_crashes_are_spans_of_their_host() -> None:
     """A crash ends a pause."""
     events = written(

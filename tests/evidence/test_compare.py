@@ -8,6 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kactors.evidence.compare import (
+    TEXT,
     compare_runs,
     describe,
     differing_window,
@@ -174,3 +175,9 @@ def test_a_run_that_does_not_repeat_itself_is_told_so() -> None:
 
     assert difference is not None
     assert "the run is not deterministic" in str(difference)
+
+
+def test_events_that_differ_only_in_their_time_keep_their_text() -> None:
+    event = OTHER._replace(payload=TEXT + b"read(3)")
+
+    assert str(first_difference([event], [event._replace(time_ns=1)])).count("read(3)") == 2
