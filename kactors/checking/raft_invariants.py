@@ -162,7 +162,8 @@ class RaftObserver:
                 )
             self._durable[member] = (saved_term, saved_vote, min(saved_commit, view.commit_index))
         # From here on all is news: the log is read again whole.
-        self._seen[member] = _Seen(view._replace(commit_index=0, last_index=0, last_term=0))
+        blank = view._replace(role=Role.FOLLOWER, commit_index=0, last_index=0, last_term=0)
+        self._seen[member] = _Seen(blank)
         self.stepped(member, view, log)
 
     def stopped(self, member: int) -> None:

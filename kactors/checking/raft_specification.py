@@ -147,7 +147,7 @@ class Specification:
 
     def _InitState(self, member: SpecMember, event: Fields) -> None:
         member.role = FOLLOWER
-        member.responded, member.granted = set(), set()
+        member.granted = set()
         member.match, member.pending_change = {}, 0
         member.unsent.clear()
         state, length = event["state"], event["log"]
@@ -203,7 +203,7 @@ class Specification:
         )
         member.role, member.vote = CANDIDATE, member.name
         member.term += 1
-        member.responded, member.granted = set(), set()
+        member.granted = set()
         self._compare(member, event, only_term=True)
 
     def _BecomeLeader(self, member: SpecMember, event: Fields) -> None:
@@ -270,6 +270,7 @@ class Specification:
         message = event["msg"]
         need(member.role == CANDIDATE, "only a candidate asks for votes")
         self._compare(member, event)
+        self._check_number("term", message["term"], member.term)
         own = (len(member.log), member.last_term())
         claimed = (message["index"], message["logTerm"])
         need(own == claimed, f"it says that its log ends with {claimed}, and it ends with {own}")
@@ -300,12 +301,14 @@ class Specification:
         known = member.voters | member.learners
         need(target in known, f"member {target} is none of {_members_text(known)}")
         self._compare(member, event)
+        self._check_number("term", message["term"], member.term)
         entries: tuple[SpecEntry, ...] = ()
         if message["type"] == "MsgHeartbeat":
             least = min(member.commit, member.match.get(target, 0))
             self._check_number("commit index", message["commit"], least)
         elif message["type"] == "MsgSnap":
             entries = tuple(member.log[: message["entries"]])
+            self._check_number("number of entries", message["entries"], len(entries))
         else:
             before = message["index"]
             entries = tuple(member.log[before : before + message["entries"]])
@@ -339,10 +342,8 @@ class Specification:
             case "MsgVote":
                 self._answer_vote(member, message)
             case "MsgVoteResp":
-                if message["term"] == member.term:
-                    member.responded.add(message["from"])
-                    if not message.get("reject"):
-                        member.granted.add(message["from"])
+                if message["term"] == member.term and not message.get("reject"):
+                    member.granted.add(message["from"])
             case "MsgAppResp":
                 if message["term"] == member.term and not message.get("reject"):
                     source = message["from"]

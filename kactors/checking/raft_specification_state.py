@@ -55,7 +55,6 @@ class SpecMember:
     commit: int = 0
     voters: frozenset[str] = frozenset()
     learners: frozenset[str] = frozenset()
-    responded: set[str] = attrs.field(factory=set)
     granted: set[str] = attrs.field(factory=set)
     match: dict[str, int] = attrs.field(factory=dict)
     pending_change: int = 0

@@ -402,3 +402,12 @@ def test_the_first_violation_stays() -> None:
     observer.note("second", "b", 2)
 
     assert str(observer.broken) == "a Violated: first."
+
+
+def test_a_member_that_starts_as_a_leader_counts_as_one() -> None:
+    cluster = Cluster([1], [1], [1])
+    cluster.step(1, role=Role.LEADER)
+    disk = cluster.disks[1]
+    cluster.observer.started(2, view_of(disk, role=Role.LEADER), disk, disk)
+
+    assert cluster.broken == Invariant.ELECTION_SAFETY

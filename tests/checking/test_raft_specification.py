@@ -49,6 +49,9 @@ ELECTED = [
     step("1", "BecomeLeader", LEADER, 2, "1"),
 ]
 VOTED = step("2", "Ready", FOLLOWER, 2, "1")
+LEADS = [*CAMPAIGN, READY, OWN_VOTE, *ANSWERED, VOTED, *ELECTED]
+SENDS = step("1", "SendAppendEntriesRequest", LEADER, 2, "1")
+SNAPSHOT = {"type": "MsgSnap", "from": "1", "to": "2", "term": 2, "entries": 1}
 
 
 def follow(steps: list[Step]) -> Specification:
@@ -78,6 +81,9 @@ def test_an_election_is_allowed() -> None:
             "its vote is 0, and should be 1",
         ),
         ([*CAMPAIGN, step("1", "BecomeKing", LEADER, 2)], "there is no such step"),
+        ([*CAMPAIGN, CAMPAIGN[-2] | {"msg": ASK | {"term": 3}}], "the term is 3 in the message"),
+        ([*LEADS, SENDS | {"msg": SNAPSHOT | {"term": 1}}], "the term is 1 in the message"),
+        ([*LEADS, SENDS | {"msg": SNAPSHOT | {"entries": 2}}], "the number of entries is 2"),
     ],
 )  # fmt: skip
 def test_a_deviation_is_named_with_its_step(steps: list[Step], why: str) -> None:
