@@ -288,6 +288,14 @@ class Specification:
             need(member.role == LEADER, "only a leader acknowledges its own entries")
             member.unsent[_message_identity({**event["msg"], "index": len(member.log)})] = ()
             return
+        answer = event["msg"]
+        is_acknowledgement = answer["type"] == "MsgAppResp" and not answer.get("reject")
+        is_owed = _message_identity(answer) in member.unsent
+        if is_acknowledgement and not is_owed and answer["index"] == event["state"]["commit"]:
+            # This answers an early, untraced part of a snapshot that the member does not need.
+            self._compare(member, event)
+            self._check_number("term", answer["term"], member.term)
+            member.unsent[_message_identity(answer)] = ()
         self._check_answer(member, event)
 
     def _check_answer(self, member: SpecMember, event: Fields) -> None:

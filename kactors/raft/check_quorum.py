@@ -33,6 +33,12 @@ def protects(raft: "Raft", requester: int) -> bool:
     return raft.leader not in (None, requester) and raft.elapsed < raft.config.election_ticks
 
 
+def backs_a_lease(raft: "Raft", rival: int) -> bool:
+    """Return whether a leader's lease may depend on this follower not helping ``rival``."""
+    uses_leases = raft.config.read_mode is ReadMode.LEASE
+    return uses_leases and raft.role is Role.FOLLOWER and protects(raft, rival)
+
+
 def forgot_a_lease(raft: "Raft") -> bool:
     """Return whether this member may have promised a leader its lease just before it restarted."""
     return (

@@ -197,6 +197,8 @@ class Raft:
         election.count_own_vote(self, vote_term)
         if self.role is Role.LEADER:
             replication.note_durable(self)
+        elif self.recovering:
+            recovery.consider(self)
 
     def applied(self, index: int) -> None:
         """Record that the state machine has applied everything up to ``index``."""
@@ -213,7 +215,10 @@ class Raft:
     # Requests
 
     def campaign(self) -> None:
-        """Start a campaign now, as after an election timeout."""
+        """Start a campaign now, as after an election timeout.
+
+        The member stops protecting its leader, so this is not safe while that leader has a lease.
+        """
         if self.role is not Role.LEADER and election.promotable(self):
             election.campaign(self)
 

@@ -44,6 +44,8 @@ def describe_entry(entry: Entry) -> str:
     if not entry.data:
         return position
     data = entry.data[:_DATA_SHOWN].decode(errors="backslashreplace")
+    if not data.isprintable():
+        data = repr(entry.data[:_DATA_SHOWN])[2:-1]
     return f"{position} {data}{'...' if len(entry.data) > _DATA_SHOWN else ''}"
 
 

@@ -43,6 +43,8 @@ def admit_newer_term(raft: "Raft", message: Message, sender: int) -> bool:
     ):
         return False
     leads = isinstance(message, AppendEntries | Heartbeat | InstallSnapshot)
+    if not (leads or isinstance(message, RequestVote)) and check_quorum.backs_a_lease(raft, sender):
+        return False  # in the newer term, the member would be free to vote
     become_follower(raft, message.term, sender if leads else None)
     return True
 

@@ -210,12 +210,10 @@ def step_down_removed(raft: "Raft") -> None:
 
 
 def best_voter(raft: "Raft") -> int | None:
-    """Return a voter whose log is complete, or ``None`` if there is none."""
-    for voter in raft.membership.active.voters:
-        progress = raft.progress[voter]
-        if progress.match_index == raft.log.last_index and not progress.recovering:
-            return voter
-    return None
+    """Return the voter that has acknowledged most; the rest of the log is on its way to it."""
+    progress = raft.progress
+    voters = [voter for voter in raft.membership.active.voters if not progress[voter].recovering]
+    return max(voters, key=lambda voter: progress[voter].match_index, default=None)
 
 
 def restore(raft: "Raft", index: int, configuration: Configuration) -> None:

@@ -15,7 +15,7 @@ from typing import Final
 
 from kactors.raft.messages import SnapshotMetadata
 
-#: Rounds of heartbeats that a member may take for a piece of a snapshot.
+#: Ticks with an answered heartbeat that a member may take for a piece of a snapshot.
 PATIENCE_MAX: Final = 32
 
 
@@ -126,6 +126,7 @@ class Progress:
         sent_commit: the highest commit index that is on its way, capped at what the
             member may have: ``sent_commit < next_index``.
         active_tick: the leader's tick at the member's last message.
+        nudged_tick: the tick at which a snapshot transfer to it was last checked for progress.
         acked_round: the last heartbeat round it answered.
         disk: the disk that the member has announced; None before its first message.
         disk_round: the last heartbeat round that was open when the member announced it: only a
@@ -142,6 +143,7 @@ class Progress:
         "inflights",
         "match_index",
         "next_index",
+        "nudged_tick",
         "paused",
         "sent_commit",
         "state",
@@ -155,6 +157,7 @@ class Progress:
         self.paused = False
         self.sent_commit = 0
         self.active_tick = now
+        self.nudged_tick = -1
         self.acked_round = 0
         self.disk: int | None = None
         self.disk_round = 0

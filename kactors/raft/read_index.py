@@ -50,7 +50,7 @@ class Reads:
     Attributes:
         waiting: reads that are not assigned to a round yet.
         rounds: ``(round, read index, reads)`` that wait for a quorum, in order.
-        asked: ``{request: context}`` of reads forwarded to the leader.
+        asked: ``{request: (tick, context)}`` of reads forwarded to the leader.
         round: the number of the latest round.
         round_ticks: ``(round, tick)`` of rounds that no quorum has answered yet.
         lease_tick: when the latest round that a quorum answered was sent; ``None`` if there is
@@ -75,7 +75,7 @@ class Reads:
     def __init__(self, boot: int) -> None:
         self.waiting: list[PendingRead] = []
         self.rounds: deque[tuple[int, int, list[PendingRead]]] = deque()
-        self.asked: dict[int, Any] = {}
+        self.asked: dict[int, tuple[int, Any]] = {}
         self.round = 0
         self.round_ticks: deque[tuple[int, int]] = deque()
         self.lease_tick: int | None = None
@@ -96,7 +96,7 @@ def ask(raft: "Raft", context: Any) -> None:
         ReadDropped: too many reads wait, or no leader is known.
     """
     reads = raft.reads
-    if reads.count >= raft.config.max_pending_reads:
+    if reads.count >= raft.config.max_pending_reads and not _drop_lost_read(raft):
         raise ReadDropped(
             f"{reads.count} reads wait at member {raft.member}: retry when some are served",
             reason=DropReason.TOO_MANY_READS,
@@ -111,9 +111,23 @@ def ask(raft: "Raft", context: Any) -> None:
         )
     else:
         request = next_request(raft)
-        reads.asked[request] = context
+        reads.asked[request] = raft.now, context
         raft.send(raft.leader, ReadIndex(raft.term, request))
     reads.count += 1
+
+
+def _drop_lost_read(raft: "Raft") -> bool:
+    """Drop the oldest forwarded read if its answer is overdue, and return whether it was."""
+    reads = raft.reads
+    if not reads.asked:
+        return False
+    request, (tick, context) = next(iter(reads.asked.items()))
+    if raft.now - tick < raft.config.election_ticks:
+        return False
+    del reads.asked[request]
+    reads.count -= 1
+    raft.ready_builder.reads_dropped.append(context)
+    return True
 
 
 def ask_for_recovery(raft: "Raft", leader: int) -> None:
@@ -161,9 +175,8 @@ def on_read_index_reply(raft: "Raft", message: ReadIndexReply, _sender: int) -> 
     if message.request == reads.recovery_request:
         recovery.learned(raft, message.index)
     elif message.request in reads.asked:
-        raft.ready_builder.read_states.append(
-            ReadState(message.index, reads.asked.pop(message.request))
-        )
+        _, context = reads.asked.pop(message.request)
+        raft.ready_builder.read_states.append(ReadState(message.index, context))
         reads.count -= 1
 
 
@@ -200,7 +213,7 @@ def open_round(raft: "Raft") -> int:
     """Return a new round number, unique in this term, for a broadcast."""
     reads = raft.reads
     reads.round += 1
-    if raft.config.read_mode is ReadMode.LEASE:
+    if raft.config.read_mode is ReadMode.LEASE and not is_alone(raft):
         reads.round_ticks.append((reads.round, raft.now))
     raft.heartbeat_elapsed = 0
     return reads.round
@@ -268,7 +281,7 @@ def drop_all(raft: "Raft") -> None:
     for _, _, batch in reads.rounds:
         dropped.extend(read.context for read in batch if read.requester is None)
     dropped.extend(read.context for read in reads.waiting if read.requester is None)
-    dropped.extend(reads.asked.values())
+    dropped.extend(context for _, context in reads.asked.values())
     reads.count = 0
     reads.waiting.clear()
     reads.rounds.clear()

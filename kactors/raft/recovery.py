@@ -104,6 +104,15 @@ def announced(raft: "Raft") -> int:
     return raft.disk if raft.recovering else -raft.disk
 
 
+def trusts_heartbeats(raft: "Raft") -> bool:
+    """Return whether the commit index in a heartbeat refers to the entries of this log.
+
+    The leader may still go by what the lost disk acknowledged, while a deposed leader has filled
+    the new one. Only a log that ends in the present term is known to be the present leader's.
+    """
+    return not raft.recovering or raft.log.last_term == raft.term
+
+
 def tick(raft: "Raft") -> None:
     """Request a read index once per election timeout, to learn the present configuration."""
     reached = raft.recovered_by is not None and raft.log.commit_index >= raft.recovered_by
@@ -131,4 +140,7 @@ def is_recovered(raft: "Raft") -> bool:
         raft.recovered_by is not None
         and raft.log.commit_index >= raft.recovered_by
         and not raft.membership.active.is_voter(raft.member)
+        # The hard state is written first, so a torn write could keep it and lose the evidence.
+        and raft.log.snapshot is None
+        and raft.log.durable_index >= max(raft.recovered_by, raft.membership.active_index)
     )

@@ -303,7 +303,7 @@ def on_heartbeat(raft: "Raft", message: Heartbeat, sender: int) -> None:
             # lost, which may have happened on a quorum
             # (https://github.com/etcd-io/etcd/issues/10166).
             raise LogLost(raft.member, commit_index=message.commit_index, last_index=log.last_index)
-    elif message.commit_index > log.commit_index:
+    elif message.commit_index > log.commit_index and recovery.trusts_heartbeats(raft):
         commit_to(raft, message.commit_index)
     reply = _make_heartbeat_reply(raft.term, message.round, recovery.announced(raft))
     if raft.recovered_by is None:

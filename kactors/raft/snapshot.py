@@ -113,7 +113,10 @@ def nudge(progress: Progress) -> None:
     """Resend the snapshot's chunks if there was no progress for too long."""
     transfer = progress.transfer
     assert transfer is not None, "a member in state snapshot has no transfer"
-    transfer.nudge()
+    # Reads cause heartbeats too, so the number of replies alone does not measure time.
+    if progress.nudged_tick != progress.active_tick:
+        progress.nudged_tick = progress.active_tick
+        transfer.nudge()
 
 
 def is_overtaken(progress: Progress) -> bool:
@@ -210,5 +213,4 @@ def install(raft: "Raft", snapshot: SnapshotMetadata, leader: int) -> None:
     raft.incoming = None
     raft.log.restore(snapshot)
     membership.restore(raft, snapshot.index, snapshot.configuration)
-    recovery.consider(raft)
     replication.acknowledge(raft, leader, snapshot.index)

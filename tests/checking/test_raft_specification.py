@@ -159,3 +159,13 @@ def test_who_knows_the_leader_may_refuse_its_vote_to_a_late_candidate(vote: str)
 def test_a_crash_may_take_back_what_nobody_relies_on() -> None:
     """The vote was written, and did not arrive anywhere."""
     follow([*CAMPAIGN, READY, *ANSWERED, VOTED, step("2", "InitState", FOLLOWER, 1)])
+
+
+def test_an_untraced_part_of_a_snapshot_is_answered_only_with_the_commit_index() -> None:
+    def answer(index: int) -> Step:
+        fields: Step = {"type": "MsgAppResp", "to": "1", "index": index}
+        return step("2", "SendAppendEntriesResponse", FOLLOWER, 2, "1", **fields)
+
+    follow([*LEADS, answer(1)])
+    with pytest.raises(Deviation, match="it owes nobody this answer"):
+        follow([*LEADS, answer(2)])

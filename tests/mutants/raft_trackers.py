@@ -132,8 +132,8 @@ COMMITS = (
         Edit(
             _REPLICATION,
             "on_heartbeat",
-            "elif message.commit_index > log.commit_index:",
-            "elif False:",
+            "elif message.commit_index > log.commit_index",
+            "elif False",
         ),
     ),
 )

@@ -73,3 +73,15 @@ def test_recovering_members_do_not_keep_a_leader_in_office() -> None:
     one.tick()
 
     assert one.has_role(Role.FOLLOWER)
+
+
+def test_a_late_reply_of_a_newer_term_does_not_end_a_lease() -> None:
+    one = member(read_mode=ReadMode.LEASE, draw=9)
+    one.tick(10)
+    one.step(Heartbeat(2, 1, 1))
+
+    one.step(PreVoteReply(3, 2, False, 1, 1), 3)
+
+    assert one.step(RequestVote(3, 9, 2, 1, 1), 3) == []
+    one.tick(10)
+    assert one.step(RequestVote(3, 9, 2, 1, 1), 3) == [(3, RequestVoteReply(3, True, 1, 1))]

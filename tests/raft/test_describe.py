@@ -76,6 +76,7 @@ def test_a_message_is_one_line(message: Message, text: str) -> None:
 def test_long_or_binary_data_is_cut_and_escaped() -> None:
     """A transcript stays readable."""
     assert describe_entry(Entry(3, 2, b"\xff" + b"x" * 40)) == "3/2 \\xff" + "x" * 23 + "..."
+    assert describe_entry(Entry(3, 2, b"a\nb")) == "3/2 a\\nb"
 
 
 def test_a_change_is_the_operations_it_consists_of() -> None:

@@ -328,3 +328,12 @@ def test_a_recovering_voter_does_not_help_to_commit() -> None:
     one.acknowledge(3, 3)
 
     assert one.raft.log.commit_index == 3
+
+
+def test_a_removed_leader_hands_over_while_a_write_is_in_flight() -> None:
+    one = leader()
+    index = one.raft.propose_conf_change(change((Action.REMOVE, 1)))
+    one.raft.propose(b"x")
+    one.sent()
+
+    assert one.acknowledge(index, 3)[-1] == (3, TimeoutNow(2))

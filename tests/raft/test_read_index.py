@@ -268,3 +268,27 @@ def test_a_lease_is_not_inherited_from_an_earlier_leadership() -> None:
     one.raft.read_index("r")
 
     assert served(one) == []
+
+
+def test_reads_whose_answers_were_lost_make_room_for_new_ones() -> None:
+    one = member(max_pending_reads=1, draw=9)
+    one.step(Heartbeat(2, 1, 1))
+    one.raft.read_index("lost")
+    one.tick(9)
+    with pytest.raises(ReadDropped):
+        one.raft.read_index("early")
+    one.tick()
+
+    one.raft.read_index("new")
+    one.step(ReadIndexReply(2, one.raft.reads.last_request, 1))
+
+    assert one.reads_dropped == ["lost"]
+    assert served(one) == [ReadState(1, "new")]
+
+
+def test_a_leader_that_is_alone_remembers_no_rounds() -> None:
+    one = leader(read_mode=ReadMode.LEASE, configuration=Configuration((1,)))
+
+    one.tick(20)
+
+    assert not one.raft.reads.round_ticks

@@ -298,3 +298,31 @@ def test_a_recovering_member_is_answered_when_its_disk_is_known() -> None:
     assert answers(77) == []
     one.step(HeartbeatReply(2, one.raft.reads.round + 1, disk=9), 4)
     assert answers(78) == [78]
+
+
+def test_a_heartbeat_for_the_lost_disk_commits_no_entries_of_a_deposed_leader() -> None:
+    one = given(THREE)
+    one.step(AppendEntries(3, 9, 2, entries(3, 3, after=9), 9))
+
+    one.step(Heartbeat(4, 11, 1), 3)
+    assert one.applied_entries == []
+
+    one.step(AppendEntries(4, 9, 2, entries(4, 4, after=9), 9), 3)
+    one.step(Heartbeat(4, 11, 2), 3)
+    assert [entry.term for entry in one.applied_entries] == [4, 4]
+
+
+@pytest.mark.parametrize("by_snapshot", [False, True])
+def test_a_recovery_ends_only_when_the_demotion_is_durable(*, by_snapshot: bool) -> None:
+    """After a torn write, the member would vote with the log from before its demotion."""
+    one = given(THREE)
+    one.step(ReadIndexReply(3, asked(one), 9))
+    demotion = Entry(10, 3, change=ConfChange((MemberChange(Action.ADD_LEARNER, 1),)))
+    snapshot = InstallSnapshot(3, SnapshotMetadata(10, 3, _LEARNING), 0, b"", done=True)
+
+    one.raft.step(snapshot if by_snapshot else AppendEntries(3, 9, 2, (demotion,), 10), 2)
+    one.take()
+
+    assert one.persist().hard_state is None
+    one.settle()
+    assert one.disk.log.hard_state == HardState(3, commit_index=10, disk=1)

@@ -97,6 +97,7 @@ def test_chunks_are_sent_again_if_nothing_was_acknowledged_between_two_heartbeat
     one = needing()
 
     first = one.step(HeartbeatReply(2, 1), 3)
+    one.tick()
     second = one.step(HeartbeatReply(2, 2), 3)
 
     assert chunks_in(first) == []
@@ -347,3 +348,12 @@ def test_a_snapshot_that_a_leaders_overtook_is_of_no_use() -> None:
         one.raft.step(chunk(offset), 2)
 
     assert one.raft.snapshot_metadata(2) is None
+
+
+def test_the_heartbeats_of_reads_do_not_repeat_chunks() -> None:
+    one = needing()
+
+    for context in range(40):
+        one.raft.read_index(context)
+        one.settle()
+        assert chunks_in(one.answer_heartbeats(2, 3)) == []

@@ -237,6 +237,11 @@ class ElectionRules:
             return Rule.VOTES_FOR_CURRENT_LOG, "although it has lost its disk"
         return None
 
+    def backs_lease(self, sender: int, before: MemberView) -> bool:
+        """Return whether a follower may ignore a newer term to keep its leader's lease safe."""
+        is_bound = self._book.knobs.lease_reads and before.role is Role.FOLLOWER
+        return is_bound and self._may_protect(sender, before)
+
     def _may_protect(self, sender: int, before: MemberView) -> bool:
         if not self._book.check_quorum:
             return False

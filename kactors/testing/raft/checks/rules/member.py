@@ -97,7 +97,9 @@ class MemberRules:
         if type(message) is meanings.VoteRequest:
             self.elections.requested(sender, message, before, view)
         elif message.term > view.term:
-            self._report(Rule.TERMS, f"ignored term {message.term} in a message of member {sender}")
+            if type(message) in _FROM_LEADERS or not self.elections.backs_lease(sender, before):
+                text = f"ignored term {message.term} in a message of member {sender}"
+                self._report(Rule.TERMS, text)
         elif type(message) is meanings.VoteReply:
             self.elections.answered(sender, message, before, view)
         elif type(message) is meanings.TimeoutNow:
@@ -189,7 +191,9 @@ class MemberRules:
         commit_index = 0
         if type(message) is meanings.Heartbeat:
             self._round = max(self._round, message.round)
-            commit_index = message.commit_index if message.commit_index <= view.last_index else 0
+            may_differ = before.recovering and view.last_term != view.term
+            if message.commit_index <= view.last_index and not may_differ:
+                commit_index = message.commit_index
         elif type(message) is meanings.Append:
             commit_index = self._note_append(leader, message, before)
         elif type(message) is meanings.SnapshotPart:

@@ -41,7 +41,7 @@ class Peer:
         self._sent_to = self._told_commit = 0
         #: Whether the member has acknowledged all that it was sent.
         self._is_waiting = False
-        self._retry_after = _RETRY_AFTER
+        self._retry_after, self._idle_at = _RETRY_AFTER, NEVER
         self._unanswered = self._idle_heartbeats = self._probes = self._probed = 0
         self._has_heartbeat_reply = self._is_probe_open = self._is_probe_rejected = False
         #: ``(last index, bytes)`` of consecutive appends that are not acknowledged.
@@ -170,8 +170,10 @@ class Peer:
     def drained(self, view: MemberView, ticks: int) -> None:
         """Check that the outputs up to the leader's tick ``ticks`` have all that was due."""
         known = self._known = self.acknowledged
+        if self._retry_after == _RETRY_SNAPSHOT_AFTER and self._idle_at == ticks:
+            self._has_heartbeat_reply = False  # reads may cause many heartbeats in one tick
         if self._has_heartbeat_reply:
-            self._has_heartbeat_reply = False
+            self._has_heartbeat_reply, self._idle_at = False, ticks
             self._idle_heartbeats = self._idle_heartbeats + 1 if known < view.last_index else 0
             if self._idle_heartbeats > self._retry_after:
                 self._report(
