@@ -7,7 +7,7 @@ import signal
 from collections.abc import Awaitable, Callable
 from inspect import isawaitable
 from types import TracebackType
-from typing import TYPE_CHECKING, Final, Self, TypeVar, TypeVarTuple
+from typing import TYPE_CHECKING, Any, Final, Self, TypeVar, TypeVarTuple
 
 import trio  # noqa: TID251 - live-only module
 
@@ -104,6 +104,7 @@ class LiveWorld:
         self._hub = MemoryHub()
         self.hosts: dict[str, WorldHost] = {}
         self.roles: dict[str, Callable[..., str | None]] = {}
+        self.services: dict[type, Any] = {}
         self.random_faults = random_faults
         self.on_end: list[Callable[[bool], None]] = []
         self.lives = LifecycleListeners()

@@ -1,6 +1,5 @@
 """The fields of faults: their validators with error messages, and how they are printed."""
 
-import math
 from collections.abc import Mapping
 from typing import Any, TypeAlias
 
@@ -120,8 +119,8 @@ def check_probability(instance: object, field: Field, value: object) -> None:
 
 
 def is_number(value: object) -> bool:
-    """Return whether a value is a finite number, and not a bool."""
-    return type(value) in {int, float} and math.isfinite(value)  # type: ignore[arg-type]  # it is a number
+    """Return whether a value is a number that is finite even in nanoseconds, and not a bool."""
+    return type(value) in {int, float} and abs(value) < 1e299  # type: ignore[arg-type]  # it is a number
 
 
 def as_tuple(value: Any) -> Any:

@@ -1,6 +1,5 @@
 """Faults of disks: most change the switches and rates of a disk that fails on command."""
 
-from collections.abc import Collection
 from typing import Any, ClassVar
 
 import attrs
@@ -47,11 +46,6 @@ class _Misbehaving(Effect["DiskFault"]):
             self.felt()
             self._active = False
             self._apply()
-
-    def heal(self, core: Collection[str] | None) -> None:
-        """Undo the fault if the host is to be healed."""
-        if core is None or self._fault.host in core:
-            self.end()
 
     def felt(self) -> bool:
         """Return whether the fault has affected an operation of the disk."""

@@ -174,8 +174,8 @@ class Effect(Generic[FaultT]):
     Args:
         target: the world.
         fault: the fault, with names of hosts instead of symbols.
-        owner: the name of this fault in its plan; no other fault has it.
-        overlaps: the faults of the plan that affect the same hosts.
+        owner: the name of this fault in its world; no other fault has it.
+        overlaps: the faults of the world that affect the same hosts.
     """
 
     def __init__(
@@ -200,6 +200,8 @@ class Effect(Generic[FaultT]):
         Args:
             core: the hosts to heal; effects on other hosts stay. None means every host.
         """
+        if core is None or all(host in core for host in self._fault.hosts()):
+            self.end()
 
     def felt(self) -> bool:
         """Return whether the fault has made a difference so far."""
@@ -242,10 +244,16 @@ class Overlap(Generic[T, B]):
 
 
 class Overlaps:
-    """The overlaps of one injector, one for each kind of effect."""
+    """The overlaps of all plans in one world, one for each kind of effect."""
 
     def __init__(self) -> None:
         self._overlaps: dict[type, Overlap[Any, Any]] = {}
+        self._owners: Counter[str] = Counter()
+
+    def unique_owner(self, name: str) -> str:
+        """Return the name that a fault has in its plan, with a number if another plan used it."""
+        self._owners[name] += 1
+        return name if self._owners[name] == 1 else f"{name} ({self._owners[name]})"
 
     def of(self, effect: type, baseline: Callable[[str], Any]) -> Overlap[Any, Any]:
         """Return the overlap of a kind of effect; ``baseline`` is used if it is the first."""

@@ -1,6 +1,5 @@
 """Faults of hosts, actors and clocks, each below its effect."""
 
-from collections.abc import Collection
 from typing import ClassVar, Final
 
 import attrs
@@ -17,7 +16,7 @@ from kactors.faults.checks import (
 )
 from kactors.faults.errors import UnsupportedFaultError
 from kactors.faults.fault import Effect, Fault, FaultTarget, Overlap, Overlaps, kind_of_fault
-from kactors.faults.when import Point
+from kactors.faults.when import Point, When
 from kactors.runtime.clock import NANOSECONDS
 from kactors.transport.envelope import Address
 
@@ -36,7 +35,8 @@ class Down(Effect[HostFault]):
     """Stops a host, and starts it again when the fault ends or the world is healed.
 
     It restarts the host only from the stop that it has caused: a host that was restarted meanwhile
-    keeps running, and one that another fault has stopped again stays down.
+    keeps running, and one that another fault has stopped again stays down. Several faults can share
+    a stop, if they begin during a shutdown or lose the disk; then the last one to end restarts it.
     """
 
     #: False if only the host's processes end, so that all writes are kept.
@@ -49,6 +49,7 @@ class Down(Effect[HostFault]):
     ) -> None:
         super().__init__(target, fault, owner, overlaps)
         self._incarnation = 0
+        self._stops: Overlap[Down, None] = overlaps.of(Down, lambda _: None)
 
     def begin(self) -> bool:
         """Stop the host, and wipe its disk if that belongs to the fault."""
@@ -57,7 +58,8 @@ class Down(Effect[HostFault]):
         if up:
             self._felt = target.activity(host) > 0
             target.crash(host, power=self.loses_power)
-        self._incarnation = target.incarnation(host)
+        if up or self.loses_disk:
+            self._keep_down()
         if not self.loses_disk:
             return up
         disk = target.disk(host)
@@ -68,16 +70,21 @@ class Down(Effect[HostFault]):
         return True
 
     def end(self) -> None:
-        """Start the host, unless something else has started it meanwhile."""
+        """Start the host, unless it was started meanwhile or another fault keeps it down."""
         target, host = self._target, self._fault.host
-        if not target.up(host) and target.incarnation(host) == self._incarnation:
+        self._stops.remove(host, self._owner)
+        # A crash has no end of its own, so the host comes back when its disk has been replaced.
+        is_kept_down = any(
+            other._incarnation == self._incarnation
+            and (other._fault.lasting or not self.loses_disk)
+            for other in self._stops.values(host)
+        )
+        if not (target.up(host) or is_kept_down) and target.incarnation(host) == self._incarnation:
             target.restart(host)
 
-    def heal(self, core: Collection[str] | None) -> None:
-        """Start the host if it is down and is to be healed."""
-        host = self._fault.host
-        if (core is None or host in core) and not self._target.up(host):
-            self._target.restart(host)
+    def _keep_down(self) -> None:
+        self._incarnation = self._target.incarnation(self._fault.host)
+        self._stops.add(self._fault.host, self._owner, self)
 
 
 _STOP_NS: Final = 30 * NANOSECONDS
@@ -92,9 +99,8 @@ class _ShutDown(Down):
 
     def begin(self) -> bool:
         """Stop the programs of the host, or the host at once if it has none."""
-        target, host = self._target, self._fault.host
-        self._incarnation = target.incarnation(host)
-        if target.up(host) and self._end_processes():
+        if self._target.up(self._fault.host) and self._end_processes():
+            self._keep_down()
             self._felt = True
             return True
         return super().begin()
@@ -103,11 +109,6 @@ class _ShutDown(Down):
         """Start the host, now or as soon as it is down."""
         self._is_over = True
         super().end()
-
-    def heal(self, core: Collection[str] | None) -> None:
-        """Start the host if it is to be healed, now or as soon as it is down."""
-        self._is_over |= core is None or self._fault.host in core
-        super().heal(core)
 
     def _end_processes(self) -> bool:
         """Begin to end what runs on the host; return False if it can go down at once."""
@@ -143,9 +144,8 @@ class _Start(Effect[HostFault]):
         return True
 
     def felt(self) -> bool:
-        """Return whether something runs on the host again."""
-        host = self._fault.host
-        return self._target.up(host) and self._target.activity(host) > 0
+        """Return whether something has run on the host again."""
+        return self._target.activity(self._fault.host) > 0
 
 
 @kind_of_fault
@@ -181,8 +181,9 @@ class _ProcessesKilled(_ShutDown):
         return was_up
 
     def _end_processes(self) -> bool:
-        if isinstance(self._fault.start, Point):  # the operation that follows must not happen
-            return False
+        start = self._fault.start
+        if isinstance(start, When) and isinstance(start.trigger, Point) and not start.delay_ns:
+            return False  # the operation that follows must not happen
         kill = getattr(self._target, "kill_processes", None)
         return bool(kill and kill(self._fault.host, self._start_if_over))
 
@@ -237,31 +238,24 @@ class _Paused(Effect[HostFault]):
             return False
         self._felt = self._target.activity(host) > 0
         self._pauses.add(host, self._owner, (self._fault, self._target.incarnation(host)))
-        self._suspend()
+        self._apply_pauses()
         return True
 
     def end(self) -> None:
         """Resume the host, unless another fault still suspends it."""
-        host = self._fault.host
-        if self._pauses.remove(host, self._owner):
-            if self._pauses.values(host):
-                self._suspend()
-            else:
-                self._target.resume(host)
+        if self._pauses.remove(self._fault.host, self._owner):
+            self._apply_pauses()
 
-    def _suspend(self) -> None:
-        """Freeze the host or stop its processes, as the faults of its present incarnation say."""
+    def _apply_pauses(self) -> None:
+        """Freeze, stop or resume the host, as the faults of its present incarnation say."""
         host = self._fault.host
         now = self._target.incarnation(host)
         faults = [fault for fault, incarnation in self._pauses.values(host) if incarnation == now]
-        if faults and self._target.up(host):
+        if not faults:
+            self._target.resume(host)
+        elif self._target.up(host):
             only_stopped = all(isinstance(fault, Stop) for fault in faults)
             (self._target.stop if only_stopped else self._target.pause)(host)
-
-    def heal(self, core: Collection[str] | None) -> None:
-        """End the pause if the host is to be healed."""
-        if core is None or self._fault.host in core:
-            self.end()
 
 
 @kind_of_fault
@@ -343,11 +337,6 @@ class _KeptDown(Effect["StopActor"]):
         address = self._fault.address
         if self._stops.remove(address, self._owner) and not self._stops.values(address):
             self._target.start_actor(self._address)
-
-    def heal(self, core: Collection[str] | None) -> None:
-        """Let the actor start if its host is to be healed."""
-        if core is None or self._address.host in core:
-            self.end()
 
     def felt(self) -> bool:
         """Return whether the host has been up without the actor."""
@@ -435,11 +424,6 @@ class _Drifting(_WrongClock):
             self.felt()
             self._before = None
             self._apply_drift()
-
-    def heal(self, core: Collection[str] | None) -> None:
-        """Remove the drift if the host is to be healed."""
-        if core is None or self._fault.host in core:
-            self.end()
 
     def _apply_drift(self) -> None:
         host = self._fault.host

@@ -89,11 +89,13 @@ class WithoutEffect:
         fault: as in the plan.
         due: whether its time or its trigger has come.
         began: whether it has begun: its target was there.
+        attempted: the fault with hosts for its symbols, if it has had them and was due in time.
     """
 
     fault: Fault
     due: bool
     began: bool
+    attempted: Fault | None = None
 
 
 @classes.define(eq=False)
@@ -106,6 +108,7 @@ class _Course:
         order: its sort key among simultaneous events; the same in any plan with this fault.
         armed: whether its start is scheduled, or its trigger is being watched.
         effect: its effect, from its start on.
+        attempted: as in `WithoutEffect`.
         fired: the fault that has begun, with its symbols resolved to hosts.
         began_ns, ended_ns: true time.
         active: whether it has begun and not ended.
@@ -120,6 +123,7 @@ class _Course:
     order: tuple[Any, ...]
     armed: bool = False
     effect: Effect[Any] | None = None
+    attempted: Fault | None = None
     fired: Fault | None = None
     began_ns: int = 0
     ended_ns: int | None = None
@@ -190,7 +194,7 @@ class Injector:
         self._recorder = recorder
         self._watcher = TriggerWatcher(target)
         self._schedule = ActionSchedule(target.call_at)
-        self._overlaps = Overlaps()
+        self._overlaps = target.overlaps if isinstance(target, WorldTarget) else Overlaps()
         self.plan = plan
         self._courses = self._courses_of(plan)
         self._started_ns = 0
@@ -305,7 +309,7 @@ class Injector:
     def without_effect(self) -> tuple[WithoutEffect, ...]:
         """Return the faults that have affected nothing so far, in the order of the plan."""
         return tuple(
-            WithoutEffect(course.fault, course.due, course.effect is not None)
+            WithoutEffect(course.fault, course.due, course.effect is not None, course.attempted)
             for course in self._courses
             if course.effect is None or not course.effect.felt()
         )
@@ -348,7 +352,6 @@ class Injector:
         return tuple(course.fault for course in self._courses if course.active)
 
     def _begin_fault(self, course: _Course) -> None:
-        course.watch = None
         course.due = True
         fault = self._resolved(course.fault)
         if self._closed or fault is None:
@@ -356,7 +359,9 @@ class Injector:
         now_ns = self._target.now_ns()
         if isinstance(fault.end, Until) and self._started_ns + fault.end.ns <= now_ns:
             return  # its trigger came when it should have been over
-        effect = fault.effect(self._target, fault, course.owner, self._overlaps)
+        course.attempted = fault
+        owner = self._overlaps.unique_owner(course.owner)
+        effect = fault.effect(self._target, fault, owner, self._overlaps)
         if not effect.begin():
             return
         course.effect = effect
@@ -377,7 +382,6 @@ class Injector:
                 self._wait(course, when, _ENDS_FIRST)
 
     def _end_fault(self, course: _Course) -> None:
-        course.watch = None
         if not self._closed and course.effect is not None and course.active:
             course.effect.end()
             self._mark_ended(course)
@@ -396,6 +400,7 @@ class Injector:
         step = self._end_fault if phase == _ENDS_FIRST else self._begin_fault
 
         def on_fired() -> None:
+            course.watch = None
             if when.delay_ns:
                 at_ns = self._target.now_ns() + when.delay_ns
                 self._schedule.add(at_ns, (phase, course.order), partial(step, course))

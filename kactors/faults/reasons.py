@@ -89,14 +89,16 @@ def why_missed(missed: "WithoutEffect", hosts: Mapping[str, WorldHost]) -> str:
     if missed.began:
         return f"had no effect: it began, but {why_no_effect(fault)}"
     if missed.due:
-        return f"never started: {why_not_started(fault, hosts)}"
+        return f"never started: {why_not_started(missed, hosts)}"
     if isinstance(fault.start, At):
         return "never started: the world ended or was healed before; let it run for longer"
-    return f"never started: its trigger {fault.start!r} never occurred"
+    late = ", or too late for its delay" * bool(fault.start.delay)
+    return f"never started: its trigger {fault.start!r} never occurred{late}"
 
 
-def why_not_started(fault: Fault, hosts: Mapping[str, WorldHost]) -> str:
+def why_not_started(missed: "WithoutEffect", hosts: Mapping[str, WorldHost]) -> str:
     """Return why a fault could not start at its time or trigger, as a sentence in lower case."""
+    fault = missed.fault if isinstance(missed.fault, Restart) else missed.attempted or missed.fault
     symbols = [name for name in fault.hosts() if name.startswith(SYMBOL)]
     opening = "its time came" if isinstance(fault.start, At) else "its trigger occurred"
     match fault:
@@ -106,7 +108,11 @@ def why_not_started(fault: Fault, hosts: Mapping[str, WorldHost]) -> str:
             )
         case _ if symbols:
             other = "other " * (len(symbols) < len(fault.hosts()))
-            return f"{opening} when no {other}host was {' or '.join(symbols)}"
+            may_be_late = isinstance(fault.end, Until) and not isinstance(fault.start, At)
+            late = f", or after {fault.end!r}" * may_be_late
+            return f"{opening} when no {other}host was {' or '.join(symbols)}{late}"
+        case _ if isinstance(fault.end, Until) and not missed.attempted:
+            return f"{opening} too late: {fault.end!r} was over by then"
         case KillActor(address=address) | StopActor(address=address):
             host, _, name = address.partition("/")
             # The hosts of a live cluster have their actors in other processes.
@@ -119,8 +125,6 @@ def why_not_started(fault: Fault, hosts: Mapping[str, WorldHost]) -> str:
             return f"{opening} when no actor {name} ran on {host}{others}"
         case Restart(host=host):
             return f"{opening} when {host} was up"
-        case _ if isinstance(fault.end, Until) and not isinstance(fault.start, At):
-            return f"{opening} too late: {fault.end!r} was over by then"
         case _ if is_of_host(fault):
             return f"{opening} when {fault.hosts()[0]} was down"
         case ServiceFault():
@@ -136,6 +140,8 @@ def why_no_effect(fault: Fault) -> str:
     match fault:
         case Drop() | Hold():
             return "no message matched it"
+        case NetworkFault() if getattr(fault, "probability", 1) < 1:
+            return "nothing was sent over these links while it lasted, or chance spared all of it"
         case NetworkFault():
             return "nothing was sent over these links while it lasted"
         case PacketFault():

@@ -242,7 +242,7 @@ def _load_yaml(text: str) -> Any:
 
 def _load_json(text: str) -> Any:
     try:
-        return json.loads(text)
+        return json.loads(text.removeprefix("\ufeff"))
     except json.JSONDecodeError as exc:
         raise SchemaError(f"this is not JSON ({exc.msg}): correct it", line=exc.lineno) from exc
     except RecursionError as exc:

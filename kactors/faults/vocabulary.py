@@ -246,7 +246,7 @@ def add_roles(
         last_acknowledger: returns the member that has most recently acknowledged a write.
     """
 
-    def other_than(target: Callable[[], str], number: str = "") -> str | None:
+    def other_than(target: Callable[[], str], number: str = "1") -> str | None:
         others = [member for member in members if member != target()]
         return {str(place): member for place, member in enumerate(others, 1)}.get(number)
 

@@ -11,7 +11,7 @@ from kactors.actors.errors import NotRunningError
 from kactors.actors.world import World
 from kactors.actors.world_host import WorldHost
 from kactors.faults.errors import UnsupportedFaultError
-from kactors.faults.fault import PEER, Fault, FaultyDisk
+from kactors.faults.fault import PEER, Fault, FaultyDisk, Overlaps
 from kactors.faults.roles import FOLLOWER, LEADER, ReplicaRoles, check_roles
 from kactors.faults.when import Point
 from kactors.runtime import current_time_ns, sleep
@@ -44,7 +44,8 @@ class WorldTarget(ABC):
 
     def __init__(self, world: World | LiveWorld) -> None:
         self._hosts: dict[str, WorldHost] = world.hosts
-        self._services: Mapping[type, Any] = getattr(world, "services", {})
+        self._services = world.services
+        self.overlaps: Overlaps = world.services.setdefault(Overlaps, Overlaps())
         self.on_actor_started = world.lives.on_started
         self.on_actor_died = world.lives.on_died
         self.probes: Probes | None = world.probes

@@ -22,7 +22,7 @@ from kactors.runtime import (
 )
 from kactors.runtime.interface import CancelScope, Nursery
 from kactors.transport.envelope import Deliver, Envelope, Kind, LifeOver, Transport
-from kactors.transport.hooks import Hook, MessageHooks, Verdict
+from kactors.transport.hooks import Hook, MessageHooks, Verdict, ask_hooks
 from kactors.transport.latency import Constant
 from kactors.transport.link import HELD, LatencyOf, Link, LinkRules, same_everywhere
 
@@ -106,8 +106,7 @@ class FaultyTransport:
             return
         link = self._rules.link(self._host, envelope.target.host)
         go_on = partial(self._apply_rules, link, envelope)
-        if not self._intercepted(self._hooks.on_send, "sent", link, envelope, go_on):
-            go_on()
+        self._pass_hooks(self._hooks.on_send, "sent", link, envelope, go_on)
 
     def set_peer(self, host: str, endpoint: str | None) -> None:
         """Change the address book of the wrapped transport, if it has one."""
@@ -188,32 +187,33 @@ class FaultyTransport:
             return
         link = self._rules.link(envelope.source.host, self._host)
         go_on = partial(self._deliver_with_hooks, envelope)
-        if not self._intercepted(hooks.on_deliver, "arrived", link, envelope, go_on):
-            go_on()
+        self._pass_hooks(hooks.on_deliver, "arrived", link, envelope, go_on)
 
     def _deliver_with_hooks(self, envelope: Envelope) -> None:
         self._deliver(envelope)
         for hook in tuple(self._hooks.on_delivered):
             hook(envelope)
 
-    def _intercepted(
+    def _pass_hooks(
         self,
         hooks: list[Hook],
         reason: str,
         link: Link,
         envelope: Envelope,
         go_on: Callable[[], None],
-    ) -> bool:
-        """Call the hooks; hold or drop the message if one of them decides so."""
-        for hook in tuple(hooks):
-            verdict = hook(envelope)
-            if verdict is Verdict.DROP:
-                link.lose("dropped")
-            elif verdict is Verdict.HOLD:
-                self._hold_if_room(reason, link, envelope, go_on)
-            if verdict is not Verdict.PASS:
-                return True
-        return False
+        *,
+        asked: list[Hook] | None = None,
+    ) -> None:
+        """Call the hooks, and then ``go_on`` unless one of them holds or drops the message."""
+        asked = asked or []
+        verdict = ask_hooks(hooks, envelope, asked)
+        if verdict is Verdict.PASS:
+            go_on()
+        elif verdict is Verdict.DROP:
+            link.lose("dropped")
+        else:
+            resume = partial(self._pass_hooks, hooks, reason, link, envelope, go_on, asked=asked)
+            self._hold_if_room(reason, link, envelope, resume)
 
     def _hold_if_room(
         self, reason: str, link: Link, envelope: Envelope, go_on: Callable[[], None]

@@ -22,6 +22,20 @@ Hook = Callable[[Envelope], Verdict]
 """Sees a message before it is sent or delivered, and may hold or drop it."""
 
 
+def ask_hooks(hooks: list[Hook], envelope: Envelope, asked: list[Hook]) -> Verdict:
+    """Show a message to the hooks, even those added meanwhile, until one does not let it pass.
+
+    Args:
+        asked: collects the hooks that have seen it, so that a released message meets only the rest.
+    """
+    for hook in (before := hooks.copy()):
+        if hook not in asked and hook in hooks:
+            asked.append(hook)
+            if (verdict := hook(envelope)) is not Verdict.PASS:
+                return verdict
+    return Verdict.PASS if hooks == before else ask_hooks(hooks, envelope, asked)
+
+
 @classes.frozen(eq=False)
 class HeldMessage:
     """A message that waits to be released or dropped.

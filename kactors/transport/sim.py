@@ -29,7 +29,7 @@ from kactors.runtime.host import Host
 from kactors.runtime.interface import Nursery
 from kactors.runtime.sim.timing import Timing
 from kactors.transport.envelope import Deliver, Envelope, Kind, LifeOver
-from kactors.transport.hooks import MessageHooks, Verdict
+from kactors.transport.hooks import Hook, MessageHooks, Verdict, ask_hooks
 from kactors.transport.link import HELD, LatencyOf, Link, LinkRules
 from kactors.transport.losses import BURST_BYTES_MAX, BURST_MAX
 from kactors.transport.streams.sim.network import SimStreamNetwork
@@ -272,19 +272,18 @@ class Route:
             self._trace_envelope(self._network.recorder, self.port.host, "deliver", envelope, flow)
 
     def _arrive_with_hooks(self, envelope: Envelope, flow: int = 0) -> None:
-        if self._absent(envelope, flow, self._arrive_with_hooks):
-            return
-        for hook in tuple(self._network.on_deliver):
-            verdict = hook(envelope)
-            if verdict is Verdict.DROP:
-                self._drop_envelope("dropped", envelope, flow)
-                return
-            if verdict is Verdict.HOLD:
-                self._hold_envelope(
-                    "arrived", envelope, partial(self._deliver_to_host, envelope, flow)
-                )
-                return
-        self._deliver_to_host(envelope, flow)
+        if not self._absent(envelope, flow, self._arrive_with_hooks):
+            self._pass_hooks(envelope, flow, [])
+
+    def _pass_hooks(self, envelope: Envelope, flow: int, asked: list[Hook]) -> None:
+        verdict = ask_hooks(self._network.on_deliver, envelope, asked)
+        if verdict is Verdict.PASS:
+            self._deliver_to_host(envelope, flow)
+        elif verdict is Verdict.DROP:
+            self._drop_envelope("dropped", envelope, flow)
+        else:
+            go_on = partial(self._pass_hooks, envelope, flow, asked)
+            self._hold_envelope("arrived", envelope, go_on)
 
     def _deliver_to_host(self, envelope: Envelope, flow: int) -> None:
         # Asked again: a hook may have crashed or paused the host meanwhile.

@@ -34,7 +34,8 @@ def story(seconds_to_stop, *faults, heal_at=99):
         programs = [host.run_program(slow), host.run_program(quick, restart_after=0.1)]
         injectors = [world.inject(fault) for fault in faults]
         world.run_for(heal_at)
-        injectors[0].heal()
+        for injector in injectors:
+            injector.heal()
         world.run_for(99)
     assert [program.exits for program in programs] == [[], []]
     return ", ".join(events[1:])
@@ -55,7 +56,8 @@ def test_the_host_waits_up_to_30_seconds_for_its_programs(seconds_to_stop, expec
 @pytest.mark.parametrize(
     ("other", "expected"),
     [
-        (Reboot("a", start=At(2), end=For(20)), "crash 9, restart 9, start 9"),
+        (Reboot("a", start=At(2), end=For(20)), "crash 9, restart 22, start 22"),
+        (Crash("a", start=At(2)), "crash 2, restart 99, start 99"),
         (Crash("a", start=At(7)), "crash 7, restart 99, start 99"),
         (KillActor("a/slow", start=At(4)), "crash 4, restart 6, start 6"),
         (

@@ -196,3 +196,12 @@ def test_garbled_yaml_ends_in_one_error(noise: str, where: int) -> None:
     except SchemaError:
         return
     assert from_yaml(to_yaml(plan)) == plan
+
+
+def test_json_may_begin_with_a_byte_order_mark() -> None:
+    assert from_json('\ufeff{"faults": []}') == FaultPlan()
+
+
+def test_a_time_that_overflows_in_nanoseconds_is_refused() -> None:
+    with pytest.raises(SchemaError, match="give a finite number"):
+        from_yaml("faults: [{kind: Crash, host: a, start: {at: 1.0e+300}}]")

@@ -18,11 +18,14 @@ from kactors.faults import (
     For,
     Isolate,
     KillActor,
+    Loss,
     Messages,
     Restart,
     Sent,
+    StopActor,
     UnknownHostError,
     UntestedWarning,
+    Until,
     When,
 )
 from kactors.faults.untested import report_pending
@@ -119,6 +122,16 @@ def test_a_role_that_nobody_defines_is_refused(role, remedy):
         (Crash("@follower:3", start=NOW), "no host was @follower:3"),
         (Restart("a", start=NOW), "when a was up"),
         (KillActor("a/journals", start=NOW), "there are journal"),
+        (KillActor("@leader/journals", start=NOW), "there are journal"),
+        (Loss("*", "*", 1e-6, start=NOW, end=For(1)), "chance spared"),
+        (Crash("a", start=When(Sent(), delay=60)), "too late for its delay"),
+        (StopActor("a/journal", start=When(Sent(), delay=2), end=Until(1)), "too late"),
+        (
+            FaultPlan(
+                (Crash("a", start=NOW), Bounce("a", start=When(Sent(), delay=1), end=Until(9)))
+            ),
+            "a was down",
+        ),
         (Drop(Messages("nothing"), start=NOW, end=For(1)), "no message matched"),
     ],
     ids=repr,

@@ -125,3 +125,10 @@ def test_the_messages_of_a_stopped_actor_keep_their_order_and_race_with_its_time
         orders.add(tuple(events))
 
     assert orders == {("timer", "first", "second"), ("first", "second", "timer")}
+
+
+def test_a_follower_without_a_number_is_the_first():
+    roles = {}
+    add_roles(roles, ["a", "b", "c"], leader=lambda: "a", last_acknowledger=lambda: "a")
+
+    assert roles["@follower"]() == "b"

@@ -124,7 +124,7 @@ class InjectedFaults:
                 return f"{text} {self._misses.text(fault.messages)}"
             return text
         if missed.due:
-            text = why_not_started(fault, self._world.hosts)
+            text = why_not_started(missed, self._world.hosts)
             return f"{text[0].upper()}{text[1:]}."
         if isinstance(fault.start, At):
             return f"The test ended before {fault.start!r}: let more time pass, or begin earlier."

@@ -147,7 +147,7 @@ def _why_never_started(environment: RunEnvironment, missed: WithoutEffect) -> st
         return missing
     queries = [name.removeprefix(POD) for name in fault.hosts() if name.startswith(POD)]
     hints = "".join(_similar_pods(query.partition("#")[0], known) for query in queries)
-    return why_not_started(fault, environment.world.hosts) + hints
+    return why_not_started(missed, environment.world.hosts) + hints
 
 
 def _no_packets(fault: "PodNetworkFault", known: KnownObjects) -> str:
