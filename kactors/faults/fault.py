@@ -248,6 +248,8 @@ class Overlaps:
 
     def __init__(self) -> None:
         self._overlaps: dict[type, Overlap[Any, Any]] = {}
+        #: Hosts with an incarnation after which the end of a fault must not restart them.
+        self.switched_off: set[tuple[str, int]] = set()
         self._owners: Counter[str] = Counter()
 
     def unique_owner(self, name: str) -> str:

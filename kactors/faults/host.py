@@ -73,6 +73,8 @@ class Down(Effect[HostFault]):
         """Start the host, unless it was started meanwhile or another fault keeps it down."""
         target, host = self._target, self._fault.host
         self._stops.remove(host, self._owner)
+        if (host, self._incarnation) in self._overlaps.switched_off:
+            return
         # A crash has no end of its own, so the host comes back when its disk has been replaced.
         is_kept_down = any(
             other._incarnation == self._incarnation

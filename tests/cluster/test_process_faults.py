@@ -133,3 +133,13 @@ def test_a_leader_that_was_paused_is_excused_only_until_its_next_renewal(
             objections.append(NoTwoLead().missing(view))
 
     assert any(objections) is is_stubborn
+
+
+@pytest.mark.parametrize("action", ["stop_instance", "terminate_instance"])
+def test_the_end_of_a_fault_starts_no_instance_that_the_cloud_has_switched_off(action: str) -> None:
+    with SimulatedCluster(Topology.of(masters=1, nodes=1, cloud=True), seed=1) as cluster:
+        strike(cluster, Kill("n1", start=At(0.1), end=For(1)), 0.5)
+        getattr(cluster, action)("n1")
+        cluster.world.run_for(1)
+
+        assert not cluster.world.hosts["n1"].machine.up

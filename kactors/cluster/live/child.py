@@ -79,6 +79,7 @@ class Child:
 
     async def _run_once(self) -> str:
         """Start the process and wait for its end; return the reason."""
+        self.starts += 1  # before any wait, so that a fault knows which life it has ended
         if self._disk_lost:
             self._disk_lost = False
             await trio.to_thread.run_sync(shutil.rmtree, self._data.disk_of(self.name))
@@ -95,12 +96,13 @@ class Child:
                 start_new_session=True,  # Ctrl-C is for the supervisor, which stops all in order
             )
         self._process = process
-        self.starts += 1
         self._started(process.pid)
         try:
             self._on_event(ProcessStarted(self.name, process.pid, self.starts))
             if self._stopping.is_set():  # since before there was anything to stop
                 process.terminate()
+            elif self.held:
+                process.kill()
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(self._channel.run, here)
                 status = await process.wait()

@@ -55,3 +55,19 @@ def test_what_cannot_run_is_tried_again_until_it_is_stopped(tmp_path: Path) -> N
     assert again.starts == 2
     assert isinstance(events[-1], ProcessEnded)
     assert events[-1].again_s is None
+
+
+@pytest.mark.live
+def test_a_process_that_is_held_while_it_starts_is_killed_in_that_life(tmp_path: Path) -> None:
+    lives = []
+
+    class HeldAtStart(Child):
+        async def _command(self) -> list[str]:
+            self.hold()
+            lives.append(self.starts)
+            return ["sleep", "5"]
+
+    child = HeldAtStart(DataDirectory(tmp_path), "m1", lambda _: None)
+
+    assert trio.run(child._run_once) == "killed by SIGKILL"
+    assert lives == [child.starts]
