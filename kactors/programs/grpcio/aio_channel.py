@@ -44,8 +44,21 @@ async def until(loop: Loop, watch: Callable[..., None], condition: Callable[[], 
 
 
 async def receive(loop: Loop, call: Call) -> bytes | None:
-    """Return the next message of a call; None after the last."""
-    await until(loop, call.watch, call.can_receive)
+    """Return the next message of a call; None after the last, or while another read waits."""
+
+    def drop_message() -> bool:
+        if has_arrived := call.can_receive():
+            call.receive()
+        return has_arrived
+
+    if call.is_reading:
+        return None
+    call.is_reading = True
+    try:
+        await until(loop, call.watch, call.can_receive)
+    except asyncio.CancelledError:
+        call.watch(drop_message)  # the original cannot take a read back
+        raise
     message = call.receive()
     call.engine.flush()
     return message
@@ -61,7 +74,11 @@ async def drain(loop: Loop, call: Call) -> None:
         is_lost = was_blocked and call.is_over()  # now, because the loop may go on much later
         return call.is_sent()
 
+    if call.is_writing:
+        call.engine.warn_of_missing("writes to a call during another write", "may fail the call")
+    call.is_writing = True
     await until(loop, call.watch, is_sent)
+    call.is_writing = False
     if is_lost:
         raise cygrpc.ExecuteBatchError('Failed "execute_batch": the call has ended')
 
@@ -205,8 +222,11 @@ class _AioCall:
         return cygrpc.EOF if message is None else message
 
     async def send_serialized_message(self, message: bytes) -> None:
-        self._call.send(_checked(message))
-        await drain(self._loop, self._call)
+        call = self._call
+        if call.outcome is not None and call.messages and not call.is_reading:
+            raise cygrpc.ExecuteBatchError('Failed "execute_batch": the call has ended')
+        call.send(_checked(message))
+        await drain(self._loop, call)
 
     async def send_receive_close(self) -> None:
         self._call.end_output()

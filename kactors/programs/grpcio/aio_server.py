@@ -110,6 +110,7 @@ class _ServicerContext:
         if self._abortion is not None:
             raise cygrpc.UsageError("Abort already called!")
         self._abortion = cygrpc.AbortError("Locally aborted.")
+        cygrpc.raise_if_not_valid_trailing_metadata(trailing_metadata or ())
         self._code, self._details = code, details or self._details
         self._trailers = trailing_metadata or self._trailers
         self._check_client()
@@ -253,7 +254,7 @@ class AioServer:
         self._interceptors = tuple(interceptors or ())
         self._tasks: dict[asyncio.Task[None], None] = {}
         self._variables = copy_context()
-        self._has_started = self._is_stopping = False
+        self._has_started = self._is_stopping = self._was_wait_cancelled = False
         self._stopped = loop.create_future()
         self.add_insecure_port = self.add_secure_port = self._server.add_port
 
@@ -291,7 +292,13 @@ class AioServer:
 
     async def wait_for_termination(self, timeout: float | None) -> bool:
         """Wait until the server has stopped; return whether the time has run out first."""
-        return not (await asyncio.wait([self._stopped], timeout=timeout))[0]
+        if self._was_wait_cancelled:  # the original does not shield the future that all waits share
+            raise asyncio.CancelledError
+        try:
+            return not (await asyncio.wait([self._stopped], timeout=timeout))[0]
+        except asyncio.CancelledError:
+            self._was_wait_cancelled |= timeout is None and not self._stopped.done()
+            raise
 
     def _soon(self, function: Callable[..., None], argument: object) -> None:
         if not self._loop.is_closed():
@@ -332,13 +339,13 @@ class AioServer:
                 context._finish(StatusCode.UNIMPLEMENTED, "Method not found!")
             else:
                 await self._run_handler(context)
-        except cygrpc.AbortError:
-            pass
         except cygrpc._ServerStoppedError:
             _LOGGER.warning("Aborting method [%s] due to server stop.", call.method)
         except Exception as error:
             kind = type(error)
-            if kind is cygrpc.ExecuteBatchError and call.is_cancelled:
+            if error is context._abortion or (
+                kind is cygrpc.ExecuteBatchError and call.is_cancelled
+            ):
                 return
             _LOGGER.exception(
                 "Unexpected [%s] raised by servicer method [%s]", kind.__name__, call.method

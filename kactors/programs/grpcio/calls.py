@@ -39,6 +39,7 @@ _CODES_OF_HTTP: Final = {
     "404": StatusCode.UNIMPLEMENTED,
     **dict.fromkeys(("429", "502", "503", "504"), StatusCode.UNAVAILABLE),
 }
+_DETAILS_MAX: Final = 16 * 1024
 _NEVER: Final = 1e9
 """A timeout of so many seconds is none."""
 _DEADLINE_MAX: Final = 2**63 / 1e9
@@ -72,6 +73,8 @@ class Call(ABC):
         messages: those that have arrived, and were not read.
         status: the outcome, once the call is over.
         watchers: called after each change; one that returns True is removed.
+        is_reading: whether a read of `grpc.aio` waits for its message.
+        is_writing: whether a write of `grpc.aio` has not returned yet.
     """
 
     side = ""
@@ -81,6 +84,7 @@ class Call(ABC):
         self.metadata: tuple[Metadatum, ...] | None = None
         self.status: Status | None = None
         self.watchers: list[Callable[[], bool]] = []
+        self.is_reading = self.is_writing = False
         self._options = options
         self._link: Link | None = None
         self._stream: Stream | None = None
@@ -130,11 +134,9 @@ class Call(ABC):
 
     def _encode(self, metadata: Any) -> bytes:
         """Return metadata as headers; end the call if they have a character that is not allowed."""
-        try:
-            return encode_metadata(self.engine, metadata)
-        except ValueError:
+        if (headers := encode_metadata(self.engine, metadata)) is None:
             self.cancel(INVALID_METADATA.code, INVALID_METADATA.details)
-            return b""
+        return headers or b""
 
     def _link_has_stream(self) -> bool:
         return bool(self._link and self._stream and self._link.http.has(self._stream))
@@ -182,6 +184,7 @@ class Call(ABC):
 
     def receive(self) -> bytes | None:
         """Remove and return the next message; None after the last."""
+        self.is_reading = False
         if not self.messages:
             return None
         message = self.messages.popleft()
@@ -235,6 +238,7 @@ class ClientCall(Call):
 
     Attributes:
         waits_for_ready: whether the call outlasts failed attempts to connect.
+        outcome: the server's status, which counts when all messages were read.
         queue: the queue that gets its events, in the blocking interface.
     """
 
@@ -248,7 +252,7 @@ class ClientCall(Call):
         self._headers = b""
         self._unsent: list[bytes] = []
         self._is_output_over = False
-        self._outcome: Status | None = None  # it counts when all messages were read
+        self.outcome: Status | None = None
         if deadline is not None and not deadline < _DEADLINE_MAX:
             deadline = 0
         seconds = math.inf if deadline is None else deadline - self.engine.wall_time()
@@ -311,7 +315,7 @@ class ClientCall(Call):
         super()._end(status)
 
     def _conclude(self, outcome: Status) -> None:
-        self._outcome, self._is_input_over = outcome, True
+        self.outcome, self._is_input_over = outcome, True
         if self._stream is not None and self._stream.remote_ended and self._link is not None:
             if self._stream.local_ended and not self._stream.waiting_bytes:
                 self._link.http.forget(self._stream)
@@ -322,10 +326,10 @@ class ClientCall(Call):
             self._end(outcome)
 
     def _on_all_read(self) -> None:
-        if self._outcome is None:
+        if self.outcome is None:
             super()._on_all_read()
         else:
-            self._end(self._outcome)
+            self._end(self.outcome)
 
     def on_headers(self, headers: Headers, *, ended: bool) -> None:
         """Handle the server's initial metadata, or its status."""
@@ -397,7 +401,7 @@ class ServerCall(Call):
     def finish(self, code: int, details: str | bytes, metadata: Any = None) -> None:
         """End the call with a status."""
         text = details.decode(errors="replace") if isinstance(details, bytes) else details
-        trailers = encode_headers(trailers_of(code, text)) if code else OK_TRAILERS
+        trailers = encode_headers(trailers_of(code, text, _DETAILS_MAX)) if code else OK_TRAILERS
         trailers += self._encode(metadata)
         self.send_metadata()
         if self._stream is not None and self._stream.is_open:

@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 
 Action = Callable[[], None]
 
-_LIMITS: Final = Http2Limits(stream_window=WINDOW_BYTES, resets=2**31)
+_LIMITS: Final = Http2Limits(stream_window=4 * 2**20, resets=2**31)
 _VARIABLE: Final = re.compile(
     r"GRPC_(?!VERBOSITY|TRACE|ENABLE_FORK_SUPPORT|DEFAULT_SSL|SINGLE_THREADED)"
 )
@@ -267,7 +267,9 @@ class Link:
     def flush(self) -> None:
         """Send the output; the windows of HTTP/2 limit how much of it waits in the socket."""
         self._send()
-        if self.http.closing and not len(self.http):
+        # A closed socket would answer the peer's next frame with a reset, and lose what waits.
+        connection = self._simulated.connection
+        if self.http.closing and not len(self.http) and not (connection and connection.unsent):
             self.close("Socket closed")
 
     def _send(self) -> None:

@@ -103,7 +103,11 @@ def _wait(
 ) -> bool:
     """Wait without waking ten times a second; return whether the time has run out."""
     del spin_cb
-    end = None if timeout is None else thread.process.monotonic() + timeout
+    end = (
+        None
+        if timeout is None or timeout >= threading.TIMEOUT_MAX
+        else thread.process.monotonic() + timeout
+    )
     while not wait_complete_fn():
         left = None if end is None else end - thread.process.monotonic()
         if left is not None and left <= 1e-9:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import socket
+import struct
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
@@ -19,6 +20,7 @@ from kactors.transport.http2.stream import Stream
 from kactors.transport.streams.sim.ports import ANY_V4, ANY_V6
 
 _PENDING_CALLS_MAX: Final = 1000
+_USER_TIMEOUT_MS: Final = struct.pack("i", 20_000)
 
 
 class Server:
@@ -54,6 +56,7 @@ class Server:
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             shares_port = bool(self._options["grpc.so_reuseport"])
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, shares_port)
+            simulated.options.values["TCP_USER_TIMEOUT"] = _USER_TIMEOUT_MS  # macOS cannot set it
             with suppress(OSError, OverflowError):
                 sock.bind(own)
                 sock.listen(socket.SOMAXCONN)

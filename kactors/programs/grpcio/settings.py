@@ -110,28 +110,27 @@ class Metadatum(NamedTuple):
     value: str | bytes
 
 
-def encode_metadata(engine: Engine, metadata: Iterable[tuple[Any, Any]] | None) -> bytes:
-    """Return metadata as compressed headers.
+def encode_metadata(engine: Engine, metadata: Iterable[tuple[Any, Any]] | None) -> bytes | None:
+    """Return metadata as compressed headers; None if they have a character that is not allowed.
 
     Raises:
         TypeError: a key or a value has the wrong type.
-        ValueError: a key or a value has a character that is not allowed.
     """
     if not metadata:
         return b""
     headers = []
     for given, value in metadata:
         key = _text(given)
-        if not isinstance(key, str) or not isinstance(value, str | bytes):
+        if not isinstance(key, str) or not isinstance(value, str | bytes | None):
             raise TypeError(f"Expected str or bytes in the metadata ({key!r}, {value!r})")
         if not key.endswith("-bin"):
-            text = _text(value)
+            text = value.decode("latin-1") if isinstance(value, bytes) else value or ""
         elif isinstance(value, bytes):
             text = base64.b64encode(value).decode().rstrip("=")
         else:
             raise TypeError(f'Binary metadata key="{key}" expected bytes, got {type(value)}')
         if not (_KEY.fullmatch(key) and _VALUE.fullmatch(text)):
-            raise ValueError(f"metadata was invalid: {metadata}")
+            return None
         if key == _COMPRESSION_KEY:
             engine.warn("gRPC's compression")
         elif key not in _RESERVED:

@@ -60,11 +60,11 @@ CODES_OF_RESETS: Final = {
 OK_TRAILERS: Final = encode_headers([("grpc-status", "0")])
 
 
-def trailers_of(code: int, text: str) -> list[tuple[str, str]]:
+def trailers_of(code: int, text: str, text_max: int = _TEXT_MAX) -> list[tuple[str, str]]:
     """Return the trailers that carry a call's status."""
     trailers = [("grpc-status", str(int(code)))]
     if text:
-        trailers.append(("grpc-message", quote(text[:_TEXT_MAX], safe=_PLAIN)))
+        trailers.append(("grpc-message", quote(text[:text_max], safe=_PLAIN)))
     return trailers
 
 

@@ -2,6 +2,7 @@
 
 import asyncio
 import itertools
+import math
 import os
 import signal
 import time
@@ -11,6 +12,7 @@ from contextlib import suppress
 import grpc
 import pytest
 
+from kactors.faults import At, For, Partition
 from kactors.programs.current import current
 from kactors.programs.errors import NotSimulated
 from kactors.programs.grpcio.engine import Engine
@@ -185,11 +187,11 @@ def test_a_stream_that_nobody_reads_stops_its_server_until_it_is_read(world, run
         _server, channel = serve(), grpc.insecure_channel("b:50051")
         responses = channel.unary_stream("/S/Endless")(bytes(50_000))
         time.sleep(0.05)
-        return sum(sent), sum(map(len, itertools.islice(responses, 30)))
+        return sum(sent), sum(map(len, itertools.islice(responses, 150)))
 
     unread, read = run(main)
-    assert 200_000 < unread < 400_000
-    assert read == 1_500_000
+    assert 4_000_000 < unread < 4_400_000
+    assert read == 7_500_000
 
 
 def test_a_future_for_readiness_times_out_and_succeeds(run):
@@ -421,3 +423,33 @@ def test_the_timeline_of_a_sweep_shows_methods_messages_and_statuses(world, run)
         *("control frames of HTTP/2", "`Number 7`", "`7 end`"),
         *("`Missing (all fields 0/false)`", "`UNIMPLEMENTED Method not found!`"),
     }
+
+
+def test_a_stopping_server_delivers_a_large_response(world, run):
+    def answer_and_stop():
+        def answer(*_):
+            server.stop(5)
+            return bytes(4_000_000)
+
+        server, handlers = serve(), {"Large": grpc.unary_unary_rpc_method_handler(answer)}
+        server.add_generic_rpc_handlers([grpc.method_handlers_generic_handler("S", handlers)])
+        server.wait_for_termination()
+
+    world.hosts["a"].run_program(answer_and_stop, may_exit=True)
+    world.run_for(0.1)
+    assert run(lambda: code_of(grpc.insecure_channel(TARGET), "Large")) == "OK"
+
+
+@pytest.mark.usefixtures("server")
+@pytest.mark.parametrize(("seconds", "code"), [(10, "OK"), (30, "DEADLINE_EXCEEDED")])
+def test_a_server_gives_up_a_client_that_confirms_nothing_for_20_seconds(world, run, seconds, code):
+    world.inject(Partition([["a"], ["b"]], start=At(1), end=For(seconds)))
+    assert run(lambda: code_of(grpc.insecure_channel(TARGET), "Sleep", b"2", timeout=99)) == code
+
+
+@pytest.mark.usefixtures("server")
+def test_a_future_takes_an_infinite_timeout(run):
+    def main():
+        return grpc.insecure_channel(TARGET).unary_unary("/S/Echo").future(b"x").result(math.inf)
+
+    assert run(main) == b"x"

@@ -50,6 +50,7 @@ def ask(run):
         ({"timeout": 2e9}, b"x"),
         ({"timeout": 1e10}, "DEADLINE_EXCEEDED Deadline Exceeded"),
         ({"timeout": math.inf}, "DEADLINE_EXCEEDED Deadline Exceeded"),
+        ({"metadata": [("empty", None)]}, b"x"),
         ({"metadata": [("Upper", "v")]}, "ExecuteBatchError"),
     ],
 )
@@ -125,7 +126,7 @@ def test_a_write_succeeds_if_its_call_ends_only_after_it_but_before_the_loop_goe
             call = channel.stream_unary("/S/Echo")(timeout=2)
             await call.wait_for_connection()
             asyncio.get_running_loop().call_soon(time.sleep, 3)
-            await call.write(bytes(3_000_000))
+            await call.write(bytes(4 * 2**20))
             return await call.code()
 
     assert run(lambda: asyncio.run(main())) == grpc.StatusCode.DEADLINE_EXCEEDED
@@ -167,3 +168,72 @@ def test_too_many_calls_at_once_are_a_warning(world, ask, monkeypatch, excess):
     ask(hang, lambda stub, _: asyncio.gather(*(stub(b"") for _ in range(3 + excess))))
 
     assert ["may cancel" in text for text in world.simulation.limits_met] == [True] * excess
+
+
+def test_metadata_have_to_be_pairs(run):
+    with pytest.raises(ValueError, match="unpack"):
+        run(lambda: grpc.insecure_channel("b:1").unary_unary("/S/M")(b"", metadata={"key": "v"}))
+
+
+@pytest.mark.parametrize(("pause", "read"), [(0, grpc.aio.EOF), (2, b"second")])
+def test_a_read_that_was_cancelled_still_takes_a_message(ask, pause, read):
+    async def read_again(_, context):
+        with pytest.raises(asyncio.TimeoutError):
+            await asyncio.wait_for(context.read(), 1)
+        await asyncio.sleep(pause)
+        return repr(await context.read())
+
+    async def requests():
+        await asyncio.sleep(2)
+        yield b"first"
+        yield b"second"
+
+    assert ask(read_again, lambda stub, _: stub(requests()), "stream_unary").decode() == repr(read)
+
+
+@pytest.mark.parametrize("writers", [1, 2])
+def test_concurrent_writes_are_a_warning(world, ask, writers):
+    async def client(stub, _):
+        call = stub()
+        await call.write(b"")
+        await asyncio.gather(*(call.write(b"") for _ in range(writers)))
+
+    ask(hang, client, "stream_stream")
+    assert ("during another write" in str(world.simulation.limits_met)) == (writers > 1)
+
+
+def test_a_write_fails_after_the_server_has_ended_although_a_response_is_unread(ask):
+    async def answer(*_):
+        yield b""
+
+    async def client(stub, _):
+        call = stub()
+        await asyncio.sleep(1)
+        await call.write(b"")
+
+    assert ask(answer, client, "stream_stream") == "INTERNAL Internal error from Core"
+
+
+def test_a_cancelled_wait_for_termination_cancels_the_stop(ask):
+    async def give_up(_, server):
+        with pytest.raises(asyncio.TimeoutError):
+            await asyncio.wait_for(server.wait_for_termination(), 1)
+
+    with pytest.raises(asyncio.CancelledError):
+        ask(echo, give_up)
+
+
+def test_a_wrong_abort_ends_its_call(ask):
+    async def pass_number(_, context):
+        await context.abort(ABORTED, "", (("key", 1),))
+
+    async def raise_directly(*_):
+        raise grpc.aio.AbortError
+
+    assert ask(pass_number).startswith("UNKNOWN Unexpected <class 'TypeError'>")
+    assert ask(raise_directly).startswith("UNKNOWN Unexpected")
+
+
+def test_long_details_arrive_with_a_warning(world, ask):
+    assert ask(lambda _, context: context.abort(ABORTED, "x" * 9000)).count("x") == 9000
+    assert "8 KiB" in str(world.simulation.limits_met)
