@@ -81,7 +81,7 @@ class _Channel(Generic[T]):
 
 
 class _End(ABC, Generic[T]):
-    """One end of a channel; a context manager that closes it."""
+    """One end of a channel; ``with`` and ``async with`` close it."""
 
     __slots__ = ("_channel", "_closed")
 
@@ -106,6 +106,12 @@ class _End(ABC, Generic[T]):
         return self
 
     def __exit__(self, *_: object) -> None:
+        self.close()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
         self.close()
 
 
@@ -168,7 +174,7 @@ class SendChannel(_End[T]):
         finally:
             senders.pop(sleeper, None)
         if not isinstance(answer, tuple):
-            raise answer
+            raise answer from None
 
     def clone(self) -> "SendChannel[T]":
         """Return another sending end of the same channel.
@@ -254,7 +260,7 @@ class ReceiveChannel(_End[T]):
         finally:
             channel.receivers.pop(sleeper, None)
         if not isinstance(answer, tuple):
-            raise answer
+            raise answer from None
         return answer[0]
 
     def clone(self) -> "ReceiveChannel[T]":

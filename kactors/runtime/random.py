@@ -85,6 +85,8 @@ class _SmallRandom:
 
     def _next(self, words: int) -> Random:
         """Return a generator at the current position, before ``words`` are drawn from it."""
+        if self._generator is not None:  # the caller has stored a method from before that
+            return self._generator
         generator = Random(self._seed)
         if self._words:
             generator.getrandbits(32 * self._words)
@@ -112,6 +114,9 @@ class _SmallRandom:
         if self._generator is None:
             self._bind_generator(self._next(0))
         return getattr(self._generator, name)
+
+    def __reduce_ex__(self, _protocol: object) -> tuple[Any, ...]:
+        return Random, (0,), self.getstate()
 
 
 # What `random.Random` computes of these two draws, it computes here, too.

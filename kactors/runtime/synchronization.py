@@ -50,14 +50,14 @@ class Semaphore:
         Raises:
             WouldBlock: the value is zero.
         """
-        if not self._value:
+        if self._value < 1:
             raise WouldBlock("the semaphore stands at zero")
         self._value -= 1
 
     async def acquire(self) -> None:
         """Decrement the value; wait while it is zero. If cancelled, it was not decremented."""
         await checkpoint_if_cancelled()
-        if self._value:
+        if self._value >= 1:
             self._value -= 1
             await cancel_shielded_checkpoint()
             return

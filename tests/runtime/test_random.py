@@ -1,6 +1,7 @@
 """Keyed randomness: every consumer has a stream of its own."""
 
 import doctest
+import pickle
 import subprocess
 import sys
 
@@ -155,3 +156,20 @@ def test_a_small_stream_keeps_no_generator_while_its_draws_are_few() -> None:
     for draw in range(20):
         assert ("getrandbits" in vars(small)) is (draw >= 16)
         small.uniform(0.0, 1.0)
+
+
+def test_a_stored_method_of_a_small_stream_repeats_no_numbers() -> None:
+    def draws(chance: Random) -> list[float]:
+        draw = chance.random
+        return [draw(), chance.expovariate(1.0), draw(), chance.random()]
+
+    assert draws(small_stream(1)) == draws(stream(1))
+
+
+@pytest.mark.parametrize("drawn", [1, 20])
+def test_a_pickled_small_stream_continues_on_its_own(drawn: int) -> None:
+    chance = small_stream(1)
+    for _ in range(drawn):
+        chance.random()
+
+    assert pickle.loads(pickle.dumps(chance)).random() == chance.random()

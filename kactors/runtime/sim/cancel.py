@@ -280,11 +280,18 @@ class SimCancelScope:
 
 
 class CrashedScope(SimCancelScope):
-    """The cancel scope of a crashed host's tasks: whatever they await raises."""
+    """The cancel scope of a crashed host's task: whatever it awaits raises."""
 
-    def __init__(self) -> None:
-        super().__init__(None)  # type: ignore[arg-type]  # never armed, entered or cancelled
-        self.cancelled = True
+    _checks_left = 10_000
+
+    @property
+    def cancelled(self) -> bool:
+        """True, but not for ever: only a real wait gets out of a loop around a bare ``except``."""
+        self._checks_left -= 1
+        return self._checks_left > 0
+
+    @cancelled.setter
+    def cancelled(self, value: bool) -> None: ...
 
 
 def raise_as_it_was(error: BaseException) -> NoReturn:
@@ -301,6 +308,3 @@ def _require_not_nan(deadline: float) -> float:
     if deadline != deadline:  # noqa: PLR0124 - the quickest way to know nan
         raise ValueError("a deadline is a number of seconds, not nan")
     return deadline
-
-
-CRASHED: Final = CrashedScope()

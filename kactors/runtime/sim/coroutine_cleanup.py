@@ -13,7 +13,7 @@ from collections.abc import AsyncGenerator, Callable
 from typing import TYPE_CHECKING, Any
 
 from kactors.runtime.interface import current
-from kactors.runtime.sim.cancel import CRASHED
+from kactors.runtime.sim.cancel import CrashedScope
 from kactors.runtime.sim.errors import Cancelled
 from kactors.runtime.sim.task import Task
 from kactors.runtime.sim.watchdog import StepTooLong
@@ -29,13 +29,13 @@ def kill(task: Task) -> None:
     """Stop a task permanently; its coroutine must be closed later."""
     task.unpark()
     task.done = task.stopped = True
-    task.scope = CRASHED
+    task.scope = CrashedScope(task.host.kernel)
 
 
 def clean_up(task: Task) -> None:
     """Close the coroutine of a killed task, without any effect of its ``finally`` blocks."""
     try:
-        _run_aside(task.host.kernel, task, lambda: _force_close(task.coroutine))
+        _run_aside(task.host.kernel, task, lambda: _force_close(task), discard=True)
     except (KeyboardInterrupt, SystemExit, StepTooLong):
         raise
     except BaseException:  # noqa: BLE001, S110 - errors of a crashed host have no effect
@@ -53,10 +53,10 @@ def close_generator(kernel: Kernel, generator: AsyncGenerator[Any, Any]) -> None
     if running is None:
         return
     closing: Any = generator.aclose()
-    closer = Task(closing, "a dropped generator", running.host, CRASHED, running.owner, 0)
+    closer = Task(closing, "a dropped generator", running.host, running.scope, running.owner, 0)
     kill(closer)
     try:
-        _run_aside(kernel, closer, lambda: closing.send(None))
+        _run_aside(kernel, closer, lambda: closing.send(None), discard=kernel.discarding)
     except (StopIteration, Cancelled):
         pass
     except Exception:
@@ -64,10 +64,10 @@ def close_generator(kernel: Kernel, generator: AsyncGenerator[Any, Any]) -> None
             raise  # a bug in its cleanup code; Python reports it
 
 
-def _run_aside(kernel: Kernel, task: Task, work: Callable[[], object]) -> None:
+def _run_aside(kernel: Kernel, task: Task, work: Callable[[], object], *, discard: bool) -> None:
     running, kernel.task = kernel.task, task
     before = current.use(kernel)  # another world may be running, or none
-    discarding, kernel.discarding = kernel.discarding, True
+    discarding, kernel.discarding = kernel.discarding, discard
     try:
         work()
     finally:
@@ -76,12 +76,14 @@ def _run_aside(kernel: Kernel, task: Task, work: Callable[[], object]) -> None:
         kernel.discarding = discarding
 
 
-def _force_close(coroutine: Any) -> None:
+def _force_close(task: Task) -> None:
     for _ in range(CLOSINGS_MAX):
         try:
-            coroutine.close()
+            task.coroutine.close()
         except RuntimeError as error:  # it has awaited something that is not ours
             if "ignored GeneratorExit" not in str(error):
                 raise
         else:
             return
+    # Python closes it once more when it is freed, and only here can it wait.
+    task.coroutine = task.send = None  # type: ignore[assignment]  # a killed task never runs

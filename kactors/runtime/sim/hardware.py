@@ -179,7 +179,7 @@ class SimProcess(Process):
         """See `Process.resize`."""
         if self.ended:
             return
-        growth = size_bytes - self.memory.pop(purpose, 0.0)
+        growth = max(size_bytes, 0.0) - self.memory.pop(purpose, 0.0)
         if size_bytes >= 1:  # less is left by rounding
             self.memory[purpose] = size_bytes
         self.size_bytes += growth

@@ -170,10 +170,10 @@ class Kernel(EventQueue):
     def after_local(self, task: Task, local_ns: int) -> Entry:
         """Run ``task`` after ``local_ns`` of its host's monotonic time."""
         now = self.now_ns
-        clock = task.host.clock
-        true_ns = (
-            clock.true_ns_of(clock.local_ns(now) + local_ns) if self.skewed else now + local_ns
-        )
+        true_ns = now + local_ns
+        if self.skewed and local_ns:  # a slow clock may have shown its present time before now
+            clock = task.host.clock
+            true_ns = clock.true_ns_of(clock.local_ns(now) + local_ns)
         self.sequence = sequence = self.sequence + 1
         entry = [true_ns, true_ns ^ task.tie_key, sequence, self._late, task]
         if true_ns < self.horizon_ns:
@@ -396,7 +396,7 @@ class Kernel(EventQueue):
         # `floor`, because int() would take three times as long. And time always moves: a loop that
         # sleeps for what is left until a float, and is left with less than a nanosecond, must end.
         true_ns = self.now_ns + (floor(seconds * 1e9 + 0.5) or seconds > 0.0)
-        if self.skewed:
+        if self.skewed and seconds:
             clock = task.host.clock
             elapsed = true_ns - self.now_ns
             true_ns = clock.true_ns_of(clock.local_ns(self.now_ns) + elapsed)

@@ -83,13 +83,13 @@ class SimNursery:
             self._errors.append(exc)
             self.cancel_scope.cancel("the body of the nursery raised")
         try:
-            if self.members or self._starting:
-                self._waiting = True
-                await kernel.park_shielded()
-            else:
+            if not (self.members or self._starting):
                 # As in trio, leaving a nursery lets others run but raises no `Cancelled` of its own
                 # (https://github.com/python-trio/trio/issues/1457).
                 await kernel.cancel_shielded_checkpoint()
+            while self.members or self._starting:  # others may start tasks until this one runs
+                self._waiting = True
+                await kernel.park_shielded()
         except GeneratorExit:  # nothing else is raised in here: as above
             self._abandon()
             raise
@@ -206,7 +206,7 @@ class _Starting:
         task, old, new = self.task, self.old, self.nursery
         # The child stays, as in trio: a `Cancelled` that it is raising would find no scope to catch
         # it in the new nursery.
-        if old.cancel_scope.cancelled:
+        if old.cancel_scope.cancelled or task.done:
             return
         assert not new._closed, f"{new} was left while {task!r} was starting in it"
         old.members.pop(task, None)

@@ -21,7 +21,7 @@ _GIVEN_UP = object()
 class SimWaiter:
     """A value that one task waits for, and that any task can provide once."""
 
-    __slots__ = ("_kernel", "_value", "host", "task")
+    __slots__ = ("_kernel", "_value", "task")
 
     def __init__(self, kernel: Kernel) -> None:
         self._kernel = kernel
@@ -53,7 +53,7 @@ class SimWaiter:
         task = self._kernel.task or self._kernel.running()
         if task.scope.cancelled:
             raise Cancelled
-        if self._value is _NOTHING:
+        while self._value is _NOTHING:  # the timer of a `move_deadline` does not end this wait
             self.task = task
             task.waiter = self
             yield

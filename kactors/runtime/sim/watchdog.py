@@ -74,19 +74,17 @@ def watchdog(kernel: Kernel, step_seconds_max: float) -> Generator[None]:
 
     Has no effect outside of the main thread, where Python delivers no signals.
     """
-    interval = step_seconds_max / 4
+    interval = min(step_seconds_max / 4, 1e8)  # the timer does not take infinity
     report: NeverAwaitsError | None = None
     interrupter = Interrupter()
-    seen = (-1, 0)  # the work done when last looked at, and how often it was found so
+    seen: tuple[object, int] = (None, 0)  # the step at the last look, and how often it was found
 
     def look(_signal: int, frame: FrameType | None) -> None:
         """Raise `StepTooLong` if one step has run for too long."""
         nonlocal seen, report
-        work, ticks = seen
-        if kernel.task is None or kernel.work_done() != work:
-            seen = (kernel.work_done(), 1)
-            return
-        seen = (work, ticks + 1)
+        step = (kernel.work_done(), kernel.task)  # the counter is the same for a whole batch
+        ticks = seen[1] if kernel.task is not None and step == seen[0] else 0
+        seen = (step, ticks + 1)
         if ticks >= 4:
             report = NeverAwaitsError(repr(kernel.task), step_seconds_max, place(calling(frame)))
             interrupter.interrupt(StepTooLong(), frame)

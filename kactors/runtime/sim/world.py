@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Self, TypeVar, TypeVarTuple
 from kactors.runtime.clock import NANOSECONDS, Clock
 from kactors.runtime.disk import NoDisk
 from kactors.runtime.frames import awaiting, is_users, place
-from kactors.runtime.sim.cancel import CRASHED, NEVER
+from kactors.runtime.sim.cancel import NEVER, NEVER_SECONDS, CrashedScope
 from kactors.runtime.sim.errors import DeadlockError, SimulationError
 from kactors.runtime.sim.host import SimHost
 from kactors.runtime.sim.kernel import Kernel
@@ -94,10 +94,19 @@ class Simulation:
 
     def run_for(self, seconds: float) -> None:
         """Run for ``seconds`` of virtual time."""
-        until = self.kernel.now_ns + int(seconds * NANOSECONDS)
-        self.kernel.run(until)
-        # The kernel leaves the clock at its last event if the queue runs empty.
-        self.kernel.now_ns = until
+        self._run(seconds, None)
+
+    def _run(self, seconds: float | None, condition: Callable[[], bool] | None) -> None:
+        if seconds is None or seconds >= NEVER_SECONDS:
+            self.kernel.run(NEVER, condition)
+            return
+        span_ns = max(0, int(seconds * NANOSECONDS))
+        # The product is too small for 4.1, say. Rounding all spans would change stored replays.
+        if (span_ns + 1) / NANOSECONDS == seconds:
+            span_ns += 1
+        until = self.kernel.now_ns + span_ns
+        if not self.kernel.run(until, condition):  # the clock has stopped at the last event
+            self.kernel.now_ns = until
 
     def run_until(self, condition: Callable[[], bool], *, timeout: float | None = None) -> bool:
         """Run until ``condition()`` is true; return whether it is.
@@ -106,8 +115,7 @@ class Simulation:
             condition: called between events; must not change anything.
             timeout: the maximum duration in seconds of true time.
         """
-        until = NEVER if timeout is None else self.kernel.now_ns + int(timeout * NANOSECONDS)
-        self.kernel.run(until, condition)
+        self._run(timeout, condition)
         return condition()
 
     def run_until_quiescent(self) -> None:
@@ -130,7 +138,7 @@ class Simulation:
                 self.kernel.awaited = None
         if not task.done:
             raise DeadlockError(self.kernel.now_ns, *self._waiting())
-        if task.scope is CRASHED:
+        if isinstance(task.scope, CrashedScope):
             raise SimulationError(f"{task!r} is awaited, but has died with its host")
         if task.failure is not None:
             raise task.failure

@@ -493,3 +493,20 @@ def test_what_one_who_was_cancelled_would_have_sent_is_not_received(run: Run) ->
             receive.receive_nowait()
 
     run(main)
+
+
+def test_async_with_closes_an_end(run: Run) -> None:
+    async def produce(send: SendChannel[int]) -> None:
+        async with send:
+            await sleep(1.0)
+
+    async def main() -> None:
+        send, receive = open_channel[int](0)
+        async with open_nursery() as nursery, receive:
+            nursery.start_soon(produce, send)
+            with pytest.raises(EndOfChannel) as raised:
+                await receive.receive()
+        assert raised.value.__suppress_context__
+        assert receive.statistics().open_receive_channels == 0
+
+    run(main)

@@ -173,3 +173,16 @@ def test_a_semaphore_begins_within_its_bounds(initial: int, maximum: int | None)
     """Anything else is a `ValueError`."""
     with pytest.raises(ValueError, match="semaphore"):
         Semaphore(initial, max_value=maximum)
+
+
+def test_a_fraction_of_a_semaphore_cannot_be_acquired(run: Run) -> None:
+    async def main() -> float:
+        semaphore = Semaphore(3 / 2)
+        await semaphore.acquire()
+        with pytest.raises(WouldBlock):
+            semaphore.acquire_nowait()
+        with move_on_after(1.0):
+            await semaphore.acquire()
+        return semaphore.value
+
+    assert run(main) == 0.5

@@ -1,6 +1,7 @@
 """A crash takes the memory away: cleanup code has no effect, wherever the task was."""
 
 import contextlib
+import sys
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Any
@@ -423,3 +424,40 @@ def test_crashes_during_work_of_every_kind_leave_a_world_that_runs() -> None:
             expected = ticks
         assert ticks == expected
         assert len(ticks) == 10
+
+
+def test_a_dropped_generator_of_a_running_host_may_schedule_events() -> None:
+    events: list[str] = []
+
+    async def generator() -> AsyncIterator[int]:
+        try:
+            yield 1
+        finally:
+            simulation.kernel.call_at(1, events.append, "goodbye")
+
+    async def main() -> None:
+        async for _ in generator():
+            break
+
+    with Simulation() as simulation:
+        simulation.add_host("a").spawn(main)
+        simulation.run_for(1.0)
+
+    assert events == ["goodbye"]
+
+
+@pytest.mark.parametrize("depth", [0, 1])
+def test_a_crash_ends_loops_that_catch_everything(
+    depth: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    reports: list[str] = []
+    monkeypatch.setattr(sys, "unraisablehook", lambda report: reports.append(str(report.exc_value)))
+
+    async def retry(depth: int) -> None:
+        for _ in range(20_000):
+            with contextlib.suppress(BaseException):
+                await (retry(depth - 1) if depth else sleep(1.0))
+
+    crash_after(0.5, retry, depth)
+
+    assert set(reports) == {"coroutine ignored GeneratorExit"}

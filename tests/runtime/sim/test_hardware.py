@@ -148,3 +148,13 @@ def test_a_crash_frees_the_cores_and_the_memory(simulation) -> None:
 
     assert machine.run() == {"after": pytest.approx(2)}
     assert machine.hardware.used_bytes == 0
+
+
+def test_freeing_too_much_memory_gives_no_credit(simulation):
+    machine = Machine(simulation, cores=1, memory_bytes=100)
+    process = machine.hardware.start_process("api")
+
+    process.allocate(-50, "cache")
+    process.allocate(120, "cache")
+
+    assert machine.killed == ["api"]

@@ -1,5 +1,8 @@
 """Driving a simulated run, and its bad ends."""
 
+import math
+import pickle
+import signal
 import subprocess
 import sys
 from collections.abc import Callable
@@ -524,3 +527,99 @@ def test_closing_twice_is_closing_once() -> None:
 
     assert not host.tasks
     assert not host.up
+
+
+@pytest.mark.parametrize("seconds", [1.001, 2.01, 4.1])
+def test_a_run_lasts_as_long_as_a_sleep(seconds: float) -> None:
+    with Simulation() as simulation:
+        task = simulation.add_host("a").spawn(sleep, seconds)
+        simulation.run_for(seconds)
+
+        assert (task.done, simulation.time) == (True, seconds)
+
+
+@pytest.mark.parametrize(("timeout", "end"), [(5.0, 5.0), (-1.0, 0.0), (math.inf, 1.0)])
+def test_the_clock_after_a_timeout(timeout: float, end: float) -> None:
+    with Simulation() as simulation:
+        simulation.add_host("a").spawn(sleep, 1.0)
+
+        assert not simulation.run_until(lambda: False, timeout=timeout)
+        assert simulation.time == end
+
+
+@pytest.mark.parametrize("wait", [lambda: sleep(0), lambda: waiter().wait_for(0, None)])
+def test_a_slow_clock_does_not_turn_time_back(wait: Any) -> None:
+    with Simulation() as simulation:
+        host = simulation.add_host("a", drift_ppm=-100)
+        simulation.run_for(1e-9)
+        simulation.run_until_done(host.spawn(wait))
+
+        assert simulation.kernel.now_ns == 1
+
+
+def test_a_wait_without_a_deadline_gets_none_by_moving_it() -> None:
+    with Simulation() as simulation:
+        answer = simulation.kernel.waiter()
+        task = simulation.add_host("a").spawn(answer.wait)
+        simulation.run_for(1.0)
+        answer.move_deadline(1.0)
+        simulation.run_for(5.0)
+        answer.wake("value")
+
+        assert simulation.run_until_done(task) == "value"
+
+
+def test_a_task_that_joins_a_nursery_at_the_last_moment_fails_the_run() -> None:
+    async def fail() -> None:
+        await sleep(1.0)
+        raise KeyError
+
+    async def main() -> None:
+        async with open_nursery() as nursery:
+            nurseries.append(nursery)
+            nursery.start_soon(sleep, 1.0)
+
+    nurseries: list[Any] = []
+    with Simulation() as simulation:
+        task = simulation.add_host("a").spawn(main)
+        simulation.run_until(lambda: simulation.time == 1.0)
+        nurseries[0].start_soon(fail)
+
+        with pytest.raises(ExceptionGroup, match="nursery"):
+            simulation.run_until_done(task)
+
+
+def test_a_nursery_does_not_wait_for_a_task_that_is_started_after_its_end() -> None:
+    statuses: list[Any] = []
+
+    async def child(task_status: Any) -> None:
+        statuses.append(task_status)
+
+    async def main() -> None:
+        async with open_nursery() as nursery:
+            with pytest.raises(RuntimeError, match="without calling"):
+                await nursery.start(child)
+            statuses[0].started()
+
+    run(main)
+
+
+def test_the_steps_of_many_tasks_are_not_one_long_one() -> None:
+    async def be_looked_at() -> None:
+        signal.raise_signal(signal.SIGVTALRM)
+
+    with Simulation(step_seconds_max=math.inf) as simulation:
+        host = simulation.add_host("a")
+        tasks = [host.spawn(be_looked_at) for _ in range(10)]
+        simulation.run_until_quiescent()
+
+        assert all(task.done for task in tasks)
+
+
+@pytest.mark.parametrize(
+    "error", [DeadlockError(1, ["a"]), LivelockError(1, 2, "a"), NeverAwaitsError("a", 1, "b")]
+)
+def test_the_error_of_a_run_can_be_sent_to_another_process(error: SimulationError) -> None:
+    copy = pickle.loads(pickle.dumps(error))
+
+    assert (type(copy), str(copy), vars(copy)) == (type(error), str(error), vars(error))
