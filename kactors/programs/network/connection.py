@@ -51,7 +51,7 @@ class Connection:
 
     def __init__(self, endpoint: Endpoint) -> None:
         self.endpoint = endpoint
-        self.unsent = bytearray()
+        self.unsent = endpoint.unsent
         self.ending = False
         self._timeouts = Timeouts()
 

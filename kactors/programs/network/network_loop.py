@@ -12,7 +12,7 @@ from weakref import WeakValueDictionary
 from kactors.programs.current import current
 from kactors.programs.errors import NotSimulated, ProgramError, or_as_executable
 from kactors.programs.network.new_sockets import simulate_descriptor
-from kactors.programs.network.resolver import resolve
+from kactors.programs.network.resolver import name_info, resolve
 from kactors.programs.network.sockets import READABLE, WRITABLE, Socket
 
 if TYPE_CHECKING:
@@ -119,14 +119,9 @@ class NetworkLoop(selector_events.BaseSelectorEventLoop, ABC):
         """Return the addresses of a host of the simulated world."""
         return resolve(self.process, host, port, **options)
 
-    async def getnameinfo(
-        self,
-        sockaddr: Any,
-        flags: int = 0,  # noqa: ARG002 - names are names
-    ) -> tuple[str, str]:
+    async def getnameinfo(self, sockaddr: Any, flags: int = 0) -> tuple[str, str]:
         """Return the host with an address."""
-        host, port = sockaddr[:2]
-        return self.process.stack.network.names.host(host), str(port)
+        return name_info(self.process, sockaddr, flags)
 
     # -- connections ---------------------------------------------------------------------
 

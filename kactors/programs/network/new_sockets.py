@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import _socket
+import errno
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.programs.network.sockets import Descriptor, Socket
@@ -42,7 +43,9 @@ def simulate_descriptor(process: Process, number: int) -> Socket | None:
         return descriptor.socket
     try:
         sock = _Real(fileno=number)
-    except OSError:
+    except OSError as error:
+        if error.errno == errno.EBADF:
+            raise
         return None
     try:
         return simulate(process, sock, holds=False)

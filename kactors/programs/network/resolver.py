@@ -28,10 +28,10 @@ def addresses_of(process: Process, host: str) -> list[str]:
     """
     if is_address(host):
         return [host]
-    if host.replace(".", "").isdecimal():
+    if _is_dotted_number(host):
         with suppress(OSError):
             return [socket.inet_ntoa(socket.inet_aton(host))]  # such as "0" or "127.1"
-    if host in LOOPBACK:
+    if host.lower() in LOOPBACK:
         return ["127.0.0.1"]
     try:
         addresses = process.stack.addresses_of(host)
@@ -40,9 +40,8 @@ def addresses_of(process: Process, host: str) -> list[str]:
     return process.random.sample(addresses, len(addresses)) if len(addresses) > 1 else addresses
 
 
-def _addresses_in_family(process: Process, host: str, family: int) -> list[str]:
-    is_v6 = host == "localhost" and family == socket.AF_INET6
-    return ["::1"] if is_v6 else addresses_of(process, host)
+def _is_dotted_number(host: str) -> bool:
+    return host.replace(".", "").isdecimal()
 
 
 def _port_of(service: str) -> int:
@@ -66,10 +65,9 @@ def resolve(
     Raises:
         socket.gaierror: the name is unknown, or has no address of this family.
     """
-    del proto
     protocol = (
         (socket.SOCK_DGRAM, socket.IPPROTO_UDP)
-        if type == socket.SOCK_DGRAM
+        if type == socket.SOCK_DGRAM or proto == socket.IPPROTO_UDP
         else (socket.SOCK_STREAM, socket.IPPROTO_TCP)
     )
     if isinstance(host, bytes):
@@ -78,13 +76,17 @@ def resolve(
         text = port if isinstance(port, str) else port.decode()
         port = int(text) if text.isdecimal() else _port_of(text)
     if host:
-        addresses = _addresses_in_family(process, host, family)
+        if flags & socket.AI_NUMERICHOST and not (is_address(host) or _is_dotted_number(host)):
+            raise socket.gaierror(socket.EAI_NONAME, f"{host!r} is no IP address")
+        is_local_v6 = host.lower() == "localhost" and family == socket.AF_INET6
+        addresses = ["::1"] if is_local_v6 else addresses_of(process, host)
     elif flags & socket.AI_PASSIVE:
         addresses = [wildcard for wildcard, _ in _OWN]
     else:
         addresses = [_OWN[family == socket.AF_INET6][1]]
+    name = host if host and flags & socket.AI_CANONNAME else ""
     infos = [
-        (kind, *protocol, "", socket_address(address, port or 0, kind))
+        (kind, *protocol, name, socket_address(address, port or 0, kind))
         for address in addresses
         for kind in (family_of(address),)
         if family in {socket.AF_UNSPEC, kind}
@@ -92,6 +94,12 @@ def resolve(
     if not infos:
         raise socket.gaierror(socket.EAI_ADDRFAMILY, f"{host} has no address of that family")
     return infos
+
+
+def name_info(process: Process, address: Any, flags: int) -> tuple[str, str]:
+    """Implement `socket.getnameinfo` for simulated hosts."""
+    host, names = address[0], process.stack.network.names
+    return host if flags & socket.NI_NUMERICHOST else names.host(host), str(address[1])
 
 
 def family_of(address: str) -> socket.AddressFamily:

@@ -325,6 +325,8 @@ class TcpSocket(Socket):
         """Wait for further data; an error is left for the next call."""
         try:
             return self._blocking(sock, lambda: self.read(size))
-        except OSError:
+        except OSError as error:
+            if not error.errno:  # a signal's handler has raised it
+                raise
             self._is_error_taken = False
             return b""

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 from weakref import WeakSet
 
 from kactors.programs.files.open_files import on_machine
-from kactors.programs.network.resolver import addresses_of, resolve
+from kactors.programs.network.resolver import addresses_of, name_info, resolve
 from kactors.programs.patches.caches import note_callers
 from kactors.programs.patches.importing import when_imported
 from kactors.programs.patches.replacing import Replacement, for_programs, replacements_in
@@ -71,8 +71,8 @@ def _getfqdn(thread: "ProgramThread", name: str = "") -> str:
     return name or _gethostname(thread)
 
 
-def _getnameinfo(thread: "ProgramThread", address: Any, _flags: int = 0) -> tuple[str, str]:
-    return thread.process.stack.network.names.host(address[0]), str(address[1])
+def _getnameinfo(thread: "ProgramThread", address: Any, flags: int = 0) -> tuple[str, str]:
+    return name_info(thread.process, address, flags)
 
 
 _real_number: Final = os.getpid

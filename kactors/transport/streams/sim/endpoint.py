@@ -53,6 +53,7 @@ class Endpoint:
         room: the number of bytes that may be sent now.
         unread: the number of bytes that have arrived and were not taken.
         changed: called after each change of these.
+        unsent: the data of a program that wait for room.
         sending: whether this side's segments are sent again if they get lost.
         opaque: whether the bytes are encrypted, and so differ from run to run.
         dialed: the address and port to which this side has connected, such as a Service's.
@@ -83,6 +84,7 @@ class Endpoint:
         self.error: StreamError | None = None
         self.room = self._window = WINDOW_BYTES
         self.unread = 0
+        self.unsent = bytearray()
         self.changed: Callable[[], None] = ignore_change
         self._received: deque[bytes] = deque()
         self._read = 0  # bytes taken since the last window update to the other side
@@ -217,6 +219,9 @@ class Endpoint:
         elif self.unread and self.sending and not self.finished:
             self.abort()
         else:
+            if self.unsent and self.sending:  # its process was killed, so nobody waits for room
+                self.flow.send_data(bytes(self.unsent))
+                self.unsent.clear()
             self.end()
         self._received.clear()
         self.unread = 0
