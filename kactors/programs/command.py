@@ -19,6 +19,7 @@ import attrs
 
 from kactors.programs.errors import ProgramError
 
+_INTERPRETER: Final = re.compile(r"(.*/)?python[\d.]*[dtw]?(-dbg)?")
 _WITHOUT_EFFECT: Final = ("-u", "-B")
 """The options of Python that make no difference in a simulation."""
 _HARMLESS_VARIABLES: Final = (
@@ -45,7 +46,7 @@ class Command:
 def is_python(line: str) -> bool:
     """Return whether a command line starts a Python program, or is not executable at all."""
     words = shlex.split(line)
-    if not words or Path(words[0]).name.startswith("python") or words[0].endswith(".py"):
+    if not words or _INTERPRETER.fullmatch(words[0]) or words[0].endswith(".py"):
         return True
     return shutil.which(words[0]) is None or ("/" not in words[0] and words[0] in console_scripts())
 
@@ -85,7 +86,7 @@ def parse(line: str) -> Command:
         ProgramError: the command does not start a Python program.
     """
     words = shlex.split(line)
-    if words and Path(words[0]).name.startswith("python"):
+    if has_interpreter := bool(words and _INTERPRETER.fullmatch(words[0])):
         words = list(dropwhile(_WITHOUT_EFFECT.__contains__, words[1:]))
         if words[:1] == ["-m"] and len(words) > 1:
             module, rest = words[1], words[2:]
@@ -97,7 +98,7 @@ def parse(line: str) -> Command:
         raise ProgramError(
             f"Python's option {name} is not simulated: run it as an executable, as in `env {line}`"
         )
-    if name.endswith(".py"):
+    if name.endswith(".py") or (has_interpreter and Path(name).is_file()):
         if not Path(name).is_file():
             raise ProgramError(f"there is no file {name!r}: give its path")
         return Command(tuple(words), lambda: _run_script(name))
@@ -129,7 +130,7 @@ def _run_script(name: str) -> None:
     sys.path.insert(0, str(Path(name).resolve().parent))
     # Not `runpy.run_path`, whose module is gone while other threads and exit functions still run.
     variables = vars(sys.modules["__main__"])
-    variables.update(__file__=name, __cached__=None, __builtins__=builtins)
+    variables.update(__file__=str(Path(name).absolute()), __cached__=None, __builtins__=builtins)
     exec(compile(Path(name).read_bytes(), name, "exec", dont_inherit=True), variables)  # noqa: S102 - the program
 
 

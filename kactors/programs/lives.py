@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import signal
 from abc import ABC, abstractmethod
 from collections.abc import Callable
@@ -21,6 +22,10 @@ fraction, which some libraries cannot read.
 
 _START_SECONDS_MAX: Final = 1.0
 """A program that ends within this time has not come up at all."""
+
+_REQUESTS_TO_END: Final = (signal.SIGINT, signal.SIGKILL, signal.SIGQUIT, signal.SIGTERM)
+_REACTION_SECONDS: Final = 1.0
+"""Any other signal is taken for the cause of an exit only within this time."""
 
 
 class ProgramHost(Protocol):
@@ -80,7 +85,7 @@ class Lives(ABC):
         self._exits: list[Exit] = []
         self.assertions: list[object] = []
         self._restart_after = restart_after
-        self._signalled = False
+        self._expected_until = -math.inf
         self._lives = 0
         self.has_process = False
         self._stopped_in = -1
@@ -147,7 +152,13 @@ class Lives(ABC):
             if is_new:
                 self.signal(signal.SIGTERM)
                 self.signal(signal.SIGCONT)
-                self._signalled = False
+
+    def _expect_exit(self, number: int) -> None:
+        """Take note that the test sends a signal, which excuses the exit that it causes."""
+        if self._is_running():
+            now = self.host.machine.clock.monotonic_ns() / NANOSECONDS
+            until = math.inf if number in _REQUESTS_TO_END else now + _REACTION_SECONDS
+            self._expected_until = max(self._expected_until, until)
 
     async def live(self) -> None:
         """Run the program, and restart it if that is configured."""
@@ -161,13 +172,14 @@ class Lives(ABC):
                 end = await self._live_once()
             finally:
                 self.has_process = False
+                expected_until, self._expected_until = self._expected_until, -math.inf
                 while self._on_stopped:
                     self._on_stopped.pop(0)()
             if self.is_stopping:
                 return  # type: ignore[unreachable]  # `stop` may be called during the life
             self._exits.append(end)
             self.ended_at_start = end.at - began < _START_SECONDS_MAX
-            self.unnoticed, self._signalled = None if self._signalled else end, False
+            self.unnoticed = None if end.at <= expected_until else end
             for listener in self.on_exit:
                 listener()
             if self._restart_after is None:

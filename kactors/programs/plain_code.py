@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 _FOR_USERS: Final = ("kactors.wire", "kactors.actors", "kactors.replication", "kactors.runtime.sim")
 """The parts of kactors that call functions of users, which may be `uuid.uuid4` itself."""
 
-_DEBUGGERS: Final = ("pydevd", "_pydev", "debugpy", "ipdb", "IPython.terminal.debugger", "pudb")
+DEBUGGERS: Final = ("pydevd", "_pydev", "debugpy", "ipdb", "IPython.terminal.debugger", "pudb")
 _PATCHES: Final = "kactors.programs.patches"
 
 NEEDS_LOOP: Final = (
@@ -67,7 +67,7 @@ def plain_code(host: SimHost, caller: FrameType | None) -> Any:
     if module.startswith("kactors.") and not module.startswith(_FOR_USERS):
         return None
     for frame in calling(caller):
-        if str(frame.f_globals.get("__name__")).startswith(_DEBUGGERS):
+        if str(frame.f_globals.get("__name__")).startswith(DEBUGGERS):
             return None
     if running_imports():
         return None

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import inspect
+import os
 import shlex
 import signal
 import sys
 from collections.abc import Callable, Mapping
+from traceback import clear_frames
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.programs import patches
@@ -48,6 +50,7 @@ ENVIRONMENT: Final = {
 SPARES: Final[dict[object, list[Spare]]] = {}
 """Modules that were imported in advance for the lives of commands, by `Program.key`."""
 
+_IDS_OF_PROGRAM: Final = 10_000
 _WRITING_IN_C: Final = ("apsw", "duckdb", "h5py", "lmdb", "plyvel", "rocksdb", "rocksdict")
 _UTC: Final = (b"", b"UTC", b"UTC0", b"Etc/UTC", b"GMT")
 
@@ -128,7 +131,7 @@ class Program(Lives):
     def signal(self, number: int = signal.SIGTERM) -> None:
         """Send a signal to the program, if it runs."""
         if self.process is not None:
-            self._signalled = self._is_running()
+            self._expect_exit(number)
             self.process.signal(number)
 
     def sync(self) -> None:
@@ -153,6 +156,8 @@ class Program(Lives):
         own.variables = own_variables(environment)
         stack = machine.network.stack
         process = self.process = Process(machine, stack, self.name, self._lives, own)
+        places = machine.program_places
+        process.number += _IDS_OF_PROGRAM * places.setdefault(self.name, len(places))
         process.is_command, process.errors.expected = self._script, self.may_fail
         process.interpreter.at_exit += spare.at_exit if spare else ()
         process.files.elsewhere = self._files
@@ -193,7 +198,8 @@ class Program(Lives):
                 process.errors.add(failure)
             else:
                 self.assertions += process.errors.add_of_exit(failure)
-            failure = _report(failure)
+            if isinstance(failure := _report(failure), SystemExit):
+                clear_frames(failure.__traceback__)  # which finalizes their variables
         if not process.dead:
             process.interpreter.finish(thread)
         if failure is not None:
@@ -266,6 +272,9 @@ def make_program(
         from kactors.programs.native import NativeProgram
 
         return NativeProgram(host, name, program, environment, restart_after, files)
+    for variable, value in dict[str, object](environment).items():
+        if not isinstance(value, str | bytes | os.PathLike):
+            raise ProgramError(f"the variable {variable} of {name} is {value!r}: give a string")
     arguments = [name]
     if isinstance(program, str):
         command = parse(program)

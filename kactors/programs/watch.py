@@ -46,6 +46,8 @@ class ProgramWatch:
     def waiting(self) -> Iterator[None]:
         """Run a wait without a timeout; a program that has failed at its start may end it."""
         self._waits_forever = True
+        for program in self._programs:
+            self._limit_waits(program)
         try:
             yield
         except Exception as error:

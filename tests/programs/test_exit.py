@@ -1,14 +1,17 @@
 """A process ends as CPython does, and its end leaves the test's own interpreter alone."""
 
+import asyncio
 import atexit
 import logging
 import os
 import pickle
 import signal
+import socket
 import sys
 import threading
 import time
 import weakref
+from contextlib import suppress
 
 import pytest
 
@@ -141,3 +144,67 @@ def test_a_killed_process_prints_nothing_more(world, capsys):
     world.run_for(1)
 
     assert ([end.status for end in program.exits], capsys.readouterr().out) == ([143], "")
+
+
+def test_a_thread_that_catches_everything_ends_with_its_process(world):
+    def retry():
+        while True:
+            with suppress(BaseException):
+                time.sleep(1)
+
+    def main():
+        threading.Thread(target=retry, daemon=True).start()
+        time.sleep(2)
+
+    program = world.hosts["a"].run_program(main)
+    world.hosts["b"].run_program(retry)
+    world.run_for(3)
+    world.crash("b")
+
+    assert [end.status for end in program.exits] == [0]
+
+
+@pytest.mark.parametrize("caught", [Exception, BaseException])
+def test_a_task_that_retries_is_killed_on_its_own_host(world, caught):
+    names = set()
+
+    async def retry():
+        while True:
+            with suppress(caught):
+                try:
+                    await asyncio.sleep(9)
+                finally:
+                    names.add(socket.gethostname())
+                    await asyncio.sleep(1)
+
+    world.hosts["a"].run_program(retry)
+    world.run_for(1)
+    world.crash("a")
+
+    assert names == {"a"}
+
+
+@pytest.mark.parametrize(
+    "code",
+    [
+        "sys.stdout.buffer.write(b'last')",
+        "sys.stdout = io.TextIOWrapper(sys.stdout.buffer); print('last')",
+        "sys.stdout = io.TextIOWrapper(sys.stdout.detach()); print('last')",
+        "os.fdopen(sys.stdout.fileno(), 'w').close(); print('last', flush=True)",
+        "with sys.stdout as file: file.write('last')",
+        "os.chdir(os.path.dirname(__file__)); print('last')",
+        "class State:\n def __del__(self): print('last')\n(lambda state: sys.exit())(State())",
+        (
+            "(timer := threading.Timer(0.001, print, ['last'])).start()\n"
+            "while timer.is_alive(): time.sleep(0)"
+        ),
+    ],
+)
+def test_a_script_comes_to_its_last_output(world, tmp_path, monkeypatch, code):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "ends.py").write_text(f"import io, os, sys, threading, time\n{code}")
+    program = world.hosts["a"].run_program("python ends.py")
+    world.run_for(1)
+
+    assert program.output.strip() == "last"
+    assert os.fstat(1)

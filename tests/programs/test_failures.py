@@ -1,6 +1,7 @@
 """A program that dies unnoticed fails the test, with its output."""
 
 import asyncio
+import signal
 import sys
 import time
 from contextlib import suppress
@@ -13,6 +14,8 @@ import pytest
 from kactors.actors import World
 from kactors.faults import UntestedWarning
 from kactors.programs import ProgramError
+from kactors.programs.current import current
+from kactors.programs.processes import blocked
 
 SERVER = """
 import argparse, asyncio
@@ -127,3 +130,40 @@ def test_failures_that_the_test_expects_are_no_errors() -> None:
         world.run_for(0.1)
         assert checked.exits[0].status == 1
         assert checked.output == "out of luck\n"
+
+
+def test_a_signal_that_a_program_survives_excuses_no_later_failure() -> None:
+    world = start(fail_later)
+    world.run_for(1)
+    world.hosts["a"].programs[0].signal(signal.SIGWINCH)
+    world.run_for(9)
+
+    with pytest.raises(ProgramError, match="out of luck"):
+        world.close()
+
+
+def test_a_failure_at_the_start_ends_a_wait_that_begins_much_later() -> None:
+    async def wait(_system: Any) -> None:
+        await asyncio.sleep(100)
+
+    with start("python broken.py") as world:
+        world.run_for(61)
+        with pytest.raises(ProgramError, match="not_installed"):
+            world.call("a", wait)
+
+
+def test_a_variable_that_is_no_string_is_refused(world: World) -> None:
+    with pytest.raises(ProgramError, match="PORT of fail_later is 80"):
+        world.hosts["a"].run_program(fail_later, environment={"PORT": 80})
+
+
+@pytest.mark.parametrize(("module", "status"), [("pdb", 0), ("service", 1)])
+def test_only_a_debugger_may_wait_in_real_time(world: World, module: str, status: int) -> None:
+    def main() -> None:
+        blocked._WATCH.blocked = current.turn
+        blocked._interrupt(0, eval("sys._getframe()", {"__name__": module, "sys": sys}))
+
+    program = world.hosts["a"].run_program(main)
+    world.run_for(1)
+
+    assert [end.status for end in program.exits] == [status]

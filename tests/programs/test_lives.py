@@ -2,6 +2,8 @@
 
 import fcntl
 import importlib
+import os
+import socket
 import sys
 import time
 import warnings
@@ -195,3 +197,28 @@ def test_exit_functions_run_when_the_program_ends_by_itself(world: World, tmp_pa
     world.run_for(1.0)
     assert [ending.status for ending in program.exits] == [0]
     assert (tmp_path / "out").read_text() == "first last"
+
+
+def test_programs_of_one_host_have_their_own_ids_and_default_timeouts(world: World) -> None:
+    timeouts = {}
+
+    def main() -> None:
+        timeouts[os.getpid()] = socket.getdefaulttimeout()
+        socket.setdefaulttimeout(3)
+        time.sleep(1)
+        assert socket.getdefaulttimeout() == 3
+
+    for _ in range(2):
+        world.hosts["a"].run_program(main)
+    world.run_for(2)
+
+    assert [*timeouts.values(), socket.getdefaulttimeout()] == [None] * 3
+
+
+@pytest.mark.parametrize("line", ["{}/python_job.py", "python {}/manage"])
+def test_a_script_may_have_any_name(world: World, tmp_path: Path, line: str) -> None:
+    (tmp_path / Path(line).name).write_text("print('ran')")
+    program = world.hosts["a"].run_program(line.format(tmp_path))
+    world.run_for(1)
+
+    assert program.output == "ran\n"

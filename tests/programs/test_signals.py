@@ -103,3 +103,14 @@ def test_a_lock_goes_to_the_next_thread_if_a_handler_ends_the_wait_of_the_first(
     world.run_for(9)
 
     assert [(end.status, round(end.at)) for end in program.exits] == [(0, 2)]
+
+
+def test_the_handler_of_sigint_interrupts_only_the_program_for_another_signal(world):
+    def main():
+        signal.signal(signal.SIGTERM, signal.default_int_handler)
+        signal.raise_signal(signal.SIGTERM)
+
+    program = world.hosts["a"].run_program(main)
+    world.run_for(1)
+
+    assert [end.status for end in program.exits] == [130]

@@ -89,9 +89,6 @@ class _HostLoop(ProgramLoop):
         kernel = self.process.host.kernel
         return (kernel.quiet_until_ns() - kernel.now_ns) / NANOSECONDS
 
-    def _check_closed(self) -> None:
-        """Accept work after a crash as well; it is never done."""
-
     def _call_soon(self, callback: Any, args: Any, context: Any) -> Any:
         if current.thread is not self._strand:
             self._write_to_self()
@@ -260,7 +257,8 @@ class _ActorProcess(Process):
     def close_loops(self) -> None:
         """Close the tasks within the process, or their cleanup would use the caller's loop."""
         with self.entered():
-            super().close_loops()
+            for loop in self.loops:
+                loop.close_tasks(lambda close: close())
         self.runtime.forget_tasks()
 
     def _forget(self) -> None:

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+import ctypes
 import math
 import warnings
 from asyncio.unix_events import _UnixSelectorEventLoop
+from collections.abc import Callable
 from contextvars import Context
 from itertools import count
 from typing import TYPE_CHECKING, Any, Final
-
-from greenlet import GreenletExit
 
 from kactors.programs.current import current
 from kactors.programs.errors import ProgramError
@@ -19,6 +19,7 @@ from kactors.programs.network.network_loop import NetworkLoop
 from kactors.programs.processes.background_errors import NETWORK_ERRORS
 from kactors.programs.processes.signals import LoopDescriptor
 from kactors.runtime.clock import NANOSECONDS
+from kactors.runtime.sim.coroutine_cleanup import CLOSINGS_MAX
 
 if TYPE_CHECKING:
     from kactors.programs.processes.process import Process
@@ -71,10 +72,10 @@ class ProgramLoop(NetworkLoop):
 
     def select(self, timeout: float | None) -> list[Any]:
         """Wait for a timer or an external event."""
-        if self.process.dead:
-            raise GreenletExit
         thread = current.thread
         assert thread is not None, f"{self!r} can only run in the program that has made it"
+        if self.process.dead:
+            thread.unwind()
         if timeout != 0:
             self._turns = 0
             self._strand = thread
@@ -105,11 +106,16 @@ class ProgramLoop(NetworkLoop):
         if self._strand is not None:
             self._strand.wake()
 
-    def close_tasks(self) -> None:
+    def _check_closed(self) -> None:
+        """Accept work after a kill, because code may retry at once after an error."""
+        if self.is_closed() and not self.process.dead:
+            raise RuntimeError("Event loop is closed")
+
+    def close_tasks(self, run: Callable[[Callable[[], None]], None]) -> None:
         """Close the remaining coroutines of a killed program, in the order of their creation."""
         tasks = [task for task in asyncio.all_tasks(self) if isinstance(task, ProgramTask)]
         for task in sorted(tasks, key=hash):
-            task.close_coroutine()
+            run(task.close_coroutine)
         self._ready.clear()  # type: ignore[attr-defined]  # private
         self._scheduled.clear()  # type: ignore[attr-defined]  # private
         if not self.is_closed() and not self.is_running():
@@ -127,7 +133,7 @@ class ProgramLoop(NetworkLoop):
             if factory is not getattr(asyncio, "eager_task_factory", None):
                 return self._started(super().create_task(coro, **options))
             options.setdefault("eager_start", True)
-        self._check_closed()  # type: ignore[attr-defined]  # private
+        self._check_closed()
         if options.get("name") is None:  # asyncio's own counter goes on from run to run
             (names := self.process.interpreter.names)["task"] += 1
             options["name"] = f"Task-{names['task']}"
@@ -203,9 +209,6 @@ class ProgramPolicy(DefaultEventLoopPolicy):
         return ProgramLoop(thread.process)
 
 
-CLOSINGS_MAX: Final = 100
-"""The number of times that a coroutine is closed again that awaits while it is closed."""
-
 _outside: Final = count(1)
 
 
@@ -230,6 +233,7 @@ class ProgramTask(asyncio.Task[Any]):
         """Close the coroutine of a killed program."""
         self._log_destroy_pending = False
         coroutine: Any = self.get_coro()
+        asyncio._set_running_loop(self.get_loop())
         for _ in range(CLOSINGS_MAX):
             try:
                 coroutine.close()
@@ -238,3 +242,5 @@ class ProgramTask(asyncio.Task[Any]):
             except BaseException:  # noqa: BLE001 - cleanup of a killed program
                 return
             return
+        # It catches everything. Python finalizes an object only once, and later it would spin.
+        ctypes.pythonapi.PyObject_CallFinalizer(ctypes.py_object(coroutine))

@@ -214,6 +214,8 @@ class Socket:
 
     def __init__(self, table: Sockets, family: int, kind: int) -> None:
         if table.process.dead:
+            if current.thread is not None:
+                current.thread.unwind()
             raise GreenletExit
         self.table = table
         self.rules = table.rules

@@ -12,6 +12,7 @@ from typing import Any, Final, NamedTuple
 from greenlet import GreenletExit
 
 from kactors.platforms import KERNEL_FOLDERS
+from kactors.programs.current import current
 from kactors.programs.files.host_files import HostFiles, named
 from kactors.programs.files.open_files import OpenFiles, on_machine
 from kactors.programs.patches.in_place import copy_of
@@ -86,6 +87,8 @@ class Call(NamedTuple):
     def changing(self, path: Any, other: Any = None) -> Iterator[None]:
         """Work on the host's root, unless the process has been killed."""
         if self.files.lost:
+            if current.thread is not None:
+                current.thread.unwind()
             raise GreenletExit
         with on_machine(), named(path, other):
             yield

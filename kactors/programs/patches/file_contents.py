@@ -92,6 +92,7 @@ def open_file(
     def open_on_host(path: Any, flags: int) -> int:
         return os.open(path, flags, 0o666)
 
+    closefd = closefd and file not in (0, 1, 2)  # the standard streams belong to the test
     is_path = opener is None and not isinstance(file, int)
     only_reads = set(mode).isdisjoint("wax+")
     if is_path and (call.to_change(file, only_reads=only_reads) or call.to_read(file) is not file):

@@ -7,8 +7,6 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final, Self
 
-from greenlet import GreenletExit
-
 from kactors.programs.current import current
 from kactors.programs.network.channels import POLLERS
 from kactors.programs.network.sockets import READABLE, WRITABLE, Descriptor, Socket
@@ -35,7 +33,7 @@ def _polled(look: Callable[[], Any], seconds: float | None) -> Any:
     thread = current.thread
     assert thread is not None, "only programs have these"
     if thread.process.dead:
-        raise GreenletExit  # a server that has caught the kill would poll its closed socket
+        thread.unwind()  # a server that has caught the kill would poll its closed socket
 
     def try_poll() -> Any:
         ready = look()

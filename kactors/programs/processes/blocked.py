@@ -16,6 +16,7 @@ from typing import Any, Final
 from kactors import platforms
 from kactors.programs.current import current
 from kactors.programs.errors import NotSimulated, or_as_executable
+from kactors.programs.plain_code import DEBUGGERS
 from kactors.runtime.frames import calling, place
 
 _LOOK_SECONDS: Final = 0.25
@@ -85,6 +86,9 @@ def _interrupt(_: int, frame: FrameType | None) -> None:
     """Raise an error at the place where the program is blocked."""
     thread: Any = current.thread
     if thread is None or current.turn != _WATCH.blocked:
+        return
+    modules = (str(caller.f_globals.get("__name__")) for caller in calling(frame))
+    if any(module == "pdb" or module.startswith(DEBUGGERS) for module in modules):
         return
     raise NotSimulated(
         f"{thread.process!r} has waited for five real seconds in {place(calling(frame))}\n"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import socket
 import sys
 import tempfile
 import threading
@@ -21,6 +22,7 @@ from greenlet import GreenletExit
 
 from kactors.programs.current import current
 from kactors.programs.processes.background_errors import note_failure, unraisable_hook
+from kactors.programs.processes.output import flush_wrappers
 from kactors.runtime.frames import calling
 from kactors.runtime.sim.unhandled import report_of
 
@@ -95,6 +97,7 @@ class Interpreter:
         # A daemon thread keeps the variables of its module alive, so their files are never flushed.
         if not any(frame.f_globals is variables for frame in frames):
             _delete_variables(variables)
+        flush_wrappers()
         main.process.files.flush(but=variables.values())
 
     def run_exit_functions(self) -> None:
@@ -149,10 +152,20 @@ class Interpreter:
             thread.join(main, -1)
 
 
+class _SocketDefaults:
+    """Presents a setting that Python keeps in C as a variable."""
+
+    timeout = property(
+        lambda _: socket.getdefaulttimeout(), lambda _, seconds: socket.setdefaulttimeout(seconds)
+    )
+
+
 def own_variables(environment: Mapping[str, str]) -> list[tuple[Any, str, Any]]:
     """Return the hooks and settings that a program begins with, with their places."""
     handlers: list[Any] = []
     return [
+        (_SocketDefaults(), "timeout", socket.getdefaulttimeout()),
+        (sys, "stdin", sys.stdin),
         (sys, "excepthook", sys.__excepthook__),
         (sys, "unraisablehook", unraisable_hook()),
         (threading, "excepthook", threading.excepthook),

@@ -1,9 +1,10 @@
 """The output of a Python program, which goes to the test's own streams and is kept as well."""
 
+import io
 import sys
 from collections import deque
 from collections.abc import Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext, suppress
 from typing import Any, Final
 
 from kactors.programs.current import current
@@ -20,7 +21,7 @@ class Output:
     """
 
     def __init__(self, kept: deque[str]) -> None:
-        self._copiers = _Copier(sys.stdout, kept), _Copier(sys.stderr, kept)
+        self._copiers = _Copier(sys.stdout, kept, 1), _Copier(sys.stderr, kept, 2)
         self._own: tuple[Any, Any] = self._copiers
         self._outside: list[tuple[Any, Any]] = []
 
@@ -55,13 +56,41 @@ class Output:
         try:
             yield
         finally:
+            flush_wrappers()
             self.leave()
 
 
-class _Copier:
+def flush_wrappers() -> None:
+    """Empty the streams with which a program has replaced its standard output and error."""
+    for stream in (sys.stdout, sys.stderr):
+        if isinstance(stream, io.TextIOWrapper):
+            with suppress(OSError, ValueError):
+                stream.flush()
+
+
+class _Buffer(io.RawIOBase):
+    """The binary side of a stream, which a program may close without harm to the test."""
+
+    def __init__(self, copier: "_Copier") -> None:
+        self._copier = copier
+        vars(self).update(fileno=copier.fileno, writable=lambda: True)
+
+    def write(self, data: Any) -> int:
+        self._copier.write(str(data, errors="replace"))
+        return memoryview(data).nbytes
+
+    def __getattr__(self, name: str) -> Any:
+        if name.startswith("_"):  # a wrapper would warn that the file of the test is not closed
+            raise AttributeError(name)
+        return getattr(self._copier.target.buffer, name)
+
+
+class _Copier(nullcontext[Any]):
     """A text stream that keeps a copy of what it passes on."""
 
-    def __init__(self, target: Any, kept: deque[str]) -> None:
+    def __init__(self, target: Any, kept: deque[str], descriptor: int) -> None:
+        super().__init__(self)
+        self.fileno = lambda: descriptor
         self.target = target
         self.kept = kept
 
@@ -74,6 +103,11 @@ class _Copier:
 
     def writelines(self, lines: Iterable[str]) -> None:
         self.write("".join(lines))
+
+    def detach(self) -> _Buffer:
+        return _Buffer(self)
+
+    buffer = property(detach)
 
     def close(self) -> None:
         self.target.flush()  # it belongs to the test

@@ -12,8 +12,6 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, nullcontext
 from typing import TYPE_CHECKING, Any, NoReturn, Protocol
 
-from greenlet import GreenletExit
-
 from kactors.programs.current import current
 from kactors.programs.files.open_files import OpenFiles
 from kactors.programs.imports.module_space import ModuleSpace, leave
@@ -127,6 +125,7 @@ class Process:
         own: the global variables of the process.
 
     Attributes:
+        number: the process ID: the same in every run, and different after each restart.
         dead: True if it was killed; then nothing that its code does has an effect.
         holder: the only thread that may run, during its `ProgramThread.hold_process`.
         loops: the event loops that it has created.
@@ -151,6 +150,7 @@ class Process:
         self.stack = stack
         self.name = name
         self.life = life
+        self.number = 100 * host.incarnation + life
         self.globals = own
         self.dead = False
         self.holder: ProgramThread | None = None
@@ -174,11 +174,6 @@ class Process:
 
     def __repr__(self) -> str:
         return f"<program {self.name!r} on {self.host.name}, life {self.life}>"
-
-    @property
-    def number(self) -> int:
-        """The process ID: the same in every run, and different after each restart."""
-        return 100 * self.host.incarnation + self.life
 
     def monotonic(self) -> float:
         """Return the host's monotonic time in seconds."""
@@ -260,7 +255,7 @@ class Process:
                 self.observer.exiting()
             self.close()
             thread.halt()
-        raise GreenletExit
+        thread.unwind()
 
     # -- the end -------------------------------------------------------------------------
 
@@ -303,7 +298,13 @@ class Process:
     def close_loops(self) -> None:
         """Close the remaining tasks of the killed process."""
         for loop in self.loops:
-            loop.close_tasks()
+            loop.close_tasks(self._clean_up)
+
+    def _clean_up(self, function: Callable[[], None]) -> None:
+        """Run code of the killed process in a thread, or it would reach the real machine."""
+        thread = ProgramThread(self, function)
+        thread.run_ahead()
+        thread.kill()
 
 
 @contextmanager

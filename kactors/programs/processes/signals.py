@@ -152,6 +152,8 @@ class Signals:
         while self._noted and thread.is_main:
             self._noted.remove(number := min(self._noted))
             if callable(handler := self.handlers.get(number)):
+                if handler is signal.default_int_handler:  # or it would look like a real Ctrl-C
+                    self._process.received.add(signal.SIGINT)
                 # Not this frame, which would refer to itself and keep its callers' variables.
                 frames = reversed(calling(sys._getframe(1)))
                 own = (

@@ -20,7 +20,7 @@ import signal
 import sys
 from collections.abc import Callable, Iterator
 from types import FrameType
-from typing import TYPE_CHECKING, Any, Final, TypeGuard
+from typing import TYPE_CHECKING, Any, Final, NoReturn, TypeGuard
 
 from greenlet import GreenletExit, getcurrent, greenlet
 
@@ -38,6 +38,8 @@ if TYPE_CHECKING:
 _NO_HOOKS: Any = (None, None)
 _NO_SIGNALS: Final[frozenset[int]] = frozenset()
 _ASKED_MAX: Final = 10_000
+_ASKS_OF_EMPTY_SLEEP: Final = 10
+_UNWINDINGS_MAX: Final = 1000
 _SLOWEST: Final = 256
 _ASK_SECONDS: Final = 0.000_000_1
 """The time that it takes to ask for the time."""
@@ -80,8 +82,7 @@ class ProgramThread:
 
     Attributes:
         process: the process that it belongs to.
-        result: the value that the function returned.
-        error: the exception that it raised.
+        error: the exception that the function raised.
         python: the `threading.Thread`, if there is one.
         number: identifies it in the process; that of the main thread is the process's.
         blocked: the signals that it blocks.
@@ -98,16 +99,15 @@ class ProgramThread:
         self.python = python
         self.number = process.next_thread()
         self._joining: list[ProgramThread] = []
-        self.result: Any = None
         self.error: BaseException | None = None
         self._function = function
         self._greenlet = greenlet(self._run_function)
         self._innermost = self._greenlet  # or one of the program's own, while that one waits
         self._waiter: Waiter[None] | None = None
         self._woken = self._deaf = False
-        self._asked = self._busy_rounds = self._interruptions = self.handled = 0
+        self._asked = self._busy_rounds = self._interruptions = self._unwindings = self.handled = 0
         self.blocked = self.awaited = _NO_SIGNALS
-        self._ending = False
+        self._ending = self._is_abandoned = False
         self.until = 0.0
         self.nap: object = None
         self.wanted: ProgramLock | None = None
@@ -122,7 +122,7 @@ class ProgramThread:
         try:
             if self.process.preemption.has_threads:
                 self.process.preemption.consider()
-            self.result = self._function()
+            self._function()
             if not self.process.dead:
                 self.show()
         except GreenletExit:
@@ -231,12 +231,12 @@ class ProgramThread:
 
     def _has_ended(self) -> bool:
         """Return whether the code has ended."""
-        return bool(self._greenlet.dead)
+        return self._greenlet.dead or self._is_abandoned
 
     def kill(self) -> None:
         """Unwind the thread by raising an exception where it waits, after its process has died."""
         # The outer one first, which would take the end of the inner one for a normal return.
-        while not (self._has_ended() and self._innermost.dead):
+        while not (self._is_abandoned or (self._has_ended() and self._innermost.dead)):
             self._switch(GreenletExit())
         self.interrupt()
 
@@ -302,6 +302,9 @@ class ProgramThread:
 
     def sleep(self, seconds: float) -> None:
         """Let virtual time pass."""
+        if not seconds:  # a loop that only gives way must not stop the time
+            self._asked += _ASKS_OF_EMPTY_SLEEP
+            self.ask_time()
         until = self.process.monotonic() + seconds
         try:
             while True:
@@ -318,6 +321,15 @@ class ProgramThread:
         if current.thread is self and not self._has_ended():
             self.process.preemption.stop()
             self._switch_out()
+
+    def unwind(self) -> NoReturn:
+        """Raise in a thread of a dead process; never return if its code keeps catching that."""
+        self._unwindings += 1
+        if self._unwindings > _UNWINDINGS_MAX and self._greenlet:
+            self._ending = self._is_abandoned = True
+            self.process.preemption.stop()
+            self._switch_out()
+        raise GreenletExit
 
     def show(self) -> None:
         """Let the observer look at the process, unless it would see a thread's work half done."""
@@ -359,7 +371,7 @@ class ProgramThread:
     def _switch_to_scheduler(self, seconds: float | None, *, deaf: bool) -> None:
         process = self.process
         if process.dead:
-            raise GreenletExit
+            self.unwind()
         if process.observer is not None:
             self.show()
             if seconds is not None:

@@ -32,6 +32,7 @@ class SimHost(HostState):
         limits_met: the sentences of `report_limit`, in the order of their first report.
         asyncio_process: runs the actors that use asyncio; see `kactors.programs.loops.host_loop`.
         plain_code: has the random numbers of users' other code; see `kactors.programs.plain_code`.
+        program_places: the order in which Python programs have first started, for their IDs.
         kernel_runs: while the host is paused, whether only its processes are (see `stop`).
         rests_housekeeping: whether the JVM's own periodic threads may be a second late.
     """
@@ -45,6 +46,7 @@ class SimHost(HostState):
         self.on_pause: list[Hook] = []
         self.asyncio_process: object | None = None
         self.plain_code: object | None = None
+        self.program_places: dict[str, int] = {}
         self.kernel_runs = False
         self.rests_housekeeping = False
         self._held: list[Task] = []

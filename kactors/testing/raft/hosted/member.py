@@ -249,7 +249,6 @@ class Life:
         self._main_thread, self._process = current.thread, current.thread.process
         self._process.observer = self
         # A terminal at which nobody types: reads wait forever, also in ``select``.
-        self._process.globals.variables.append((sys, "stdin", sys.stdin))
         with socket.socket(type=socket.SOCK_DGRAM) as terminal:
             sys.stdin = terminal.makefile()
         self.glue = glue = Glue(self._world.implementation.name)
