@@ -7,6 +7,7 @@ import mmap
 import os
 import resource
 import select
+import signal
 import socket
 import ssl
 import struct
@@ -18,7 +19,7 @@ import tracemalloc
 import pytest
 
 from kactors import platforms
-from kactors.faults import At, Bounce, For, Partition, Pause
+from kactors.faults import At, Bounce, For, Kill, Partition, Pause
 from kactors.forks.forked_process import in_copy
 from kactors.programs import NotSimulated, ProgramError
 from kactors.programs.loops.host_loop import run_on_host_loop
@@ -260,6 +261,23 @@ def test_a_send_that_a_reset_interrupts_returns_what_it_has_sent():
     assert 0 < alone(main) < 4_000_000
 
 
+def test_the_send_buffer_of_a_killed_program_is_delivered(world):
+    def send_and_idle():
+        sock, _ = socket.create_server(("", 7)).accept()
+        sock.sendall(bytes(400_000))
+        time.sleep(9)
+
+    async def read_late():
+        await asyncio.sleep(0.1)
+        sock = socket.create_connection(("b", 7))
+        await asyncio.sleep(2)
+        return len(sock.makefile("rb").read())
+
+    world.hosts["b"].run_program(send_and_idle)
+    world.inject(Kill("b", start=At(1), forever=True))
+    assert run(world, read_late) == 400_000
+
+
 def test_a_connection_ends_with_its_last_descriptor():
     def main():
         client, server = pair()
@@ -445,3 +463,56 @@ def test_a_multicast_reaches_a_member_and_a_broadcast_needs_its_option():
             return sock.recv(9)
 
     assert run_beside(member, main) == b"group"
+
+
+# -- interruptions and names -------------------------------------------------------------
+
+
+@pytest.mark.parametrize(
+    "wait",
+    [
+        lambda sock, _: (sock.recv(1), sock.recv(1)),
+        lambda sock, _: sock.recv(2, socket.MSG_WAITALL),
+        lambda sock, _: select.select([], [], [sock]),
+        lambda _, full: socket.socket().connect_ex(full),
+    ],
+)
+def test_the_timeout_error_of_an_alarm_ends_a_wait(wait):
+    def ring(*_):
+        raise TimeoutError("alarm")
+
+    def main():
+        (near, far), listener = pair(), socket.create_server((HERE, 7), backlog=0)
+        far.send(b"x")
+        signal.signal(signal.SIGALRM, ring)
+        signal.alarm(2)
+        with listener, socket.create_connection((HERE, 7)):
+            time.sleep(1)
+            with pytest.raises(TimeoutError) as caught:
+                wait(near, (HERE, 7))
+        return str(caught.value)
+
+    assert alone(main) == "alarm"
+
+
+def test_a_loop_cannot_watch_a_closed_socket(world):
+    async def main():
+        with socket.socket() as sock:
+            number = sock.fileno()
+        asyncio.get_running_loop().add_reader(number, print)
+
+    with pytest.raises(OSError, match="Bad file descriptor"):
+        run(world, main)
+
+
+def test_lookups_follow_their_flags(world):
+    async def main():
+        with pytest.raises(socket.gaierror):
+            socket.getaddrinfo("a", 7, flags=socket.AI_NUMERICHOST)
+        (info,) = socket.getaddrinfo("a", 7, proto=socket.IPPROTO_UDP, flags=socket.AI_CANONNAME)
+        query = info[4], socket.NI_NUMERICHOST
+        names = socket.getnameinfo(*query), await asyncio.get_running_loop().getnameinfo(*query)
+        assert set(names) == {(info[4][0], "7")}
+        return info[1], info[3], socket.gethostbyname("LOCALHOST")
+
+    assert run(world, main) == (socket.SOCK_DGRAM, "a", HERE)

@@ -148,30 +148,36 @@ class Sockets:
                 thread.wake()
 
     def attempt(
-        self, action: Callable[[], T], timeout: float | None, awaited: Socket | None = None
+        self,
+        action: Callable[[], T],
+        timeout: float | None,
+        awaited: Socket | None = None,
+        *,
+        times_out: bool = True,
     ) -> T:
         """Call a function, and again after each change as long as it raises `BlockingIOError`.
 
         Args:
             awaited: the only socket whose changes matter, if there is one.
+            times_out: with False, the timeout raises the function's `BlockingIOError`. Callers must
+                not catch `TimeoutError`, because the handlers of alarms often raise that.
 
         Raises:
             TimeoutError: the timeout has expired.
             BlockingIOError: the call would block, and ``timeout`` is 0.
         """
-        deadline = None
+        deadline = left = None
         while True:
             try:
                 return action()
             except BlockingIOError:
-                if timeout == 0:
-                    raise
-            left = None
-            if timeout is not None:
-                now = self.process.monotonic()
-                deadline = now + timeout if deadline is None else deadline
-                if (left := deadline - now) <= 0:
-                    raise TimeoutError("timed out")
+                if timeout is not None:
+                    now = self.process.monotonic()
+                    deadline = now + timeout if deadline is None else deadline
+                    if (left := deadline - now) <= 0:
+                        if timeout and times_out:
+                            raise TimeoutError("timed out") from None
+                        raise
             self._wait(left, awaited)
 
     def _wait(self, seconds: float | None, awaited: Socket | None) -> None:
@@ -291,13 +297,9 @@ class Socket:
         timeout = self.options.seconds("SO_SNDTIMEO" if sends else "SO_RCVTIMEO")
         self.descriptors += 1  # as on Linux, another thread's `close` does not end the call
         try:
-            return self.table.attempt(action, timeout, self)
-        except TimeoutError as error:
-            if error.errno:
-                raise
+            return self.table.attempt(action, timeout, self, times_out=False)
         finally:
             self.release()
-        raise system_error(errno.EAGAIN)
 
     # -- addresses -----------------------------------------------------------------------
 
@@ -352,9 +354,9 @@ class Socket:
         """Connect; return an error instead of raising it."""
         try:
             self.connect(sock, address)
-        except socket.gaierror:
-            raise
         except OSError as error:
+            if isinstance(error, socket.gaierror) or not (error.errno or sock.gettimeout()):
+                raise  # the resolver's, or that of a signal's handler
             return error.errno or errno.EAGAIN  # the latter after a timeout
         return 0
 

@@ -42,8 +42,8 @@ def _polled(look: Callable[[], Any], seconds: float | None) -> Any:
         return ready
 
     try:
-        return thread.process.sockets.attempt(try_poll, seconds)
-    except (BlockingIOError, TimeoutError):
+        return thread.process.sockets.attempt(try_poll, seconds, times_out=False)
+    except BlockingIOError:
         return look()
 
 
