@@ -3,6 +3,7 @@
 The original runs as an executable on a simulated host, so that its times are virtual, too.
 """
 
+import logging
 import sys
 
 import pytest
@@ -79,6 +80,7 @@ EXPECTED = {
 
 @pytest.mark.parametrize("is_original", [True, False])
 def test_the_original_and_the_replacement_connect_alike(world, tmp_path, request, is_original):
+    request.addfinalizer(lambda: logging.disable(logging.NOTSET))  # the script turns logging off
     if is_original:
         request.getfixturevalue("tracer")
     steps = [f"print('=>', {line}, flush=True)" for line in EXPECTED]
