@@ -114,6 +114,9 @@ class AsyncioNursery:
         foreign = exc if isinstance(exc, CancelledError) and not state.notified else None
         foreign = await self._wait_for_children(state) or foreign
         remaining = scope.leave(self._exception_at_exit(state, foreign or exc)) or foreign
+        if foreign and remaining is not foreign and state.native_requests() > scope._native_before:
+            # Errors take its place, and the task may handle them and go on.
+            state.defer(foreign, scope._native_before + state.requests)
         await runtime.until_resumed()
         if remaining is None or remaining is exc:
             return remaining is not exc
@@ -282,7 +285,7 @@ class _Starting:
         state, old, new = self.state, self._first.cancel_scope, self._final.cancel_scope
         assert state is not None
         # The child stays, as in trio: its cancellation would find no scope to catch it.
-        if old.cancelled:
+        if old.cancelled or state.task.done():
             return
         del self._first._members[state.task]
         state.task.remove_done_callback(self._first._child_done)

@@ -113,8 +113,19 @@ class AsyncioRuntime:
     async def until_resumed(self) -> None:
         """Wait while the caller's live host is paused."""
         host = self.live_host()
-        if host is not None and host.paused:
-            await host.wait_resumed()
+        if host is None or not host.paused:
+            return
+        state = self.state()
+        native, earlier = None, state.task.cancelling()
+        while host.paused:
+            try:
+                await host.wait_resumed()
+            except CancelledError as error:
+                if state.scope.cancelled and state.notified:  # by a crash
+                    raise
+                native = error
+        if native is not None:
+            state.defer(native, earlier)
 
     # -- the interface ------------------------------------------------------------------
 
@@ -122,11 +133,8 @@ class AsyncioRuntime:
         """Wait for ``seconds`` of the host's monotonic time."""
         if not seconds >= 0:
             raise ValueError(f"a sleep takes a number of seconds from 0 on, not {seconds!r}")
-        host = self.live_host()
         if seconds == 0:
             await self.checkpoint()
-        elif host is not None and host.clock.skewed:
-            await self.sleep_until(self.current_time() + seconds)
         else:
             await AsyncioWaiter(self).wait_for(seconds, None)
 
@@ -134,8 +142,7 @@ class AsyncioRuntime:
         """Wait until the host's monotonic clock shows ``deadline``, in seconds."""
         if math.isnan(deadline):
             raise ValueError(f"a deadline is a number of seconds, not {deadline!r}")
-        seconds = self.seconds_until(deadline, self.live_host())
-        await AsyncioWaiter(self).wait_for(max(0.0, seconds), None)
+        await AsyncioWaiter(self).wait_for(max(0.0, deadline - self.current_time()), None)
 
     async def sleep_forever(self) -> None:
         """Wait until cancelled."""
@@ -157,10 +164,11 @@ class AsyncioRuntime:
 
     async def _pass_turn(self, state: TaskState) -> None:
         state.wait = UNINTERRUPTIBLE
+        earlier = state.task.cancelling()
         try:
             await asyncio.sleep(0)
         except CancelledError as native:
-            state.defer(native)
+            state.defer(native, earlier)
         finally:
             state.wait = None
         if state.scope.cancelled:

@@ -142,9 +142,13 @@ class TaskState:
     def _deliver(self) -> None:
         """Cancel the task if it awaits an asyncio library within a cancelled scope."""
         self._handle = None
-        if self.scope.cancelled and self.wait is None and self.task.cancel(MESSAGE):
+        task: Any = self.task  # nothing public tells whether a request is still to be raised
+        is_pending = task._must_cancel or (task._fut_waiter and task._fut_waiter.cancelled())
+        if self.scope.cancelled and self.wait is None and task.cancel(MESSAGE):
             self.requests += 1
             self._note_notified()
+            if is_pending:  # the exception stands for native requests too, so none is past
+                self.native_when_notified = 0
 
     def _note_notified(self) -> None:
         self.notified = True
@@ -159,14 +163,15 @@ class TaskState:
 
     # -- native cancellation ------------------------------------------------------------
 
-    def defer(self, error: CancelledError) -> None:
+    def defer(self, error: CancelledError, earlier: int) -> None:
         """Raise a native cancellation at the task's next wait instead of the present one.
 
         The present wait has succeeded already. It may have acquired a lock or taken an item from a
-        channel, which would be lost if it raised.
+        channel, which would be lost if it raised. ``earlier`` is `Task.cancelling` before the wait:
+        the error may stand for several requests, and is due until all of them are withdrawn.
         """
         self.deferred = error
-        self._native_when_deferred = self.native_requests()
+        self._native_when_deferred = min(earlier + 1, self.task.cancelling()) - self.requests
         self.task.get_loop().call_soon(self._repeat_deferred)
 
     def has_deferred(self) -> bool:
@@ -184,9 +189,9 @@ class TaskState:
             self.task.uncancel()  # it is the same request, which must be counted once
             self.task.cancel(*error.args[:1])
 
-    async def wait_uninterruptibly(self, future: asyncio.Future[Any]) -> CancelledError | None:
-        """Wait until ``future`` is done; return a native cancellation that came meanwhile."""
-        native = None
+    async def wait_uninterruptibly(self, future: asyncio.Future[Any]) -> None:
+        """Wait until ``future`` is done; defer a native cancellation that came meanwhile."""
+        native, earlier = None, self.task.cancelling()
         self.wait = UNINTERRUPTIBLE
         try:
             while not future.done():
@@ -197,7 +202,8 @@ class TaskState:
         finally:
             self.wait = None
         self.follow_scope()
-        return native
+        if native is not None:
+            self.defer(native, earlier)
 
 
 def absorb_cancellation(error: BaseException) -> None:

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from kactors.runtime.aio.runtime import AsyncioRuntime
     from kactors.runtime.aio.timers import Timer
+    from kactors.runtime.live.host import LiveHost
 
 _NOTHING = object()
 _GIVEN_UP = object()
@@ -19,7 +20,7 @@ _LATE = object()
 class AsyncioWaiter:
     """A value that one task waits for, and that any code in the loop's thread can provide once."""
 
-    __slots__ = ("_future", "_runtime", "_timed", "_timer", "_value")
+    __slots__ = ("_future", "_host", "_runtime", "_timed", "_timer", "_value")
 
     def __init__(self, runtime: AsyncioRuntime) -> None:
         self._runtime = runtime
@@ -27,6 +28,7 @@ class AsyncioWaiter:
         self._future: asyncio.Future[None] | None = None
         self._timer: Timer | None = None
         self._timed = False
+        self._host: LiveHost | None
 
     def wake(self, value: Any) -> bool:
         """Provide the value; return whether it was accepted, as only the first can be."""
@@ -75,6 +77,8 @@ class AsyncioWaiter:
             self._timer.cancel()
             self._timer = None
         if seconds != math.inf:
+            if self._host is not None and self._host.clock.skewed:
+                seconds = self._host.clock.loop_seconds(seconds)
             self._timer = self._runtime.call_later(seconds, self._time_out)
 
     def _time_out(self) -> None:
@@ -84,11 +88,13 @@ class AsyncioWaiter:
         runtime = self._runtime
         state = runtime.state()
         state.check()
+        host = self._host = runtime.live_host()
         if self._value is _NOTHING:
             self._future = runtime.loop.create_future()
             if seconds != math.inf:
                 self._set_timer(seconds)
             state.wait = self
+            earlier = state.task.cancelling()
             try:
                 await self._future
             except CancelledError as native:
@@ -96,16 +102,15 @@ class AsyncioWaiter:
                 if value is _NOTHING or value is _GIVEN_UP or value is _LATE:
                     self._value = _GIVEN_UP
                     raise
-                state.defer(native)
+                state.defer(native, earlier)
             finally:
                 state.wait = self._future = None
                 if self._timer is not None:
                     self._set_timer(math.inf)
                 if state.scope.cancelled and not runtime.dead:
                     state.follow_scope()
-        host = runtime.live_host()
         if host is not None and host.paused:
-            await host.wait_resumed()
+            await runtime.until_resumed()
         if self._value is _GIVEN_UP:
             raise state.cancellation()
         return self._value

@@ -15,6 +15,7 @@ from kactors.runtime.aio.nursery import AsyncioNursery
 from kactors.runtime.aio.runtime import AsyncioRuntime
 from kactors.runtime.aio.scope import AsyncioCancelScope
 from kactors.runtime.aio.waiter import AsyncioWaiter
+from kactors.runtime.live.backend import require_host_name
 
 T = TypeVar("T")
 
@@ -163,9 +164,7 @@ class AsyncioBackend:
         if self._threads is None:
             self._threads = ThreadPoolExecutor(_THREADS_MAX, thread_name_prefix="kactors")
         future = self._machine.loop.run_in_executor(self._threads, copy_context().run, function)
-        native = await state.wait_uninterruptibly(future)
-        if native is not None:
-            state.defer(native)
+        await state.wait_uninterruptibly(future)
         result: T = future.result()
         return result
 
@@ -247,6 +246,7 @@ class AsyncioBackend:
     async def _resolve(self, host: str, port: int, flags: int) -> list[tuple[int, Any]]:
         """Return the families and addresses of a host; a numeric one needs no thread."""
         self._machine.state().check()
+        require_host_name(host)
         kind = socket.SOCK_STREAM
         entries: Any
         try:

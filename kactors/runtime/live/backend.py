@@ -113,6 +113,14 @@ class Backend(Protocol):
         ...
 
 
+def require_host_name(host: str) -> None:
+    """Raise `socket.gaierror` for a malformed name, for which Python would raise no `OSError`."""
+    try:
+        host.encode("idna")
+    except UnicodeError as error:
+        raise socket.gaierror(socket.EAI_NONAME, f"{host!r} is not a valid host name") from error
+
+
 def current_backend() -> Backend:
     """Return the backend of the event loop on which the caller runs.
 

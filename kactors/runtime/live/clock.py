@@ -44,6 +44,12 @@ class LiveClock(Clock):
 
     trio_deadline = loop_deadline  # its earlier name
 
+    def loop_seconds(self, seconds: float) -> float:
+        """Return how much of the loop's time passes during the next ``seconds`` of this clock."""
+        now_ns = self._true_ns()
+        deadline = self.local_ns(now_ns) / NANOSECONDS + seconds
+        return self.loop_deadline(deadline) - now_ns / NANOSECONDS
+
     def local_deadline(self, deadline: float) -> float:
         """Convert the loop's time to this clock's monotonic time, in seconds."""
         if not self.skewed or abs(deadline) == float("inf"):

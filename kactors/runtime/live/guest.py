@@ -95,17 +95,18 @@ class GuestRun:
         """
         host = await asyncio.shield(self._host)
         answer: asyncio.Future[ResultT] = self._loop.create_future()
-        if self._over:
+        if self._over or not host.up:
             raise asyncio.CancelledError("the live world has ended")
         try:
             task = host.spawn(_answer, answer, async_fn, args, name=name_of(async_fn))
         except RuntimeError as error:
             raise asyncio.CancelledError("the live world is ending") from error
         try:
-            return await answer
-        except asyncio.CancelledError:
+            await task.wait()
+        finally:
             task.scope.cancel()
-            raise
+            answer.cancel()  # unless the function has ended by itself
+        return answer.result()
 
     async def main(
         self,
@@ -190,6 +191,3 @@ async def _answer(
     else:
         if not answer.done():
             answer.set_result(result)
-    finally:
-        if not answer.done():
-            answer.cancel()

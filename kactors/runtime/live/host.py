@@ -53,8 +53,8 @@ class LiveHost(HostState):
     """A `kactors.runtime.Host` in real time; created by `LiveHostGroup.add_host`.
 
     A crash cancels the host's tasks. Their cleanup code still runs, unlike in the simulated world,
-    but it cannot wait. A pause suspends each task at the next call of `kactors.runtime` that waits;
-    the code between two such calls continues.
+    and so does shielded work. A pause suspends each task at the next call of `kactors.runtime` that
+    waits; the code between two such calls continues.
 
     Attributes:
         tasks: the root tasks of this incarnation.
@@ -118,7 +118,7 @@ class LiveHost(HostState):
         await boot()
 
     def crash(self) -> None:
-        """Cancel all tasks, including shielded ones, and discard the host's state in memory."""
+        """Cancel all tasks, and discard the host's state in memory."""
         if not self.up:
             return
         self.up = False

@@ -26,12 +26,13 @@ class LiveWaiter:
     This includes synchronous callbacks, and in a guest run those of the asyncio loop.
     """
 
-    __slots__ = ("_scope", "_task", "_value")
+    __slots__ = ("_clock", "_scope", "_task", "_value")
 
     def __init__(self) -> None:
         self._value: Any = _NOTHING
         self._task: trio.lowlevel.Task | None = None
         self._scope: trio.CancelScope | None = None
+        self._clock: LiveClock | None = None
 
     def wake(self, value: Any) -> bool:
         """Provide the value; return whether it was accepted, as only the first can be."""
@@ -54,19 +55,26 @@ class LiveWaiter:
         Raises:
             ValueError: ``seconds`` is negative or not a number.
         """
-        await until_resumed(self._wait_for(seconds))
-        if self._value is _NOTHING or self._value is _GIVEN_UP:
-            self._value = late
-        return self._value
+        self._clock = _skewed_clock()
+        return await until_resumed(self._wait_for(seconds, late))
 
     def move_deadline(self, seconds: float) -> None:
         """End the running `wait_for` after ``seconds`` from now; do nothing if none is running."""
         if self._task is not None and self._scope is not None:
-            self._scope.deadline = trio.current_time() + seconds
+            self._scope.deadline = self._deadline_after(seconds)
 
-    async def _wait_for(self, seconds: float) -> None:
-        with trio.move_on_after(seconds) as self._scope:
+    def _deadline_after(self, seconds: float) -> float:
+        clock = self._clock
+        return trio.current_time() + (seconds if clock is None else clock.loop_seconds(seconds))
+
+    async def _wait_for(self, seconds: float, late: Any) -> Any:
+        if not seconds >= 0:
+            raise ValueError(f"a wait takes a number of seconds from 0 on, not {seconds!r}")
+        with trio.CancelScope(deadline=self._deadline_after(seconds)) as self._scope:
             await self._wait()
+        if self._value is _NOTHING or self._value is _GIVEN_UP:
+            self._value = late
+        return self._value
 
     async def _wait(self) -> None:
         await trio.lowlevel.checkpoint_if_cancelled()

@@ -10,6 +10,7 @@ from typing import Any, Self, TypeVar
 import trio  # noqa: TID251 - live-only module
 
 from kactors.runtime.contexts import context_for_child
+from kactors.runtime.live.backend import require_host_name
 from kactors.runtime.live.runtime import RUNTIME, LiveWaiter
 
 T = TypeVar("T")
@@ -41,6 +42,7 @@ class _MachineWaiter(LiveWaiter):
     """A waiter whose task continues while its host is paused."""
 
     __slots__ = ()
+    wait_for = LiveWaiter._wait_for
 
     async def wait(self) -> Any:
         """Wait for the value and return it."""
@@ -137,6 +139,7 @@ class TrioBackend:
 
     async def connect_tcp(self, host: str, port: int) -> socket.socket:
         """Return a connected socket."""
+        require_host_name(host)
         return _detach((await trio.open_tcp_stream(host, port)).socket)
 
     async def connect_unix(self, path: str) -> socket.socket:
@@ -145,6 +148,7 @@ class TrioBackend:
 
     async def listen_tcp(self, host: str, port: int, backlog: int) -> list[socket.socket]:
         """Return a listening socket for each address of ``host``."""
+        require_host_name(host)
         listeners = await trio.open_tcp_listeners(port, host=host, backlog=backlog)
         return [_detach(listener.socket) for listener in listeners]
 

@@ -6,12 +6,12 @@ import asyncio
 import secrets  # noqa: TID251 - live-only module: the seed comes from the machine
 from collections.abc import Awaitable, Callable
 from contextlib import AbstractAsyncContextManager
-from contextvars import ContextVar
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Final, Self, TypeVar, TypeVarTuple
 
 import trio  # noqa: TID251 - live-only module
 
+from kactors.runtime.aio.scope import raise_as_it_was
 from kactors.runtime.disk import NoDisk
 from kactors.runtime.interface import Runtime, RuntimeChoice, current
 from kactors.runtime.live.backend import Backend, current_backend, trio_backend
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 ResultT = TypeVar("ResultT")
 ArgsT = TypeVarTuple("ArgsT")
 
-GUEST_LOOP: ContextVar[asyncio.AbstractEventLoop] = ContextVar("GUEST_LOOP")
+GUEST_LOOP: trio.lowlevel.RunVar[asyncio.AbstractEventLoop] = trio.lowlevel.RunVar("GUEST_LOOP")
 """Within a guest run, the asyncio loop that trio is a guest of."""
 
 
@@ -117,17 +117,14 @@ class LiveHostGroup:
         traceback: TracebackType | None,
     ) -> bool | None:
         self.nursery.cancel_scope.cancel()
+        for host in self.hosts.values():
+            host._unpause()  # a pause holds even cancelled tasks
         try:
             return await self._manager.__aexit__(exc_type, exc, traceback)
         except BaseExceptionGroup as group:
             if len(group.exceptions) > 1:
                 raise
-            only = group.exceptions[0]
-            context = only.__context__
-            try:
-                raise only
-            finally:
-                only.__context__ = context
+            raise_as_it_was(group.exceptions[0])
         finally:
             for hook in self.on_exit:
                 hook()

@@ -14,6 +14,7 @@ from kactors.runtime import (
     open_nursery,
     sleep,
     sleep_forever,
+    waiter,
 )
 from kactors.runtime.interface import current
 from tests.runtime.contract.worlds import Run, RunWorld, World
@@ -496,3 +497,35 @@ def test_a_nursery_says_where_its_children_wait(run: Run) -> None:
     assert second.startswith("second at ")
     assert "test_host.py" in first
     assert "child" in first
+
+
+def test_timed_waits_follow_the_drift_of_their_host(run_world: RunWorld) -> None:
+    took: list[float] = []
+
+    async def wait(timed: Any) -> None:
+        began = current_time()
+        await timed.wait_for(4.0, None)
+        took.append(current_time() - began)
+
+    async def main(world: World) -> None:
+        fast, moved = world.add_host("fast", drift_ppm=1_000_000), waiter()
+        fast.spawn(wait, waiter())
+        fast.spawn(wait, moved)
+        await sleep(1.0)
+        moved.move_deadline(4.0)
+        await sleep(9.0)
+
+    run_world(main)
+
+    assert took == pytest.approx([4.0, 6.0], abs=1e-6)
+
+
+def test_a_world_ends_while_a_host_is_paused(run_world: RunWorld) -> None:
+    async def main(world: World) -> str:
+        other = world.add_host("other")
+        other.spawn(sleep_forever)
+        await sleep(1.0)
+        other.pause()
+        return "ended"
+
+    assert run_world(main) == "ended"

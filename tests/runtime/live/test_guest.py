@@ -15,7 +15,7 @@ from kactors.runtime import (
     sleep_forever,
 )
 from kactors.runtime.interface import current
-from kactors.runtime.live import start_guest_run
+from kactors.runtime.live import LiveHostGroup, start_guest_run
 
 
 def test_both_loops_run() -> None:
@@ -220,3 +220,34 @@ def test_afterwards_no_world_runs() -> None:
     before = current.runtime
     asyncio.run(host())
     assert current.runtime is before
+
+
+def test_a_world_that_a_call_opens_knows_the_asyncio_loop() -> None:
+    async def open_world() -> Any:
+        async with LiveHostGroup() as world:
+            return world.guest_loop
+
+    async def host() -> None:
+        run = start_guest_run(sleep_forever)
+        loop = await run.call(open_world)
+        run.cancel()
+        await asyncio.gather(run, return_exceptions=True)
+        assert loop is asyncio.get_running_loop()
+
+    asyncio.run(host())
+
+
+def test_a_call_is_cancelled_if_the_host_crashes_before_it_begins() -> None:
+    async def find_host() -> Any:
+        return current_host()
+
+    async def host() -> None:
+        run = start_guest_run(sleep_forever)
+        machine = await run.call(find_host)
+        machine.pause()
+        asyncio.get_running_loop().call_soon(machine.crash)
+        with pytest.raises(asyncio.CancelledError):
+            await run.call(find_host)
+        await run
+
+    asyncio.run(host())

@@ -68,3 +68,18 @@ def test_each_row_of_the_table_is_followed(
 
 def test_the_table_has_every_case() -> None:
     assert set(EXITS) == {(fails, ending) for fails in (False, True) for ending in Ending}
+
+
+def test_started_has_no_effect_after_the_end_of_its_task() -> None:
+    statuses: list[Any] = []
+
+    async def child(task_status: Any) -> None:
+        statuses.append(task_status)
+
+    async def main() -> None:
+        async with open_nursery() as nursery:
+            with pytest.raises(RuntimeError, match="without calling"):
+                await nursery.start(child)
+            statuses[0].started()
+
+    run_live("asyncio", main)

@@ -24,7 +24,9 @@ from kactors.runtime import (
 )
 from kactors.runtime.interface import AsyncFunction, current
 from kactors.runtime.live import LiveHost, LiveHostGroup, run
+from kactors.runtime.live.backend import current_backend
 from kactors.runtime.sim import run as run_simulated
+from tests.loops import run_live
 
 
 def jumping() -> trio.testing.MockClock:
@@ -386,3 +388,24 @@ def test_what_has_begun_keeps_its_rate() -> None:
             scope.deadline = float("inf")
 
     run(main, clock=jumping())
+
+
+# -- backends -----------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("loop", ["trio", "asyncio"])
+def test_a_timed_wait_of_the_machine_ignores_pauses(loop: str) -> None:
+    async def main() -> Any:
+        host: Any = current_host()
+        host.pause()
+        return await current_backend().waiter().wait_for(1.0, "late")
+
+    assert run_live(loop, main, jumping=True) == "late"
+
+
+@pytest.mark.parametrize("loop", ["trio", "asyncio"])
+def test_a_malformed_name_is_one_that_does_not_resolve(loop: str) -> None:
+    with pytest.raises(OSError, match="not a valid host name"):
+        run_live(loop, lambda: current_backend().connect_tcp("a..b", 1))
+    with pytest.raises(OSError, match="not a valid host name"):
+        run_live(loop, lambda: current_backend().listen_tcp("a..b", 0, 1))
