@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterable
 from contextlib import suppress
-from decimal import Decimal
+from decimal import Context, Decimal
 from typing import Final
 
 _SECOND: Final = 10**9
@@ -80,7 +80,7 @@ def _sum_of_parts(text: str) -> float | None:
         unit = TIME_UNITS.get(part[2] or "s")
         if unit is None or abs(float(part[1])) >= _NUMBER_MAX:
             return None
-        total += sign * int(Decimal(part[1]) * unit)
+        total += sign * int(Context(prec=28).multiply(Decimal(part[1]), unit))
         position = part.end()
     if not text or position < len(text) or abs(total) >= _NUMBER_MAX * _SECOND:
         return None

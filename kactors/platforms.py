@@ -458,5 +458,5 @@ def peer_credentials(connected: socket.socket) -> tuple[int, ...]:
 def limit_unacknowledged_time(connected: socket.socket, seconds: float) -> None:
     """Let Linux drop a TCP connection whose data stay unacknowledged; macOS keeps its default."""
     if sys.platform == "linux":
-        milliseconds = max(1, round(1000 * seconds))
+        milliseconds = max(1, round(min(1000 * seconds, 2**31 - 1)))
         connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, milliseconds)

@@ -7,6 +7,7 @@ import re
 import shlex
 import stat
 import sys
+import zlib
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from io import BytesIO, StringIO, TextIOWrapper
@@ -100,7 +101,8 @@ def replace_files(files: Iterable[NewFile]) -> None:
             if _is_stream(path) or not os.access(target.parent, os.W_OK):
                 direct.append(file)
             else:
-                temporary = target.with_name(f".kactors-{os.getpid()}-{len(staged)}.new")
+                tag = zlib.crc32(bytes(target))  # containers on one volume have equal process IDs
+                temporary = target.with_name(f".kactors-{os.getpid()}-{tag}-{len(staged)}.new")
                 staged.append((file._replace(path=target), temporary))
                 _write_temporary(*staged[-1])
         for file in direct:
@@ -131,6 +133,9 @@ def _write_temporary(file: NewFile, temporary: Path) -> None:
         if mode is not None:
             with suppress(PermissionError):  # some file systems, such as FAT, have no permissions
                 os.fchmod(descriptor, mode)  # whatever the umask took away
+        if earlier and file.mode is None:  # another user must not get a Secret
+            with suppress(OSError):  # only root may give a file away
+                os.fchown(descriptor, earlier.st_uid, earlier.st_gid)
         file.write_to(stream)
         if earlier or file.mode:
             stream.flush()

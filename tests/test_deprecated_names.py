@@ -172,3 +172,9 @@ def test_nothing_is_imported_for_the_aliases() -> None:
 def test_the_earlier_name_of_a_module_does_not_replace_a_function_of_that_name():
     code = "import kactors.testing.raft.storm; assert callable(kactors.testing.raft.storm)"
     subprocess.run([sys.executable, "-c", code], check=True)
+
+
+def test_a_module_of_a_moved_package_does_not_replace_a_function_of_its_name() -> None:
+    importlib.import_module("kactors.etcd_harness.storm")
+
+    assert callable(importlib.import_module("kactors.etcd_harness").storm)

@@ -1,5 +1,6 @@
 """Lists of names, and durations."""
 
+import decimal
 import re
 
 import pytest
@@ -60,3 +61,8 @@ def test_a_long_text_is_refused_without_backtracking(unit, end):
 def test_any_text_is_refused_or_has_finite_seconds(text):
     seconds = parse_seconds(text)
     assert seconds is None or 0 <= seconds < 1e300
+
+
+def test_the_precision_of_decimals_does_not_change_a_duration():
+    with decimal.localcontext(prec=2):
+        assert parse_seconds("125ms") == 0.125

@@ -3,6 +3,7 @@
 import math
 import os
 import re
+import socket
 import subprocess
 import sys
 from pathlib import Path
@@ -83,3 +84,10 @@ def test_on_windows_one_line_points_to_wsl2():
 
     assert done.returncode == 1
     assert re.fullmatch(r"Error: .*WSL2.*\n", done.stderr)
+
+
+@pytest.mark.skipif(not platforms.IS_LINUX, reason="only Linux has the option")
+def test_an_endless_time_for_acknowledgements_becomes_the_longest_one():
+    with socket.socket() as connection:
+        platforms.limit_unacknowledged_time(connection, math.inf)
+        assert connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT) == 2**31 - 1

@@ -69,10 +69,14 @@ class _Renamed(Loader):
         self._name = name
         self._spec: ModuleSpec | None = None
 
-    def create_module(self, _spec: ModuleSpec) -> ModuleType:
+    def create_module(self, spec: ModuleSpec) -> ModuleType:
         """Return the present module; `exec_module` restores the spec that imports set."""
         module = import_module(self._name)
         self._spec = module.__spec__
+        # The first import of a package's module would replace a function of the same name.
+        for name in dir(module):
+            if part := sys.modules.get(f"{self._name}.{name}"):
+                sys.modules.setdefault(f"{spec.name}.{name}", part)
         return module
 
     def exec_module(self, module: ModuleType) -> None:

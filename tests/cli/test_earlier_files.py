@@ -14,6 +14,7 @@ from kactors.cli.main import main
 from kactors.cluster.live.data_directory import DataDirectory
 from kactors.forks.forked_process import in_copy
 from kactors.resilience import command as release_command
+from kactors.safe_output import NewFile, replace_file, replace_files
 from kactors.search.campaign import Run
 from kactors.search.failure_files import FailureFiles
 from tests.cli.commands import COMMANDS, output_options, output_words
@@ -221,3 +222,19 @@ def test_a_saved_failure_stays_until_its_successor_is_written(monkeypatch) -> No
 
     assert files.keep(Run(scenario="shop", seed=3, signature="goal", source="SEED = 3")) == first
     assert list(contents()) == [first]
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root may give a file away")
+def test_a_replaced_file_keeps_its_owner(tmp_path) -> None:
+    (path := tmp_path / "result.json").touch()
+    os.chown(path, 1000, 1001)
+
+    replace_file(path, "new")
+
+    assert (path.stat().st_uid, path.stat().st_gid) == (1000, 1001)
+
+
+def test_writers_with_the_same_process_id_do_not_share_a_temporary_file(tmp_path) -> None:
+    replace_files([NewFile(tmp_path / "a", lambda _: replace_file(tmp_path / "b", "other"))])
+
+    assert [(tmp_path / name).read_text() for name in "ab"] == ["", "other"]
