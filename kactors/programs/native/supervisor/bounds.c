@@ -134,7 +134,8 @@ void trim_output(int file, off_t size) {
 }
 
 void count_output(int64_t size) {
-  if ((unread_output += size) >= MEGABYTE) tell(MUCH_OUTPUT, 0, 0, NULL, 0); /* any message ends the turn */
+  if (!unread_output) tell(NEW_OUTPUT, 0, 0, NULL, 0); /* any message ends the turn: a test may wait for this output */
+  unread_output += size;
 }
 
 /* Returns whether the program has to wait until the world has read its output. */
