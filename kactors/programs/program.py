@@ -268,13 +268,13 @@ def make_program(
     if not isinstance(host.machine, SimHost):
         raise ProgramError(f"{host.name} is a live host: start the program as a process of its own")
     name = name or name_of(program)
+    for variable, value in dict[str, object](environment).items():
+        if not isinstance(value, str | bytes | os.PathLike):
+            raise ProgramError(f"the variable {variable} of {name} is {value!r}: give a string")
     if isinstance(program, str) and not is_python(program):
         from kactors.programs.native import NativeProgram
 
         return NativeProgram(host, name, program, environment, restart_after, files)
-    for variable, value in dict[str, object](environment).items():
-        if not isinstance(value, str | bytes | os.PathLike):
-            raise ProgramError(f"the variable {variable} of {name} is {value!r}: give a string")
     arguments = [name]
     if isinstance(program, str):
         command = parse(program)
