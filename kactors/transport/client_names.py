@@ -33,7 +33,8 @@ def client_name(certs: Path | None, name: str | None) -> Iterator[str]:
         yield name
         return
     if certs is None:
-        yield f"{CLIENT_PREFIX}{os.getpid()}"
+        # The process ID alone is the same in many containers.
+        yield f"{CLIENT_PREFIX}{os.getpid()}-{os.urandom(3).hex()}"  # noqa: TID251 - live only
         return
     keys = sorted(certs.glob(f"{CLIENT_PREFIX}*.key"))
     for key in keys:
@@ -44,7 +45,11 @@ def client_name(certs: Path | None, name: str | None) -> Iterator[str]:
                 continue
             yield key.stem
             return
-    issue = shell_command("kactors", "certs", certs, f"{CLIENT_PREFIX}{len(keys)}")
+    names = (f"{CLIENT_PREFIX}{number}" for number in range(len(keys) + 1))
+    unused = next(name for name in names if certs / f"{name}.key" not in keys)
+    issue = shell_command("kactors", "certs", certs, unused)
+    if not keys:
+        raise NoClientName(f"{certs} has no client certificate: check the path, or run `{issue}`")
     raise NoClientName(
         f"all {len(keys)} client certificates in {certs} are in use: issue another one with "
         f"`{issue}`"

@@ -15,6 +15,7 @@ from kactors.transport.errors import (
     ConnectionEnded,
     EndOfStream,
     Goodbye,
+    Misconfigured,
     PeerSilent,
     PeerStalled,
     SourceMismatch,
@@ -22,14 +23,10 @@ from kactors.transport.errors import (
     TransportClosed,
 )
 from kactors.transport.framing import FRAME_BYTES_MAX, GOODBYE, PING, PONG, Control
-from kactors.transport.losses import log_first_loss
+from kactors.transport.losses import LOGGER, log_first_loss
 
 BATCH_BYTES = 256 * 1024
 """The maximum size of one write, unless a single frame is longer."""
-
-
-def _no_sender() -> None:
-    """A placeholder for the function that starts the sending."""
 
 
 class SendQueue:
@@ -52,7 +49,7 @@ class SendQueue:
         self._bytes_max = bytes_max
         self._bytes = 0  # of the frames waiting
         self._taken = 0  # frames taken and neither done nor lost yet
-        self.nudge: Callable[[], None] = _no_sender
+        self.nudge: Callable[[], None] = lambda: None
 
     def __len__(self) -> int:
         """Return the number of queued frames."""
@@ -62,11 +59,6 @@ class SendQueue:
     def waiting(self) -> tuple[bytes, ...]:
         """The queued frames, the oldest first."""
         return tuple(self._frames)
-
-    @property
-    def waiting_bytes(self) -> int:
-        """The total length of the queued frames."""
-        return self._bytes
 
     @property
     def pending(self) -> int:
@@ -166,7 +158,10 @@ class Statistics:
         self._record_ending("failed", peer, why)
 
     def _record_ending(self, ending: str, peer: str, why: ConnectionEnded) -> None:
-        self.counts[f"{ending}: {why.reason}"] += 1
+        counter = f"{ending}: {why.reason}"
+        if isinstance(why, Misconfigured) and not self.counts[counter]:
+            LOGGER.warning("a connection between %s and %s %s (%s)", self._host, peer, counter, why)
+        self.counts[counter] += 1
         self.endings.append(Ending(peer, why.reason, str(why)))
 
 
@@ -190,7 +185,7 @@ class StreamOptions:
         backoff_seconds_max: the longest pause; a connection that lasts longer is a
             success, after which the first dial comes without a pause.
         patience_seconds: how long envelopes wait for a peer that cannot be reached.
-            After that, every dial that fails drops what waits: an answer from so long ago
+            The next dial that fails drops all that waits: an answer from so long ago
             is of no use, and would keep new envelopes out of the queue.
 
     Raises:
@@ -282,7 +277,6 @@ class Connection:
         """End the connection, unless it has ended already."""
         if self.why is None:
             self.why = why
-            self._writer_awake = True  # nothing is left to be written
             self._scope.cancel()
 
     def beat(self, seconds: float) -> None:
@@ -290,9 +284,12 @@ class Connection:
         if self._heard:
             self._heard = False
             self._silent_seconds = 0.0
+            if self._decoder.held_bytes:  # the peer's pings cannot pass a frame that has begun
+                self._pong_due = True
         else:
+            was_pinged = self._silent_seconds > 0
             self._silent_seconds += seconds
-            if self._silent_seconds >= self._options.silence_seconds:
+            if was_pinged and self._silent_seconds >= self._options.silence_seconds:
                 self.end(PeerSilent(f"heard nothing for {self._silent_seconds} s, despite pings"))
                 return
             self._ping_due = True
@@ -304,7 +301,7 @@ class Connection:
         else:
             self._stalled_seconds = 0.0
         self._written_bytes = self._channel.written_bytes
-        if self._ping_due:
+        if self._ping_due or self._pong_due:
             self._ensure_sending()
 
     def say_goodbye(self) -> None:
@@ -345,12 +342,13 @@ class Connection:
         while True:
             while not self._write_some():
                 await self._channel.wait_writable()
-            if self.why is None:
-                self._writer_awake = False
+            self._writer_awake = False
             await self._writer_lot.park()
 
     def _write_some(self) -> bool:
         """Write queued frames; return False when the socket's buffer is full."""
+        if self.why is not None:
+            return True  # they are left to the next connection
         channel, send_queue = self._channel, self.send_queue
         try:
             while channel.flush():
@@ -362,9 +360,8 @@ class Connection:
                 if not data:
                     return True
                 channel.push(data)
-        except ConnectionEnded as why:
-            self.end(why)
-            return True
+        except ConnectionEnded:
+            return True  # the reader meets the end, too, after it has delivered what has arrived
         return False
 
     def _take_control_frames(self) -> bytes:

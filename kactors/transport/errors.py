@@ -48,7 +48,11 @@ class ConnectionEnded(TransportError):
     reason: ClassVar[str]
 
 
-class FrameTooLarge(ConnectionEnded):
+class Misconfigured(ConnectionEnded):
+    """An end that another attempt would meet, too, and that is logged; never raised itself."""
+
+
+class FrameTooLarge(Misconfigured):
     """A frame announces more bytes than are allowed."""
 
     reason = "frame too large"
@@ -60,25 +64,25 @@ class MalformedFrame(ConnectionEnded):
     reason = "malformed frame"
 
 
-class NotKactors(ConnectionEnded):
+class NotKactors(Misconfigured):
     """The first bytes are not a hello: the peer is another program."""
 
     reason = "not kactors"
 
 
-class VersionMismatch(ConnectionEnded):
+class VersionMismatch(Misconfigured):
     """The peer speaks another version of the protocol."""
 
     reason = "version mismatch"
 
 
-class WrongHost(ConnectionEnded):
+class WrongHost(Misconfigured):
     """Another host answered than the one that was dialled."""
 
     reason = "wrong host"
 
 
-class SourceMismatch(ConnectionEnded):
+class SourceMismatch(Misconfigured):
     """A hello or a frame claims to come from another host than its connection does."""
 
     reason = "source mismatch"
@@ -90,19 +94,19 @@ class TargetMismatch(ConnectionEnded):
     reason = "target mismatch"
 
 
-class CertificateRefused(ConnectionEnded):
+class CertificateRefused(Misconfigured):
     """One side does not accept the other's certificate."""
 
     reason = "certificate refused"
 
 
-class TlsFailed(ConnectionEnded):
+class TlsFailed(Misconfigured):
     """The TLS protocol broke down for another reason than a certificate."""
 
     reason = "tls failed"
 
 
-class OtherUser(ConnectionEnded):
+class OtherUser(Misconfigured):
     """The process at the other end of a unix socket belongs to another user."""
 
     reason = "other user"
@@ -154,7 +158,7 @@ class PeerStalled(ConnectionEnded):
     reason = "stalled"
 
 
-class TooManyConnections(ConnectionEnded):
+class TooManyConnections(Misconfigured):
     """As many connections as are allowed are open already."""
 
     reason = "too many connections"

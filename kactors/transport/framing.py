@@ -88,7 +88,7 @@ def address_fault(pair: object) -> str | None:
     if not (isinstance(pair, tuple) and len(pair) == 2):
         return f"an address is an array of host and name, not {pair!r:.80}"
     host, name = pair
-    if type(host) is not str or type(name) is not str:
+    if not (isinstance(host, str) and isinstance(name, str)):
         return f"an address is two strings, not {pair!r:.80}"
     if not 0 < len(host) <= HOST_LENGTH_MAX or "/" in host:
         return f"a host has 1 to {HOST_LENGTH_MAX} characters and no slash, not {host!r:.80}"
@@ -211,7 +211,8 @@ class FrameDecoder:
         """
         data, start = self._data, self._offset + HEADER.size
         if start > len(data):
-            self._keep_incomplete_frame(HEADER.size)
+            if not self._tail:  # otherwise the length that it needs is known already
+                self._keep_incomplete_frame(HEADER.size)
             return None
         (length,) = HEADER.unpack_from(data, self._offset)
         if length > self.frame_bytes_max:

@@ -1,7 +1,7 @@
 """The routing table: the address book's peers, the guests that dialled us, and the way to each."""
 
 from collections.abc import Awaitable, Callable, Iterable, Iterator
-from typing import Final, Protocol
+from typing import Final
 
 from kactors.runtime.interface import CancelScope
 from kactors.runtime.live.backend import ParkingLot, current_backend
@@ -20,18 +20,6 @@ Calls `Peer.reached` between the two. Raises nothing when there is no connection
 
 _OUR_DOING: Final[tuple[type[ConnectionEnded], ...]] = (EndpointChanged, TransportClosed)
 """Ends of a connection that do not show the state of the peer."""
-
-
-class DialListener(Protocol):
-    """Receives the results of dialling; see `kactors.transport.routes.Departures`."""
-
-    def reached(self, host: str, before: int | None, now: int) -> None:
-        """Record that a host was reached, with its present and its previous incarnation."""
-        ...
-
-    def refused(self, host: str, life: int) -> None:
-        """Record that the connection to an incarnation was lost, and nothing listens now."""
-        ...
 
 
 class Peer:
@@ -56,7 +44,7 @@ class Peer:
         chance: Random,
         options: StreamOptions,
         give_up: Callable[[SendQueue], None],
-        news: DialListener,
+        news: "Departures",
     ) -> None:
         self.host = host
         self.send_queue = send_queue
@@ -74,7 +62,8 @@ class Peer:
         self._reached_at: float | None = None
         self._lot = ParkingLot()
         self._scope: CancelScope | None = None
-        send_queue.nudge = self._wake_all
+        self._pause: CancelScope | None = None
+        send_queue.nudge = self._lot.unpark_all
 
     def move(self, endpoint: str | None) -> None:
         """Dial ``endpoint`` from now on, or never again if it is None; end other connections.
@@ -93,6 +82,17 @@ class Peer:
             )
         elif self._scope is not None:
             self._scope.cancel()
+
+    def heard_from(self, life: int) -> None:
+        """Note that an incarnation has dialled us: leave an earlier one, or end the backoff."""
+        if self.connection is not None:
+            if self.connection.incarnation < life:
+                why = PeerReset(f"{self.host!r} has begun another life, and has dialled us")
+                self.connection.end(why)
+        elif self._reached_at is None:  # else two that hang up on each other would never pause
+            self._failures = 0
+            if self._pause is not None:
+                self._pause.cancel()
 
     def reached(self, connection: Connection) -> None:
         """Note that the handshake is done and that ``connection`` serves the outbox."""
@@ -114,7 +114,8 @@ class Peer:
         while (endpoint := self._endpoint) is not None:
             with current_backend().cancel_scope() as self._scope:
                 await self._wait_for_work()
-                await current_backend().sleep(self._redial_delay())
+                with current_backend().cancel_scope() as self._pause:
+                    await current_backend().sleep(self._redial_delay())
                 self._reached_at = None
                 try:
                     await serve(self, endpoint)
@@ -122,14 +123,12 @@ class Peer:
                     if self.connection is not None:
                         self._missed = not isinstance(self.connection.why, _OUR_DOING)
                     self.connection = None
-                    self.send_queue.nudge = self._wake_all
+                    self.send_queue.nudge = self._lot.unpark_all
                 self._update_backoff()
-
-    def _wake_all(self) -> None:
-        self._lot.unpark_all()
 
     async def _wait_for_work(self) -> None:
         while len(self.send_queue) == 0 and not self._missed:
+            self._out_of_reach_since = None  # the next envelope gets the whole patience
             await self._lot.park()
 
     def _redial_delay(self) -> float:
@@ -172,8 +171,7 @@ class Routes:
 
     Attributes:
         send_queues: the send queues by host, for senders. The address book's way goes before that
-            of a
-            guest, a newer guest's before an older one's. Empty once closed.
+            of a guest, a newer guest's before an older one's. Empty once closed.
         closed: whether all ways are closed.
     """
 
@@ -227,10 +225,8 @@ class Routes:
 
     def admit(self, guest: Connection) -> None:
         """Add an accepted connection; end those to earlier incarnations of its host."""
-        peer = self._peers.get(guest.peer)
-        dialled = None if peer is None else peer.connection
-        if dialled is not None and dialled.incarnation < guest.incarnation:
-            dialled.end(PeerReset(f"{guest.peer!r} has begun another life, and has dialled us"))
+        if guest.peer in self._peers:
+            self._peers[guest.peer].heard_from(guest.incarnation)
         self._guests[guest] = None
         self._add_route(guest.peer)
 

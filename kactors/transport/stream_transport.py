@@ -16,7 +16,7 @@ from functools import partial
 from kactors.runtime.interface import CancelScope, Nursery
 from kactors.runtime.live.backend import Flag, ParkingLot, current_backend
 from kactors.runtime.random import stream
-from kactors.transport.channel import Channel, Handshake, Hello, introduce, welcome
+from kactors.transport.channel import Channel, Handshake, Hello, ended_by, introduce, welcome
 from kactors.transport.connection import Connection, Ending, SendQueue, Statistics, StreamOptions
 from kactors.transport.envelope import Deliver, Envelope, LifeOver
 from kactors.transport.errors import (
@@ -212,18 +212,24 @@ class StreamTransport(ABC):
             self._routes.discard()
             return
         self._listener.stop()
-        if drain_seconds > 0:
-            with current_backend().cancel_scope(drain_seconds):
-                await self._drain()
-        self._scope.cancel()
+        try:
+            if drain_seconds > 0:
+                with current_backend().cancel_scope(drain_seconds):
+                    await self._drain()
+        finally:
+            self._scope.cancel()
         with current_backend().cancel_scope(shield=True):  # short: the tasks are cancelled
             await self._ended.wait()
 
     async def _drain(self) -> None:
         """Send goodbyes until no frame is queued and no connection is left."""
         while self._routes.pending() or self._routes.connections():
+            # Without any connection, a peer would take this life for over before its last answers.
+            peers = self._routes.peers()
+            dialling = {peer.host for peer in peers if peer.send_queue and not peer.connection}
             for connection in self._routes.connections():
-                connection.say_goodbye()
+                if connection.peer not in dialling:
+                    connection.say_goodbye()
             await self._changed.park()
 
     # The tasks.
@@ -290,7 +296,7 @@ class StreamTransport(ABC):
         try:
             with current_backend().cancel_scope(seconds):
                 return self._new_channel(await self._connect(endpoint), server_side=False)
-        except OSError as error:
+        except (OSError, UnicodeError) as error:  # the latter for a name such as a..b
             kind = NoListener if _is_refusal(error) else Unreachable
             raise kind(f"nothing can be reached at {endpoint}: {error}") from error
         raise Unreachable(f"nothing answered at {endpoint} within {seconds} s")
@@ -315,6 +321,8 @@ class StreamTransport(ABC):
                     self._departures.hung_up(guest.peer)
         except ConnectionEnded as why:
             self._statistics.failed("?", why)
+        except OSError as error:  # from the options of a socket that is broken already
+            self._statistics.failed("?", ended_by(error))
 
     async def _serve(self, connection: Connection, counter: str) -> None:
         """Run a connection, and record it in the statistics."""
@@ -374,7 +382,7 @@ class StreamTransport(ABC):
         self._changed.unpark_all()
 
 
-def _is_refusal(error: OSError) -> bool:
+def _is_refusal(error: Exception) -> bool:
     """Return whether an attempt to connect has failed because no process listens there."""
     attempts = error.__cause__  # one for each address of a name
     causes = attempts.exceptions if isinstance(attempts, BaseExceptionGroup) else (error,)
@@ -433,7 +441,8 @@ class Listener:
             return
         if self._open >= self._connections_max:
             accepted.close()
-            self._statistics.failed("?", self._too_many_connections_error())
+            why = f"{self._open} connections are open: raise connections_max or close some"
+            self._statistics.failed("?", TooManyConnections(why))
             return
         self._open += 1
         connections.start_soon(self._serve, accepted)
@@ -451,8 +460,3 @@ class Listener:
             await self._welcome(accepted)
         finally:
             self._open -= 1
-
-    def _too_many_connections_error(self) -> TooManyConnections:
-        return TooManyConnections(
-            f"{self._connections_max} connections are open: raise connections_max or close some"
-        )

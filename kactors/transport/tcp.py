@@ -12,6 +12,7 @@ from kactors.transport.stream_transport import StreamTransport
 from kactors.transport.tls import TlsConfig
 
 _BACKLOG = 1024
+_KERNEL_TIMEOUT_SECONDS_MAX = 2**31 // 1000
 
 
 class TcpTransport(StreamTransport):
@@ -43,7 +44,7 @@ class TcpTransport(StreamTransport):
         options: StreamOptions = StreamOptions(),  # noqa: B008 - frozen
         seed: int = 0,
     ) -> None:
-        self._silence_seconds = options.silence_seconds
+        self._silence_seconds = min(options.silence_seconds, _KERNEL_TIMEOUT_SECONDS_MAX)
         super().__init__(
             host=host,
             incarnation=incarnation,
@@ -62,7 +63,7 @@ class TcpTransport(StreamTransport):
         host, port = split_endpoint(endpoint)
         try:
             return await current_backend().listen_tcp(host, port, _BACKLOG)
-        except OSError as error:
+        except (OSError, UnicodeError) as error:
             raise EndpointError(
                 f"cannot listen at {endpoint}: {error}; choose another endpoint, or end "
                 "whatever has it"

@@ -56,6 +56,20 @@ def test_each_client_takes_a_name_of_its_own(tmp_path: Path) -> None:
         assert again == "client-0"
     with client_name(tmp_path, "given") as given:
         assert given == "given"
+    with client_name(None, None) as first, client_name(None, None) as second:
+        assert first != second
+
+
+def test_a_client_without_a_certificate_is_told_which_to_issue(tmp_path: Path) -> None:
+    with pytest.raises(NoClientName, match="no client certificate"), client_name(tmp_path, None):
+        pass
+    (tmp_path / "client-1.key").touch()
+    with (
+        client_name(tmp_path, None),
+        pytest.raises(NoClientName, match="client-0`"),
+        client_name(tmp_path, None),
+    ):
+        pass
 
 
 @pytest.fixture(scope="module")

@@ -10,10 +10,11 @@ from contextlib import aclosing, asynccontextmanager, closing
 import attrs
 import pytest
 
-from kactors.runtime import open_nursery
+from kactors.runtime import fail_after, open_nursery
 from kactors.transport.channel import Channel, Handshake, Hello
 from kactors.transport.connection import Connection, SendQueue, Statistics, StreamOptions
 from kactors.transport.envelope import Envelope
+from kactors.transport.errors import EndpointChanged
 from kactors.transport.framing import GOODBYE, PING, PONG, Control, FrameDecoder, FrameEncoder
 from kactors.transport.streams.live import LiveStream
 from tests.loops import settle
@@ -255,3 +256,45 @@ async def test_frames_in_a_burst_go_together(monkeypatch: pytest.MonkeyPatch) ->
 
         assert here.connection.send_queue.pending == 0
         assert here.statistics.counts["sent"] == 100
+
+
+@on_both_loops
+async def test_the_sender_of_a_slow_frame_gets_signs_of_life() -> None:
+    async with scene(early=FrameEncoder().encode(envelope("b", "a"))[:-1]) as here:
+        here.connection.beat(1)
+
+        with fail_after(5):
+            assert await here.hear() is Control.PONG
+
+
+@on_both_loops
+async def test_no_peer_is_silent_before_it_was_pinged() -> None:
+    async with scene() as here:
+        here.connection.beat(10)
+        here.connection.beat(10)
+
+        assert here.connection.why is None
+        assert await here.hear() is Control.PING
+
+
+@on_both_loops
+async def test_an_ended_connection_leaves_frames_to_the_next() -> None:
+    async with scene() as here:
+        here.connection._wake_writer()  # as a burst does
+        here.connection.end(EndpointChanged("the peer has moved"))
+        here.connection.send_queue.put(FrameEncoder().encode(envelope("a", "b")))
+        await settle()
+
+        assert len(here.connection.send_queue) == 1
+
+
+@on_both_loops
+async def test_a_failed_write_does_not_lose_what_has_arrived() -> None:
+    async with scene() as here:
+        last = envelope("b", "a", payload=bytes(100_000))  # more than one read
+        await here.other.send_all(PING + FrameEncoder().encode(last))
+        here.other.close()
+        here.connection.send_queue.put(FrameEncoder().encode(envelope("a", "b")))
+
+        await here.wait_ended()
+        assert here.received == [last]

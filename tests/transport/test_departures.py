@@ -175,3 +175,21 @@ async def test_nobody_listens_from_the_start(kind: str, tmp_path: Path) -> None:
         await a.wait_counted("failed: unreachable", 2)
 
         assert told == Told()
+
+
+@pytest.mark.live
+@pytest.mark.parametrize("kind", KINDS)
+@on_both_loops
+async def test_a_closing_host_that_must_dial_first_is_heard_out(kind: str, tmp_path: Path) -> None:
+    async with place(kind, tmp_path) as here:
+        a, b = await here.pair(options=attrs.evolve(QUICK, backoff_seconds_max=1e-9))
+        received_at_the_end: list[int] = []
+        a.transport.watch_lives(lambda *_: received_at_the_end.append(len(a.received)))
+        a.transport.send(request("a", "b", 1))
+        await b.wait_received(1)
+
+        b.transport.send(envelope("b", "a"))
+        await b.transport.aclose(drain_seconds=20)
+        await eventually(lambda: received_at_the_end, lambda: "nobody was told")
+
+        assert received_at_the_end == [1]

@@ -1,6 +1,8 @@
 """Frames: what goes in comes out, whatever the pieces; what is no frame says so."""
 
+import tracemalloc
 from contextlib import suppress
+from enum import StrEnum
 from typing import Any
 
 import msgpack
@@ -305,3 +307,23 @@ def test_many_addresses_do_not_fill_the_memory() -> None:
         assert decoder.next_frame() == original
 
     assert decoder.held_bytes == 0
+
+
+def test_an_incomplete_frame_is_not_copied_for_further_pieces() -> None:
+    decoder = FrameDecoder()
+    for piece in (HEADER.pack(2**21) + bytes(2**20), b"x"):  # the second makes the buffer grow
+        decoder.feed(piece)
+        assert decoder.next_body() is None
+
+    tracemalloc.start()
+    decoder.feed(b"x")
+    _, peak_bytes = tracemalloc.get_traced_memory()
+    tracemalloc.stop()
+
+    assert peak_bytes < 2**19
+
+
+def test_a_name_may_be_a_member_of_an_enumeration() -> None:
+    host = StrEnum("Host", ["a"])["a"]
+
+    assert FrameEncoder().encode(envelope(host, "b")) == FrameEncoder().encode(envelope("a", "b"))

@@ -180,3 +180,19 @@ def test_a_connection_that_lasted_makes_good_for_earlier_failures() -> None:
 
     assert dials.at[5] - dials.at[4] > 2
     assert dials.at[6] - lost[0] <= OPTIONS.backoff_seconds
+
+
+def test_an_earlier_outage_does_not_use_up_the_patience() -> None:
+    dials = Dials()
+
+    async def run() -> None:
+        peer = dials.peer()
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(peer.run, dials.serve)
+            for seconds in (1000, 99):
+                peer.send_queue.put(b"x")
+                await trio.sleep(seconds)
+            nursery.cancel_scope.cancel()
+
+    trio.run(run, clock=trio.testing.MockClock(autojump_threshold=0))
+    assert dials.given_up == 1

@@ -37,7 +37,7 @@ def test_too_many_bytes_are_refused() -> None:
     assert box.put(b"x" * 6)
     assert not box.put(b"x" * 5)
     assert box.put(b"x" * 4)
-    assert box.waiting_bytes == 10
+    assert box._bytes == 10
 
 
 def test_large_frames_leave_room_for_small_ones() -> None:
@@ -101,7 +101,7 @@ def test_discard_drops_what_waits_and_not_what_was_taken() -> None:
     box.put(b"two")
 
     assert box.discard() == 1
-    assert (box.pending, box.waiting_bytes) == (1, 0)
+    assert (box.pending, box._bytes) == (1, 0)
 
 
 @given(st.lists(st.sampled_from(["put", "take", "settle", "discard"]) | st.integers(0, 400_000)))
@@ -126,4 +126,4 @@ def test_every_frame_is_accounted_for(steps: list[str | int]) -> None:
                     waiting_bytes += size
 
         assert put == box.pending + settled + discarded
-        assert box.waiting_bytes == waiting_bytes
+        assert box._bytes == waiting_bytes

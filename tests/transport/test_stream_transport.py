@@ -2,11 +2,12 @@
 
 from pathlib import Path
 from typing import NoReturn
+from unittest.mock import Mock
 
 import attrs
 import pytest
 
-from kactors.runtime import fail_after, open_nursery, sleep_forever
+from kactors.runtime import fail_after, move_on_after, open_nursery, sleep_forever
 from kactors.transport.envelope import Transport
 from kactors.transport.errors import EndpointError, InvalidEnvelopeError
 from tests.transport.envelopes import envelope
@@ -533,3 +534,69 @@ async def test_it_is_a_transport(kind: str, tmp_path: Path) -> None:
         face: Transport = here.make("a").transport
 
         assert face.statistics()["sent"] == 0
+
+
+@on_both_loops
+async def test_a_wrong_configuration_is_logged_once(
+    kind: str, tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    async with place(kind, tmp_path) as here:
+        c = await here.open("c")
+        a = await here.open("a", peers={"b": c.endpoint})
+
+        a.transport.send(envelope("a", "b"))
+        await a.wait_counted("failed: wrong host", 2)
+
+        assert caplog.text.count("correct the address book") == 1
+
+
+@on_both_loops
+async def test_a_peer_that_dials_us_ends_the_backoff(kind: str, tmp_path: Path) -> None:
+    options = attrs.evolve(QUICK, backoff_seconds=1000.0, backoff_seconds_max=1000.0)
+    async with place(kind, tmp_path) as here:
+        a, b = await here.pair(options=options)
+        await b.transport.aclose()
+        a.transport.send(envelope("a", "b"))
+        await a.wait_counted("failed: unreachable")
+
+        again = await here.open("b", listen=b.endpoint, peers={"a": a.endpoint})
+        again.transport.send(envelope("b", "a"))
+        await again.wait_received(1)
+
+        assert again.received == [envelope("a", "b")]
+
+
+@on_both_loops
+async def test_cancelled_draining_closes_the_transport(kind: str, tmp_path: Path) -> None:
+    options = attrs.evolve(QUICK, patience_seconds=1000.0)
+    async with place(kind, tmp_path) as here:
+        a = await here.open("a", peers={"b": here.vacant()}, options=options)
+        a.transport.send(envelope("a", "b"))
+
+        with move_on_after(0):
+            await a.transport.aclose(drain_seconds=60)
+
+        await a.wait_counted("dropped: closed")
+
+
+@on_both_loops
+async def test_an_accepted_socket_that_is_broken_is_counted(
+    kind: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async with place(kind, tmp_path) as here:
+        a, b = await here.pair()
+        monkeypatch.setattr(b.transport, "_tune", Mock(side_effect=OSError("invalid argument")))
+
+        a.transport.send(envelope("a", "b"))
+
+        await b.wait_counted("failed: reset")
+
+
+@on_both_loops
+async def test_the_allowed_silence_may_be_endless(kind: str, tmp_path: Path) -> None:
+    async with place(kind, tmp_path) as here:
+        a, b = await here.pair(options=attrs.evolve(QUICK, silence_seconds=float("inf")))
+
+        a.transport.send(envelope("a", "b"))
+
+        await b.wait_received(1)

@@ -111,6 +111,18 @@ class TestLive:
             with pytest.raises(EndpointError, match=r"cannot listen at 192\.0\.2\.1:7001"):
                 await station.transport.start(station.received.append, here.nursery)
 
+    @on_both_loops
+    async def test_a_malformed_name(self, tmp_path: Path) -> None:
+        """A name that cannot even be encoded for the resolver is treated like an unknown one."""
+        async with place("tcp", tmp_path) as here:
+            a = await here.open("a", peers={"b": "ä..invalid:1"})
+
+            a.transport.send(envelope("a", "b"))
+
+            await a.wait_counted("failed: unreachable")
+            with pytest.raises(EndpointError, match="cannot listen"):
+                await here.open("b", listen="ä..invalid:1")
+
     def test_small_frames_are_not_held_back(self) -> None:
         """Connections send at once, and the kernel watches over them too."""
         transport = TcpTransport(host="a", incarnation=1, listen=None, peers={}, tls=None)
