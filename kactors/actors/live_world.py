@@ -20,8 +20,9 @@ from kactors.actors.stream_writer import StreamTiming
 from kactors.actors.system import System
 from kactors.actors.world_host import Injectable, WorldHost
 from kactors.evidence.trace import Level, Recorder
-from kactors.runtime import current_time_ns, live
+from kactors.runtime import live
 from kactors.runtime import probes as running
+from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.interface import name_of
 from kactors.runtime.live.backend import trio_backend
 from kactors.runtime.probes import Probes
@@ -96,7 +97,7 @@ class LiveWorld:
         self._observer = observer
         self.live = live.LiveHostGroup(seed)
         self.rules = LinkRules(self.live.seed, no_latency()) if faults else None
-        self.hooks = MessageHooks(current_time_ns)
+        self.hooks = MessageHooks(lambda: round(self.live.backend.clock()() * NANOSECONDS))
         self.recorder = recorder
         self.stream_timing = stream_timing
         self.probes = probes

@@ -116,6 +116,7 @@ class BaseTransport(ABC):
         """Send queued envelopes for up to ``drain_seconds``, then close; idempotent."""
         self.__closed = True
         if self.__scope is None:
+            self.__discard_queued()
             return
         try:
             if self.__queues:
@@ -137,9 +138,7 @@ class BaseTransport(ABC):
                 await self.__receive(deliver)
         finally:
             self.__tasks, self.__closed = None, True
-            if unsent := sum(map(len, self.__queues.values())):
-                self.__counts["dropped: closed"] += unsent
-            self.__queues.clear()
+            self.__discard_queued()
             try:
                 with move_on_after(_CLOSE_SECONDS, shield=True):
                     await self.close()
@@ -147,6 +146,11 @@ class BaseTransport(ABC):
                 LOGGER.exception("the transport of %s has failed to close", self.host)
             finally:
                 self.__ended.set()
+
+    def __discard_queued(self) -> None:
+        if unsent := sum(map(len, self.__queues.values())):
+            self.__counts["dropped: closed"] += unsent
+        self.__queues.clear()
 
     async def __send_queued(self, target: str) -> None:
         """Send the messages for one target until none is left."""

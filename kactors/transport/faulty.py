@@ -42,11 +42,6 @@ def no_latency() -> LatencyOf:
     return same_everywhere(Constant(0.0), loopback=Constant(0.0))
 
 
-def _ignore_envelope(envelope: Envelope) -> None:
-    """Ignore an envelope: a placeholder until `start` is called."""
-    raise AssertionError(f"{envelope!r} arrived at a transport that was not started")
-
-
 class _Delayed(NamedTuple):
     """An envelope in the heap of those that wait for their time."""
 
@@ -76,7 +71,7 @@ class FaultyTransport:
         waiting_max: int = WAITING_MAX,
     ) -> None:
         self._inner = inner
-        self._deliver: Deliver = _ignore_envelope
+        self._deliver: Deliver  # exists once started
         self._rules = rules
         self._host = host
         self._hooks = hooks or MessageHooks(current_time_ns)
@@ -95,9 +90,9 @@ class FaultyTransport:
     async def start(self, deliver: Deliver, nursery: Nursery) -> None:
         """Start the wrapped transport, and the task that sends delayed messages."""
         self._deliver = deliver
+        await self._inner.start(self._arrive, nursery)
         self._scope = cancel_scope()
         nursery.start_soon(self._send_delayed, self._scope, name=f"delayed by {self._host}")
-        await self._inner.start(self._arrive, nursery)
 
     def send(self, envelope: Envelope) -> None:
         """Pass an envelope on: at once, delayed, twice or not at all."""
@@ -143,15 +138,16 @@ class FaultyTransport:
 
     async def aclose(self, *, drain_seconds: float = 0.0) -> None:
         """Send delayed messages for up to ``drain_seconds``, then close the wrapped transport."""
-        self._rules.on_change.remove(self._hooks.release_clogged)
         with move_on_after(drain_seconds):
             while self._delayed and drain_seconds:
-                await sleep(max(_NOW_NS, self._delayed[-1].due_ns - current_time_ns()) / _NS)
+                await sleep(max(_NOW_NS, self._delayed[-1].due_ns - self._hooks.now_ns()) / _NS)
+        if not self._closed:
+            self._rules.on_change.remove(self._hooks.release_clogged)
         self._closed = True
         self._dropped["closed"] += len(self._delayed)
         self._delayed.clear()
         for message in self._hooks.held:
-            if message.link.source == self._host:
+            if message.holder == self._host:
                 self._hooks.drop(message)
         if self._scope is not None:
             self._scope.cancel()
@@ -160,7 +156,7 @@ class FaultyTransport:
 
     def _apply_rules(self, link: Link, envelope: Envelope, *, through_clog: bool = False) -> None:
         """Apply the rules to a message."""
-        now_ns = current_time_ns()
+        now_ns = self._hooks.now_ns()
         delays = link.judge(now_ns, envelope.kind, len(envelope.payload), through_clog=through_clog)
         if delays is HELD:
             self._hold_if_room(
@@ -173,7 +169,7 @@ class FaultyTransport:
         for delay_ns in delays:
             if delay_ns < _NOW_NS and not self._on_their_way[link.target]:
                 self._inner.send(envelope)
-            elif self._has_room():
+            elif self._has_room(link):
                 self._sequence += 1
                 heappush(self._delayed, _Delayed(now_ns + delay_ns, self._sequence, envelope))
                 self._on_their_way[link.target] += 1
@@ -218,13 +214,13 @@ class FaultyTransport:
     def _hold_if_room(
         self, reason: str, link: Link, envelope: Envelope, go_on: Callable[[], None]
     ) -> None:
-        if self._has_room():
+        if self._has_room(link):
             self._hooks.hold(envelope, reason, link, go_on)
 
-    def _has_room(self) -> bool:
-        if len(self._delayed) + self._hooks.held_count < self._waiting_max:
+    def _has_room(self, link: Link) -> bool:
+        if len(self._delayed) + self._hooks.held_counts[self._host] < self._waiting_max:
             return True
-        self._dropped["too many waiting"] += 1
+        link.lose("too many waiting")
         return False
 
     def _signal_change(self) -> None:
@@ -237,7 +233,7 @@ class FaultyTransport:
             with scope:
                 while True:
                     await self._wait_for_the_next()
-                    now_ns = current_time_ns()
+                    now_ns = self._hooks.now_ns()
                     while self._delayed and self._delayed[0].due_ns <= now_ns:
                         _, _, envelope = heappop(self._delayed)
                         self._on_their_way[envelope.target.host] -= 1
@@ -249,7 +245,7 @@ class FaultyTransport:
         """Return when the earliest delayed message is due, or when an earlier one was added."""
         self._changed = changed = waiter()
         if self._delayed:
-            due_in = (self._delayed[0].due_ns - current_time_ns()) / _NS
+            due_in = (self._delayed[0].due_ns - self._hooks.now_ns()) / _NS
             await changed.wait_for(max(0.0, due_in), None)
         else:
             await changed.wait()

@@ -1,5 +1,6 @@
 """Hooks on single messages, by which tests and faults inspect, hold, release and drop them."""
 
+from collections import Counter
 from collections.abc import Callable
 from enum import Enum, auto
 
@@ -44,6 +45,7 @@ class HeldMessage:
         number: its place in the order in which messages were held.
         since_ns: when it was held.
         reason: ``clogged``, or which hook has held it: ``sent`` or ``arrived``.
+        go_on: lets the message continue where it was held.
     """
 
     number: int
@@ -51,18 +53,19 @@ class HeldMessage:
     since_ns: int
     reason: str
     link: Link
-    _go_on: Callable[[], None] = attrs.field(repr=False)
+    go_on: Callable[[], None] = attrs.field(repr=False)
 
-    def go_on(self) -> None:
-        """Let the message continue where it was held."""
-        self._go_on()
+    @property
+    def holder(self) -> str:
+        """The host at which the message waits."""
+        return self.link.target if self.reason == "arrived" else self.link.source
 
 
 class MessageHooks:
     """The hooks of a network, and the messages that they hold.
 
     Args:
-        now_ns: reads the time that held messages are stamped with.
+        now_ns: reads the true time, which no host's drift affects.
 
     Attributes:
         on_send: hooks that see each message before its link does. The first that does not
@@ -71,6 +74,7 @@ class MessageHooks:
         on_delivered: called after a receiver was given a message.
         scopes: for hooks that concern only some links, a function of a link's two hosts that says
             whether it is one of them. The other links can keep their shortcuts.
+        held_counts: the number of held messages at each host.
     """
 
     def __init__(self, now_ns: Callable[[], int]) -> None:
@@ -78,8 +82,9 @@ class MessageHooks:
         self.on_deliver: list[Hook] = []
         self.on_delivered: list[Callable[[Envelope], None]] = []
         self.scopes: dict[object, Callable[[str, str], bool]] = {}
-        self._now_ns = now_ns
+        self.now_ns = now_ns
         self._held: dict[int, HeldMessage] = {}
+        self.held_counts: Counter[str] = Counter()
         self._numbers = 0
 
     def is_hooked(self, source: str, target: str) -> bool:
@@ -95,18 +100,14 @@ class MessageHooks:
         """The held messages, the oldest first."""
         return tuple(self._held.values())
 
-    @property
-    def held_count(self) -> int:
-        """The number of held messages."""
-        return len(self._held)
-
     def hold(
         self, envelope: Envelope, reason: str, link: Link, go_on: Callable[[], None]
     ) -> HeldMessage:
         """Keep a message until it is released or dropped, or its clogged link is free."""
         self._numbers = number = self._numbers + 1
-        message = HeldMessage(number, envelope, self._now_ns(), reason, link, go_on)
+        message = HeldMessage(number, envelope, self.now_ns(), reason, link, go_on)
         self._held[number] = message
+        self.held_counts[message.holder] += 1
         return message
 
     def release(self, message: HeldMessage) -> None:
@@ -115,11 +116,13 @@ class MessageHooks:
         Does nothing if the message was already released.
         """
         if self._held.pop(message.number, None) is not None:
+            self.held_counts[message.holder] -= 1
             message.go_on()
 
     def drop(self, message: HeldMessage) -> None:
         """Drop a held message; do nothing if it was released already."""
         if self._held.pop(message.number, None) is not None:
+            self.held_counts[message.holder] -= 1
             message.link.lose("dropped")
 
     def release_clogged(self, link: Link) -> None:

@@ -200,10 +200,12 @@ class LogNormal(Distribution):
         minimum = round(self.minimum * _NS)
         median = self.median * _NS
         # A number may be 0, where the quantile is infinite; it is never 1.
-        return [minimum + int(median * exp(quantile(number or _SMALLEST))) for number in numbers]
+        drawn = (median * exp(quantile(number or _SMALLEST)) for number in numbers)
+        return [minimum + int(min(ns, _LONGEST_NS)) for ns in drawn]
 
 
 _SMALLEST = 2.0**-54
+_LONGEST_NS = 2.0**62  # a link stores its latencies in 64 bits
 
 
 def _zero_latency(_: float) -> float:

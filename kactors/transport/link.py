@@ -18,7 +18,6 @@ itself.
 
 from array import array
 from collections.abc import Callable, Collection
-from functools import partial
 from math import floor
 from typing import Final
 
@@ -115,10 +114,6 @@ class Link:
         # Reversed, because taking from the end of an array moves nothing.
         ahead.reverse()
         return ahead.pop()
-
-    def sampler(self, kind: int) -> Sampler:
-        """Return a function that draws the latencies of one kind of message."""
-        return partial(self.draw, kind)
 
     def reseed(self, seed: int) -> None:
         """Draw latencies from another seed's streams from now on."""

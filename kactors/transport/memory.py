@@ -8,7 +8,7 @@ from collections import Counter
 
 from kactors.runtime import Event, Waiter, cancel_scope, checkpoint, waiter
 from kactors.runtime.interface import CancelScope, Nursery
-from kactors.transport.envelope import Deliver, Envelope, LifeOver
+from kactors.transport.envelope import Deliver, Envelope, Kind, LifeOver
 from kactors.transport.losses import BURST_MAX, log_first_loss
 
 INBOX_MAX = BURST_MAX
@@ -33,7 +33,7 @@ class MemoryTransport:
     Args:
         hub: the hub that connects the transports.
         host: the name under which this one is found.
-        inbox_max: the number of envelopes of one host that may wait to be delivered here.
+        inbox_max: the number of messages and requests of one host that may wait here.
     """
 
     def __init__(self, hub: MemoryHub, host: str, *, inbox_max: int = INBOX_MAX) -> None:
@@ -61,7 +61,7 @@ class MemoryTransport:
         """Put an envelope into its receiver's inbox."""
         self._sent += 1
         host = envelope.target.host
-        receiver = self._hub.listening.get(host) or self._hub.starting.get(host)
+        receiver = self._hub.starting.get(host) or self._hub.listening.get(host)
         if self._closed:
             self._drop("closed", host)
         elif receiver is None:
@@ -76,9 +76,11 @@ class MemoryTransport:
 
     def take(self, envelope: Envelope) -> bool:
         """Add an envelope to the inbox; return whether there was room."""
-        if len(self._inbox) >= self._inbox_max:
+        # Answers and events are limited by what was asked for.
+        if len(self._inbox) >= self._inbox_max and envelope.kind <= Kind.REQUEST:
             if not self._by_sender:
-                self._by_sender.update(waiting.source.host for waiting in self._inbox)
+                limited = (waiting for waiting in self._inbox if waiting.kind <= Kind.REQUEST)
+                self._by_sender.update(waiting.source.host for waiting in limited)
             if self._by_sender[envelope.source.host] >= self._inbox_max:
                 return False
             self._by_sender[envelope.source.host] += 1
@@ -127,4 +129,6 @@ class MemoryTransport:
                         deliver(envelope)
                     await checkpoint()
         finally:
+            self._closed = True
+            self._leave(self._hub.listening)
             self._ended.set()

@@ -40,6 +40,7 @@ if TYPE_CHECKING:
 
 _REQUEST: Final = int(Kind.REQUEST)
 _ANSWERS: Final = frozenset({Kind.REPLY, Kind.FAILURE})
+_Step = Callable[[Envelope, int], None]  # takes a message and its number in the trace
 
 
 class EventScheduler(Protocol):
@@ -186,15 +187,10 @@ class Route:
         flow = network.next_flow()
         if network.recorder is not None:
             self._trace_envelope(network.recorder, self._source.host, "send", envelope, flow)
-        for hook in tuple(network.on_send):
-            verdict = hook(envelope)
-            if verdict is Verdict.DROP:
-                self._drop_envelope("dropped", envelope, flow)
-                return
-            if verdict is Verdict.HOLD:
-                self._hold_envelope("sent", envelope, partial(self._send_over_link, envelope, flow))
-                return
-        self._send_over_link(envelope, flow)
+        if network.on_send:
+            self._pass_hooks("sent", self._send_over_link, envelope, flow, [])
+        else:
+            self._send_over_link(envelope, flow)
 
     def _send_over_link(self, envelope: Envelope, flow: int, *, through_clog: bool = False) -> None:
         link, flows = self.link, self._network.flows
@@ -211,7 +207,7 @@ class Route:
         delays = self.link.judge(now_ns, envelope.kind, size, through_clog=through_clog)
         if delays is HELD:
             go_on = partial(self._send_over_link, envelope, flow, through_clog=True)
-            self._hold_envelope("clogged", envelope, go_on)
+            self._network.hold(envelope, "clogged", link, go_on)
             return
         if not delays:
             self.trace_loss("lost", envelope, flow)
@@ -273,17 +269,20 @@ class Route:
 
     def _arrive_with_hooks(self, envelope: Envelope, flow: int = 0) -> None:
         if not self._absent(envelope, flow, self._arrive_with_hooks):
-            self._pass_hooks(envelope, flow, [])
+            self._pass_hooks("arrived", self._deliver_to_host, envelope, flow, [])
 
-    def _pass_hooks(self, envelope: Envelope, flow: int, asked: list[Hook]) -> None:
-        verdict = ask_hooks(self._network.on_deliver, envelope, asked)
+    def _pass_hooks(
+        self, stage: str, go_on: _Step, envelope: Envelope, flow: int, asked: list[Hook]
+    ) -> None:
+        hooks = self._network.on_send if stage == "sent" else self._network.on_deliver
+        verdict = ask_hooks(hooks, envelope, asked)
         if verdict is Verdict.PASS:
-            self._deliver_to_host(envelope, flow)
+            go_on(envelope, flow)
         elif verdict is Verdict.DROP:
             self._drop_envelope("dropped", envelope, flow)
         else:
-            go_on = partial(self._pass_hooks, envelope, flow, asked)
-            self._hold_envelope("arrived", envelope, go_on)
+            resume = partial(self._pass_hooks, stage, go_on, envelope, flow, asked)
+            self._network.hold(envelope, stage, self.link, resume)
 
     def _deliver_to_host(self, envelope: Envelope, flow: int) -> None:
         # Asked again: a hook may have crashed or paused the host meanwhile.
@@ -306,9 +305,7 @@ class Route:
         for hook in tuple(network.on_delivered):
             hook(envelope)
 
-    def _absent(
-        self, envelope: Envelope, flow: int, again: Callable[[Envelope, int], None]
-    ) -> bool:
+    def _absent(self, envelope: Envelope, flow: int, again: _Step) -> bool:
         """Lose the message if nothing listens; keep it for ``again`` if the host is paused."""
         port = self.port
         if port.deliver is None:
@@ -324,9 +321,6 @@ class Route:
     def _drop_envelope(self, reason: str, envelope: Envelope, flow: int) -> None:
         self.link.lose(reason)
         self.trace_loss(reason, envelope, flow)
-
-    def _hold_envelope(self, reason: str, envelope: Envelope, go_on: Callable[[], None]) -> None:
-        self._network.hold(envelope, reason, self.link, go_on)
 
     def trace_loss(self, reason: str, envelope: Envelope, flow: int) -> None:
         """Record that a message will never arrive."""
@@ -484,7 +478,7 @@ class SimTransport:
     def statistics(self) -> dict[str, int]:
         """Return counters: ``sent``, ``received``, ``dropped: <reason>``.
 
-        Losses are counted for each link, over all lives of the host.
+        Losses and received messages are counted over all lives of the host.
         """
         dropped = Counter(self._dropped)
         for route in self._routes.values():

@@ -109,7 +109,7 @@ def test_a_request_that_a_fault_delays_has_not_left(tmp_path: Path) -> None:
         await until(lambda: servers.actors and servers.last.asked == [1])
         world.hooks.on_send.append(lambda _: Verdict.HOLD)
         world.hosts["a"].machine.spawn(note, quick)
-        await until(lambda: world.hooks.held_count == 1)
+        await until(lambda: len(world.hooks.held) == 1)
         world.hooks.on_send.clear()
         world.hosts["b"].machine.crash()
         await until(lambda: found)

@@ -83,3 +83,12 @@ def test_what_cannot_be_sent_is_counted(live_loop: str) -> None:
         "dropped: queue full": 2,
         "dropped: closed": 3,
     }
+
+
+def test_closing_before_the_start_counts_what_was_queued(live_loop: str) -> None:
+    transport = Scripted()
+    transport.send(envelope("b"))
+
+    run_live(live_loop, transport.aclose)
+
+    assert transport.statistics()["dropped: closed"] == 1

@@ -2,7 +2,11 @@
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from unittest.mock import AsyncMock
 
+import pytest
+
+from kactors.actors import Inspect, LiveWorld, System
 from kactors.runtime import checkpoint, current_time_ns, open_nursery, sim, sleep
 from kactors.transport.envelope import Envelope
 from kactors.transport.faulty import FaultyTransport, no_latency
@@ -10,7 +14,7 @@ from kactors.transport.hooks import MessageHooks, Verdict
 from kactors.transport.latency import Constant
 from kactors.transport.link import LinkRule, LinkRules, same_everywhere
 from kactors.transport.memory import MemoryHub
-from tests.loops import both_loops, run_chosen
+from tests.loops import both_loops, run_chosen, run_live
 from tests.transport.fake_world import MS, message
 
 
@@ -271,3 +275,56 @@ def test_the_live_world_knows_the_same_rules() -> None:
             assert hosts.payloads == [b"1", b"3", b"3", b"4"]
 
     run_chosen(body)
+
+
+def test_closing_drops_only_what_is_held_at_this_host_and_may_be_repeated() -> None:
+    async def body() -> None:
+        async with pair() as hosts:
+            for ends in ("ab", "ba"):
+                hosts.hooks.hold(message(*ends), "arrived", hosts.rules.link(*ends), lambda: None)
+
+            await hosts.a.aclose()
+
+            assert [held.link.target for held in hosts.hooks.held] == ["b"]
+
+    sim.run(body)
+
+
+def test_what_another_host_holds_takes_no_room_here() -> None:
+    async def body() -> None:
+        async with pair(waiting_max=1) as hosts:
+            hosts.hooks.hold(message("c", "d"), "sent", hosts.rules.link("c", "d"), lambda: None)
+            for payload in (b"1", b"2"):
+                hosts.rules.set("f", "a", "b", LinkRule(clog=True))
+                hosts.send(payload)
+                hosts.rules.clear("f")
+            await settle()
+
+            assert hosts.payloads == [b"1", b"2"]
+
+    sim.run(body)
+
+
+def test_a_failed_start_leaves_no_task() -> None:
+    async def body() -> None:
+        inner = AsyncMock(start=AsyncMock(side_effect=OSError("in use")))
+        async with open_nursery() as nursery:
+            with pytest.raises(OSError, match="in use"):
+                await FaultyTransport(inner, LinkRules(1), "a").start(lambda _: None, nursery)
+
+    sim.run(body)
+
+
+def test_the_drift_of_a_live_host_does_not_delay_its_messages(live_loop: str) -> None:
+    async def ask(system: System) -> str:
+        return (await system.ref("b/system").request(Inspect(), timeout=1)).host
+
+    async def body() -> None:
+        async with LiveWorld(faults=True) as world:
+            a, _ = world.add_host("a"), world.add_host("b")
+            a.machine.set_drift(-100_000)
+            await sleep(30)
+
+            assert await ask(a.system) == await world.call("a", ask) == "b"
+
+    run_live(live_loop, body, jumping=True)

@@ -120,3 +120,7 @@ def test_bounds_in_the_wrong_order_are_refused() -> None:
         LogNormal(1, sigma=11)
     with pytest.raises(InvalidRuleError, match=r"Bimodal\.slow is 2"):
         Bimodal(slow=2)
+
+
+def test_the_longest_log_normal_latency_fits_in_64_bits() -> None:
+    assert LogNormal(0.1, sigma=10).at([0.999])[0] < 2**63

@@ -34,7 +34,7 @@ def verdicts(
 def test_without_rules_a_message_takes_the_latency() -> None:
     """The latency of the link is all there is."""
     assert verdicts(table(), 3) == [(MS,), (MS,), (MS,)]
-    assert table().link("a", "b").sampler(0)() == MS
+    assert table().link("a", "b").draw(0) == MS
 
 
 def test_a_cut_link_loses_everything_and_counts_it() -> None:

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from kactors.runtime import checkpoint, open_nursery, sim
-from kactors.transport.envelope import Envelope
+from kactors.transport.envelope import Envelope, Kind
 from kactors.transport.memory import MemoryHub, MemoryTransport
 from tests.loops import run_chosen
 from tests.transport.fake_world import message
@@ -139,3 +139,42 @@ def test_a_host_that_starts_again_takes_over_its_name(run: Callable[[Body], Any]
         assert (len(old_got), len(new_got)) == (0, 1)
 
     run(body)
+
+
+def test_messages_wait_for_a_new_life_while_the_old_one_closes(run: Callable[[Body], Any]) -> None:
+    async def body() -> None:
+        hub, got = MemoryHub(), list[Envelope]()
+        old = hub.transport("a")
+        async with open_nursery() as nursery:
+            await old.start(lambda _: None, nursery)
+            new = hub.transport("a")
+            hub.transport("b").send(message("b", "a"))
+            await old.aclose()
+            await new.start(got.append, nursery)
+            await settle()
+            await new.aclose()
+
+        assert got == [message("b", "a")]
+
+    run(body)
+
+
+def test_a_cancelled_transport_leaves_the_hub(run: Callable[[Body], Any]) -> None:
+    async def body() -> None:
+        hub = MemoryHub()
+        async with open_nursery() as nursery:
+            await hub.transport("a").start(lambda _: None, nursery)
+            nursery.cancel_scope.cancel()
+
+        assert hub.listening == {}
+
+    run(body)
+
+
+def test_answers_need_no_room_in_an_inbox() -> None:
+    transport = MemoryHub().transport("a", inbox_max=1)
+    kinds = (Kind.REPLY, Kind.SEND, Kind.REPLY, Kind.REQUEST)
+
+    taken = [transport.take(message("b", "a", kind=kind)) for kind in kinds]
+
+    assert taken == [True, True, True, False]

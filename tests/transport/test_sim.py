@@ -385,3 +385,14 @@ def test_an_envelope_is_delivered_as_it_was_sent() -> None:
     world.run()
 
     assert got == [sent]
+
+
+def test_a_released_message_meets_the_remaining_hooks_on_sending() -> None:
+    world = FakeWorld("a", "b")
+    world.network.on_send += [lambda _: Verdict.HOLD, lambda _: Verdict.DROP]
+
+    world.send("a", "b")
+    world.network.release(world.network.held[0])
+    world.run()
+
+    assert world.arrived == []
