@@ -33,6 +33,10 @@ _FIELDS: Final = {
 }
 _STORE: Final = {"get": "get", "put": "put", "cas": "cas", "read": "get", "write": "put"}
 _PORCUPINE: Final = ("get", "put", "append")
+_ERROR_WITHOUT_RETURN: Final = (
+    "operations with an error in 'result' count as refused although their 'return' is null: leave "
+    "'result' null if the outcome is unknown, as after a timeout"
+)
 
 
 @attrs.frozen
@@ -91,7 +95,10 @@ def _read(lines: Iterable[bytes], model: str) -> AnyHistory:
         raise MalformedHistory(1, "this is UTF-16 or UTF-32", "save the history as UTF-8")
     format_name = _format_of(first)
     if format_name == "operations":
-        return AnyHistory(format_name, operations=list(parse_history(whole)))
+        history = AnyHistory(format_name, operations=list(parse_history(whole)))
+        if any(op.return_ns is None and not op.unknown for op in history.operations):
+            return _with_warning(history, _ERROR_WITHOUT_RETURN)
+        return history
     if format_name == "porcupine":
         ignored: set[str] = set()
         calls = _with_separate_clients(list(_read_porcupine(_numbered_lines(whole), ignored)))
@@ -99,9 +106,7 @@ def _read(lines: Iterable[bytes], model: str) -> AnyHistory:
         warning = f"these fields of Input and Output are ignored: {', '.join(sorted(ignored))}"
         return _with_warning(history, warning) if ignored else history
     readers = {"json": json_events, "edn": edn_events, "log": log_events}
-    name = {"json": "events in JSON", "edn": "events in EDN", "log": "a log of Jepsen's"}[
-        format_name
-    ]
+    name = "a log of Jepsen's" if format_name == "log" else f"events in {format_name.upper()}"
     events = list(readers[format_name](_numbered_lines(whole)))
     if not events:
         raise MalformedHistory(len(head), f"no events are in {name}", "give a history.edn instead")
@@ -160,7 +165,7 @@ def _format_of(first: bytes) -> str:
         return _format_of_object(value)
     if ":type" in text or re.match(r"\ufeff?(?:[\[(]\s*(?:[{#;]|$)|\{\s*:|#j)", text):
         return "edn"
-    if ":invoke" in text or " :ok" in text or text.startswith((";", "INFO", "WARN", "20")):
+    if re.search(r":invoke|\s:(?:ok|info)", text) or text.startswith((";", "INFO", "WARN", "20")):
         return "log"
     if not first or text.startswith("{"):
         return "operations"  # whose reader says best what is wrong
@@ -276,9 +281,9 @@ def history_of(name: str, invocations: list[Invocation], model: str = "") -> Any
         MalformedHistory: no model supports the operations.
     """
     used = {invocation.invoke.f for invocation in invocations}
-    if used & {"txn"} and model == "register":
-        return AnyHistory(name, operations=[*map(_as_one_transaction, invocations)])
-    if used & {"txn"}:
+    if "txn" in used or (used and model in {"", "register"} and all(map(_has_steps, invocations))):
+        if model == "register":
+            return AnyHistory(name, operations=[*map(_as_one_transaction, invocations)])
         return AnyHistory(name, transactions=invocations)
     if model in {"", "register", *OBJECT_MODELS} and _are_keyed(invocations):
         invocations = [*map(_with_separate_key, invocations)]
@@ -374,11 +379,7 @@ def _guess_model(used: set[str], invocations: list[Invocation]) -> str:
     if "set" in fitting and "counter" in fitting:  # both have add and read
         return "counter" if any(isinstance(read, int) for read in reads) else "set"
     if "lock" in fitting and "lease" in fitting:  # both are acquired and released
-        lengths = [
-            invocation.invoke.value
-            for invocation in invocations
-            if invocation.invoke.f == "acquire"
-        ]
+        lengths = [call.invoke.value for call in invocations if call.invoke.f == "acquire"]
         return "lease" if any(isinstance(length, int | float) for length in lengths) else "lock"
     if fitting:
         return fitting[0]
@@ -388,6 +389,13 @@ def _guess_model(used: set[str], invocations: list[Invocation]) -> str:
         invocations[0].invoke.line, f"no model has the operations {', '.join(strange)}",
         "give one of your own with --model MODULE:CLASS",
     )  # fmt: skip
+
+
+def _has_steps(invocation: Invocation) -> bool:
+    match invocation.invoke.value:
+        case [["r" | "w" | "append", _, _], *_]:
+            return True
+    return False
 
 
 def _is_pair(value: Any) -> bool:
@@ -410,7 +418,7 @@ def _are_keyed(invocations: list[Invocation]) -> bool:
 
 def _with_separate_key(invocation: Invocation) -> Invocation:
     (key, value), end = invocation.invoke.value, invocation.end
-    if end is not None and _is_pair(end.value):
+    if end is not None and _is_pair(end.value) and end.value[0] == key:
         end = attrs.evolve(end, value=end.value[1])
     invoke = attrs.evolve(invocation.invoke, key=key, value=value)
     return attrs.evolve(invocation, invoke=invoke, end=end)

@@ -130,19 +130,12 @@ def _validate_log(log: Sequence[Applied]) -> None:
                 f"revision {later.revision} follows {earlier.revision}: "
                 f"give each entry once, in order"
             )
-        if timed and _applied_at_ns(later) < _applied_at_ns(earlier):
+        if later.at_ns is not None and earlier.at_ns is not None and later.at_ns < earlier.at_ns:
             raise MalformedLog(
-                f"revision {later.revision} was applied at {time_text(_applied_at_ns(later))}, "
-                "before "
-                f"revision {earlier.revision} at {time_text(_applied_at_ns(earlier))}: record "
-                "when each was "
+                f"revision {later.revision} was applied at {time_text(later.at_ns)}, before "
+                f"revision {earlier.revision} at {time_text(earlier.at_ns)}: record when each was "
                 "first applied"
             )
-
-
-def _applied_at_ns(entry: Applied) -> int:
-    assert entry.at_ns is not None
-    return entry.at_ns
 
 
 class _Truth:

@@ -104,7 +104,7 @@ def _parse_operation(line: dict[str, Json]) -> Operation:
     error = None
     if isinstance(result, dict) and "error" in result and (result["error"] or len(result) == 1):
         error, result = fields.text(result, "error"), None
-    elif reason := line.get("error"):
+    elif returned is not None and (reason := line.get("error")):
         error = fields.text(line, "error") if isinstance(reason, str) else fields.show(reason)
     if returned is None and result is not None:
         raise FieldFault(
@@ -117,7 +117,7 @@ def _parse_operation(line: dict[str, Json]) -> Operation:
         result=None if returned is None or error is not None else _parse_result(action, result),
         call_ns=call,
         return_ns=returned,
-        error=None if returned is None else error,
+        error=error,
         revision=fields.optional_count(line, "revision"),
         serializable=fields.flag(line, "serializable"),
         call_sequence=call_sequence,
@@ -253,7 +253,7 @@ def to_json(operation: Operation) -> dict[str, Json]:
     if not isinstance(action, Put | Get | DeleteKey | Cas | Txn):
         raise TypeError(f"a history holds put, get, delete, cas and txn, not {action!r}")
     if operation.error is not None and operation.return_ns is None:
-        # In a file, a null return means an unknown outcome, whatever the error.
+        # With a null return, a refusal would look like a timeout.
         operation = attrs.evolve(operation, return_ns=operation.call_ns, call_sequence=None)
     line: dict[str, Json] = {
         "client": operation.client,

@@ -3,6 +3,7 @@
 Each level forbids certain cycles of dependencies; see `kactors.checking.transactions`.
 """
 
+from bisect import bisect_left
 from collections import deque
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
@@ -217,15 +218,8 @@ def _strong_components(edges: _Edges) -> Iterator[list[Any]]:
                 if work:
                     low[work[-1][0]] = min(low[work[-1][0]], low[node])
                 if low[node] == index[node]:
-                    start = stack.index(node) if len(stack) < 8 else _last_index(stack, node)
+                    start = bisect_left(stack, index[node], key=index.__getitem__)
                     knot, stack[start:] = stack[start:], []
                     there.difference_update(knot)
                     if len(knot) > 1:
                         yield knot
-
-
-def _last_index(stack: list[Any], node: Any) -> int:
-    index = len(stack) - 1
-    while stack[index] != node:
-        index -= 1
-    return index

@@ -80,7 +80,7 @@ def lay_out(failure: Failure, most: int) -> Layout:
     columns = _event_positions(time, labels, end)
     places = {id(op): position for position, op in enumerate(failure.linearization, start=1)}
     dots = _effect_positions(time, columns, [places.get(id(operation), 0) for operation in shown])
-    tops, lanes, height = _rows_and_lanes(shown, time, end)
+    tops, lanes, height = _rows_and_lanes(shown, time)
     bars = []
     for index, operation in enumerate(shown):
         is_open = time.returned[index] > end
@@ -163,7 +163,7 @@ def _effect_positions(
 
 
 def _rows_and_lanes(
-    shown: Sequence[Operation], time: Timeline, end: int
+    shown: Sequence[Operation], time: Timeline
 ) -> tuple[list[float], tuple[Lane, ...], float]:
     """Return the row of each operation, the lanes of all clients, and the total height."""
     rows: dict[str, list[int]] = {client: [] for client in sorted({op.client for op in shown})}
@@ -172,8 +172,7 @@ def _rows_and_lanes(
         ends = rows[operation.client]
         free = [row for row, busy_until in enumerate(ends) if busy_until < time.call[index]]
         row = free[0] if free else len(ends)
-        back = min(time.returned[index], NEVER if time.returned[index] > end else end)
-        ends[row : row + 1] = [back]
+        ends[row : row + 1] = [time.returned[index]]
         row_of.append(row)
     lanes = []
     top = float(TOP)

@@ -118,12 +118,10 @@ class AppendStore(ObjectModel):
                 return REFUSED if known and _text_of(operation.result) != state else state
             case "put":
                 return self._text_if_observed(_text_of(action.argument))
+            case _ if state == _UNSEEN:
+                return state
             case _:
-                return (
-                    state
-                    if state == _UNSEEN
-                    else self._text_if_observed(state + _text_of(action.argument))
-                )
+                return self._text_if_observed(state + _text_of(action.argument))
 
     def _text_if_observed(self, text: str) -> str:
         if self._seen is None:
@@ -146,6 +144,14 @@ class AppendStore(ObjectModel):
             Part(AppendStore(sorted(seen[key])), tuple(key_operations))
             for key, key_operations in members.items()
         ]
+
+
+#: Sets up to this size are searched with all their elements, so that a failure can list them.
+_LISTED_MAX: Final = 16
+
+
+def _elements_of(answer: object) -> frozenset[Any]:
+    return frozenset(answer if isinstance(answer, list | tuple | set | frozenset) else ())
 
 
 class SetModel(ObjectModel):
@@ -172,8 +178,70 @@ class SetModel(ObjectModel):
             case "contains":
                 return REFUSED if known and answer != (action.argument in state) else state
             case _:
-                elements = answer if isinstance(answer, list | tuple | set | frozenset) else ()
-                return REFUSED if known and frozenset(elements) != state else state
+                return REFUSED if known and _elements_of(answer) != state else state
+
+    def split(self, operations: Sequence[Operation]) -> list[Part]:
+        """Return a part for each key; a large set that only grows gets a model with less state."""
+        parts = super().split(operations)
+        # A subclass may have other rules.
+        return [*map(self._compact, parts)] if type(self) is SetModel else parts
+
+    def _compact(self, part: Part) -> Part:
+        operations: Sequence[Any] = part.operations
+        reads = [op.result for op in operations if self.name_of(op) == "read"]
+        added = dict.fromkeys(op.action.argument for op in operations if op.action.name == "add")
+        if len(added) <= _LISTED_MAX or len(added) + len(reads) < len(operations):
+            return part
+        model = _GrowingSet([*added], reads)
+        needed = [op for op in operations if not op.unknown or model.seen_by[op.action.argument]]
+        return Part(model, tuple(needed))
+
+
+class _GrowingSet(ObjectModel):
+    """A set to which each element is added once, and from which none is removed.
+
+    The state is the sum of the elements' positive weights, a bit for each read that contains all of
+    them, and the last element that ruled out a read. A read fits if it has its bit and that sum.
+    """
+
+    names, reads = SetModel.names, SetModel.reads
+
+    def __init__(self, added: Sequence[Any], answers: Sequence[object]) -> None:
+        self.seen_by: defaultdict[Any, int] = defaultdict(int)
+        self._weights = {element: weight for weight, element in enumerate(added, 1)}
+        self._answers: dict[int, tuple[int, int]] = {}  # by identity: lists cannot be hashed
+        for number, answer in enumerate(answers):
+            total, bit = 0, 1 << number
+            for element in sorted(_elements_of(answer), key=repr):
+                self.seen_by[element] |= bit
+                total += self._weights.setdefault(element, len(self._weights) + 1)
+            self._answers[id(answer)] = total, bit
+
+    def initial(self) -> tuple[int, int, Any]:
+        """Return the empty set, which every read contains."""
+        return 0, -1, None
+
+    def step(self, state: tuple[int, int, Any], operation: Operation) -> Hashable:
+        """Return the state after an operation."""
+        action: Any = operation.action
+        total, possible, example = state
+        if action.name == "add":
+            remaining = possible & self.seen_by[action.argument]
+            example = example if remaining == possible else action.argument
+            return total + self._weights[action.argument], remaining, example
+        if operation.return_ns is None:
+            return state
+        expected, bit = self._answers[id(operation.result)]
+        return state if total == expected and possible & bit else REFUSED
+
+    def effect(self, operation: Operation) -> Hashable | None:
+        """Return the reads that contain an added element, which is all that tells it apart."""
+        action: Any = operation.action
+        return (self.seen_by[action.argument], operation.unknown) if action.name == "add" else None
+
+    def describe(self, state: tuple[int, int, Any]) -> str:
+        """Return an example of the elements."""
+        return f"the elements of the set include {state[2]!r}" if state[0] else "the set is empty"
 
 
 class QueueModel(ObjectModel):
@@ -220,12 +288,8 @@ class LockModel(ObjectModel):
 
     def effect(self, operation: Operation) -> Hashable | None:
         """Return the client with its call, because locks belong to clients."""
-        return (
-            operation.client,
-            self.name_of(operation),
-            operation.unknown,
-            operation.result is False,
-        )
+        is_denied = operation.result is False
+        return operation.client, self.name_of(operation), operation.unknown, is_denied
 
 
 @attrs.frozen
@@ -234,16 +298,16 @@ class _Lease:
 
     Attributes:
         holder: the client; None after the end of the lease.
-        since_ns: the earliest time at which this state can have begun.
         surely_until_ns: the earliest possible end.
         at_most_until_ns: the latest possible end.
+        since_ns: the earliest time at which this state can have begun.
         length_ns: the duration that was granted.
     """
 
     holder: str | None = None
-    since_ns: float = -inf
     surely_until_ns: float = -inf
     at_most_until_ns: float = -inf
+    since_ns: float = -inf
     length_ns: float = 0
 
 
@@ -287,13 +351,13 @@ class LeaseModel(ObjectModel):
         if name == "read":
             # The lease had begun when it was seen, even if its own answer came later or never.
             until_ns = min(lease.at_most_until_ns, end_ns + lease.length_ns)
-            is_right = str(operation.result) == lease.holder and may_last
-            return attrs.evolve(lease, at_most_until_ns=until_ns) if is_right else REFUSED
+            seen = attrs.evolve(lease, since_ns=at_ns, at_most_until_ns=until_ns)
+            return seen if str(operation.result) == lease.holder and may_last else REFUSED
         if name == "renew" and not (is_holder and may_last):
             return REFUSED
         action: Any = operation.action
         length_ns = inf if action.argument is None else float(action.argument) * 1e9
-        return _Lease(client, at_ns, at_ns + length_ns, end_ns + length_ns, length_ns)
+        return _Lease(client, at_ns + length_ns, end_ns + length_ns, at_ns, length_ns)
 
     def readonly(self, operation: Operation) -> bool:
         """Return False, because even the result of a read depends on its time."""

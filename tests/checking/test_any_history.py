@@ -13,7 +13,9 @@ from kactors.checking.any_history import AnyHistory, read_any_history
 from kactors.checking.edn import MalformedEdn, parse_edn
 from kactors.checking.errors import MalformedHistory
 from kactors.checking.linearizability import check
-from kactors.checking.object_models import OBJECT_MODELS
+from kactors.checking.object_models import OBJECT_MODELS, Call, SetModel
+from kactors.checking.operation import Operation
+from kactors.runtime.random import stream
 
 #: Clients and what they do, as in Jepsen: process, type, f, value.
 Events = Sequence[tuple[int, str, str, Any]]
@@ -445,3 +447,73 @@ def test_equal_values_of_edn_are_equal_in_any_spelling(name, written, answer):
     text = as_edn(ordered((0, name, 77, 77), (0, "read", None, 88)))
 
     assert verdict(read(text.replace("77", written).replace("88", answer))) == "linearizable"
+
+
+def test_a_refusal_as_earlier_versions_wrote_it_stays_a_refusal():
+    history = read(
+        '{"client":"a","op":"put","key":"x","value":1,"call":1,"return":null,'
+        '"result":{"error":"not the leader"}}\n'
+        '{"client":"b","op":"get","key":"x","value":null,"call":2,"return":3,"result":1}'
+    )
+
+    assert verdict(history) == "not linearizable"
+    assert "count as refused" in history.warnings[0]
+
+
+def test_a_log_may_begin_with_the_nemesis():
+    assert verdict(read(":nemesis\t:info\t:start\tnil\n" + as_log(STALE))) == "not linearizable"
+
+
+def test_transactions_may_have_any_name():
+    events = ordered((0, "write", [["w", 0, 1]], None), (1, "read", [["r", 0, None]], None))
+
+    assert len(read(as_json(events)).transactions) == 2
+
+
+def test_an_answer_for_another_key_is_wrong():
+    events = ordered((0, "write", [0, 1], [0, 1]), (1, "read", [0, None], [7, 1]))
+
+    assert verdict(read(as_json(events))) == "not linearizable"
+
+
+def test_a_lease_begins_after_the_previous_holder_was_last_seen():
+    release, acquire = ordered((0, "release", None, None)), ordered((1, "acquire", 3, 3))
+    events = [*GRANTED, release[0], acquire[0], *ordered((2, "read", None, 0))]
+    events += [release[1], acquire[1], *ordered((2, "acquire", 3, 3))]
+    times = [second * 10**9 for second in (0, 0, 1, 1, 5, 5, 5, 5, 6, 6)]
+
+    assert verdict(read(with_fields(events, time=times))) == "not linearizable"
+
+
+@pytest.mark.parametrize(("lost", "state"), [(None, None), (51, "include 51")])
+def test_a_set_with_many_unanswered_adds_needs_few_steps(lost, state):
+    events = []
+    for number in range(100):
+        events += [(0, "invoke", "add", number), (0, "ok" if number % 2 else "info", "add", number)]
+    events += ordered((1, "read", None, [n for n in range(100) if n % 4 and n != lost]))
+
+    outcome = check(read(as_json(events)).operations, SetModel(), budget=10_000)
+
+    assert outcome if lost is None else outcome.failure.state.endswith(state)
+
+
+def test_growing_sets_have_the_verdicts_of_the_plain_model(monkeypatch):
+    class PlainSet(SetModel):
+        pass
+
+    monkeypatch.setattr("kactors.checking.object_models._LISTED_MAX", 0)
+    chance = stream(1, "sets")
+    for _ in range(200):
+        history, added = [], []
+        for at in range(8):
+            action, result = Call("add", at), None
+            if chance.uniform(0, 1) < 0.35:
+                action = Call("read")
+                result = [n for n in range(8) if (n in added) != (chance.uniform(0, 1) < 0.06)]
+            else:
+                added.append(at)
+            end = None if chance.uniform(0, 1) < 0.25 else at + chance.below(4)
+            times = {"call_ns": at - chance.below(4), "return_ns": end}
+            history.append(Operation(client=str(at % 3), action=action, result=result, **times))
+
+        assert check(history, SetModel()).verdict == check(history, PlainSet()).verdict
