@@ -94,7 +94,7 @@ def _cache_directory() -> Path:
         Path(os.environ.get("XDG_CACHE_HOME") or "~/.cache"),
         Path(tempfile.gettempdir()),
     ):
-        folder = parent.expanduser() / f"kactors-{os.getuid()}"
+        folder = parent.expanduser().absolute() / f"kactors-{os.getuid()}"
         try:
             folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         except OSError:

@@ -24,9 +24,11 @@ _PARTS: Final = ("bin", "lib", "lib64", "libexec", "share")
 _MARKS: Final = ("lib", "lib64", "libexec", "pyvenv.cfg", "conda-meta")
 _HOST_STATE: Final = tuple(map(Path, ("/dev", "/proc", "/run", "/sys", "/var")))
 _SHELLS: Final = ("sh", "bash", "dash")
-_COMMAND: Final = re.compile(
-    r"(?:^|[;&|(`]|\b(?:exec|env|then|do|else)\s)[ \t]*(?:\w+=\S* +)*([\w.+-]+)", re.MULTILINE
-)
+_WRAPPERS: Final = {
+    *_SHELLS, "env", "flock", "gosu", "nice", "nohup", "runuser", "setpriv", "setsid", "stdbuf",
+    "su", "taskset", "time", "timeout", "tini", "xargs",
+}  # fmt: skip
+_KEYWORDS: Final = ("!", "{", "do", "elif", "else", "exec", "if", "then", "until", "while")
 _ABSOLUTE_PATH: Final = re.compile(r"(?<![\w./~$})-])/[\w.+@%-][^\s,:;'\"=<>|&()]*")
 _SCRIPT_BYTES: Final = 65_536
 #: Computing takes no virtual time, so a JVM's optimizing compiler finishes all that it is given,
@@ -54,6 +56,7 @@ class Installation:
         environment: the variables of a leading ``env``, over the user's, over a PATH.
         assigned: the variables of a leading ``env``.
         shown: files and folders of the machine by their paths on the host, parents first.
+        directories: folders of the machine in which the command names a file that is missing.
 
     Raises:
         ProgramError: there is no such executable, or it is for another processor.
@@ -64,6 +67,7 @@ class Installation:
     ) -> None:
         assigned, command = split_env(words)
         self.assigned = assigned
+        self.directories: list[str] = []
         if start is None:
             self.words, self.shown = command, dict[str, Path]()
             self.environment = {"PATH": SEARCH_PATH, **environment, **assigned}
@@ -83,9 +87,9 @@ class Installation:
         _check_architecture(file)
         file = self._relocate(file, name.replace("/", "-"))
         self._add_executable(file)
-        if file.name in _SHELLS:
+        if file.name in _WRAPPERS:
+            self._add_commands("\n".join(command[1:]))
             for word in command[1:]:
-                self._add_commands(word)
                 self._add_script(Path(word))
         options = _JAVA_OPTIONS if file.name == "java" else ()  # the user's come later, and win
         self.words = [self._with_host_paths(word) for word in (str(file), *options, *command[1:])]
@@ -115,6 +119,8 @@ class Installation:
         else:
             self._renamed[real.parent] = f"/opt/{name}"
             self._shown[Path("/opt", name)] = real.parent
+            if file.parent.resolve() == real.parent:  # its name may select what it does
+                return real.with_name(file.name)
         return real
 
     def _with_host_paths(self, word: str) -> str:
@@ -142,6 +148,9 @@ class Installation:
             self._add_prefix(prefix)
             if not _is_inside_any(file, SYSTEM):
                 self._search[str(file.parent)] = None
+        for link in (file, *file.parents):
+            if self._start in link.parents and link.is_symlink():
+                self._add_relative(link.parent, link.readlink())
         if file.is_symlink():
             target = Path(os.path.normpath(file.parent / file.readlink()))
             if file.readlink().is_absolute() or not _is_inside_any(target, (self._start,)):
@@ -150,23 +159,19 @@ class Installation:
         elif file.is_file():
             self._add_script(file)
             for path in loader_paths(file):
-                self._add_libraries(path, file.parent)
+                if origin := re.match(r"\$\{?ORIGIN\}?/*", path):
+                    self._add_relative(file.parent, Path(path[origin.end() :]))
+                else:
+                    self._add_named_paths(path)
 
-    def _add_libraries(self, path: str, origin: Path) -> None:
-        """Make a folder of a RUNPATH visible where the loader looks for it."""
-        start = re.match(r"\$\{?ORIGIN\}?", path)
-        if start is None:
-            self._add_named_paths(path)
-            return
-        real = Path(os.path.normpath(f"{origin}{path[start.end() :]}"))
-        seen = Path(os.path.normpath(self._with_host_paths(str(origin)) + path[start.end() :]))
+    def _add_relative(self, origin: Path, path: Path) -> None:
+        """Make the target of a link or a RUNPATH visible where the host looks for it."""
+        real = _normalized(str(origin / path))
+        seen = _normalized(str(self._with_host_paths(str(origin)) / path))
+        is_outside = not _is_inside_any(real, (origin, self._start))
         if real == seen:
             self._make_visible(real)
-        elif (
-            real.is_dir()
-            and not _is_inside_any(real, (origin, self._start))
-            and len(seen.parts) > 2
-        ):
+        elif is_outside and _exists(real) and len(seen.parts) > 2:
             self._shown.setdefault(seen, real)
 
     def _add_prefix(self, prefix: Path) -> None:
@@ -199,9 +204,7 @@ class Installation:
         words = text[2:].partition("\n")[0].split() if begin == b"#!" else []
         if words and words[0].startswith("/"):
             interpreter = Path(words[0])
-            self._make_visible(
-                _prefix_of(interpreter) or interpreter
-            )  # even if it is in the start folder
+            self._make_visible(_prefix_of(interpreter) or interpreter)  # even in the start folder
             self._add_executable(interpreter)
             if interpreter.name == "env":
                 self._add_commands(" ".join(word for word in words[1:] if word[0] != "-"))
@@ -211,9 +214,14 @@ class Installation:
 
     def _add_commands(self, script: str) -> None:
         """Make the commands visible that the user's PATH has outside the system's folders."""
-        for command in dict.fromkeys(_COMMAND.findall(script)):
-            file = executable_of(command)
-            if file is not None and str(file.parent) not in SEARCH_PATH.split(":"):
+        for command in sorted(dict.fromkeys(_commands_in(script)), key=_place_in_path):
+            file = executable_of(str(self._start / command) if "/" in command else command)
+            if file is not None and "/" in command:
+                search = dict(self._search)
+                self._add_executable(file)
+                if _prefix_of(file):  # its neighbors must not replace the system's commands
+                    self._search = search
+            elif file is not None and str(file.parent) not in SEARCH_PATH.split(":"):
                 self._search[str(file.parent)] = None
                 if not _is_inside_any(file, (self._start,)):
                     self._make_visible(file.parent)
@@ -221,13 +229,34 @@ class Installation:
 
     def _add_named_paths(self, text: str) -> None:
         """Make the absolute paths in an argument visible, except those of system services."""
+        text = text.replace(":///", ":/")
         for match in (text, text.partition("=")[2], *_ABSOLUTE_PATH.findall(text)):
-            path = _normalized(match)
+            path = _normalized(re.sub(r"/[^/]*\*.*", "", match))  # a pattern needs its folder
             if not path.is_absolute() or _is_inside_any(path, (*_HOST_STATE, Path(HOME))):
                 continue
             self._make_visible(path)
+            if _is_inside_any(path, (self._start,)):
+                self._make_visible(self._start)  # `HostFolder.show` links it to `HOME`
+            elif not _exists(path) and _exists(path.parent):
+                self.directories.append(str(path.parent))
             if _exists(path) and path.is_file() and os.access(path, os.X_OK):
                 self._add_executable(path)
+
+
+def _commands_in(script: str) -> Iterator[str]:
+    """Yield the words of a shell script that may be commands."""
+    for line in re.split(r"[;&|()`\n]", script):
+        words = re.findall(r"[^\s<>'\"\0]+", re.sub(r"\b\w+=\S*|(^|\s)#.*", "", line))
+        words = [word for word in words if word not in _KEYWORDS]
+        yield from words if any(Path(word).name in _WRAPPERS for word in words) else words[:1]
+
+
+def _place_in_path(command: str) -> int:
+    """Return the index of the first folder of the user's PATH that has a command; else -1."""
+    folders = enumerate(os.get_exec_path())
+    return next(
+        (index for index, folder in folders if os.access(f"{folder}/{command}", os.X_OK)), -1
+    )
 
 
 def executable_of(word: str, search_path: str | None = None) -> Path | None:

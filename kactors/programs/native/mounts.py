@@ -128,11 +128,17 @@ def _overlay_layers(source: Path, path: str, obstacles: list[str]) -> Iterator[t
         return
     # A copy of all is cheaper than a mount for each of the hundred folders in /etc.
     whole = source == Path("/etc")
-    copy = keeper().base / f"copy-{sha256(os.fsencode(source)).hexdigest()[:16]}"
+    entries = () if whole else sorted(source.iterdir())
+    version = sha256(os.fsencode(source))
+    for entry in entries:
+        with suppress(OSError):
+            if not entry.is_dir() and (about := entry.lstat()).st_size <= _SMALL_BYTES:
+                version.update(ascii((entry.name, about.st_size, about.st_ctime_ns)).encode())
+    copy = keeper().base / f"copy-{version.hexdigest()[:16]}"
     if not copy.exists():
         _copy(source, copy, whole=whole)
     yield path, copy
-    for entry in () if whole else sorted(source.iterdir()):
+    for entry in entries:
         is_ours = entry.parent == keeper().location.parent and entry.name.startswith("kactors-")
         if entry in _KERNEL_FOLDERS or is_ours or os.path.lexists(copy / entry.name):
             continue

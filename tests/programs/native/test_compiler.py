@@ -32,6 +32,13 @@ def test_a_user_without_a_cache_gets_one_among_temporary_files(
     assert _cache_directory() == tmp_path / f"kactors-{os.getuid()}"
 
 
+def test_a_relative_cache_is_found_from_any_folder(monkeypatch, tmp_path):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("XDG_CACHE_HOME", "cache")
+
+    assert _cache_directory().parent == tmp_path / "cache"
+
+
 def test_other_processors_are_refused(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(platform, "machine", lambda: "riscv64")
 

@@ -13,7 +13,9 @@ from typing import Any
 import pytest
 
 from kactors.actors import World
-from kactors.programs.native import disk_of
+from kactors.faults import At, StopActor
+from kactors.programs import ProgramError
+from kactors.programs.native import disk_of, mounts
 from kactors.programs.native.elf import loader_paths
 from kactors.programs.native.installation import Installation
 from tests.programs.native.conftest import Run, needs_namespaces
@@ -273,6 +275,151 @@ def test_a_program_has_the_libraries_of_its_runpath(search: str, run: Run, start
     subprocess.run(["cc", "-o", main.with_suffix(""), main, *options], check=True)
 
     assert [end.status for end in run(str(main.with_suffix(""))).exits] == [7]
+
+
+def _last_output(*lines: str, prepare: str = "") -> str:
+    """Run commands on one host, one after the other; return the output of the last."""
+    with World(seed=1) as world:
+        host = world.add_host("a")
+        if prepare:
+            host.prepare_disk(prepare)
+        for line in lines:
+            program = host.run_program(line)
+            world.run_for(1.0)
+    return str(program.output)
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "sh -c 'exec tool'",
+        "sh -c 'for i in 1; do A=b tool; done'",
+        "sh -c 'while ! tool; do exit; done'",
+        "sh -c 'other; tool'",
+        "sh -c './script argument'",
+        "timeout 5 tool",
+        "timeout 5 ./script",
+        "env -u A tool",
+        "linked/tool",
+        "./relative",
+    ],
+)
+def test_a_command_is_the_one_that_the_machine_would_run(line, start, monkeypatch):
+    top = start.parent
+    _executable(top / "first/tool", "#!/bin/sh\necho first")
+    _executable(top / "second/tool", "#!/bin/sh\necho second")
+    _executable(top / "second/other", "#!/bin/sh\n")
+    _executable(start / "script", "#!/bin/sh\ntool")
+    (start / "linked").symlink_to(top / "first")
+    (start / "relative").symlink_to("../first/tool")
+    monkeypatch.setenv("PATH", f"{top}/first:{top}/second:{os.environ['PATH']}")
+
+    assert _last_output(line) == "first\n"
+
+
+def test_an_executable_keeps_the_name_of_a_link_beside_it(start):
+    link = _executable(start.parent / "build/server", "#!/bin/sh\necho $0").with_name("sentinel")
+    link.symlink_to("server")
+
+    assert _last_output(str(link)) == "/opt/sentinel/sentinel\n"
+
+
+@pytest.mark.parametrize(
+    "script",
+    ["cat TOP/*.jar", "url=file://TOP/a.jar; cat ${url#*:}", "echo a > TOP/new; cat TOP/new"],
+)
+def test_patterns_urls_and_new_files_have_their_folders(script, run, start):
+    folder = _executable(start.parent / "libraries/a.jar", "a\n").parent
+
+    assert _shell(run, script.replace("TOP", str(folder))) == "a\n"
+
+
+def test_naming_a_parent_folder_hides_no_written_files(start):
+    data = _executable(start.parent / "top/data/old", "old\n").parent
+    _executable(data.parent / "other", "other\n")
+    (data.parent / "link").symlink_to("data/new")
+    writer = f"sh -c 'cd {data}; echo new > new'"
+    reader = f"sh -c 'cd {data.parent}; cat data/old link other'"
+
+    assert _last_output(writer, reader).split() == ["old", "new", "other"]
+
+
+def test_a_named_file_keeps_the_changes_of_a_prepared_disk(start):
+    file = _executable(start.parent / "settings/file", "old\n")
+
+    assert _last_output(f"cat {file}", prepare=f"sh -c 'echo new >> {file}'") == "old\nnew\n"
+
+
+def test_a_folder_has_the_same_files_at_both_of_its_paths(start):
+    tool = _executable(start.parent / "build/tool", "#!/bin/sh\necho a >> $1; cat $1")
+
+    assert _last_output(f"sh -c 'echo a > {start}/file'", "cat file") == "a\n"
+    assert _last_output(f"{tool} {tool}.data", f"{tool} {tool}.data") == "a\na\n"
+
+
+def test_each_world_has_the_present_files_of_a_folder_with_a_mount(start, monkeypatch):
+    points = mounts._mount_points
+    monkeypatch.setattr(mounts, "_mount_points", lambda table: (*points(table), f"{start}/volume"))
+    for text in ("old", "newer"):
+        (start / "file").write_text(text)
+
+        assert _last_output("cat file") == text
+
+
+def test_variables_may_be_paths_or_bytes_but_not_numbers(run):
+    program = run("printenv A B", environment={"A": Path("/srv"), "B": b"\xff\r"})
+
+    assert program.output == "/srv\n\ufffd\r\n"
+    with pytest.raises(ProgramError, match="give a string"):
+        run("printenv", environment={"PORT": 80})
+
+
+def test_a_read_with_rwf_nowait_does_not_wait(run):
+    code = "import os; os.preadv(os.pipe()[0], [bytearray(1)], -1, os.RWF_NOWAIT)"
+    program = run(f"env {sys.executable} -Sc '{code}'", seconds=1.0)
+
+    assert "[Errno " in program.output  # EAGAIN, or EOPNOTSUPP on older kernels
+
+
+def test_output_appears_at_its_time():
+    with World(seed=1) as world:
+        program = world.add_host("a").run_program("sh -c 'while sleep 2; do echo tick; done'")
+        world.run_until(lambda: "tick" in program.output, timeout=20.0)
+
+        assert (program.output, round(world.time)) == ("tick\n", 2)
+
+
+def test_reading_the_output_excuses_no_failure():
+    with pytest.raises(ProgramError, match="status 3"):
+        _wait_for_output("sh -c 'sleep 2; exit 3'")
+
+
+def _wait_for_output(line: str) -> None:
+    with World(seed=1) as world:
+        program = world.add_host("a").run_program(line)
+        world.run_until(lambda: bool(program.output), timeout=5.0)
+
+
+def test_a_program_that_a_fault_keeps_down_is_not_running():
+    with World(seed=1) as world:
+        program = world.add_host("a").run_program("sleep 100")
+        world.run_for(1.0)
+        world.inject(StopActor("a/sleep", start=At(0), forever=True))
+        world.run_for(1.0)
+
+        assert not program.running
+
+
+def test_the_end_of_a_waiting_tracer_ends_the_run():
+    with World(seed=1) as world:
+        program = world.add_host("a").run_program("sleep 2")
+        world.run_for(1.0)
+        tracer = program.process._supervisor._process
+        tracer.kill()
+        tracer.wait()
+
+        with pytest.raises(ProgramError, match="the tracer has ended"):
+            world.run_for(2.0)
 
 
 def test_damaged_executables_are_read_without_an_error(start: Path) -> None:

@@ -81,6 +81,8 @@ def _on_machine(
             folder.write(path, content)
         for mount in (*(Mount(*shown) for shown in installation.shown.items()), *_sorted(mounts)):
             folder.mount(mount)
+        for directory in installation.directories:
+            folder.make_directory(directory)
     except OSError:
         folder.remove()
         raise
