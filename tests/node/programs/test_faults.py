@@ -206,6 +206,44 @@ def test_a_volume_refuses_calls_while_its_fault_lasts(tell, fault, errors):
 
 
 @pytest.mark.slow
+def test_a_read_only_volume_refuses_every_change_and_nothing_else(tell):
+    links = "ln -s /claim/a /disk/in; ln -s /disk /claim/out"
+    start(tell, f"touch /claim/a; {links}; echo up; sleep 10000")
+    changes = ["touch /claim/a", "chmod 600 /claim/a", "mkdir /claim/b/", "rm /claim/out"]
+    errors = dict.fromkeys(changes, "Read-only file system")
+    errors |= {"mkdir /claim/a": "File exists", "rm /disk/in": ""}
+
+    inject(tell, VolumeReadOnly("default/*", start=NOW, end=For(60)))
+
+    assert {script: run(tell, script).rpartition(": ")[2] for script in errors} == errors
+
+
+@pytest.mark.slow
+def test_copies_and_filled_holes_take_the_space_of_a_claim(tell):
+    start(tell, "head -c 600000 /dev/zero > /disk/a; echo up; sleep 10000")
+    overflows = {
+        "cat /disk/a /disk/a > a": True,
+        "ulimit -f 8000; cat /dev/zero > a": True,
+        "truncate -s 2M a; dd if=/dev/zero of=a bs=64k count=20 conv=notrunc": True,
+        "dd if=/dev/zero of=a bs=64k count=1 seek=100 conv=notrunc": False,
+    }
+
+    outputs = {script: run(tell, f"cd /claim; rm -f a; {script}") for script in overflows}
+
+    assert {script: "No space" in output for script, output in outputs.items()} == overflows
+
+
+@pytest.mark.slow
+def test_a_claim_that_one_program_has_filled_is_full_for_the_others(tell):
+    append = "head -c 8192 /dev/zero >> /claim/a"
+    start(tell, f"{append}; echo up; while sleep 1; do {append} || touch /disk/full; done")
+
+    run(tell, "dd if=/dev/zero of=/claim/b bs=4k count=300; sleep 2")
+
+    assert run(tell, "ls /disk") == "full"
+
+
+@pytest.mark.slow
 def test_a_claim_has_its_capacity_and_a_full_disk_reaches_the_pod(tell):
     start(tell)
     fill = "dd if=/dev/zero of={}/a bs=64k count=20 2>&1 | grep -o 'No space.*'"

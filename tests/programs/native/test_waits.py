@@ -61,6 +61,13 @@ def test_the_clock_has_jitter_and_figures_have_none(
 
 
 @pytest.mark.slow
+def test_a_read_of_real_figures_is_reported(run: Run, c_program: Compile) -> None:
+    program = run(f"{c_program('neighbors')} reads_its_figures_in_two_ways")
+
+    assert program.process.unheld == ["a second way of reading /proc/self/stat"]
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("way", ["signal", "semaphore", "queue", "fifo"])
 def test_programs_of_a_host_wake_each_other(c_program: Compile, way: str) -> None:
     with World(seed=1) as world:

@@ -23,15 +23,22 @@ static size_t fill_random(struct process *p, uint64_t at, size_t size) {
 }
 
 /* Answers a read of /dev/random or /dev/urandom from the seed; returns false for other reads. */
-bool read_random(struct thread *t) {
+bool read_random(struct thread *t, int fd) {
   struct process *p = &processes[t->process];
   struct iovec piece = {(void *)t->regs.rsi, t->regs.rdx};
   struct stat about;
   char path[64];
   if (!has_random_device) return false;
-  snprintf(path, sizeof path, "/proc/%d/fd/%d", t->tid, (int)t->regs.rdi);
+  snprintf(path, sizeof path, "/proc/%d/fd/%d", t->tid, fd);
   if (stat(path, &about) || !S_ISCHR(about.st_mode) || (about.st_rdev != makedev(1, 8) && about.st_rdev != makedev(1, 9))) return false;
-  if (t->regs.orig_rax != SYS_read && t->regs.orig_rax != SYS_pread64) t->bad_address = !read_memory(p, t->regs.rsi, &piece, sizeof piece); /* a short read, into the first buffer */
+  uint64_t call = t->regs.orig_rax;
+  /* The kernel would copy the machine's random bytes. After this error, programs read and write instead. */
+  if (call == SYS_sendfile || call == SYS_splice || call == SYS_copy_file_range) { answer(t, -EINVAL); return true; }
+  if (call != SYS_read && call != SYS_pread64) { /* a short read, into the first buffer that has room */
+    piece.iov_len = 0;
+    for (uint64_t i = 0; i < t->regs.rdx && !piece.iov_len && !t->bad_address; i++)
+      t->bad_address = !read_memory(p, t->regs.rsi + i * sizeof piece, &piece, sizeof piece);
+  }
   size_t size = fill_random(p, (uint64_t)piece.iov_base, piece.iov_len);
   answer(t, piece.iov_len && !size ? -EFAULT : (long)size);
   return true;
@@ -186,6 +193,7 @@ bool read_own_stat(struct thread *t) {
   bool left_to_kernel = p->reads_stat_at_once;
   t->opened_stat = false;
   p->reads_stat_at_once = t->regs.orig_rax == SYS_read && t->regs.rdx >= STAT_ROOM;
+  if (left_to_kernel && !p->reads_stat_at_once) unheld("a second way of reading /proc/self/stat", 0);
   int file = left_to_kernel && p->reads_stat_at_once ? borrow(p, (int)t->regs.rdi) : -1;
   struct statfs system;
   ssize_t size = file < 0 || fstatfs(file, &system) || system.f_type != PROC_SUPER_MAGIC ? 0 : read(file, text, sizeof text - 1);

@@ -198,6 +198,7 @@ void on_end(struct thread *t, int status) {
   if (!alone) { bury(process, status); return; }
   wake_futex(process, cleared, INT32_MAX, ~0u); /* the kernel has cleared its number, for pthread_join */
   if (sleepers) signals_sent = true;            /* and has released its robust mutexes */
+  if (process_count > 1) signals_sent = true;   /* and has sent its children their PR_SET_PDEATHSIG */
   struct thread *first = find(processes[process].pid);
   if (first->state == PARKED && first->wait == FOR_THREADS && !later_thread(process)) call_again(first);
 }

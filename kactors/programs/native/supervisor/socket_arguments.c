@@ -60,6 +60,7 @@ int read_transfer(struct thread *t, size_t index, struct transfer *transfer) {
     case SYS_sendmsg: case SYS_recvmsg: transfer->flags = (int)r->rdx; break;
     case SYS_sendmmsg: case SYS_recvmmsg: transfer->flags = (int)r->r10; break;
     case SYS_sendfile: return -EINVAL;
+    case SYS_preadv2: case SYS_pwritev2: transfer->flags = r->r9 & RWF_NOWAIT ? MSG_DONTWAIT : 0; /* fall through */
     default: return read_pieces(p, r->rsi, r->rdx, transfer);
   }
   transfer->header = r->rsi + index * sizeof(struct mmsghdr);

@@ -108,6 +108,7 @@ size_t room_to_send(struct thread *t, struct sock *s, int flags) {
   bool ended = s->shut_write || (s->stage != OPEN && s->stage != CONNECTING);
   size_t room = ended || s->stage == CONNECTING ? 0 : room_of(s);
   if (room) return least(room, sizeof buffer);
+  if (!s->filler) update_room(s); /* SO_SNDBUF may have been lowered */
   if (!ended) wait_for_socket(t, s, !(flags & MSG_DONTWAIT), s->settings.send_timeout);
   else if (t->done) answer(t, (long)t->done);
   else {
@@ -245,6 +246,7 @@ static void clear_details(struct thread *t, const struct transfer *transfer) {
 }
 
 static int receive_flags(const struct user_regs_struct *r) {
+  if (r->orig_rax == SYS_preadv2 && r->r9 & RWF_NOWAIT) return MSG_DONTWAIT;
   return r->orig_rax == SYS_recvmsg ? (int)r->rdx : r->orig_rax == SYS_recvfrom || r->orig_rax == SYS_recvmmsg ? (int)r->r10 : 0;
 }
 

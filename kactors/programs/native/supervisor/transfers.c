@@ -143,6 +143,7 @@ static int64_t patience_of(int ours, int events, enum kind kind) {
   struct termios modes;
   if (kind != TERMINAL) getsockopt(ours, SOL_SOCKET, events == POLLIN ? SO_RCVTIMEO : SO_SNDTIMEO, &time, &(socklen_t){sizeof time});
   else if (events == POLLIN && !tcgetattr(ours, &modes) && !(modes.c_lflag & ICANON) && !modes.c_cc[VMIN]) time.tv_usec = modes.c_cc[VTIME] * 100000;
+  if (time.tv_sec >= NEVER / SECOND) return NEVER;
   return time.tv_sec || time.tv_usec ? time.tv_sec * SECOND + time.tv_usec * 1000 : NEVER;
 }
 

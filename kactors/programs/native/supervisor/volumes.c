@@ -1,17 +1,18 @@
 /* Volumes of a container that are lost, read-only or full, or that have a capacity. */
 #include "container.h"
 #include "files.h"
+#include <libgen.h>
 #include <sys/mman.h>
 #include <sys/statfs.h>
 
 #define BLOCK 4096
-#define PIPE_BYTES 65536
 
 static struct volume {
   char *path;             /* of its mount in the container */
   uint64_t mount;         /* the kernel's number of the mount; 0 until it is looked up */
   int lost, read_only, full;
   long capacity, at_most; /* bytes; `at_most` is the size when it was last counted, and all writes since */
+  int64_t world_bytes;    /* `world_file_bytes` at that count */
 } *volumes;
 static int volume_count;
 static bool any_fails;
@@ -51,6 +52,7 @@ static struct volume *volume_of(struct thread *t, int file, struct statx *about)
 static long count_bytes(struct thread *t, struct volume *volume) {
   int top = open_path(t, AT_FDCWD, volume->path, O_PATH);
   volume->at_most = bytes_below(top);
+  volume->world_bytes = *world_file_bytes();
   close(top);
   return volume->at_most;
 }
@@ -66,8 +68,11 @@ bool volume_refuses(int file, bool grows) {
 static bool has_room(struct thread *t, struct volume *volume, long growth) {
   if (growth <= 0) return true;
   if (volume->full) return false;
-  /* Counting walks the whole volume, so it is done only when the upper bound exceeds the capacity. */
-  if (volume->capacity && volume->at_most + growth > volume->capacity && count_bytes(t, volume) + growth > volume->capacity) return false;
+  /* Counting walks the whole volume, so it is done only when the upper bound exceeds the capacity.
+   * Whatever other programs have written since may be in this volume. */
+  int64_t elsewhere = *world_file_bytes() - volume->world_bytes;
+  bool may_overflow = elsewhere < 0 || volume->at_most + elsewhere + growth > volume->capacity;
+  if (volume->capacity && may_overflow && count_bytes(t, volume) + growth > volume->capacity) return false;
   volume->at_most += (growth + BLOCK - 1) / BLOCK * BLOCK;
   return true;
 }
@@ -82,28 +87,11 @@ static bool refuses(struct thread *t, struct volume *volume, bool writes, long g
   return true;
 }
 
-/* Returns the offset at which a call writes to a descriptor, plus the size. */
-static long end_of_write(struct thread *t, int fd, long file_size) {
-  const struct user_regs_struct *r = &t->regs;
-  struct process *p = &processes[t->process];
-  long size = (long)(r->orig_rax == SYS_sendfile ? r->r10 : r->orig_rax == SYS_copy_file_range || r->orig_rax == SYS_splice ? r->r8 : r->rdx);
-  if (r->orig_rax == SYS_ftruncate) return 0; /* a hole takes no space */
-  if (r->orig_rax == SYS_fallocate) return r->rsi & FALLOC_FL_PUNCH_HOLE ? 0 : (long)(r->rdx + r->r10);
-  if (r->orig_rax == SYS_sendfile || r->orig_rax == SYS_copy_file_range) { /* they ask for more than their source has */
-    struct stat source;
-    if (stat_file(p, (int)(r->orig_rax == SYS_sendfile ? r->rsi : r->rdi), &source) && source.st_size - file_size < size) size = source.st_size - file_size;
-  } else if (r->orig_rax == SYS_splice) {
-    if (size > PIPE_BYTES) size = PIPE_BYTES;
-  } else if (r->orig_rax != SYS_write && r->orig_rax != SYS_pwrite64) {
-    uint64_t piece[2];
-    size = 0;
-    for (uint64_t i = 0; i < r->rdx && i < 1024; i++) { read_memory(p, r->rsi + i * sizeof piece, piece, sizeof piece); size += (long)piece[1]; }
-  }
-  if (r->orig_rax == SYS_pwrite64 || r->orig_rax == SYS_pwritev || (r->orig_rax == SYS_pwritev2 && (long)r->r10 >= 0)) return (long)r->r10 + size;
-  int file = borrow(p, fd);
-  long offset = fcntl(file, F_GETFL) & O_APPEND ? file_size : lseek(file, 0, SEEK_CUR);
-  close(file);
-  return offset + size;
+/* Returns the space that fallocate takes. After ftruncate, a file is long enough but has no blocks yet. */
+static long space_of_allocation(const struct user_regs_struct *r, const struct statx *about) {
+  long size = (long)about->stx_size, allocated = (long)about->stx_blocks * 512;
+  long growth = (long)(r->rdx + r->r10) - (allocated < size ? allocated : size);
+  return r->rsi & FALLOC_FL_PUNCH_HOLE ? 0 : growth < (long)r->r10 ? growth : (long)r->r10;
 }
 
 static bool refuses_descriptor(struct thread *t, int fd, bool writes) {
@@ -111,33 +99,25 @@ static bool refuses_descriptor(struct thread *t, int fd, bool writes) {
   if (kind_of(&processes[t->process], fd) != PLAIN) return false;
   struct volume *volume = volume_of(t, open_descriptor(t, fd), &about);
   if (!volume) return false;
-  long size = (long)about.stx_size, allocated = (long)about.stx_blocks * 512;
-  long growth = writes ? end_of_write(t, fd, size) - size : 0;
-  /* After ftruncate, a file is long enough but has no blocks yet. Up to all of the range may be a hole. */
-  if (t->regs.orig_rax == SYS_fallocate && allocated < size) growth = growth + size - allocated < (long)t->regs.r10 ? growth + size - allocated : (long)t->regs.r10;
-  return refuses(t, volume, writes, growth);
+  if (t->regs.orig_rax == SYS_fallocate) return refuses(t, volume, true, space_of_allocation(&t->regs, &about));
+  return refuses(t, volume, writes, writes && (volume->full || volume->capacity) ? space_of_write(t, fd, volume->capacity) : 0);
 }
 
-/* A call with a path; `folder_at` is the position of its folder's descriptor among the arguments, or -1. */
-static bool refuses_path(struct thread *t, int folder_at, int path_at, bool writes, bool creates) {
+/* A call with a path; `folder_at` is the position of its folder's descriptor among the arguments, or -1.
+ * `flags` say what it does, as those of open. */
+static bool refuses_path(struct thread *t, int folder_at, int path_at, uint64_t flags) {
   char path[PATH];
   struct statx about;
   int folder = folder_at < 0 ? AT_FDCWD : (int)*argument(t, folder_at);
   if (!any_fails || !read_text(&processes[t->process], *argument(t, path_at), path, sizeof path)) return false;
-  int file = open_path(t, folder, path, O_PATH);
-  bool is_new = file < 0;
-  if (is_new) {
-    char *slash = strrchr(path, '/');
-    if (slash) slash[1] = 0;
-    file = open_path(t, folder, slash ? path : ".", O_PATH);
-  }
-  return refuses(t, volume_of(t, file, &about), writes, is_new && creates);
+  int file = open_path(t, folder, path, O_PATH | (int)(flags & O_NOFOLLOW));
+  bool creates = file < 0 && flags & O_CREAT;
+  if (file < 0) file = open_path(t, folder, dirname(path), O_PATH);
+  return refuses(t, volume_of(t, file, &about), creates || flags & (O_WRONLY | O_RDWR | O_TRUNC), creates);
 }
 
-static bool refuses_open(struct thread *t, int folder_at, int path_at) {
-  uint64_t flags = *argument(t, path_at + 1);
-  return refuses_path(t, folder_at, path_at, flags & (O_WRONLY | O_RDWR | O_CREAT | O_TRUNC), flags & O_CREAT);
-}
+/* Returns the flags for `refuses_path` of a change with AT_ flags. */
+static uint64_t change_flags(uint64_t flags) { return O_WRONLY | (flags & AT_SYMLINK_NOFOLLOW ? O_NOFOLLOW : 0); }
 
 static bool answers_statfs(struct thread *t) {
   struct statx about;
@@ -163,10 +143,11 @@ static void refuse_mapped_sync(struct thread *t, int file, off_t begin, off_t en
 /* Returns whether a call was answered because of the state of a volume. */
 bool on_volume_call(struct thread *t) {
   const struct user_regs_struct *r = &t->regs;
+  uint64_t flags;
   if (!volume_count) return false;
   switch (r->orig_rax) {
     case SYS_write: case SYS_writev: case SYS_pwrite64: case SYS_pwritev: case SYS_pwritev2: case SYS_sendfile:
-    case SYS_ftruncate: case SYS_fallocate:
+    case SYS_ftruncate: case SYS_fallocate: case SYS_fchmod: case SYS_fchown: case SYS_fsetxattr: case SYS_fremovexattr:
       return refuses_descriptor(t, (int)r->rdi, true);
     case SYS_copy_file_range: case SYS_splice: return refuses_descriptor(t, (int)r->rdx, true);
     case SYS_msync:
@@ -178,15 +159,24 @@ bool on_volume_call(struct thread *t) {
     case SYS_read: case SYS_readv: case SYS_pread64: case SYS_preadv: case SYS_preadv2: case SYS_getdents64:
     case SYS_fsync: case SYS_fdatasync: case SYS_syncfs:
       return any_fails && refuses_descriptor(t, (int)r->rdi, false);
-    case SYS_open: return refuses_open(t, -1, 0);
-    case SYS_openat: return refuses_open(t, 0, 1);
-    case SYS_creat: case SYS_mkdir: case SYS_mknod: return refuses_path(t, -1, 0, true, true);
-    case SYS_mkdirat: case SYS_mknodat: return refuses_path(t, 0, 1, true, true);
-    case SYS_symlink: case SYS_link: return refuses_path(t, -1, 1, true, true);
-    case SYS_symlinkat: return refuses_path(t, 1, 2, true, true);
-    case SYS_linkat: return refuses_path(t, 2, 3, true, true);
-    case SYS_unlink: case SYS_rmdir: case SYS_rename: case SYS_truncate: return refuses_path(t, -1, 0, true, false);
-    case SYS_unlinkat: case SYS_renameat: case SYS_renameat2: return refuses_path(t, 0, 1, true, false);
+    case SYS_open: return refuses_path(t, -1, 0, r->rsi);
+    case SYS_openat: return refuses_path(t, 0, 1, r->rdx);
+    case SYS_openat2: return read_memory(&processes[t->process], r->rdx, &flags, sizeof flags) && refuses_path(t, 0, 1, flags);
+    case SYS_creat: return refuses_path(t, -1, 0, O_WRONLY | O_CREAT);
+    case SYS_mkdir: case SYS_mknod: return refuses_path(t, -1, 0, O_CREAT | O_NOFOLLOW);
+    case SYS_mkdirat: case SYS_mknodat: return refuses_path(t, 0, 1, O_CREAT | O_NOFOLLOW);
+    case SYS_symlink: case SYS_link: return refuses_path(t, -1, 1, O_CREAT | O_NOFOLLOW);
+    case SYS_symlinkat: return refuses_path(t, 1, 2, O_CREAT | O_NOFOLLOW);
+    case SYS_linkat: return refuses_path(t, 2, 3, O_CREAT | O_NOFOLLOW);
+    case SYS_unlink: case SYS_rmdir: case SYS_rename: case SYS_lchown: case SYS_lsetxattr: case SYS_lremovexattr:
+      return refuses_path(t, -1, 0, O_WRONLY | O_NOFOLLOW);
+    case SYS_unlinkat: case SYS_renameat: case SYS_renameat2: return refuses_path(t, 0, 1, O_WRONLY | O_NOFOLLOW);
+    case SYS_truncate: case SYS_chmod: case SYS_chown: case SYS_utime: case SYS_utimes: case SYS_setxattr: case SYS_removexattr:
+      return refuses_path(t, -1, 0, O_WRONLY);
+    case SYS_fchmodat: case SYS_futimesat: return refuses_path(t, 0, 1, O_WRONLY);
+    case SYS_fchownat: return refuses_path(t, 0, 1, change_flags(r->r8));
+    case SYS_utimensat: case 452 /* fchmodat2 */:
+      return r->rsi ? refuses_path(t, 0, 1, change_flags(r->r10)) : refuses_descriptor(t, (int)r->rdi, true);
     case SYS_statfs: case SYS_fstatfs: return answers_statfs(t);
     default: return false;
   }

@@ -53,7 +53,7 @@ bool write_time_left(struct thread *t) {
     case SYS_pselect6: at = asked->r8; break;
     case SYS_select: at = asked->r8; time[1] /= 1000;
   }
-  return !at || t->end == NEVER || write_memory(&processes[t->process], at, time, sizeof time);
+  return !at || write_memory(&processes[t->process], at, time, sizeof time);
 }
 
 void on_sleep(struct thread *t) {

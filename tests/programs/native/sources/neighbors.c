@@ -64,6 +64,11 @@ CHECK(reads_its_own_figures) {
   }
 }
 
+CHECK(reads_its_figures_in_two_ways) {
+  reads_its_own_figures();
+  EXPECT(read(open("/proc/self/stat", O_RDONLY), &(char){0}, 1) == 1);
+}
+
 static volatile uint64_t rounds;
 
 CHECK(spins_for_ever) { while (!handled) {} }

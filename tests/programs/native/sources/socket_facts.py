@@ -426,6 +426,26 @@ def fact_segments_never_arrive_as_one_datagram():
     assert error == errno.EINVAL or receiver.recv(9) == b"aa"
 
 
+def fact_a_write_goes_on_after_its_buffer_was_made_smaller():
+    sender, receiver = pair()
+    sender.sendall(bytes(500_000))
+    sender.setsockopt(SOL_SOCKET, socket.SO_SNDBUF, 65536)
+    later(receiver.recv, 500_001, socket.MSG_WAITALL)
+    assert sender.send(b"x") == 1
+
+
+def fact_a_read_with_rwf_nowait_does_not_wait():
+    for end in (*pair(), bound(kind=SOCK_DGRAM), *socket.socketpair()):
+        assert error_of(os.preadv, end.fileno(), [bytearray(9)], -1, os.RWF_NOWAIT) == errno.EAGAIN
+
+
+def fact_a_local_socket_may_have_a_timeout_of_centuries():
+    sender, receiver = socket.socketpair()
+    receiver.setsockopt(SOL_SOCKET, socket.SO_RCVTIMEO, struct.pack("ll", 10**10, 0))
+    later(sender.send, b"x")
+    assert receiver.recv(1) == b"x"
+
+
 def fact_the_loopback_interface_is_the_first():
     assert socket.if_nameindex()[0] == (socket.if_nametoindex("lo"), "lo") == (1, "lo")
     request = array.array("B", b"lo".ljust(40, b"\0"))

@@ -6,8 +6,10 @@
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <sys/msg.h>
+#include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/sem.h>
+#include <sys/sendfile.h>
 #include <sys/stat.h>
 #include <sys/timerfd.h>
 #include <sys/uio.h>
@@ -297,6 +299,36 @@ CHECK(processor_time_passes_only_in_work) {
   EXPECT(!handled && now_ns(CLOCK_PROCESS_CPUTIME_ID) < 20000000 && now_ns(CLOCK_THREAD_CPUTIME_ID) > 0);
   while (!handled) now_ns(CLOCK_MONOTONIC);
   EXPECT(now_ns(CLOCK_PROCESS_CPUTIME_ID) >= 25000000);
+}
+
+CHECK(an_endless_sleep_has_time_left) {
+  struct timespec left = {0};
+  handle(SIGALRM, 0);
+  alarm_in(1);
+  FAILS(nanosleep(&(struct timespec){INT64_MAX}, &left), EINTR);
+  EXPECT(left.tv_sec > INT32_MAX);
+}
+
+static void *start_dependent_child(void *unused) {
+  IN_CHILD(prctl(PR_SET_PDEATHSIG, SIGTERM); nap(5));
+  nap(1);
+  return NULL;
+}
+
+CHECK(the_end_of_a_thread_signals_its_child) {
+  pthread_join(in_thread(start_dependent_child, NULL), NULL);
+  EXPECT(status_of(-1) == SIGTERM && step() == 1);
+}
+
+CHECK(random_bytes_repeat_however_they_are_copied) {
+  int device = open("/dev/urandom", O_RDONLY), ends[2];
+  uint32_t number;
+  EXPECT(!pipe(ends) && readv(device, (struct iovec[]){{buffer, 0}, {&number, 4}}, 2) == 4);
+  for (int splices = 0; splices < 2; splices++) {
+    ssize_t size = splices ? splice(device, NULL, ends[1], NULL, 4, 0) : sendfile(ends[1], device, NULL, 4);
+    EXPECT((size == 4 || errno == EINVAL) && read(size == 4 ? ends[0] : device, &number, 4) == 4);
+    usleep(number % 100000); /* so that the calls of two runs differ if the bytes do */
+  }
 }
 
 /* -- loops that wait ---------------------------------------------------------------------- */
