@@ -20,7 +20,7 @@ import httptools
 
 from kactors import classes
 from kactors.runtime import fail_after
-from kactors.transport.http.messages import Header, MalformedMessage, Response
+from kactors.transport.http.messages import Header, MalformedMessage, Response, encode_head
 from kactors.transport.streams import ByteStream, StreamBroken, StreamNetwork
 from kactors.transport.streams.tls import BY_HOST_CLOCK
 
@@ -41,29 +41,34 @@ class _ResponseParser:
         self.keep_alive = False
         self._head = head
         self._parser = httptools.HttpResponseParser(self)
+        # Like Go's client, accept the bare line feeds of servers that are shell scripts.
+        self._parser.set_dangerous_leniencies(lenient_optional_cr_before_lf=True)
 
     def feed(self, data: bytes) -> None:
         try:
             self._parser.feed_data(data)
-        except httptools.HttpParserUpgrade:
-            self.complete = True
-        except httptools.HttpParserError as problem:
-            raise MalformedMessage(502, f"the answer is no HTTP/1.1: {problem}") from problem
+        except (httptools.HttpParserError, httptools.HttpParserUpgrade) as problem:
+            if not self.complete:
+                raise MalformedMessage(502, f"the answer is no HTTP/1.1: {problem}") from problem
+            self.keep_alive = False  # surplus bytes spoil only the connection
 
     def on_header(self, name: bytes, value: bytes) -> None:
-        self.headers.append((name.lower(), value))
+        if not self.begun:
+            self.headers.append((name.lower(), value.rstrip()))
 
     def on_headers_complete(self) -> None:
-        self.status = self._parser.get_status_code()
-        if self.status == 100:
+        status = self._parser.get_status_code()
+        if self.begun:
+            self.keep_alive = False
+        elif status < 200 and status != 101:
             self.headers.clear()
         else:
-            self.begun = True
-            self.complete = self._head
+            self.status, self.begun, self.complete = status, True, self._head
             self.keep_alive = self._parser.should_keep_alive()
 
     def on_body(self, body: bytes) -> None:
-        self.pieces.append(body)
+        if not self.complete:
+            self.pieces.append(body)
 
     def on_message_complete(self) -> None:
         self.complete = self.complete or self.begun
@@ -83,11 +88,13 @@ class Answer:
     _parser: _ResponseParser
 
     async def read(self) -> bytes:
-        """Return the next bytes of the body; empty at its end."""
+        """Return the next bytes of the body; empty at its end. Raises: `StreamError`."""
         parser = self._parser
         while not parser.pieces and not parser.complete:
             data = await self._stream.receive_some()
             if not data:
+                if dict(self.headers).keys() & {b"content-length", b"transfer-encoding"}:
+                    raise _NoAnswer(f"{self._stream.peer} has closed in the middle of its answer")
                 return b""  # without a length, this is how a body ends
             parser.feed(data)
         return parser.pieces.popleft() if parser.pieces else b""
@@ -192,13 +199,11 @@ class HttpClient:
         self, method: str, target: str, headers: Sequence[Header], body: bytes
     ) -> bytes:
         host = f"[{self._host}]" if ":" in self._host else self._host
-        lines = [f"{method} {target} HTTP/1.1".encode()]
         if not any(name.lower() == b"host" for name, _ in headers):
-            lines.append(f"host: {host}:{self._port}".encode())
-        lines += [b"%s: %s" % header for header in headers]
+            headers = [(b"host", f"{host}:{self._port}".encode()), *headers]
         if body or method in {"POST", "PUT", "PATCH"}:
-            lines.append(b"content-length: %d" % len(body))
-        return b"\r\n".join(lines) + b"\r\n\r\n" + body
+            headers = [*headers, (b"content-length", b"%d" % len(body))]
+        return encode_head(f"{method} {target} HTTP/1.1".encode(), headers) + body
 
     async def _send_and_await_head(
         self, message: bytes, *, head: bool
@@ -237,7 +242,7 @@ class HttpClient:
 
 
 class _NoAnswer(StreamBroken):
-    """The server has closed the connection without an answer."""
+    """The server has closed the connection without a complete answer."""
 
 
 @lru_cache(maxsize=256)

@@ -75,11 +75,13 @@ def reason_of(status: int) -> str:
 
 
 def head_of(status: int, headers: Iterable[Header]) -> bytes:
-    """Return a response's status line and headers, with the empty line.
+    """Return a response's status line and headers, with the empty line."""
+    return encode_head(b"HTTP/1.1 %d %s" % (status, reason_of(status).encode()), headers)
 
-    Line breaks in values become spaces, so that no value can add another header.
-    """
-    lines = [b"HTTP/1.1 %d %s" % (status, reason_of(status).encode())]
+
+def encode_head(first_line: bytes, headers: Iterable[Header]) -> bytes:
+    """Return a message's head; line breaks in values become spaces, so they add no header."""
+    lines = [first_line]
     for name, value in headers:
         if b"\r" in value or b"\n" in value:
             value = value.replace(b"\r", b" ").replace(b"\n", b" ")
@@ -125,7 +127,7 @@ class BodyWriter:
 
     async def __call__(self, data: bytes) -> None:
         """Send a part of the body."""
-        await self._stream.send_all(chunk_of(data) if self.chunked else data)
+        await self._stream.send_all(chunk_of(data) if self.chunked and data else data)
 
     async def send_chunks(self, data: bytes) -> None:
         """Send chunks made by `chunk_of`, or the rest of them; only if `chunked`."""

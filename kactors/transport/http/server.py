@@ -108,7 +108,8 @@ class RequestParser:
             self._parser.feed_data(data)
         except httptools.HttpParserUpgrade as upgrade:
             request, rest = self.requests[-1], data[upgrade.args[0] :]
-            if request.header(b"upgrade").lower() != "h2c":
+            offer = request.header(b"upgrade").lower()
+            if not offer or offer.startswith(("websocket", "spdy")):
                 self.rest, self._over, request.upgrade = rest, True, True
                 return b""
             # Java's client offers HTTP/2 with every request, which Go's server ignores. httptools
@@ -136,7 +137,9 @@ class RequestParser:
 
     def on_header(self, name: bytes, value: bytes) -> None:
         """Add a header to the request (called by httptools)."""
-        name = name.lower()
+        if self.in_body:
+            return  # a trailer
+        name, value = name.lower(), value.rstrip()
         self._headers.append((name, value))
         if name == b"expect":
             self.expects = value.lower() == b"100-continue"
@@ -162,6 +165,7 @@ class RequestParser:
         self.in_body = self.expects = False
         self._size = 0
         parser = self._parser
+        is_modern = parser.get_http_version() != "1.0"
         self.requests.append(
             Request(
                 parser.get_method().decode("latin-1"),
@@ -169,8 +173,8 @@ class RequestParser:
                 self._headers,
                 body,
                 too_large,
-                parser.should_keep_alive() and not too_large,
-                parser.get_http_version() != "1.0",
+                is_modern and parser.should_keep_alive() and not too_large,
+                is_modern,
             )
         )
 
@@ -275,7 +279,7 @@ class HttpConnection:
                     response = await self._handler(Exchange(self, request))
                     if response is not None:
                         await self._send_response(request, response)
-        except StreamError:
+        except* StreamError:
             pass  # the client has gone
         finally:
             await self.stream.aclose()
@@ -292,6 +296,14 @@ class HttpConnection:
         waits = limits.idle_seconds if self._served else limits.head_seconds
         patience.deadline = current_time() + waits
         while not parser.requests:
+            if parser.in_head and phase < 1:
+                phase = 1
+                patience.deadline = current_time() + limits.head_seconds
+            elif parser.in_body and phase < 2:
+                phase = 2
+                patience.deadline = current_time() + limits.body_seconds
+                if parser.expects:
+                    await self.stream.send_all(_CONTINUE)
             data = await self.stream.receive_some(_RECEIVE_BYTES)
             if not data:
                 return None
@@ -301,14 +313,6 @@ class HttpConnection:
                 self._problem = problem  # what came before it is answered first
                 patience.deadline = math.inf
                 return await self._next_request(patience)
-            if parser.in_head and phase < 1:
-                phase = 1
-                patience.deadline = current_time() + limits.head_seconds
-            elif parser.in_body and phase < 2:
-                phase = 2
-                patience.deadline = current_time() + limits.body_seconds
-                if parser.expects:
-                    await self.stream.send_all(_CONTINUE)
         patience.deadline = math.inf
         self._served = True
         return parser.requests.popleft()
@@ -342,7 +346,7 @@ class HttpConnection:
         begin = _remembered if small else _status_line_and_headers
         head = b"%bdate: %b\r\ncontent-length: %d\r\n\r\n" % (
             begin(response.status, response.content_type, headers),
-            self._date_header(),
+            _date_at(self._wall_ns() // 10**9),
             len(response.body),
         )
         data = head if request.method == "HEAD" else head + response.body
@@ -353,12 +357,6 @@ class HttpConnection:
         if request.too_large:
             await self._linger()
 
-    def _date_header(self) -> bytes:
-        second = self._wall_ns() // 10**9
-        if second != _Date.second:
-            _Date.second, _Date.text = second, formatdate(second, usegmt=True).encode()
-        return _Date.text
-
     async def produce(
         self,
         request: Request,
@@ -368,17 +366,25 @@ class HttpConnection:
     ) -> None:
         """See `Exchange.respond`."""
         stream, chunks = self.stream, request.chunks
-        framing = (b"transfer-encoding", b"chunked") if chunks else _CLOSE
-        await stream.send_all(head_of(status, (*headers, (b"date", self._date_header()), framing)))
-
-        async with open_nursery() as nursery:
-            nursery.start_soon(self._await_end, nursery.cancel_scope)
-            await produce(BodyWriter(stream, chunked=chunks))
-            nursery.cancel_scope.cancel()
-        if chunks and not self._taken:
-            await stream.send_all(b"0\r\n\r\n")
-        else:
-            self._taken = True
+        is_last = not request.keep_alive or request.upgrade
+        headers = [*headers, (b"date", _date_at(self._wall_ns() // 10**9))]
+        if chunks:
+            headers.append((b"transfer-encoding", b"chunked"))
+        if is_last:
+            headers.append(_CLOSE)
+        await stream.send_all(head_of(status, headers))
+        self._taken = True  # only the end of the connection tells of an unfinished body
+        if request.method != "HEAD":
+            async with open_nursery() as nursery:
+                nursery.start_soon(self._await_end, nursery.cancel_scope)
+                await produce(BodyWriter(stream, chunked=chunks))
+                self._taken = nursery.cancel_scope.cancel_called
+                nursery.cancel_scope.cancel()
+            if self._taken:
+                return
+            if chunks:
+                await stream.send_all(b"0\r\n\r\n")
+        self._taken = is_last
 
     async def _await_end(self, scope: CancelScope) -> None:
         """Cancel the sending of a body when the client has gone."""
@@ -409,8 +415,6 @@ def _status_line_and_headers(status: int, content_type: str, headers: tuple[Head
 _remembered = lru_cache(maxsize=256)(_status_line_and_headers)
 
 
-class _Date:
-    """The cached ``Date`` header of the current second, shared by all connections."""
-
-    second = -1
-    text = b""
+@lru_cache(maxsize=1)
+def _date_at(second: int) -> bytes:
+    return formatdate(second, usegmt=True).encode()

@@ -17,6 +17,7 @@ import attrs
 from kactors.runtime import (
     BrokenResourceError,
     EndOfChannel,
+    Lock,
     ReceiveChannel,
     SendChannel,
     open_channel,
@@ -111,7 +112,8 @@ class SpdySession:
 
     def __init__(self, receive: Receive, send: Send) -> None:
         self._receive = receive
-        self._send = send
+        self._send_bytes = send
+        self._sending = Lock()
         self._buffer = bytearray()
         self._open: dict[int, SpdyStream] = {}
         self._inflate = zlib.decompressobj(zdict=_DICTIONARY)
@@ -152,6 +154,10 @@ class SpdySession:
         body = struct.pack(">IIH", number, 0, 0) + self._compress_headers(headers)
         await self._send(struct.pack(">HHI", _VERSION, _SYN_STREAM, len(body)) + body)
         return stream
+
+    async def _send(self, frame: bytes) -> None:
+        async with self._sending:  # the tasks of all streams send
+            await self._send_bytes(frame)
 
     def _compress_headers(self, headers: Mapping[str, str]) -> bytes:
         texts = [text.encode("latin-1") for pair in headers.items() for text in pair]

@@ -4,12 +4,14 @@ Source: RFC 6455.
 """
 
 from collections import deque
+from contextlib import suppress
 from typing import Final
 
 from wsproto.connection import Connection, ConnectionState, ConnectionType
-from wsproto.events import BytesMessage, CloseConnection, Ping, TextMessage
+from wsproto.events import BytesMessage, CloseConnection, Event, Ping, TextMessage
 from wsproto.utilities import LocalProtocolError, RemoteProtocolError, generate_accept_token
 
+from kactors.runtime import Lock
 from kactors.transport.http.messages import Request
 from kactors.transport.http.server import Exchange
 from kactors.transport.streams import ByteStream
@@ -42,7 +44,7 @@ async def accept_websocket(exchange: Exchange, protocol: str) -> "WebSocket":
 
 
 class WebSocket:
-    """A WebSocket connection. One task may send while another receives.
+    """A WebSocket connection. Several tasks may send while one receives.
 
     Args:
         stream: the connection, from the first frame on.
@@ -50,6 +52,7 @@ class WebSocket:
 
     def __init__(self, stream: ByteStream) -> None:
         self._stream = stream
+        self._sending = Lock()
         self._frames = Connection(ConnectionType.SERVER)
         self._messages: deque[bytes] = deque()
         self._part = bytearray()
@@ -77,27 +80,25 @@ class WebSocket:
                     self._messages.append(bytes(self._part))
                     self._part.clear()
             case Ping():
-                await self._stream.send_all(self._frames.send(event.response()))
-            case CloseConnection():
-                if self._frames.state is ConnectionState.REMOTE_CLOSING:
-                    await self._stream.send_all(self._frames.send(event.response()))
-                self._over = True
+                await self._send_event(event.response())
+            case CloseConnection():  # wsproto also reports an invalid frame in this way
+                await self.close(event.code, event.reason or "")
 
     async def send(self, data: bytes) -> None:
         """Send a binary message; do nothing once either side has closed."""
-        if self._frames.state is ConnectionState.OPEN:
-            await self._stream.send_all(self._frames.send(BytesMessage(data=data)))
+        await self._send_event(BytesMessage(data=data))
 
     async def send_text(self, text: str) -> None:
         """Send a text message; do nothing once either side has closed."""
-        if self._frames.state is ConnectionState.OPEN:
-            await self._stream.send_all(self._frames.send(TextMessage(data=text)))
+        await self._send_event(TextMessage(data=text))
 
     async def close(self, code: int = 1000, reason: str = "") -> None:
         """Close the connection with a code and a reason."""
         self._over = True
-        try:
-            goodbye = self._frames.send(CloseConnection(code=code, reason=reason))
-        except LocalProtocolError:
-            return  # it was sent before
-        await self._stream.send_all(goodbye)
+        if self._frames.state is not ConnectionState.CLOSED:
+            await self._send_event(CloseConnection(code=code, reason=reason))
+
+    async def _send_event(self, event: Event) -> None:
+        async with self._sending:
+            with suppress(LocalProtocolError):  # either side has closed
+                await self._stream.send_all(self._frames.send(event))

@@ -1,9 +1,12 @@
-"""A client leaves no connection open, wherever it is cancelled."""
+"""The HTTP client: its connections, and the responses that it accepts."""
 
 import pytest
 
-from kactors.runtime import cancel_scope, fail_after, open_nursery
+from kactors.runtime import cancel_scope, current_host, fail_after, open_nursery
 from kactors.transport.http.client import HttpClient
+from kactors.transport.http.messages import Response
+from kactors.transport.streams import StreamBroken
+from tests.transport.http.serving import served
 
 
 @pytest.mark.parametrize("cancelled", ["request", "aclose"])
@@ -31,3 +34,66 @@ def test_kept_alive_connections_are_closed_after_a_cancellation(run, cancelled):
             assert [await stream.receive_some() for stream in streams] == [b"", b""]
 
     run(main)
+
+
+async def answered_with(two, data, method="GET"):
+    """Return the response of a server that sends these bytes, and then closes."""
+    listener = await two.server.listen(0)
+
+    async def serve():
+        stream = await listener.accept()
+        await stream.receive_some()
+        await stream.send_all(data)
+        await stream.aclose()
+
+    client = HttpClient(two.client, two.address, listener.port)
+    current_host().spawn(serve)
+    try:
+        return await client.request(method, "/")
+    finally:
+        await client.aclose()
+        await listener.aclose()
+
+
+OK = b"HTTP/1.1 200 OK\r\n"
+CHUNKED = OK + b"transfer-encoding: chunked\r\n\r\n2\r\nok\r\n"
+
+
+@pytest.mark.parametrize("data", [OK + b"content-length: 3\r\n\r\nok", CHUNKED])
+def test_a_body_that_is_cut_short_is_an_error(run, data):
+    async def main(two):
+        with pytest.raises(StreamBroken, match="in the middle of its answer"):
+            await answered_with(two, data)
+
+    run(main)
+
+
+@pytest.mark.parametrize(
+    ("method", "data", "body"),
+    [
+        ("GET", OK + b"\r\nok", b"ok"),
+        ("GET", b"HTTP/1.1 200 OK\n\nok", b"ok"),
+        ("GET", b"HTTP/1.1 200 OK\nContent-Length: 2\n\nok\n", b"ok"),
+        ("GET", b"HTTP/1.1 103 Early Hints\r\nlink: a\r\n\r\n" + OK + b"\r\nok", b"ok"),
+        ("GET", CHUNKED + b"0\r\nlink: a\r\n\r\n", b"ok"),
+        ("GET", OK + b"content-length: 2\r\n\r\nokay", b"ok"),
+        ("GET", OK + b"content-length: 2\r\n\r\nokHTTP/1.1 500 No\r\nlink: a\r\n\r\nno", b"ok"),
+        ("HEAD", OK + b"content-length: 2\r\n\r\nok", b""),
+    ],
+)
+def test_only_the_first_final_response_counts_whatever_its_line_ends(run, method, data, body):
+    response = run(lambda two: answered_with(two, data, method))
+
+    assert (response.status, response.body) == (200, body)
+    assert b"link" not in dict(response.headers)
+
+
+def test_a_line_break_in_a_value_adds_no_header(run):
+    async def repeat(exchange):
+        return Response(200, exchange.request.header(b"user").encode())
+
+    async def main(two):
+        async with served(two, repeat) as server:
+            return await server.client.request("GET", "/", headers=[(b"user", b"a\r\ngroup: b")])
+
+    assert run(main).body == b"a  group: b"

@@ -5,7 +5,7 @@ from contextlib import suppress
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kactors.transport.http.messages import MalformedMessage
+from kactors.transport.http.messages import MalformedMessage, Request
 from kactors.transport.http.server import HttpLimits, RequestParser
 
 TOKENS = st.text("abcdefghijklmnopqrstuvwxyz-", min_size=1, max_size=12)
@@ -62,3 +62,30 @@ def test_a_large_body_is_refused_while_another_exception_is_handled() -> None:
         parser.feed(b"POST / HTTP/1.1\r\ncontent-length: 2\r\n\r\nab")
 
     assert [request.too_large for request in parser.requests] == [True]
+
+
+def parsed(data: bytes) -> Request:
+    """Return the only request in some bytes."""
+    parser = RequestParser(HttpLimits())
+    parser.feed(data)
+    (request,) = parser.requests
+    return request
+
+
+def test_a_trailer_is_no_header() -> None:
+    request = parsed(b"PUT / HTTP/1.1\r\ntransfer-encoding: chunked\r\n\r\n0\r\na: b\r\n\r\n")
+    assert request.header(b"a") == ""
+
+
+def test_spaces_around_a_value_are_no_part_of_it() -> None:
+    assert parsed(b"GET / HTTP/1.1\r\na:  b \t\r\n\r\n").header(b"a") == "b"
+
+
+def test_a_connection_of_http_1_0_is_not_kept() -> None:
+    """Such a client waits for the connection's end unless the response says keep-alive."""
+    assert not parsed(b"GET / HTTP/1.0\r\nconnection: keep-alive\r\n\r\n").keep_alive
+
+
+def test_the_offer_of_an_unknown_protocol_does_not_lose_the_body() -> None:
+    offer = b"connection: upgrade\r\nupgrade: TLS/1.2\r\n"
+    assert parsed(b"PUT / HTTP/1.1\r\n%bcontent-length: 2\r\n\r\nab" % offer).body == b"ab"

@@ -5,9 +5,10 @@ from typing import Any
 
 import pytest
 
-from kactors.runtime import Event, sleep
+from kactors.runtime import Event, fail_after, sleep
 from kactors.transport.http.messages import Response
-from kactors.transport.http.server import Exchange, Send
+from kactors.transport.http.server import Exchange, HttpLimits, Send
+from kactors.transport.streams import ConnectionReset
 from tests.transport.http.serving import Served, served
 from tests.transport.streams.conftest import Two
 
@@ -190,3 +191,52 @@ def test_a_server_answers_head_without_a_body(run: Run) -> None:
             assert (await server.client.request("GET", "/")).body == b"GET / 0"
 
     run(main)
+
+
+async def in_parts(exchange: Exchange) -> None:
+    """Send a body in parts; at ``/bug``, fail before its end."""
+
+    async def produce(send: Send) -> None:
+        for part in (b"a", b"", b"b"):
+            await send(part)
+        if exchange.request.target == "/bug":
+            raise ZeroDivisionError
+        if exchange.request.target == "/reset":
+            raise ConnectionReset("the client has gone")
+
+    try:
+        await exchange.respond(200, (), produce)
+    except* ZeroDivisionError:
+        pass  # as the API server does, after it has logged the error
+
+
+@pytest.mark.parametrize(
+    ("head", "body"),
+    [
+        (b"GET / HTTP/1.1\r\nconnection: close", b"1\r\na\r\n1\r\nb\r\n0\r\n\r\n"),
+        (b"HEAD / HTTP/1.1\r\nconnection: close", b""),
+        (b"GET / HTTP/1.0", b"ab"),
+        (b"GET /bug HTTP/1.1", b"1\r\na\r\n1\r\nb\r\n"),
+        (b"GET /reset HTTP/1.1", b"1\r\na\r\n1\r\nb\r\n"),
+    ],
+)
+def test_a_last_or_failed_body_in_parts_ends_the_connection(
+    run: Run, head: bytes, body: bytes
+) -> None:
+    async def main(two: Two) -> bytes:
+        async with served(two, in_parts, HttpLimits()) as server:
+            with fail_after(30):
+                return await server.say(head + b"\r\n\r\n")
+
+    assert run(main).partition(b"\r\n\r\n")[2] == body
+
+
+def test_a_pipelined_request_may_continue_after_the_answer_before_it(run: Run) -> None:
+    async def main(two: Two) -> bytes:
+        async with served(two, echo, HttpLimits(body_seconds=0.05)) as server:
+            return await server.say(
+                b"GET / HTTP/1.1\r\n\r\n"
+                b"POST / HTTP/1.1\r\nexpect: 100-continue\r\ncontent-length: 2\r\n\r\n"
+            )
+
+    assert run(main).endswith(b"GET / 0HTTP/1.1 100 Continue\r\n\r\n")

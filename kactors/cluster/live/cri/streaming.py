@@ -60,13 +60,7 @@ class StreamingServer:
                     return data or await stream.receive_some()
                 return b""
 
-            send_lock = trio.Lock()
-
-            async def send(data: bytes) -> None:  # several tasks do
-                async with send_lock:
-                    await stream.send_all(data)
-
-            session = SpdySession(receive, send)
+            session = SpdySession(receive, stream.send_all)
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(session.accept)
                 yield session
