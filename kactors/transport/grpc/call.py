@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Sequence
-from math import inf
+from math import ceil, inf
 from struct import Struct
 from typing import TYPE_CHECKING, Final
 
@@ -128,7 +128,8 @@ class Call:
 
     async def send(self, message: bytes) -> None:
         """Send a message; wait while too much data is unsent."""
-        await self._send_data(framed(message))
+        self.push(message)
+        await self._window.wait(self._stream)
 
     def push(self, message: bytes) -> bool:
         """Send a message without waiting; return False if `room` has to be awaited before more."""
@@ -150,13 +151,6 @@ class Call:
             stream.send_data(HEAD.pack(0, sum(map(len, pieces))))
             for piece in pieces:
                 stream.send_data(piece)
-        await self._window.wait(self._stream)
-
-    async def _send_data(self, data: bytes) -> None:
-        stream = self._stream
-        if stream.is_open:
-            self.begin()
-            stream.send_data(data)
         await self._window.wait(self._stream)
 
     def begin(self) -> None:
@@ -182,6 +176,8 @@ class Call:
 
     def on_data(self, data: bytes, *, ended: bool) -> None:
         """Handle a piece of the client's messages."""
+        if self._stream.local_ended:
+            return  # the call's status only waits for the client's window
         reader = self._reader
         if reader is None:
             reader = self._reader = MessageReader(self.session.limits.message_bytes)
@@ -190,7 +186,10 @@ class Call:
         try:
             messages = reader.feed(data) if data else []
         except GrpcError as error:
-            self.refuse(error.code, error.text)
+            self._abort(error.code, error.text)
+            return
+        if ended and (unfinished := reader.error_at_end()):
+            self._abort(unfinished.code, unfinished.text)
             return
         self._dispatch_messages(messages, ended=ended)
         more = reader.held - before
@@ -234,20 +233,24 @@ class Call:
 
     def expire(self) -> None:
         """End the call because its deadline has passed."""
-        self.refuse(StatusCode.DEADLINE_EXCEEDED, "context deadline exceeded")
+        self._abort(StatusCode.DEADLINE_EXCEEDED, "context deadline exceeded")
+
+    def _abort(self, code: int, text: str) -> None:
+        """End the call with an error, and cancel its method."""
+        self.refuse(code, text)
         if self.scope is not None:
-            self.scope.cancel("the deadline is over")
+            self.scope.cancel(text)
 
     def _hold(self, more: int) -> None:
         """Count the bytes that are buffered for this call; refuse it above the limit."""
+        if not self._stream.is_open:
+            return  # `_close` has released them all
         self._held += more
         session = self.session
         session.held_bytes += more
         if more > 0 and session.held_bytes > session.limits.held_bytes:
-            self.refuse(StatusCode.RESOURCE_EXHAUSTED, "too much is sent at one time")
+            self._abort(StatusCode.RESOURCE_EXHAUSTED, "too much is sent at one time")
             self._stream.reset(ErrorCode.ENHANCE_YOUR_CALM)
-            if self.scope is not None:
-                self.scope.cancel("too much is sent at one time")
 
     def _close(self) -> None:
         """Release what the session has stored for this call."""
@@ -283,9 +286,6 @@ class MessageReader:
 
     Args:
         bytes_max: the maximum size of one message.
-
-    Attributes:
-        held: bytes of a message that is not complete.
     """
 
     __slots__ = ("_buffer", "_bytes_max")
@@ -298,6 +298,10 @@ class MessageReader:
     def held(self) -> int:
         """The number of buffered bytes of an incomplete message."""
         return len(self._buffer)
+
+    def error_at_end(self) -> GrpcError | None:
+        """Return the error of data that end here, if that is within a message."""
+        return GrpcError(StatusCode.INTERNAL, "a message is cut short") if self._buffer else None
 
     def feed(self, data: bytes) -> list[bytes]:
         """Add data; return the messages that are now complete.
@@ -356,10 +360,10 @@ def parse_timeout(text: str | None) -> float:
 def format_timeout(seconds: float) -> str:
     """Write seconds, rounded up, in the finest unit that has room for them."""
     for unit, size in (("n", 1e-9), ("u", 1e-6), ("m", 1e-3), ("S", 1.0), ("M", 60.0)):
-        number = -int(-max(0.0, seconds) // size)
+        number = -(-max(0.0, seconds) // size)
         if number < 10**_DIGITS_MAX:
-            return f"{number}{unit}"
-    return f"{min(10**_DIGITS_MAX - 1, -int(-seconds // 3600.0))}H"
+            return f"{int(number)}{unit}"
+    return f"{ceil(min(10**_DIGITS_MAX - 1, seconds / 3600.0))}H"
 
 
 #: Unsent bytes for a slow reader above which a sender waits.

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import AsyncIterator, Iterable
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, nullcontext
 from typing import Final, Self
 
 from kactors.runtime import TooSlowError, Waiter, checkpoint, fail_after, open_nursery, waiter
@@ -111,8 +111,9 @@ class ClientCall:
         status = headers.get(":status", "200")
         if status != "200":
             self._end_call(GrpcError(StatusCode.UNKNOWN, f"the server answers with HTTP {status}"))
+            self.stream.reset()
         elif ended:
-            self._end_call(error_in(headers))
+            self._end_call(error_in(headers) or self._reader.error_at_end())
             if not self.stream.local_ended:
                 self.stream.reset()  # the server does not want the rest
 
@@ -129,8 +130,7 @@ class ClientCall:
 
     def on_reset(self, code: int) -> None:
         """Handle the failure of the call."""
-        default = StatusCode.UNAVAILABLE
-        status = next((to for reset, to in CODES_OF_RESETS.items() if reset == code), default)
+        status = CODES_OF_RESETS.get(code, StatusCode.INTERNAL)
         self._end_call(GrpcError(status, "the connection or the call was broken off"))
 
     def on_room(self) -> None:
@@ -217,9 +217,7 @@ class GrpcClient:
         """
         async with self.open(path, metadata=metadata, timeout=timeout) as call:
             try:
-                if timeout is None:
-                    return await self._unary_exchange(call, message)
-                with fail_after(timeout):
+                with nullcontext() if timeout is None else fail_after(timeout):
                     return await self._unary_exchange(call, message)
             except TooSlowError as slow:
                 raise GrpcError(StatusCode.DEADLINE_EXCEEDED, str(slow)) from slow

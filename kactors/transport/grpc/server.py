@@ -249,7 +249,7 @@ class Session:
                 *((name.decode().lower(), value.decode()) for name, value in page.headers),
             ]
             stream.send_headers(encode_headers(fields))
-            stream.send_data(page.body)
+            stream.send_data(b"" if headers.get(":method") == "HEAD" else page.body)
             stream.end()
 
     def _serve_whole(self, stream: Stream, headers: HeaderBlock, data: bytes) -> None:
@@ -297,8 +297,4 @@ class _RefusedStream:
         pass
 
 
-def _no_handler(_call: Call, _message: bytes) -> None:
-    """Handle no call: a placeholder."""
-
-
-_NOTHING: Final = Unary(_no_handler)
+_NOTHING: Final = Unary(lambda _call, _message: None)

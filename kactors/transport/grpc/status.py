@@ -5,7 +5,7 @@ from typing import Final
 from urllib.parse import quote, unquote
 
 from kactors.transport.errors import TransportError
-from kactors.transport.http2.frames import ErrorCode
+from kactors.transport.http2.frames import CONNECTION_LOST, ErrorCode
 from kactors.transport.http2.headers import Headers, encode_headers
 
 _TEXT_MAX: Final = 4096
@@ -50,7 +50,8 @@ class GrpcError(TransportError):
 
 
 #: The status code of a call for each error code of a stream reset.
-CODES_OF_RESETS: Final = {
+CODES_OF_RESETS: Final[dict[int, StatusCode]] = {
+    CONNECTION_LOST: StatusCode.UNAVAILABLE,
     ErrorCode.REFUSED_STREAM: StatusCode.UNAVAILABLE,
     ErrorCode.CANCEL: StatusCode.CANCELLED,
     ErrorCode.ENHANCE_YOUR_CALM: StatusCode.RESOURCE_EXHAUSTED,

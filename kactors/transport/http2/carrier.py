@@ -1,12 +1,14 @@
 """The I/O of an HTTP/2 connection: moves bytes between a stream and the protocol."""
 
 from collections.abc import Callable
+from contextlib import suppress
 from math import inf
 from typing import Final, Protocol
 
 from kactors.errors import KactorsError
 from kactors.runtime import (
     BrokenResourceError,
+    CancelScope,
     ClosedResourceError,
     Waiter,
     current_time,
@@ -19,7 +21,7 @@ from kactors.transport.http2.connection import Http2Connection
 from kactors.transport.http2.frames import ConnectionFault
 
 _READ_BYTES: Final = 256 * 1024
-#: Unsent bytes above which nothing more is read from a peer.
+#: Unsent bytes above which a server stops reading. A client reads on, lest both wait.
 _UNSENT_BYTES_MAX: Final = 4 * 2**20
 #: Seconds to send the last frames of a connection.
 _FAREWELL_SECONDS: Final = 1.0
@@ -73,11 +75,11 @@ class Carrier:
         why = ""
         try:
             async with open_nursery() as nursery:
-                nursery.start_soon(self._write, name="HTTP/2 writer")
+                nursery.start_soon(self._write, nursery.cancel_scope, name="HTTP/2 writer")
                 why = await self._read(first)
                 nursery.cancel_scope.cancel("the connection has ended")
             if why:
-                with move_on_after(_FAREWELL_SECONDS):
+                with move_on_after(_FAREWELL_SECONDS), suppress(*ENDINGS):
                     await self._flush()
         finally:
             self._connection.lose()
@@ -92,7 +94,7 @@ class Carrier:
             while data := first or await stream.receive_some(_READ_BYTES):
                 first = b""
                 connection.feed(data)
-                while connection.out_bytes > _UNSENT_BYTES_MAX:
+                while connection.out_bytes > _UNSENT_BYTES_MAX and connection.is_server:
                     waiting = self._wakes_reader = waiter()
                     await waiting.wait()
         except ConnectionFault as fault:
@@ -101,7 +103,7 @@ class Carrier:
             pass
         return ""
 
-    async def _write(self) -> None:
+    async def _write(self, scope: CancelScope) -> None:
         """Send the connection's output whenever there is some."""
         connection = self._connection
         while True:
@@ -111,7 +113,7 @@ class Carrier:
             try:
                 await self._flush()
             except ENDINGS:
-                connection.lose()  # the reader notices, too
+                scope.cancel("the connection is lost")
                 return
 
     async def _flush(self) -> None:

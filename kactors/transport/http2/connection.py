@@ -4,12 +4,12 @@ Theory of operation
 ===================
 
 `Http2Connection.feed` parses the peer's bytes and calls the owners of streams;
-`Http2Connection.write` returns the bytes to be sent. Invalid input ends either the stream with an
+`Http2Connection.take_output` returns those to send. Invalid input ends either the stream with an
 error, or the connection with a `ConnectionFault`.
 
 The flow-control window of a stream is large enough for a whole message, so that most streams need
 no update of it. The connection's own window is restored as soon as data arrives; memory is limited
-by `Http2Limits.held_bytes`, which applies to incomplete bodies.
+by the owners of the streams.
 
 Source: RFC 9113, sections 5 to 7.
 """
@@ -56,6 +56,7 @@ class Http2Connection:
         on_output: called when there is something to write and there was nothing before.
         closing: the peer has asked for no more streams, or was asked.
         late_pings: answers pings later; None if they are answered at once.
+        is_server: whether the peer opens the streams.
     """
 
     def __init__(self, accept: Accept | None = None, limits: Http2Limits | None = None) -> None:
@@ -66,6 +67,7 @@ class Http2Connection:
         self.on_output: Callable[[], None] = _ignore
         self.closing = False
         self.late_pings: LatePings | None = None
+        self.is_server = accept is not None
         self._accept = accept
         self._limits = limits or Http2Limits()
         self._decoder = HeaderDecoder()
@@ -191,7 +193,7 @@ class Http2Connection:
         streams, self._streams = self._streams, {}
         for stream in streams.values():
             stream.drop()
-            stream.owner.on_reset(ErrorCode.CANCEL)
+            stream.owner.on_reset(f.CONNECTION_LOST)
 
     # -- receiving ----------------------------------------------------------------------
 
@@ -338,7 +340,7 @@ class Http2Connection:
             raise protocol_fault("CONTINUATION of nothing")
         _, block, ended = self._block
         block += payload
-        if len(block) > HEADER_LIST_BYTES_MAX or not payload:
+        if len(block) > HEADER_LIST_BYTES_MAX or not (payload or flags & f.END_HEADERS):
             raise ConnectionFault(ErrorCode.ENHANCE_YOUR_CALM, "the headers do not end")
         if flags & f.END_HEADERS:
             self._block = None
@@ -385,7 +387,7 @@ class Http2Connection:
             self._check_known(number, "RST_STREAM")
             return
         self.forget(stream)
-        if self._accept is not None:
+        if self._accept is not None and not stream.has_sent_headers:
             self._resets += 1
             if self._resets > self._limits.resets + self._last_id // 4:
                 raise ConnectionFault(ErrorCode.ENHANCE_YOUR_CALM, "too many streams were reset")
@@ -398,6 +400,7 @@ class Http2Connection:
             raise ConnectionFault(ErrorCode.FRAME_SIZE_ERROR, "SETTINGS of a wrong length")
         if flags & f.ACK:
             return
+        self.write(frame(f.SETTINGS, f.ACK, 0))  # peers accept no larger window before this
         for name, value in f.SETTING.iter_unpack(payload):
             if name == f.INITIAL_WINDOW_SIZE:
                 self._resize_windows(value)
@@ -405,7 +408,6 @@ class Http2Connection:
                 self._peer_streams_max = value
             elif name == f.MAX_FRAME_SIZE and not f.FRAME_BYTES_MAX <= value < 2**24:
                 raise protocol_fault(f"frames of {value} bytes")
-        self.write(frame(f.SETTINGS, f.ACK, 0))
 
     def _resize_windows(self, size: int) -> None:
         if size > f.WINDOW_MAX:

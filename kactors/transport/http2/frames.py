@@ -115,6 +115,10 @@ class ErrorCode(IntEnum):
     HTTP_1_1_REQUIRED = 13
 
 
+CONNECTION_LOST: Final = -1
+"""The code with which streams end if their connection is lost; no peer can send it."""
+
+
 class ConnectionFault(TransportError):
     """A peer has violated the protocol, which ends its connection.
 

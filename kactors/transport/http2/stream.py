@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import TYPE_CHECKING, Protocol
 
 from kactors.transport.http2.frames import (
     DATA,
@@ -22,8 +22,6 @@ from kactors.transport.http2.headers import Headers
 
 if TYPE_CHECKING:
     from kactors.transport.http2.connection import Http2Connection
-
-_CANCEL: Final = U32.pack(ErrorCode.CANCEL)
 
 
 class StreamOwner(Protocol):
@@ -78,6 +76,7 @@ class Stream:
         waiting_bytes: the number of bytes that wait for the peer's windows.
         window: the number of bytes that this stream may still send.
         credit: the number of bytes that the peer may still send.
+        has_sent_headers: whether this side has begun its message with `send_headers`.
         is_paused: whether the peer gets no more credit, because the owner has unread data.
         local_ended: whether the sending side ends after the waiting data.
         remote_ended: whether the peer has ended its side.
@@ -89,6 +88,7 @@ class Stream:
         "_last",
         "_waiting",
         "credit",
+        "has_sent_headers",
         "id",
         "is_paused",
         "local_ended",
@@ -105,7 +105,7 @@ class Stream:
         self.id = number
         self.window = window
         self.credit = self._full_credit = credit
-        self.is_paused = False
+        self.is_paused = self.has_sent_headers = False
         self.waiting_bytes = 0
         self.local_ended = False
         self.remote_ended = False
@@ -116,8 +116,8 @@ class Stream:
         """Send headers, compressed by `encode_headers`."""
         self._check_open()
         self._connection.write(header_frames(self.id, block, end_stream=end))
-        if end:
-            self._mark_local_end()
+        self.has_sent_headers = True
+        self.local_ended = end
 
     def send_data(self, data: bytes) -> None:
         """Send data as soon as the peer allows it."""
@@ -131,7 +131,7 @@ class Stream:
     def end(self, trailers: bytes | None = None) -> None:
         """End the stream after all data, with optional trailers."""
         self._check_open()
-        self._mark_local_end()
+        self.local_ended = True
         if trailers is None:
             self._last = frame(DATA, END_STREAM, self.id)
         else:
@@ -164,8 +164,7 @@ class Stream:
     def reset(self, code: ErrorCode = ErrorCode.CANCEL) -> None:
         """End the stream at once, in both directions; harmless if it has ended."""
         if self._connection.forget(self):
-            payload = _CANCEL if code is ErrorCode.CANCEL else U32.pack(code)
-            self._connection.write(frame(RST_STREAM, 0, self.id, payload))
+            self._connection.write(frame(RST_STREAM, 0, self.id, U32.pack(code)))
 
     @property
     def is_open(self) -> bool:
@@ -205,9 +204,6 @@ class Stream:
         self.waiting_bytes = 0
         self._waiting.clear()
         self._last = None
-
-    def _mark_local_end(self) -> None:
-        self.local_ended = True
 
     def _check_open(self) -> None:
         if not self.is_open:

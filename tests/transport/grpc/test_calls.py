@@ -5,15 +5,18 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from kactors.runtime import current_time, open_nursery, sleep, sleep_forever
+from kactors.runtime import current_time, open_channel, open_nursery, sleep, sleep_forever
 from kactors.runtime.sim import run
 from kactors.transport.grpc import Call, GrpcClient, GrpcError, GrpcServer, StatusCode
 from kactors.transport.grpc.call import framed
 from kactors.transport.grpc.server import Method, ServerLimits, Streaming, Unary
+from kactors.transport.http.messages import Response
 from kactors.transport.http2.frames import (
     DATA,
     END_STREAM,
     PREFACE,
+    RST_STREAM,
+    Http2Limits,
     frame,
     header_frames,
     settings_frame,
@@ -74,7 +77,7 @@ METHODS: dict[str, Method] = {
 class Server:
     """Serves `METHODS` to one client."""
 
-    def __init__(self, **limits: int) -> None:
+    def __init__(self, **limits: int | Http2Limits) -> None:
         self.bugs: list[Exception] = []
         self.server = GrpcServer(METHODS, limits=ServerLimits(**limits), on_bug=self.bugs.append)
         self.why: str | None = None
@@ -245,3 +248,168 @@ HEADERS = encode_headers(
     [(":method", "POST"), (":path", "/t/Echo"), ("content-type", "application/grpc")]
 )
 PARTS = [framed(bytes(60_000))[at : at + 16_000] for at in range(0, 60_005, 16_000)]
+
+
+def headers_frame(name: str, value: str, *, end: bool = False) -> bytes:
+    """Return a frame of the first stream with one header."""
+    return header_frames(1, encode_headers([(name, value)]), end_stream=end)
+
+
+HELLO = settings_frame({})
+ACCEPTED = HELLO + headers_frame(":status", "200")
+SUCCESS = headers_frame("grpc-status", "0", end=True)
+
+
+@pytest.mark.parametrize(
+    ("data", "code"),
+    [
+        (HELLO, StatusCode.UNAVAILABLE),
+        (b"HTTP/1.1 400 Bad Request\r\n\r\n", StatusCode.UNAVAILABLE),
+        (HELLO + frame(RST_STREAM, 0, 1, b"\0\0\0\2"), StatusCode.INTERNAL),
+        (ACCEPTED + frame(DATA, 0, 1, framed(b"ab")[:-1]) + SUCCESS, StatusCode.INTERNAL),
+    ],
+    ids=["lost", "no HTTP/2", "reset", "half a message"],
+)
+def test_a_call_that_the_server_breaks_off_has_the_specified_code(data: bytes, code: int) -> None:
+    async def main() -> None:
+        here, there = MemoryStream.pair()
+        async with GrpcClient.connected(here) as client, client.open("/t/Echo") as call:
+            await sleep(1.0)
+            await there.send_all(data)
+            await there.aclose()
+            await call.receive()
+
+    with pytest.raises(GrpcError) as caught:
+        run(main)
+    assert caught.value.code == code
+
+
+def test_a_call_that_gets_an_http_error_frees_its_stream() -> None:
+    async def main() -> None:
+        here, there = MemoryStream.pair()
+        async with GrpcClient.connected(here) as client, client.open("/t/Echo") as call:
+            await there.send_all(HELLO + headers_frame(":status", "500"))
+            with pytest.raises(GrpcError, match="HTTP 500"):
+                await call.receive()
+            assert not call.stream.is_open
+
+    run(main)
+
+
+def test_a_client_may_cancel_any_number_of_answered_calls() -> None:
+    """That is how watches and the renewals of leases end."""
+
+    async def work(client: GrpcClient) -> None:
+        for _ in range(20):
+            async with client.open("/t/EchoAll") as call:
+                await call.send(b"x")
+                assert await call.receive() == b"x"
+
+    assert with_client(work, Server(http2=Http2Limits(resets=2))).why == ""
+
+
+def test_answered_messages_do_not_raise_the_limit_of_held_bytes() -> None:
+    async def work(client: GrpcClient) -> None:
+        for _ in range(5):
+            async with client.open("/t/Echo") as call:
+                data = framed(bytes(900))
+                call.stream.send_data(data[:-1])
+                client._connection.write(frame(DATA, END_STREAM, call.stream.id, data[-1:]))
+                await call.receive()
+        with pytest.raises(GrpcError, match="too much is sent"):
+            await client.call("/t/Echo", bytes(2000))
+
+    with_client(work, Server(held_bytes=1000))
+
+
+@pytest.mark.parametrize("data", [framed(bytes(11)), framed(b"ab")[:-1]])
+def test_an_invalid_message_ends_the_call_and_its_method(data: bytes) -> None:
+    ended = []
+
+    async def serve(call: Call) -> None:
+        try:
+            await echo_all(call)
+        finally:
+            ended.append(call)
+
+    async def work(client: GrpcClient) -> None:
+        async with client.open("/t/Serve") as call:
+            call.stream.send_data(data)
+            call.end()
+            with pytest.raises(GrpcError, match="message"):
+                await call.receive()
+        await sleep(1.0)
+        assert len(ended) == 1
+
+    server = Server(message_bytes=10)
+    server.server.methods = {"/t/Serve": Streaming(serve)}
+    with_client(work, server)
+
+
+def test_a_timeout_may_be_infinite() -> None:
+    async def work(client: GrpcClient) -> None:
+        assert await client.call("/t/Echo", b"x", timeout=float("inf")) == b"x"
+
+    with_client(work)
+
+
+def narrow_pair() -> tuple[MemoryStream, MemoryStream]:
+    """Return the ends of a connection whose senders wait for the readers."""
+    there, here = open_channel[bytes](1), open_channel[bytes](1)
+    return MemoryStream(there[0], here[1], 1000), MemoryStream(here[0], there[1], 1000)
+
+
+def test_large_calls_at_once_do_not_stop_both_ends_from_reading(monkeypatch) -> None:
+    monkeypatch.setattr("kactors.transport.http2.carrier._UNSENT_BYTES_MAX", 1000)
+    answers = []
+
+    async def ask(client: GrpcClient) -> None:
+        for _ in range(3):
+            answer = await client.call("/t/Echo", bytes(20_000), timeout=5.0)
+            answers.append(answer)
+
+    async def main() -> None:
+        here, there = narrow_pair()
+        async with open_nursery() as nursery:
+            nursery.start_soon(Server().serve, there)
+            async with GrpcClient.connected(here) as client, open_nursery() as calls:
+                for _ in range(8):
+                    calls.start_soon(ask, client)
+
+    run(main)
+    assert answers == 24 * [bytes(20_000)]
+
+
+def test_a_connection_ends_when_its_client_leaves_much_unread(monkeypatch) -> None:
+    monkeypatch.setattr("kactors.transport.http2.carrier._UNSENT_BYTES_MAX", 1000)
+    server = Server()
+
+    async def main() -> None:
+        here, there = narrow_pair()
+        async with open_nursery() as nursery:
+            nursery.start_soon(server.serve, there)
+            await here.send_all(PREFACE + HELLO)
+            await here.send_all(header_frames(1, HEADERS, end_stream=False))
+            await here.send_all(frame(DATA, END_STREAM, 1, framed(bytes(9000))))
+            await sleep(1.0)
+            await here.aclose()
+
+    run(main)
+    assert server.why == ""
+
+
+@pytest.mark.parametrize("method", ["GET", "HEAD"])
+def test_a_page_has_a_body_unless_only_its_head_is_asked_for(method: str) -> None:
+    async def page(_method: str, _path: str) -> Response:
+        return Response(200, b"healthy")
+
+    async def main() -> bytes:
+        here, there = MemoryStream.pair()
+        async with open_nursery() as nursery:
+            nursery.start_soon(GrpcServer({}, on_bug=print, pages=page).serve, there)
+            await here.send_all(PREFACE + HELLO + headers_frame(":method", method, end=True))
+            await sleep(1.0)
+            await here.send_eof()
+        return here.take()
+
+    assert (b"healthy" in run(main)) == (method == "GET")

@@ -206,3 +206,21 @@ def test_pings_are_answered_later_while_little_is_sent() -> None:
             nursery.cancel_scope.cancel()
 
     sim.run(story)
+
+
+def test_a_larger_window_is_acknowledged_before_it_is_used() -> None:
+    """Until the acknowledgement, grpcio and h2 hold their peer to the earlier window."""
+    connection, streams = server()
+    connection.feed(f.settings_frame({f.INITIAL_WINDOW_SIZE: 1}) + begun(1))
+    streams[0].send_data(b"ab")
+    connection.take_output()
+
+    connection.feed(f.settings_frame({f.INITIAL_WINDOW_SIZE: 2}))
+
+    assert connection.take_output() == frame(f.SETTINGS, f.ACK, 0) + frame(f.DATA, 0, 1, b"b")
+
+
+def test_the_last_frame_of_headers_may_be_empty() -> None:
+    connection, streams = server()
+    connection.feed(frame(f.HEADERS, 0, 1, HEADERS) + frame(f.CONTINUATION, f.END_HEADERS, 1))
+    assert len(streams) == 1
