@@ -7,6 +7,7 @@ argument.
 
 import ipaddress
 from collections.abc import Sequence
+from contextlib import suppress
 from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Final
@@ -18,7 +19,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from kactors.safe_output import NewFile, replace_file, replace_files
-from kactors.transport.errors import CertificateFileError, TlsError
+from kactors.transport.errors import CertificateExpiredError, CertificateFileError, TlsError
 from kactors.transport.framing import HOST_LENGTH_MAX
 from kactors.transport.tls import load_certificate, load_key
 
@@ -54,6 +55,8 @@ class Credentials:
 
     def save(self, directory: Path) -> None:
         """Write ``ca.crt``, ``<host>.crt`` and ``<host>.key``, replacing what is there."""
+        if f"{self.host.lower()}.key" == CA_KEY:
+            raise TlsError(f"{CA_KEY} is the authority's key: choose another name for the host")
         directory.mkdir(parents=True, exist_ok=True)
         replace_files([
             NewFile(directory / CA_CERTIFICATE, self.ca_pem, _CERTIFICATE_MODE),
@@ -101,6 +104,8 @@ class Authority:
             lifetime: the lifetime from ``now`` on.
             key: the key that it signs with; by default a new one.
         """
+        if not name:
+            raise TlsError("the authority's name is empty: give it that of the cluster")
         key = key or ec.generate_private_key(ec.SECP256R1())
         subject = _x509_name(name)
         certificate = (
@@ -236,13 +241,19 @@ class Authority:
     ) -> x509.Certificate:
         """Return the certificate of a host's key; arguments as for `issue`."""
         _check_host(host)
-        lifetime = min(lifetime, self._certificate.not_valid_after_utc - now)
+        end = self._certificate.not_valid_after_utc
+        if end < now:
+            raise CertificateExpiredError(f"the authority has expired at {end}: create a new one")
+        lifetime = min(lifetime, end - now)
         alternatives: list[x509.GeneralName] = [x509.DNSName(name) for name in (host, *names)]
         alternatives += [x509.IPAddress(ipaddress.ip_address(address)) for address in addresses]
         uses = x509.ExtendedKeyUsage(
             [ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH]
         )
         issuer = x509.AuthorityKeyIdentifier.from_issuer_public_key(self._key.public_key())
+        with suppress(x509.ExtensionNotFound):  # other tools derive the identifier in other ways
+            own = self._certificate.extensions.get_extension_for_class(x509.SubjectKeyIdentifier)
+            issuer = x509.AuthorityKeyIdentifier.from_issuer_subject_key_identifier(own.value)
         return (
             _certificate_builder(
                 _x509_name(host, organizations),
@@ -281,8 +292,8 @@ def _x509_name(text: str, organizations: Sequence[str] = ()) -> x509.Name:
         x509.NameAttribute(NameOID.ORGANIZATION_NAME, organization)
         for organization in organizations
     ]
-    name = x509.NameAttribute(NameOID.COMMON_NAME, text[:_COMMON_NAME_LENGTH_MAX])
-    return x509.Name([*parts, name])
+    name = text.encode()[:_COMMON_NAME_LENGTH_MAX].decode(errors="ignore")
+    return x509.Name([*parts, x509.NameAttribute(NameOID.COMMON_NAME, name)])
 
 
 def _certificate_builder(

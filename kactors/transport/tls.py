@@ -6,6 +6,7 @@ kernel has room, and costs about half as much CPU time as a stream wrapper.
 
 import ssl
 from collections.abc import Mapping
+from contextlib import suppress
 from datetime import datetime
 from pathlib import Path
 from typing import Any, Final
@@ -223,14 +224,15 @@ def tls_from_files(
         CertificateExpiredError: a certificate is not valid at ``now``.
         CertificateMismatchError: the files do not belong together, or not to ``host``.
     """
-    authority = load_certificate(ca)
+    authorities = _load_chain(ca)
     chain = _load_chain(certificate)
     own = chain[0]
     load_key(key, belongs_to=own)
-    for path, parsed in ((ca, authority), (certificate, own)):
-        _check_time(path, parsed, now)
+    if len(authorities) == 1:  # of several, some may have expired
+        _check_time(ca, authorities[0], now)
+    _check_time(certificate, own, now)
     if len(chain) == 1:
-        _check_issuer(certificate, own, ca, authority)
+        _check_issuer(certificate, own, ca, authorities)
     _check_host(certificate, own, host)
     config = empty_contexts()
     try:
@@ -302,15 +304,16 @@ def _check_time(path: Path, certificate: x509.Certificate, now: datetime) -> Non
 
 
 def _check_issuer(
-    path: Path, certificate: x509.Certificate, ca: Path, authority: x509.Certificate
+    path: Path, certificate: x509.Certificate, ca: Path, authorities: list[x509.Certificate]
 ) -> None:
-    try:
-        certificate.verify_directly_issued_by(authority)
-    except (ValueError, TypeError, InvalidSignature) as error:
-        raise CertificateMismatchError(
-            f"the certificate in {path} was not issued by the authority in {ca}: take both "
-            "from the same cluster"
-        ) from error
+    for authority in authorities:
+        with suppress(ValueError, TypeError, InvalidSignature):
+            certificate.verify_directly_issued_by(authority)
+            return
+    raise CertificateMismatchError(
+        f"the certificate in {path} was not issued by the authority in {ca}: take both "
+        "from the same cluster"
+    )
 
 
 def _check_host(path: Path, certificate: x509.Certificate, host: str) -> None:

@@ -180,3 +180,58 @@ def test_an_authority_with_a_key_of_another_sort(tmp_path: Path) -> None:
 
     with pytest.raises(CertificateFileError, match="signs with elliptic curves"):
         Authority.load(tmp_path)
+
+
+def test_a_host_cannot_take_the_files_of_the_authority(tmp_path: Path) -> None:
+    authority = Authority.ensure(tmp_path, "test", now=NOW)
+
+    with pytest.raises(TlsError, match="choose another name"):
+        authority.issue("ca", now=NOW).save(tmp_path)
+
+    assert Authority.load(tmp_path).certificate_pem == authority.certificate_pem
+
+
+def test_an_expired_authority_says_so(authority: Authority) -> None:
+    with pytest.raises(TlsError, match="authority has expired"):
+        authority.issue("a", now=NOW + timedelta(days=4000))
+
+
+def test_an_authority_needs_a_name() -> None:
+    with pytest.raises(TlsError, match="name is empty"):
+        Authority.create("", now=NOW)
+
+
+def test_a_long_name_is_cut_by_its_bytes() -> None:
+    issued = certificate(Authority.create("a" + "ä" * 40, now=NOW).issue("a", now=NOW))
+    assert issued.issuer.rfc4514_string() == "CN=a" + "ä" * 31
+
+
+def test_hosts_may_trust_several_authorities_while_one_replaces_another(tmp_path: Path) -> None:
+    issued = [Authority.create("test", now=NOW).issue(host, now=NOW) for host in "ab"]
+    for credentials in issued:
+        credentials.save(tmp_path)
+    (tmp_path / "ca.crt").write_bytes(issued[0].ca_pem + issued[1].ca_pem)
+
+    client = load_tls(tmp_path, "a", now=NOW).session(server_side=False)
+    shake_hands(client, load_tls(tmp_path, "b", now=NOW).session(server_side=True))
+
+    assert client.peer_hosts() == ("b",)
+
+
+def test_an_authority_of_another_tool_is_named_by_its_own_key_identifier(tmp_path: Path) -> None:
+    key, name = ec.generate_private_key(ec.SECP256R1()), x509.Name.from_rfc4514_string("CN=other")
+    own = (
+        x509.CertificateBuilder(name, name, key.public_key(), 1)
+        .not_valid_before(NOW)
+        .not_valid_after(NOW + timedelta(days=1))
+        .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
+        .add_extension(x509.SubjectKeyIdentifier(b"not SHA-1"), critical=False)
+        .sign(key, hashes.SHA256())
+    )
+    Authority(own, key).issue("a", now=NOW).save(tmp_path)
+    config = load_tls(tmp_path, "a", now=NOW)
+
+    client = config.session(server_side=False)
+    shake_hands(client, config.session(server_side=True))
+
+    assert client.peer_hosts() == ("a",)
