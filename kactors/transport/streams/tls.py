@@ -10,7 +10,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Final, TypeVar
 
-from kactors.runtime import Lock, current_host, move_on_after
+from kactors.runtime import Lock, cancel_scope, checkpoint_if_cancelled, current_host, move_on_after
 from kactors.transport.streams.base import (
     MAX_BYTES,
     BegunStream,
@@ -18,6 +18,7 @@ from kactors.transport.streams.base import (
     ConnectionReset,
     Listener,
     StreamBroken,
+    StreamClosed,
     StreamError,
     TlsHandshakeFailed,
     WrappedStream,
@@ -90,7 +91,9 @@ class TlsStream:
             server_hostname=server_name,
         )
         self._handshake, self._sending = Lock(), Lock()
-        self._agreed = False
+        self._agreed = self._sent_eof = self._closed = False
+        self._is_torn = False  # whether a record may have been sent in part
+        self._decrypted = ssl.MemoryBIO()  # what `_send_close_notify` has saved
         self._certificate: bytes | None = None
         self._failure: StreamError | None = None
 
@@ -122,9 +125,13 @@ class TlsStream:
             # If another task has just done it, OpenSSL does nothing.
             try:
                 await self._drive(self._tls.do_handshake)
-                await self._flush()
+                # Session tickets wait for the first data. A client that only sends would leave
+                # them unread, so that its closing would reset the connection and lose data.
+                if not (self._tls.server_side and self._tls.version() == "TLSv1.3"):
+                    await self._flush_handshake()
             except ssl.SSLError as error:
-                await self._flush_alert()
+                with suppress(StreamBroken):  # the other side need not wait for the alert
+                    await self._flush_handshake()
                 self._failure = TlsHandshakeFailed(
                     f"no TLS with {self.peer}: {_openssl_error_text(error)}"
                 )
@@ -159,10 +166,17 @@ class TlsStream:
         rest = memoryview(data)
         if not rest:
             await self._raw.send_all(b"")
-        while rest:
-            self._write_plaintext(rest[:MAX_BYTES])
-            rest = rest[MAX_BYTES:]
-            await self._flush()
+            return
+        async with self._sending:
+            if self._sent_eof or self._closed:
+                raise StreamClosed(f"{self!r} was closed for sending")
+            while rest:
+                try:
+                    rest = rest[self._tls.write(rest[:MAX_BYTES]) :]
+                except ssl.SSLError as problem:  # a read has met an alert or a bad record
+                    raise ConnectionReset(f"the TLS connection has ended: {problem}") from problem
+                if not rest or self._outgoing.pending >= MAX_BYTES:
+                    await self._send_records()
 
     async def receive_some(self, max_bytes: int | None = None) -> bytes:
         """Return what has arrived and could be decrypted; see `ByteStream.receive_some`.
@@ -171,9 +185,14 @@ class TlsStream:
         omit it.
         """
         await self.do_handshake()
+        await checkpoint_if_cancelled()
+        if self._closed:
+            raise StreamClosed(f"{self!r} was closed")
+        if self._decrypted.pending:
+            return self._decrypted.read(max_bytes or MAX_BYTES)
         try:
             return await self._drive(lambda: self._tls.read(max_bytes or MAX_BYTES))
-        except ssl.SSLEOFError:
+        except (ssl.SSLEOFError, ssl.SSLZeroReturnError):
             return b""
         except ssl.SSLError as error:
             raise TlsHandshakeFailed(
@@ -183,8 +202,7 @@ class TlsStream:
     async def send_eof(self) -> None:
         """End this side's half: first send TLS's close_notify, then end the connection's half."""
         await self.do_handshake()
-        self._send_close_notify()
-        await self._flush()
+        await self._send_close_notify()
         await self._raw.send_eof()
 
     async def aclose(self) -> None:
@@ -192,49 +210,53 @@ class TlsStream:
         try:
             if self._agreed:
                 with move_on_after(_CLOSE_NOTIFY_SECONDS):
-                    self._send_close_notify()
-                    await self._flush()
+                    await self._send_close_notify()
         except StreamError:
             pass
         finally:
+            self._closed = True
             await self._raw.aclose()
 
     async def _drive(self, step: Callable[[], T]) -> T:
         """Repeat ``step``, exchanging bytes with the other side, until it needs no more."""
         while True:
+            delayed = self._outgoing.pending if self._agreed else 0
             try:
                 return step()
             except ssl.SSLWantReadError:
-                await self._flush()
-            data = await self._raw.receive_some()
-            if data:
-                self._incoming.write(data)
-            else:
-                self._incoming.write_eof()
+                # A sender takes the bytes along. It may be waiting until this task has read.
+                if self._outgoing.pending > delayed and not self._sending.locked():
+                    await self._flush_handshake()
+            if not (data := await self._raw.receive_some()):
+                raise ssl.SSLEOFError  # if OpenSSL were told, it would refuse to send, too
+            self._incoming.write(data)
 
-    def _write_plaintext(self, data: memoryview) -> None:
-        try:
-            while data:
-                data = data[self._tls.write(data) :]
-        except ssl.SSLError as problem:  # a read has met the end of the connection meanwhile
-            raise ConnectionReset(f"the TLS connection has ended: {problem}") from problem
-
-    async def _flush(self) -> None:
-        """Send the bytes that OpenSSL has produced, in order."""
+    async def _flush_handshake(self) -> None:
+        """Send the few bytes of a handshake, which a cancelled receiver must not lose."""
         if self._outgoing.pending:
             async with self._sending:
-                data = self._outgoing.read()
-                if data:
-                    await self._raw.send_all(data)
+                with cancel_scope(shield=True):
+                    await self._send_records()
 
-    async def _flush_alert(self) -> None:
-        """Send the TLS alert of a failed handshake, if the other side still listens."""
-        with suppress(StreamBroken):
-            await self._flush()
+    async def _send_records(self) -> None:
+        """Send the bytes that OpenSSL has produced; the caller holds the lock for sending."""
+        while records := self._outgoing.read():
+            if self._is_torn:
+                raise ConnectionReset(f"a send to {self.peer} failed or was cancelled: reconnect")
+            self._is_torn = True
+            await self._raw.send_all(records)
+            self._is_torn = False
 
-    def _send_close_notify(self) -> None:
-        with suppress(ssl.SSLError):  # the other side has not sent its own yet, and need not
-            self._tls.unwrap()
+    async def _send_close_notify(self) -> None:
+        async with self._sending:
+            self._sent_eof = True
+            # `unwrap` would discard unread data in search of the other side's close_notify.
+            unread = self._incoming.read()
+            with suppress(ssl.SSLError):  # that has not come yet, and need not
+                self._decrypted.write(self._tls.read(self._tls.pending()))
+                self._tls.unwrap()
+            self._incoming.write(unread)
+            await self._send_records()
 
 
 class OptionalTlsStream(WrappedStream):

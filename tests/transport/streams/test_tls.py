@@ -8,9 +8,18 @@ from typing import Any
 import pytest
 import trustme
 
-from kactors.runtime import fail_after, open_nursery
-from kactors.transport.streams import ByteStream, TlsHandshakeFailed
+from kactors.runtime import (
+    Event,
+    cancel_scope,
+    checkpoint,
+    fail_after,
+    move_on_after,
+    open_nursery,
+    sleep,
+)
+from kactors.transport.streams import ByteStream, ConnectionReset, StreamClosed, TlsHandshakeFailed
 from tests.transport.streams.conftest import Two
+from tests.transport.streams.test_contract import read_all
 
 Run = Callable[[Any], Any]
 CA = trustme.CA()
@@ -180,5 +189,157 @@ def test_an_invalid_server_name_leaves_no_connection_open(run):
             )
         with fail_after(10):
             assert await (await listener.accept()).receive_some() == b""
+
+    run(main)
+
+
+simulated = pytest.mark.parametrize("world_kind", ["sim"], indirect=True)
+
+
+@pytest.mark.parametrize("version", [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3])
+@pytest.mark.parametrize("read_before", [0, 1, 16_384])
+def test_a_side_that_has_ended_its_half_reads_all_of_the_other(run, version, read_before):
+    async def main(two):
+        context = client_context()
+        context.maximum_version = version
+        ours, theirs = await talk(two, server_context(), context)
+        await theirs.send_all(bytes(20_000))
+        first = await ours.receive_some(read_before) if read_before else b""
+        await ours.send_eof()
+        await ours.send_eof()
+        assert await theirs.receive_some() == b""
+        await theirs.aclose()
+        assert len(first + await read_all(ours)) == 20_000
+
+    run(main)
+
+
+def test_a_client_that_ends_its_half_without_close_notify_gets_its_answer(run):
+    async def main(two):
+        ours, theirs = await talk(two, server_context(), client_context())
+        await ours._raw.send_eof()
+        assert await theirs.receive_some() == b""
+        await theirs.send_all(b"answer")
+        assert await ours.receive_some() == b"answer"
+
+    run(main)
+
+
+def test_a_client_that_only_sends_closes_without_a_reset(run):
+    """A reset would discard the data that have not left the client yet."""
+
+    async def main(two):
+        listener, arrived = await two.server.listen(0, tls=server_context()), Event()
+
+        async def upload():
+            ours = await two.client.connect(two.address, listener.port, tls=client_context())
+            await ours.send_all(b"x")
+            await arrived.wait()
+            await ours.aclose()
+
+        async with open_nursery() as nursery:
+            nursery.start_soon(upload)
+            theirs = await listener.accept()
+            await theirs.receive_some()
+            arrived.set()
+        assert await theirs.receive_some() == await theirs._raw.receive_some() == b""
+
+    run(main)
+
+
+@simulated
+@pytest.mark.parametrize("turns", range(12))
+def test_a_receiver_does_not_wait_for_the_sender_of_its_own_side(run, turns):
+    async def main(two):
+        ours, theirs = await talk(two, server_context(), client_context())
+        await theirs.send_all(b"stop")
+        async with open_nursery() as nursery:
+            nursery.start_soon(ours.send_all, bytes(1_000_000))
+            for _ in range(turns):
+                await checkpoint()
+            with fail_after(10):
+                assert await ours.receive_some() == b"stop"
+            nursery.cancel_scope.cancel()
+
+    run(main)
+
+
+def test_the_data_of_two_senders_are_not_mixed(run):
+    async def main(two):
+        ours, theirs = await talk(two, server_context(), client_context())
+        data = b""
+        async with open_nursery() as nursery:
+            for letter in (b"a", b"b"):
+                nursery.start_soon(ours.send_all, letter * 100_000)
+            while len(data) < 200_000:
+                data += await theirs.receive_some()
+        assert len(set(data[:100_000])) == 1
+
+    run(main)
+
+
+@simulated
+def test_nothing_follows_a_record_that_was_sent_in_part(run):
+    async def main(two):
+        ours, theirs = await talk(two, server_context(), client_context())
+        with move_on_after(1):
+            await ours.send_all(bytes(1_000_000))
+        async with open_nursery() as nursery:
+            nursery.start_soon(read_all, theirs)
+            with pytest.raises(ConnectionReset, match="cancelled"):
+                await ours.send_all(bytes(20_000))
+            await ours.aclose()
+
+    run(main)
+
+
+@simulated
+@pytest.mark.parametrize("turns", range(8))
+def test_a_handshake_goes_on_after_a_cancelled_receive(run, turns):
+    async def main(two):
+        listener = await two.server.listen(0, tls=server_context())
+
+        async def greet():
+            ours = await two.client.connect(two.address, listener.port, tls=client_context())
+            await ours.send_all(b"hello")
+
+        async with open_nursery() as nursery:
+            nursery.start_soon(greet)
+            theirs = await listener.accept()
+            await sleep(1)
+            async with open_nursery() as attempt:
+                attempt.start_soon(theirs.receive_some)
+                for _ in range(turns):
+                    await checkpoint()
+                attempt.cancel_scope.cancel()
+            with fail_after(10):
+                assert await theirs.receive_some() == b"hello"
+
+    run(main)
+
+
+def test_decrypted_bytes_are_kept_from_a_cancelled_task_and_after_closing(run):
+    async def main(two):
+        ours, theirs = await talk(two, server_context(), client_context())
+        await theirs.send_all(b"abc")
+        await ours.receive_some(1)
+        with cancel_scope() as scope:
+            scope.cancel()
+            await ours.receive_some(1)
+        assert await ours.receive_some(1) == b"b"
+        await ours.aclose()
+        with pytest.raises(StreamClosed):
+            await ours.receive_some()
+
+    run(main)
+
+
+@pytest.mark.parametrize("ending", ["send_eof", "aclose"])
+def test_sending_after_the_end_is_the_callers_mistake(run, ending):
+    async def main(two):
+        ours, _ = await talk(two, server_context(), client_context())
+        await getattr(ours, ending)()
+        with pytest.raises(StreamClosed):
+            await ours.send_all(b"x")
 
     run(main)
