@@ -33,6 +33,8 @@ from kactors.transport.streams import (
     listen,
 )
 from kactors.transport.streams.sim.keepalive import Keepalive
+from kactors.transport.streams.sim.network import SimStream
+from kactors.transport.streams.sim.routes import Route
 
 PORT = 7
 
@@ -435,3 +437,99 @@ def test_equal_seeds_give_equal_bytes_at_equal_times(bench: Bench) -> None:
             return world.digest
 
     assert digest(b"x") == digest(b"x") != digest(b"y")
+
+
+def test_a_loss_after_a_long_clog_begins_with_the_shortest_pause(bench):
+    async def main(stream):
+        for rule, seconds in ((LinkRule(clog=True), 60), (LinkRule(cut=True), 0.1)):
+            bench.rules.set("test", "a", "b", rule)
+            await stream.send_all(b"x")
+            await sleep(seconds)
+            bench.rules.clear_all()
+            await sleep(1)
+        await sleep(100)
+
+    bench.run(main)
+    assert [time for time, _ in bench.arrived] == [61.003, 62.203]
+
+
+def test_the_first_arrival_after_a_long_cut_ends_the_long_pauses(bench):
+    async def main(stream):
+        bench.rules.set("test", "a", "b", LinkRule(cut=True))
+        for _ in range(30):
+            await stream.send_all(b"x")
+        await sleep(50)
+        bench.rules.set("test", "a", "b", LinkRule(loss=0.1))
+        await sleep(200)
+
+    bench.run(main)
+    assert bench.arrived[-1][0] - bench.arrived[0][0] < 5
+
+
+@pytest.mark.parametrize("rule", [LinkRule(cut=True), LinkRule(loss=0.9999)])
+@pytest.mark.parametrize("was_listening", [False, True])
+def test_a_client_that_has_heard_nothing_reaches_the_restarted_server(bench, rule, was_listening):
+    async def restart():
+        await sleep(0.5)
+        bench.world.crash("b")
+        bench.world.hosts["b"].machine.restart()
+        bench.rules.clear_all()
+
+    if not was_listening:
+        bench.world.crash("b", power=False)
+    bench.rules.set("test", "b", "a", rule)
+    bench.world.hosts["a"].machine.spawn(restart)
+    bench.run(lambda stream: stream.send_all(b"x"))
+    bench.world.run_for(10)
+    assert [data for _, data in bench.arrived] == [b"x"]
+
+
+def test_a_process_that_dies_resets_the_connections_that_it_has_not_accepted(bench):
+    async def main(_):
+        stream = await connect("b", 8)
+        await sleep(1)
+        bench.world.crash("b", power=False)
+        return await failure(stream.receive_some())
+
+    bench.world.hosts["b"].machine.spawn(listen, 8)
+    assert bench.world.call("a", main) == (ConnectionReset, 0.0)
+
+
+def test_data_make_up_for_an_unanswered_keepalive_probe(bench):
+    async def main(stream):
+        await sleep(1)
+        Keepalive(stream.endpoint, idle=5, interval=75, count=1)
+        bench.rules.set("test", "a", "b", LinkRule(cut=True))
+        await sleep(6)
+        bench.rules.clear_all()
+        await stream.send_all(b"x")
+        await sleep(100)
+        return stream.endpoint.error
+
+    assert bench.run(main) is None
+
+
+def test_tls_that_begins_after_plain_text_stays_out_of_the_digest():
+    def digest(random):
+        async def main(stream):
+            await stream.send_all(b"STARTTLS\r\n")
+            await stream.send_all(b"\x16\x03\x01" + random)
+            await sleep(1)
+
+        with World(seed=7) as world:
+            Bench(world).run(main)
+            return world.digest
+
+    assert digest(b"x") == digest(b"y")
+
+
+@pytest.mark.parametrize(("patience", "seconds"), [(None, 127), (5, 5), (255, 255)])
+def test_a_connection_without_a_route_keeps_its_programs_timeout(bench, patience, seconds):
+    async def main(_):
+        stack = bench.world.network.tcp.stack("a")
+        stack.route = lambda *_: Route(None)
+        stream = SimStream(stack.dial("b", PORT))
+        stream.endpoint.patience = patience
+        return await failure(stream.opened())
+
+    assert bench.world.call("a", main) == (ConnectionTimedOut, seconds)

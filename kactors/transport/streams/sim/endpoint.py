@@ -106,6 +106,11 @@ class Endpoint:
         return f"{self.dialed[0]}:{self.dialed[1]} ({self.route.problem})"
 
     @property
+    def connecting(self) -> bool:
+        """True if this side has requested the connection, and waits for the answer."""
+        return self.dialed is not None and self.sending and not self.opened
+
+    @property
     def finished(self) -> bool:
         """True if both sides have ended their halves, so that closing resets nothing."""
         return self.ended and self.sent_end
@@ -133,6 +138,12 @@ class Endpoint:
         self.stack.endpoints[self] = None
         if not self.stack.network.on_operation or self.survives("connect"):
             self.flow.send(SegmentKind.CONNECT)
+
+    def connect_anew(self, target: TcpStack, port: int) -> None:
+        """Repeat an unanswered request to a side that knows nothing of the earlier ones."""
+        self.flow.stop()
+        self.join(Endpoint(target, port, self.connection))
+        self.connect()
 
     def survives(self, operation: str, data: bytes = b"") -> bool:
         """Call the hooks before an operation; return False if they have ended this side."""

@@ -78,10 +78,11 @@ class Keepalive:
         if not self._is_needed:
             return
         silent_ns = endpoint.stack.network.scheduler.now_ns - endpoint.heard_ns
+        if silent_ns < self._idle_ns + self._unanswered * self._interval_ns:
+            self._unanswered = 0  # the other side was heard after the first of these probes
         if not endpoint.opened or endpoint.resending or endpoint.stack.paused:
             self._set_timer(self._idle_ns)
         elif silent_ns < self._idle_ns:
-            self._unanswered = 0
             self._set_timer(self._idle_ns - silent_ns)
         elif self._has_failed(silent_ns / NANOSECONDS):
             endpoint.on_give_up(silent_ns / NANOSECONDS)

@@ -9,10 +9,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 
 from kactors.runtime.clock import NANOSECONDS
-from kactors.transport.streams.sim.endpoint import Endpoint
 from kactors.transport.streams.sim.flow import CONNECT_GIVE_UP_SECONDS, CONNECT_RETRY_SECONDS
 
 if TYPE_CHECKING:
+    from kactors.transport.streams.sim.endpoint import Endpoint
     from kactors.transport.streams.sim.tcp_stack import TcpStack
 
 
@@ -61,31 +61,31 @@ def dial(source: TcpStack, address: str, port: int) -> Endpoint:
         endpoint = source.network.open(source, route.target, route.port)
     else:
         endpoint = source.network.open(source, source.network.nowhere, port, sends=False)
-        _route_again_after(endpoint, CONNECT_RETRY_SECONDS)
+        _route_again_later(endpoint, 0.0)
     endpoint.dialed, endpoint.route = (address, port), route
     return endpoint
 
 
-def _route_again_after(endpoint: Endpoint, seconds: float) -> None:
+def _route_again_later(endpoint: Endpoint, waited: float) -> None:
     scheduler = endpoint.stack.network.scheduler
-    due_ns = scheduler.now_ns + round(seconds * NANOSECONDS)
-    scheduler.call_at(due_ns, _route_again, (endpoint, seconds))
+    until = min(2 * waited + CONNECT_RETRY_SECONDS, endpoint.patience or CONNECT_GIVE_UP_SECONDS)
+    due_ns = scheduler.now_ns + round((until - waited) * NANOSECONDS)
+    scheduler.call_at(due_ns, _route_again, (endpoint, until))
 
 
 def _route_again(waiting: tuple[Endpoint, float]) -> None:
     """Repeat a first packet that was dropped: the tables and policies may have changed."""
-    endpoint, seconds = waiting
+    endpoint, waited = waiting
     if not endpoint.sending or endpoint.dialed is None:
         return
-    if 2 * seconds > CONNECT_GIVE_UP_SECONDS:  # the pauses add up to twice the last one
-        endpoint.on_give_up(CONNECT_GIVE_UP_SECONDS)
+    if waited >= (endpoint.patience or CONNECT_GIVE_UP_SECONDS):
+        endpoint.on_give_up(waited)
         return
     endpoint.route = route = endpoint.stack.route(*endpoint.dialed)
     if route.target is None:
-        _route_again_after(endpoint, 2 * seconds)
-        return
-    endpoint.join(Endpoint(route.target, route.port, endpoint.connection))
-    endpoint.connect()
+        _route_again_later(endpoint, waited)
+    else:
+        endpoint.connect_anew(route.target, route.port)
 
 
 #: Source: ``nf_conntrack_udp_timeout`` of Linux.
