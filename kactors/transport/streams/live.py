@@ -183,14 +183,11 @@ class LiveStream(_OpenSocket):
             raise _busy_error(self.peer)
         if self._sent_eof:
             raise StreamClosed(f"{self.peer}: this side was closed")
-        self._sending = True
         try:  # what `_converting_errors` does, without its cost for each piece
             await until_resumed(self._send_all(memoryview(data)))
         except OSError:
             with _converting_errors(self.peer):
                 raise
-        finally:
-            self._sending = False
 
     async def _send_all(self, unsent: memoryview) -> None:
         await self._backend.checkpoint_if_cancelled()
@@ -198,7 +195,11 @@ class LiveStream(_OpenSocket):
             try:
                 unsent = unsent[self._socket.send(unsent) :]
             except BlockingIOError:
-                await self._watch.wait_writable()
+                self._sending = True  # as in simulation, only a sender that waits is in the way
+                try:
+                    await self._watch.wait_writable()
+                finally:
+                    self._sending = False
             if not unsent:
                 break
         await self._backend.pass_turn()
@@ -215,6 +216,8 @@ class LiveStream(_OpenSocket):
 
     async def receive_some(self, max_bytes: int | None = None) -> bytes:
         """Return what has arrived; see `ByteStream.receive_some`."""
+        if max_bytes is not None and max_bytes < 0:
+            raise ValueError(f"max_bytes is a number from 1 on, not {max_bytes!r}")
         if self._reading:
             raise _busy_error(self.peer)
         self._reading = True
@@ -273,7 +276,7 @@ def _convert_error(error: BaseException | None, peer: str) -> StreamError:
     if isinstance(error, socket.gaierror):
         return HostNotFound(f"{peer}: the name does not resolve ({error.strerror}); check it")
     match error.errno if isinstance(error, OSError) else None:
-        case errno.ECONNREFUSED:
+        case errno.ECONNREFUSED | errno.ENOENT:
             return ConnectionRefused(f"{peer}: nothing listens there; start it first")
         case errno.ETIMEDOUT:
             return ConnectionTimedOut(f"{peer}: no answer")

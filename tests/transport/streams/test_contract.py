@@ -51,6 +51,8 @@ def test_no_more_is_received_than_asked_for(run: Run) -> None:
     async def main(two: Two) -> None:
         ours, theirs = await two.pair()
         await ours.send_all(b"abcdef")
+        with pytest.raises(ValueError, match="from 1 on"):
+            await theirs.receive_some(-1)
         assert await theirs.receive_some(1) == b"a"
         assert await theirs.receive_some(2) == b"bc"
         await ours.aclose()
@@ -144,6 +146,8 @@ def test_closing_with_unread_bytes_resets_the_connection(run: Run) -> None:
             await ours.receive_some()
         with pytest.raises(ConnectionReset):
             await ours.send_all(b"more")
+        with pytest.raises(ConnectionReset):
+            await ours.send_eof()
         await ours.aclose()
 
     run(main)
@@ -287,3 +291,24 @@ def test_a_crash_closes_the_connection_that_a_paused_host_has_not_taken_yet(run,
 
     with run(main) as opened:
         assert opened.fileno() == -1
+
+
+def test_sends_that_need_not_wait_do_not_collide(run):
+    async def main(two):
+        ours, theirs = await two.pair()
+        async with open_nursery() as nursery:
+            for _ in range(200):
+                nursery.start_soon(ours.send_all, b"x")
+        await ours.aclose()
+        assert await read_all(theirs) == b"x" * 200
+
+    run(main)
+
+
+@pytest.mark.parametrize("world_kind", ["trio", "asyncio"], indirect=True)
+def test_a_missing_socket_file_is_not_called_a_reset(run, tmp_path):
+    async def main(two):
+        with pytest.raises(ConnectionRefused, match="nothing listens"):
+            await two.client.connect_unix(str(tmp_path / "s"))
+
+    run(main)
