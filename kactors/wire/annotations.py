@@ -184,6 +184,8 @@ class Parser:
                     shapes.append(shape)
         if bases:
             shapes.append(Message(tuple(dict.fromkeys(bases))))
+        if Plain() in shapes and Nothing() in shapes:
+            shapes.remove(Nothing())  # Any includes None
         carried: dict[str, Shape] = {}
         for shape in shapes:
             for kind in shape.kinds:

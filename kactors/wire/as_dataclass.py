@@ -8,6 +8,7 @@ import dataclasses
 import inspect
 import re
 from collections.abc import Callable
+from contextlib import suppress
 from functools import cache, wraps
 from typing import Any, Final
 
@@ -66,6 +67,9 @@ def construct_as_stored(cls: Any, /, **values: Any) -> Any:
     """Make a stored message, which must stay readable whatever ``__post_init__`` says of it now."""
     if issubclass(cls, Exception):
         return construct_as_sent(cls, **values)
+    if len(values) < len(attrs.fields(cls)):
+        with suppress(Exception):  # it may compute the fields that were added since
+            return construct_as_sent(cls, **values)
     message = object.__new__(cls)
     for field in attrs.fields(cls):
         if field.alias in values:

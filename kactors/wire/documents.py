@@ -181,10 +181,6 @@ def _parse_yaml_part(
 # JSON -------------------------------------------------------------------------------------------
 
 
-class _NoJson(ValueError):
-    """A text is not valid JSON."""
-
-
 def _json_value(text: str, start: int, line: int) -> tuple[Any, int] | None:
     """Return the JSON value at a position, and its end; None if the text may be YAML.
 
@@ -208,9 +204,7 @@ def _json_value(text: str, start: int, line: int) -> tuple[Any, int] | None:
             message += ": the text ends too early, it may have been cut off"
     except MalformedDocument:
         raise
-    except (
-        ValueError
-    ) as problem:  # of `_dict_with_unique_keys` and `_refuse_constant`, or a number is too long
+    except ValueError as problem:  # from the hooks of the decoder, or a number is too long
         message, error_line, column = str(problem), line, 0
     # It may be YAML in braces, whose reader also knows the line of a key that stands twice.
     end = _end_of_document(text, start)
@@ -227,12 +221,12 @@ def _dict_with_unique_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     mapping = dict(pairs)
     if len(mapping) < len(pairs):
         [(twice, _)] = Counter(name for name, _ in pairs).most_common(1)
-        raise _NoJson(f"the key {twice!r} stands there twice: keep one")
+        raise ValueError(f"the key {twice!r} stands there twice: keep one")
     return mapping
 
 
 def _refuse_constant(name: str) -> Any:
-    raise _NoJson(f"{name} is not a number that JSON supports")
+    raise ValueError(f"{name} is not a number that JSON supports")
 
 
 _DECODER: Final = json.JSONDecoder(

@@ -17,8 +17,7 @@ class Limits:
         size_bytes: the longest encoded form. Decoding takes at most about 70 times as much
             memory: an empty map is one byte on the wire and 72 in memory.
         depth: the depth to which arrays and maps may nest; a message is an array, and so are a
-            tuple, a
-            list and a NamedTuple in it.
+            tuple, a list and a NamedTuple in it.
     """
 
     size_bytes: int = 8 * 1024 * 1024

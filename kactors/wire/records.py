@@ -8,6 +8,7 @@ with `copy` and `pickle`, the constructor does not run again: it might change th
 import dataclasses
 import sys
 import typing
+import warnings
 from collections.abc import Callable, Mapping
 from copy import copy, deepcopy
 from decimal import Decimal
@@ -83,6 +84,10 @@ class Record:
                 f"a {self.cls.__qualname__} has the attribute {others[0]}, which is not a field "
                 "and would be lost: declare it as a field, or make it a property"
             )
+        for slot in self._other_slots:
+            if hasattr(value, slot):
+                problem = f"the slot {self.cls.__qualname__}.{slot} is not encoded"
+                warnings.warn(f"{problem}: make it a field, unless it is a cache", stacklevel=1)
         fields, at_default = {}, []
         for field, default in self.defaults.items():
             try:
@@ -123,13 +128,11 @@ class Record:
             raise Malformed(f"{name} does not accept what was received: {error}") from error
 
     def _other_attributes(self, value: Any) -> list[str]:
-        if self._other_slots and (filled := [s for s in self._other_slots if hasattr(value, s)]):
-            return filled
         return [
             key
             for key in getattr(value, "__dict__", ())
             if key not in self.defaults
-            and key not in ("__orig_class__", "_attrs_cached_hash")
+            and key not in ("__orig_class__", "__pydantic_private__", "_attrs_cached_hash")
             and not isinstance(getattr(self.cls, key, None), cached_property)
         ]
 
@@ -171,7 +174,7 @@ class _Model(Record):
             allows_extra = self.cls.model_config.get("extra") == "allow"
             object.__setattr__(model, "__pydantic_extra__", {} if allows_extra else None)
             object.__setattr__(model, "__pydantic_private__", None)
-        if self.cls.__private_attributes__:  # only that method sets them
+        if self.cls.__private_attributes__ or self._other_slots:  # only that method sets them
             copies = copy_mutable(values)
             vars(model).update(values)
             model.model_post_init(None)

@@ -82,6 +82,7 @@ def parse(annotation: object) -> Shape:
         (Literal["a", "b"], "Literal['a', 'b']"),
         (Literal["a", 1, None, "b"], "Literal[1] | Literal['a', 'b'] | None"),
         (Literal[None], "None"),
+        (Any | None, "Any"),
         (Literal["a"] | int | Literal["b"], "Literal['a', 'b'] | int"),
         (Place, "Place"),
         (Put, "Put"),
@@ -155,7 +156,6 @@ def test_other_annotations_are_told_what_to_use(annotation: object, instead: str
         (int | Size, "int"),
         (Revision | Literal[1], "int"),
         (Any | int, "int"),
-        (Any | None, "nil"),
     ],
 )
 def test_a_union_that_readers_cannot_tell_apart_is_refused(annotation: object, kind: str) -> None:

@@ -172,3 +172,15 @@ def test_post_init_does_not_change_nested_parts_a_second_time() -> None:
 def test_post_init_cannot_reject_what_was_stored_before_a_field_was_added() -> None:
     trip = OWN.exact(strict=True).decode(msgpack.packb(["test.trip", {}]), Trip)
     assert dataclasses.astuple(trip) == ({}, 1, 2)
+
+
+def test_post_init_computes_a_field_that_a_stored_message_lacks() -> None:
+    @message("test.sale", registry=OWN)
+    class Sale:
+        net: int
+        gross: int | None = None
+
+        def __post_init__(self) -> None:
+            object.__setattr__(self, "gross", self.gross or self.net)
+
+    assert OWN.exact(strict=True).decode(msgpack.packb(["test.sale", 5]), Sale).gross == 5

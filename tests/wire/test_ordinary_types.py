@@ -491,8 +491,38 @@ class Noted(Pending):
     __slots__ = ("note",)
 
 
-def test_a_slot_that_would_be_lost_is_refused() -> None:
+def test_a_slot_that_is_not_a_field_is_left_out_with_a_warning() -> None:
     noted = stored(Noted())
     object.__setattr__(noted, "note", 1)
-    with pytest.raises(EncodeError, match="attribute note, which is not a field"):
-        stored(noted)
+    with pytest.warns(UserWarning, match=r"Noted\.note is not encoded"):
+        assert not hasattr(stored(noted), "note")
+
+
+class Word(pydantic.BaseModel):
+    """Has a cache in a slot."""
+
+    __slots__ = ("length",)
+    text: str
+
+    def model_post_init(self, _: object) -> None:
+        object.__setattr__(self, "length", len(self.text))
+
+
+def test_model_post_init_fills_the_slots_of_a_model_again() -> None:
+    word: Any = Word(text="abc")
+    with pytest.warns(UserWarning, match="unless it is a cache"):
+        assert stored(word).length == 3
+
+
+class Pages(pydantic.RootModel[list[int]]):
+    """Is a root model with a private attribute."""
+
+    _position: int = 0
+
+
+def test_a_root_model_is_refused_only_if_a_private_attribute_would_be_lost() -> None:
+    pages = stored(Pages([1]))
+    assert pages == Pages([1])
+    pages._position = 1
+    with pytest.raises(EncodeError, match="attribute _position"):
+        stored(pages)
