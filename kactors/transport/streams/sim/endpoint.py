@@ -230,7 +230,8 @@ class Endpoint:
         elif self.unread and self.sending and not self.finished:
             self.abort()
         else:
-            if self.unsent and self.sending:  # its process was killed, so nobody waits for room
+            # Linux sends the buffer of a killed process. With room, a hook is preventing this send.
+            if self.unsent and self.sending and self.room <= 0:
                 self.flow.send_data(bytes(self.unsent))
                 self.unsent.clear()
             self.end()
