@@ -54,6 +54,7 @@ class _Session:
     """The client's side of a session; ``waiting`` has the numbers of its unanswered commands."""
 
     id: int
+    group: int
     issued: int = 0
     waiting: dict[int, None] = attrs.field(factory=dict)
 
@@ -150,7 +151,7 @@ class ReplicaClient:
             session = await self._open_session(call)
             sequence, session.issued = session.issued, session.issued + 1
             session.waiting[sequence] = None
-            request = Submit(session.id, sequence, next(iter(session.waiting)), data)
+            request = Submit(session.id, sequence, next(iter(session.waiting)), data, session.group)
             try:
                 return _value_of(await self._request(request, call, writes=True))
             except SessionExpired as expired:
@@ -263,7 +264,8 @@ class ReplicaClient:
         with move_on_at(call.deadline):
             async with self._opening:
                 if self._session is None:
-                    self._session = _Session(_value_of(await self._request(OpenSession(), call)))
+                    opened = await self._request(OpenSession(), call)
+                    self._session = _Session(_value_of(opened), opened.group)
                 return self._session
         raise self._time_is_up(call)
 

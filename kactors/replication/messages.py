@@ -16,11 +16,13 @@ class Result:
         value: the packed result, or the packed exception.
         hosts: the present members, so that a client can follow changes of the group.
         addresses: the hosts for which the group has an address, each with that address.
+        group: the ID of the group, in the answer to `OpenSession`.
     """
 
     value: bytes
     hosts: tuple[str, ...]
     addresses: tuple[tuple[str, str], ...] = ()
+    group: int = 0
 
 
 @message("replication.open_session")
@@ -38,12 +40,14 @@ class Submit(Request[Result]):
         oldest: the lowest number for which the client still waits. Earlier results are forgotten,
             and earlier commands that arrive late are not applied.
         command: the packed command.
+        group: the ID of the group that has opened the session; 0 with an earlier release.
     """
 
     session: int
     sequence: int
     oldest: int
     command: bytes
+    group: int = 0
 
 
 @message("replication.query")

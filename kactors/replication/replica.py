@@ -55,7 +55,7 @@ from kactors.replication.state import (
     StateStorage,
 )
 from kactors.replication.state_checker import SimulatedHost, StateChecker
-from kactors.replication.values import COMMAND_LIMITS, RESULT_LIMITS, pack, unpack
+from kactors.replication.values import COMMAND_LIMITS, unpack
 from kactors.runtime import move_on_after, open_nursery, sleep
 from kactors.storage.errors import WalBrokenError
 from kactors.transport.envelope import Address
@@ -67,11 +67,9 @@ _Driver = Driver[ReplicatedState, bytes | SessionExpired, Redirect | LeadershipL
 
 #: A later member's ID is this plus the index of the entry that adds it, so no ID is used twice.
 _ADDED_IDS: Final = 1000
-#: Above these bits, the ID that a client gets for its session has a mark of the group. Otherwise a
-#: client that outlives its group would use another client's session in a newly founded one.
-_SESSION_BITS: Final = 47
 _INFLIGHT_BYTES_MAX: Final = 8 << 20
 _CLOSE_SECONDS: Final = 1.0
+_POLL_SECONDS: Final = 0.05
 #: Errors of the disk that need an operator, unlike a lack of space.
 _LASTING: Final = (
     errno.EACCES,
@@ -342,12 +340,8 @@ class Replica(Actor, Generic[MachineT]):
     @serves
     async def on_open_session(self, _request: OpenSession) -> Result:
         """Open a session through the log."""
-        mark = self._session_mark()
-        result = await self._propose(NewSession(self._config.sessions_max))
-        return evolve(result, value=pack(unpack(result.value, RESULT_LIMITS) ^ mark, RESULT_LIMITS))
-
-    def _session_mark(self) -> int:
-        return (self._running_driver().storage.head.cluster_id % 0xFFFF + 1) << _SESSION_BITS
+        group = self._running_driver().storage.head.cluster_id
+        return evolve(await self._propose(NewSession(self._config.sessions_max)), group=group)
 
     @serves
     async def on_submit(self, request: Submit) -> Result:
@@ -355,9 +349,8 @@ class Replica(Actor, Generic[MachineT]):
         self._decoded(request.command)  # a command that no replica can decode would stop them all
         if self.leads:
             self._refuse_if_doubted()
-        if request.session >> _SESSION_BITS:  # the sessions of earlier releases have no mark
-            session = request.session ^ self._session_mark()
-            request = Submit(session, request.sequence, request.oldest, request.command)
+        if request.group not in (0, self._running_driver().storage.head.cluster_id):
+            raise SessionExpired  # in this group, its ID may be that of another client's session
         return await self._propose(request)
 
     async def _propose(self, entered: NewSession | MemberAddress | Submit) -> Result:
@@ -423,7 +416,7 @@ class Replica(Actor, Generic[MachineT]):
                     f"without {host}, the members that are up would not be a majority: start the "
                     "others, or remove those that are down first"
                 )
-            await sleep(self._config.tick_seconds)
+            await sleep(_POLL_SECONDS)  # a whole tick may outlast the client's attempt
             raft = await self._current_leader()
         return self._group()
 

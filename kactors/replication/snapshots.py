@@ -11,7 +11,7 @@ from kactors.raft.messages import entry_bytes
 from kactors.replication.driver import Driver
 from kactors.replication.errors import SnapshotFailed
 from kactors.replication.wakeup import Wakeup
-from kactors.runtime import checkpoint
+from kactors.runtime import checkpoint, sleep
 
 #: Minimum entries or bytes between snapshots, as a divisor of the state's size.
 _SHARE: Final = 4
@@ -73,6 +73,7 @@ class Snapshotter:
         self._next_index = driver.storage.log.snapshot.index + policy.entries
         self._next_bytes = policy.size_bytes
         self._replaced_index = 0
+        self._is_writing = False
         self._due = Wakeup()
 
     def follow(self) -> None:
@@ -137,9 +138,20 @@ class Snapshotter:
         Raises:
             WalBrokenError: writing the log has failed.
         """
+        while self._is_writing:  # the checkpoint of a lock would change the order of all runs
+            await sleep(self._driver.tick_seconds)
+        self._is_writing = True
+        try:
+            await self._write()
+        finally:
+            self._is_writing = False
+
+    async def _write(self) -> None:
         raft, storage = self._driver.raft, self._driver.storage
         metadata = raft.snapshot_metadata(self._store.applied_index)
         if metadata is None or metadata.index <= storage.log.snapshot.index:
+            # This deletes older snapshots, or those from a leader would pile up.
+            await storage.compact(storage.log.snapshot, keep=storage.log.snapshot.index)
             return
         try:
             saved = await storage.save_snapshot(metadata, _unhurried(self._dump()))

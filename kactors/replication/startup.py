@@ -113,10 +113,10 @@ class Startup:
         )
 
     async def _load_founding(self) -> Founding:
-        """Return the stored `Founding`, or one with a new number if the disk is empty."""
+        """Return the stored `Founding`, or a new one for an empty disk; replace a lost log."""
         path = join(self._directory, _FOUNDING_FILE)
         founding = Founding(self._hosts, disk=0)
-        if await self._disk.exists(path):
+        if has_past := await self._disk.exists(path):
             async with await self._disk.open(path) as file:
                 try:
                     founding = decode(await file.read(0, file.size), Founding)
@@ -127,6 +127,9 @@ class Startup:
         if founding.disk:
             return evolve(founding, hosts=self._hosts)
         if await StateStorage.exists(self._disk, self._directory):
+            return founding
+        if has_past:  # only the log is lost; founding a new group would delete the snapshots
+            await self._join()
             return founding
         return Founding(self._hosts, disk=self._random_number(1 << 62))
 
@@ -240,7 +243,7 @@ class Startup:
         me = self._actor.host.name
         hosts, book = dict.fromkeys(self._others), AddressBook()
         while True:
-            status = "its disk is empty, and it needs a majority of the group to join"
+            status = "its disk has no log, and it needs a majority of the group to join"
             for host in list(hosts):
                 try:
                     group = await self._actor.request(

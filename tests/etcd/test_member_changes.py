@@ -31,7 +31,7 @@ from kactors.etcd.messages import (
     Txn,
 )
 from kactors.etcd.server.snapshot import load
-from kactors.runtime import sleep
+from kactors.runtime import open_nursery, sleep
 from tests.etcd.cluster import Cluster
 
 
@@ -261,3 +261,14 @@ def test_a_cluster_without_a_majority_says_so() -> None:
             assert await client.get(b"k", serializable=True) is None
 
         cluster.run(put)
+
+
+def test_a_member_can_be_defragmented_while_it_writes_a_snapshot() -> None:
+    async def story(client: EtcdClient) -> None:
+        await client.put(b"key", b"value")
+        async with open_nursery() as nursery:
+            for _ in range(2):
+                nursery.start_soon(client.session.ask_one, Address("m1", "etcd"), Defragment())
+        assert (await client.status(Address("m1", "etcd"))).db_size
+
+    run(story, 1)

@@ -201,3 +201,13 @@ def test_a_replica_stops_cleanly_while_it_takes_a_snapshot(microseconds: int) ->
     group.world.call(follower, stop)
     group.world.run_for(1)
     assert not system.failures
+
+
+def test_the_snapshots_that_a_leader_sends_do_not_pile_up() -> None:
+    group = Group()
+    for _ in range(3):
+        follower = leave_behind(group)
+        group.restart(follower)
+        group.world.run_for(2)
+    paths = group.world.hosts[follower].system.host.disk.paths()
+    assert sum(path.endswith(".snap") for path in paths) == 2

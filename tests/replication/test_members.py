@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from kactors.actors import System
 from kactors.actors.live_world import LiveWorld
 from kactors.faults import At, For, Isolate, Reboot
 from kactors.replication import (
@@ -16,6 +17,8 @@ from kactors.replication import (
     ReplicaConfig,
 )
 from kactors.replication.membership import keeps_majority
+from kactors.replication.messages import Submit
+from kactors.replication.values import COMMAND_LIMITS, pack
 from kactors.storage.live_disk import LiveDisk
 from kactors.transport import UnixTransport
 from tests.loops import run_on_loop
@@ -248,3 +251,42 @@ def test_a_session_of_an_earlier_group_is_not_taken_for_one_of_the_present() -> 
     group.apply("second")
     group.call(newer.apply, "third")
     assert group.query() == ["first", "second", "third"]
+
+
+def test_a_session_continues_under_a_leader_of_an_earlier_release() -> None:
+    group = Group(hosts=("a",))
+    group.apply("first")
+    request = Submit(group.client._session.id, 1, 1, pack("second", COMMAND_LIMITS))
+    # Such a leader writes a client's request to the log as it is.
+    group.world.call("a", lambda _: group.replicas["a"]._propose(request))
+    assert group.query() == ["first", "second"]
+
+
+def test_a_member_is_removed_although_a_tick_outlasts_the_clients_attempt() -> None:
+    group = Group(config=ReplicaConfig(election_seconds=12))
+    follower = next(host for host in HOSTS if host != group.leader())
+    group.call(group.client.remove_member, follower)
+    assert follower not in group.voters()
+
+
+def delete_log(group: Group, host: str) -> None:
+    async def delete(system: System) -> None:
+        disk = system.host.disk
+        for name in await disk.list("replica-journal/wal"):
+            await disk.delete(f"replica-journal/wal/{name}")
+        await disk.sync_directory("replica-journal/wal")
+
+    group.world.call(host, delete)
+    group.world.crash(host)
+    group.restart(host)
+    group.world.run_for(3)
+
+
+def test_a_replica_that_has_lost_only_its_log_joins_but_founds_no_group() -> None:
+    three, alone = Group(), Group(hosts=("a",))
+    for group in (three, alone):
+        group.apply("line")
+        delete_log(group, "a")
+    assert three.replicas["a"].machine.lines == ["line"]
+    with pytest.raises(ClusterUnavailable, match="its disk has no log"):
+        alone.query(timeout=1)
