@@ -36,6 +36,8 @@ STOP_GRACE: Final = 5.0
 _UNWIND_SECONDS: Final = 1.0
 """Seconds that `Actor.on_stop` waits for the cleanup of cancelled handlers."""
 
+_CANCELLED: Final = "was cancelled, perhaps by an error in a task group that on_start has entered"
+
 Message = PlainMessages | AsyncMessages | QueuedRequest
 
 
@@ -89,6 +91,12 @@ class Life(LifeTasks):
     def is_running(self) -> bool:
         """True if `Actor.on_start` has returned, and messages are still handled."""
         return self._started and not (self._has_ended or self.mailbox.closed)
+
+    @property
+    def has_failed(self) -> bool:
+        """True as soon as a task has failed, although the others may still be cleaning up."""
+        nursery = self._nursery
+        return bool(self.cell.problem or (nursery and nursery.cancel_scope.cancel_called))
 
     @property
     def stops_children(self) -> bool:
@@ -150,6 +158,8 @@ class Life(LifeTasks):
                     break
                 if self._unstarted is None and not self.cell.family.is_cancelled:
                     return True
+            if self.cell.problem is None:
+                raise RuntimeError(f"the actor {_CANCELLED}")  # noqa: TRY301 - like any failure
         except BaseException as error:
             cancelled = self.runtime.cancelled_class()
             failure = next((e for e in leaves(error) if not isinstance(e, cancelled)), None)
@@ -163,7 +173,6 @@ class Life(LifeTasks):
             finally:
                 self.end()
             raise
-        self.cell.note_end(None)
         self.end()
         return False
 
@@ -200,6 +209,7 @@ class Life(LifeTasks):
         except self.runtime.cancelled_class():
             if self.runtime.current_effective_deadline() != -inf:  # by asyncio's `Task.cancel`
                 nursery.start_soon(self._cancel_tasks, name="end")
+                await self._leave_task_group()
             raise
         finally:
             if self._nursery is not None:
@@ -212,6 +222,18 @@ class Life(LifeTasks):
                 await sleep(POLL_SECONDS)  # for the parent's last messages to arrive
             await stop_siblings(self.children.cells)
         nursery.cancel_scope.cancel("the actor has stopped")
+
+    async def _leave_task_group(self) -> None:
+        """Run `Actor.on_stop`, because a group that cancels its task raises only at its exit."""
+        from asyncio import current_task
+
+        task = current_task()
+        if self._started and not self.cell.problem and task and task.cancelling():
+            self._close_mailbox()
+            self.is_cut_off = True
+            await self._run_on_stop()
+            self.cell.note_end(None)
+            self.cell.log.warn(_CANCELLED)
 
     async def _cancel_tasks(self) -> None:
         """End all tasks, after the nursery has seen how the main task has ended."""

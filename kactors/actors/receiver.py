@@ -174,6 +174,9 @@ class Receiver:
                 return self._postpone(envelope, cell, peer)
             tag = tag_of(type(message))
             return self._refuse(envelope, "unhandled", UnhandledError(str(address), tag))
+        if not bound.life.mailbox.idle and bound.life.has_failed:  # an idle life notices it at once
+            cell.end_running()
+            return self._postpone(envelope, cell, peer)
         bound.received += 1
         bound.take(message, envelope, peer)
         return None

@@ -7,12 +7,14 @@ import time  # noqa: TID251 - as users' actors do
 from collections.abc import Awaitable, Callable
 from typing import Any
 
+import anyio
 import pytest
 
 from kactors.actors import (
     Actor,
     ActorFailedError,
     DeadlineExceededError,
+    NotRunningError,
     Request,
     System,
     World,
@@ -444,6 +446,69 @@ def test_an_actor_whose_main_task_is_cancelled_stops(stage: Stage) -> None:
         await until(lambda: "worker/quitter" not in actor.life.system.cells)
 
     assert stage.run(work) == Answer(1)
+
+
+@pytest.mark.parametrize("awake_max", [0, 128])
+@pytest.mark.parametrize(
+    ("make_group", "start_seconds", "problem"),
+    [
+        (asyncio.TaskGroup, 0, "ValueError: lost"),
+        (anyio.create_task_group, 0, "ValueError: lost"),
+        (asyncio.TaskGroup, 1, "RuntimeError: the actor was cancelled"),
+        (open_nursery, 0, "RuntimeError"),
+    ],
+)
+def test_an_actor_fails_with_a_task_of_the_group_that_on_start_has_entered(
+    stage: Stage, make_group: Any, start_seconds: int, problem: str, awake_max: int
+) -> None:
+    class Keeper(Actor):
+        async def on_start(self) -> None:
+            self.group = await make_group().__aenter__()
+            if make_group is asyncio.TaskGroup:
+                self.group.create_task(self.fail())
+            else:
+                self.group.start_soon(self.fail)
+            await asyncio.sleep(start_seconds)
+
+        async def fail(self) -> None:
+            await asyncio.sleep(0.01)
+            raise ValueError("lost")
+
+        async def on_stop(self) -> None:
+            await self.group.__aexit__(None, None, None)
+
+    async def work(actor: Actor) -> str:
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr("kactors.actors.cell.AWAKE_MAX", awake_max)
+            keeper = actor.spawn(Keeper, "keeper")
+        return await actor.life.system.cells[keeper.name].end_of_life()
+
+    assert stage.result_of(work).startswith(f"failed: {problem}")
+
+
+def test_a_failed_actor_answers_nothing_while_a_handler_cleans_up(stage: Stage) -> None:
+    class Failing(Actor):
+        @handles
+        async def note(self, note: Note) -> None:
+            self.after(0, int, "no number")
+            try:
+                await sleep_forever()
+            finally:
+                await asyncio.sleep(0.2)
+
+        @serves
+        def ask(self, request: Ask) -> Answer:
+            return Answer(1)
+
+    async def work(actor: Actor) -> str:
+        failing = actor.spawn(Failing, "failing")
+        actor.send(failing, Note(1))
+        await asyncio.sleep(0.05)
+        with pytest.raises(NotRunningError) as refusal:
+            await actor.request(failing, Ask(1))
+        return refusal.value.state
+
+    assert stage.result_of(work) == "ending"
 
 
 @pytest.mark.parametrize("in_body", [True, False])
