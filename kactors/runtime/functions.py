@@ -82,6 +82,13 @@ def cancel_scope(*, deadline: float = math.inf, shield: bool = False) -> CancelS
     return _current.runtime.cancel_scope(deadline=deadline, shield=shield)
 
 
+def uninterruptible(shielded: CancelScope) -> CancelScope:
+    """Let a shielded scope also put off asyncio's own cancellations until its end."""
+    if hasattr(shielded, "defers_native"):  # a test of its class would import asyncio
+        shielded.defers_native = True
+    return shielded
+
+
 def move_on_after(seconds: float, *, shield: bool = False) -> CancelScope:
     """Return a scope that cancels its body after ``seconds``, without raising an exception.
 

@@ -12,6 +12,7 @@ from typing import Final, Self, TypeVar
 
 from kactors import classes, platforms
 from kactors.runtime.errors import ClosedResourceError
+from kactors.runtime.functions import uninterruptible
 from kactors.runtime.live.backend import current_backend
 from kactors.storage.errors import DiskInUseError, DiskPathError, check_directory, check_path
 
@@ -189,7 +190,7 @@ class LiveFile:
                 _write_all(self._descriptor, data, offset)
             else:
                 # A cancellation would leave a hole, as later appends begin behind these bytes.
-                with current_backend().cancel_scope(shield=True):
+                with uninterruptible(current_backend().cancel_scope(shield=True)):
                     await self._in_thread(lambda: _write_all(self._descriptor, data, offset))
                 await current_backend().checkpoint_if_cancelled()
         except OSError:

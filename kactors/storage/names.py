@@ -119,12 +119,15 @@ class Names:
         """Drop the queued changes but a random part; programs then see the durable names."""
         lost: dict[str, None] = {}
         with_losses: set[str] = set()
+        not_removed: set[str | None] = set()  # a new directory of such a name never existed
         for change in self._pending:
             builds_on_lost = any(name in lost for name in (*change.names(), *change.destination()))
+            builds_on_lost |= not not_removed.isdisjoint(change.directories())
             if not builds_on_lost and change.removed not in with_losses and chance.below(2):
                 change.apply(self._durable)
             else:
                 lost.update(dict.fromkeys(change.names()))
+                not_removed.add(change.removed)
                 with_losses |= change.directories()
         self._pending = []
         directories = {name for name, node in self._durable.items() if node is None}

@@ -118,7 +118,7 @@ class SnapshotWriter:
         )
 
     async def abort(self) -> None:
-        """Delete the unfinished file; may be called again.
+        """Delete the unfinished file; may be called again until its index has another writer.
 
         Raises:
             OSError: the disk failed; a later start of the transfer replaces the file.
@@ -308,6 +308,8 @@ class SnapshotStore:
     async def purge(self) -> tuple[int, ...]:
         """Delete all but the newest snapshots, and leftovers from before them.
 
+        Call it only after a successful commit, or the newest name may not be durable yet.
+
         Returns:
             The indices of the snapshots that were deleted, ascending.
 
@@ -347,7 +349,7 @@ class SnapshotStore:
         partial, resumed = self._path_of(index, PARTIAL), self._path_of(index, RESUMED)
         if await disk.exists(partial):
             # If there are both, the older attempt is the one that had come further.
-            if not await disk.exists(resumed):
+            if resume and not await disk.exists(resumed):
                 await disk.rename(partial, resumed)
             else:
                 await disk.delete(partial)

@@ -21,11 +21,12 @@ The format is defined in `kactors.storage.segment`, recovery in `kactors.storage
 
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from typing import Final, NamedTuple, Self
+from weakref import WeakValueDictionary
 
 from kactors import classes
 from kactors.runtime.disk import Disk
 from kactors.runtime.errors import ClosedResourceError, RuntimeInterfaceError
-from kactors.runtime.functions import cancel_scope
+from kactors.runtime.functions import cancel_scope, uninterruptible
 from kactors.storage.errors import (
     RecordTooLargeError,
     WalBrokenError,
@@ -45,6 +46,16 @@ class _Batch(NamedTuple):
 
     records: Sequence[Record]
     framed_bytes: int
+
+
+class _Writes:
+    """Counts the writes of all open `Wal` objects of one directory."""
+
+    count = 0
+
+
+# A lock would keep out a restarted actor, whose predecessor has not closed its log.
+_WRITES: Final[WeakValueDictionary[tuple[int, str], _Writes]] = WeakValueDictionary()
 
 
 @classes.frozen(kw_only=True)
@@ -86,6 +97,8 @@ class Wal:
         self._release_turn = ObservableLock()
         self._failure: BaseException | None = None
         self._closed = False
+        self._writes: _Writes
+        self._known_writes: int
 
     @classmethod
     async def open(
@@ -130,6 +143,8 @@ class Wal:
         # What is seen may not be durable yet, if only the process had died.
         for above in (*ancestors_of(directory), directory):
             await disk.sync_directory(above)
+        writes = _WRITES.setdefault((id(disk), directory), _Writes())
+        known_writes = writes.count
         existing = await read_log(disk, directory)
         if existing is None and not create:
             raise _missing_error(directory)
@@ -150,7 +165,9 @@ class Wal:
                 carried=existing.segments[0].carried,
                 cut_bytes=existing.torn_bytes,
             )
-        return cls(disk, directory, supply, end, segment_bytes), recovery
+        wal = cls(disk, directory, supply, end, segment_bytes)
+        wal._writes, wal._known_writes = writes, known_writes
+        return wal, recovery
 
     @property
     def last_number(self) -> int:
@@ -183,7 +200,7 @@ class Wal:
         returns may keep only the first of them.
 
         Args:
-            records: types from 1 to 252.
+            records: types from 1 to 252, with payloads that do not change afterwards.
 
         Raises:
             RecordTooLargeError: a payload exceeds the limit; no record was added.
@@ -192,7 +209,8 @@ class Wal:
             ClosedResourceError: the log was closed.
         """
         self._check_usable()
-        self._queue.append(_Batch(tuple(records), _framed_bytes(records)))
+        records = tuple(records)
+        self._queue.append(_Batch(records, _framed_bytes(records)))
         self._last += len(records)
         return self._last
 
@@ -215,9 +233,11 @@ class Wal:
             RecordTooLargeError, ValueError: as `append`; no record was added.
             WalBrokenError: the disk failed.
         """
-        assert self.quick(_framed_bytes(records)), "ask `quick` first: this would have to wait"
+        _framed_bytes(records)  # only to check them: the caller cannot know the size of frames
+        assert self.quick(0), "ask `quick` first: this would have to wait"
         self._last += len(records)
         try:
+            self._count_write()
             self._end.write_through(records)
         except (OSError, RuntimeInterfaceError) as error:
             raise self._mark_broken(error) from error
@@ -246,7 +266,8 @@ class Wal:
         """Wait until everything appended so far survives a crash.
 
         Tasks that call this while a sync is under way share the next one. A cancellation does not
-        interrupt the task that writes; it takes effect when that task next waits elsewhere.
+        interrupt the task that writes; it takes effect when that task next waits elsewhere, or at
+        the end of the sync if it comes from asyncio.
 
         Raises:
             WalBrokenError: the disk has failed; records that were not durable may be lost.
@@ -272,6 +293,7 @@ class Wal:
 
         async def write_and_cut() -> None:
             await self._write_and_sync()
+            self._count_write()
             await self._end.begin_segment()
 
         await self._in_turn(write_and_cut)
@@ -315,14 +337,16 @@ class Wal:
         """
         self._closed = True
         try:
-            if self._failure is None:
+            if self._failure is not None:
+                return
+            with uninterruptible(cancel_scope(shield=True)):
                 while self._turn.busy:
-                    with cancel_scope(shield=True):
-                        await self._turn.wait_over()
+                    await self._turn.wait_over()
                 self._check_unbroken()
                 await self._in_turn(self._write_and_sync)
-                # The last records have no later frame that proves them durable.
-                await self._in_turn(self._end.mark)
+                if self._writes.count == self._known_writes:
+                    # The last records have no later frame that proves them durable.
+                    await self._in_turn(self._end.mark)
         finally:
             await self._end.close()
 
@@ -351,19 +375,23 @@ class Wal:
         while turn.busy:
             await turn.wait_over()
             self._check_usable()
-        turn.begin()
-        try:
-            # The batch has records of other tasks, which the cancellation of this one must not
-            # lose.
-            with cancel_scope(shield=True):
+        # The batch has records of other tasks, which the cancellation of this one must not lose.
+        with uninterruptible(cancel_scope(shield=True)):
+            turn.begin()
+            try:
                 await work()
-        except (OSError, RuntimeInterfaceError) as error:
-            raise self._mark_broken(error) from error
-        except BaseException as error:
-            self._failure = error  # a bug, or the host's end: it is unknown what was written
-            raise
-        finally:
-            turn.end()
+            except (OSError, RuntimeInterfaceError) as error:
+                raise self._mark_broken(error) from error
+            except BaseException as error:
+                self._failure = error  # a bug, or the host's end: it is unknown what was written
+                raise
+            finally:
+                turn.end()
+
+    def _count_write(self) -> None:
+        if self._writes.count != self._known_writes:
+            raise OSError("another `Wal` has written there, but each needs its own directory")
+        self._writes.count = self._known_writes = self._known_writes + 1
 
     def _mark_broken(self, error: Exception) -> WalBrokenError:
         self._failure = error
@@ -378,6 +406,7 @@ class Wal:
         # Counted once: a steady stream of appends would otherwise keep this write from its sync.
         waiting = len(queue)
         while waiting > 0:
+            self._count_write()
             if end.offset + queue[0].framed_bytes > self._segment_bytes and not end.empty:
                 await end.begin_segment()
             if waiting == 1:

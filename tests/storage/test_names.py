@@ -164,3 +164,17 @@ def test_a_durable_file_that_is_moved_into_a_new_directory_keeps_one_of_its_name
             names.settle(synced, names.last_number)
             names.crash(choice)
             assert ("a" in names.seen) != ("d/e/a" in names.seen)
+
+
+def test_a_directory_that_is_made_again_never_has_both_old_and_new_files() -> None:
+    choice = EveryChoice()
+    for _ in choice:
+        names = Names()
+        names.change(added="d")
+        made("d/old")(names)
+        names.change(removed="d/old")
+        names.change(removed="d")
+        names.change(added="d")
+        made("d/new")(names)
+        names.crash(choice)
+        assert len(names.children("d")) <= 1

@@ -484,3 +484,13 @@ def test_a_foreign_name_of_the_usual_length_is_no_snapshot() -> None:
     drive(disk.open("s/backup-yesterday.snap", create=True))
 
     assert drive(store.indices()) == ()
+
+
+def test_a_new_attempt_gets_the_space_of_the_interrupted_one() -> None:
+    disk, store = new_store()
+    writer = drive(store.create(1))
+    drive(writer.write(DATA))
+    drive(writer.close())
+    disk.faults.capacity_bytes = disk.used_bytes
+
+    assert drive(store.save(1, b"small")).size == 5

@@ -1,15 +1,19 @@
 """The write-ahead log as its users see it."""
 
+import asyncio
 import errno
 from collections.abc import Awaitable, Callable
+from pathlib import Path
 
 import pytest
 
+from kactors.actors import LiveWorld
 from kactors.runtime import ClosedResourceError, current_time, move_on_after, open_nursery, sleep
 from kactors.runtime.disk import Disk
 from kactors.runtime.sim import Simulation
 from kactors.storage.disk_faults import DiskOperation, SsdLatency
 from kactors.storage.errors import RecordTooLargeError, WalBrokenError, WalMissingError
+from kactors.storage.live_disk import INLINE_BYTES, LiveDisk
 from kactors.storage.recovery import Recovery
 from kactors.storage.segment import PAYLOAD_BYTES_MAX, TYPE_MAX, Record
 from kactors.storage.sim_disk import SimDisk
@@ -543,3 +547,56 @@ def test_a_close_serves_the_tasks_that_sync_or_close_meanwhile() -> None:
         return wal.durable_number
 
     assert run_simulated(main, latency=SLOW) == 2
+
+
+@pytest.mark.live
+@pytest.mark.parametrize("real", [False, True])
+@pytest.mark.parametrize("method", [Wal.sync, Wal.cut, Wal.close])
+def test_a_timeout_of_asyncio_waits_for_the_disk_and_spares_the_log(
+    method: Callable[[Wal], Awaitable[None]], real: bool, tmp_path: Path
+) -> None:
+    async def main(disk: Disk) -> int:
+        async with LiveWorld(), await new_log(disk, segment_bytes=4096) as wal:
+            wal.append([numbered(1)])
+            wal.append([numbered(2, INLINE_BYTES)])
+            with pytest.raises(TimeoutError):
+                async with asyncio.timeout(0):
+                    await method(wal)
+            return wal.durable_number
+
+    with LiveDisk(tmp_path) as disk:
+        assert asyncio.run(main(disk if real else SimDisk(latency=SsdLatency()))) == 2
+
+
+def test_logs_that_share_a_directory_do_not_overwrite_each_other(run: Run) -> None:
+    async def main(disk: Disk) -> Recovery:
+        idle = await new_log(disk)
+        idle.append([numbered(1)])
+        await idle.sync()
+        writer, _ = await Wal.open(disk, "log")
+        rival, _ = await Wal.open(disk, "log")
+        writer.append([numbered(2)])
+        await writer.sync()
+        rival.append([numbered(3)])
+        with pytest.raises(WalBrokenError, match="needs its own directory"):
+            await rival.sync()
+        await idle.close()
+        return await reopen(disk)
+
+    assert run(main).records == (numbered(1), numbered(2))
+
+
+def test_records_may_come_from_an_iterator() -> None:
+    async def main(disk: SimDisk) -> int:
+        return (await new_log(disk)).append(map(numbered, (1, 2)))
+
+    assert run_simulated(main) == 2
+
+
+def test_a_payload_that_is_quick_can_be_written_through_at_the_end_of_a_segment() -> None:
+    async def main(disk: SimDisk) -> int:
+        wal = await new_log(disk, segment_bytes=520)
+        assert wal.quick(1)
+        return wal.write_through([numbered(1)])
+
+    assert run_simulated(main, SimDisk()) == 1

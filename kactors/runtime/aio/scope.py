@@ -24,6 +24,7 @@ class AsyncioCancelScope:
 
     Attributes:
         cancelled: whether work directly in this scope has to stop.
+        defers_native: whether a native cancellation directly in this scope waits for its end.
         members: the child tasks, if this is the scope of a nursery.
         state: the task that has entered the scope.
     """
@@ -42,6 +43,7 @@ class AsyncioCancelScope:
         "cancelled",
         "cancelled_caught",
         "children",
+        "defers_native",
         "members",
         "parent",
         "state",
@@ -56,7 +58,7 @@ class AsyncioCancelScope:
         self._shield = shield
         self._cancel_called = self._left = self.cancelled = self.cancelled_caught = False
         self._timer: Timer | None = None
-        self._notified_before = False
+        self._notified_before = self.defers_native = False
         self._native_before = self._requests_before = 0
         self.parent: AsyncioCancelScope | None = None
         self.children: dict[AsyncioCancelScope, None] = {}
@@ -91,6 +93,8 @@ class AsyncioCancelScope:
         traceback: TracebackType | None,
     ) -> bool:
         remaining = self.leave(exc)
+        if self.defers_native and remaining is None and self.state is not None:
+            remaining = self.state._take_deferred()
         if remaining is exc:
             return False
         if remaining is None:

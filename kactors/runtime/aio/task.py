@@ -11,7 +11,8 @@ call of `asyncio.Task.cancel`, which is repeated only if the task is still in th
 after `REPEAT_SECONDS`.
 
 A cancellation that does not come from a scope, but from `asyncio.timeout` or a call of
-`Task.cancel` by other code, is called *native* here. No scope catches it, and no shield stops it.
+`Task.cancel` by other code, is called *native* here. No scope catches it, and no shield stops it
+unless it comes from `kactors.runtime.functions.uninterruptible`.
 """
 
 from __future__ import annotations
@@ -170,6 +171,8 @@ class TaskState:
         channel, which would be lost if it raised. ``earlier`` is `Task.cancelling` before the wait:
         the error may stand for several requests, and is due until all of them are withdrawn.
         """
+        if self.scope.defers_native and self.has_deferred():
+            return  # the earlier request must outlast the withdrawal of this one
         self.deferred = error
         self._native_when_deferred = min(earlier + 1, self.task.cancelling()) - self.requests
         self.task.get_loop().call_soon(self._repeat_deferred)
@@ -179,6 +182,8 @@ class TaskState:
         return self.deferred is not None and self.native_requests() >= self._native_when_deferred
 
     def _take_deferred(self) -> CancelledError | None:
+        if self.scope.defers_native:
+            return None
         error = self.deferred if self.has_deferred() else None
         self.deferred = None
         return error

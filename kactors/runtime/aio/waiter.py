@@ -17,6 +17,13 @@ _GIVEN_UP = object()
 _LATE = object()
 
 
+class _UncancellableFuture(asyncio.Future[None]):
+    """A future whose task gets a native cancellation only after the result."""
+
+    def cancel(self, msg: object = None) -> bool:  # noqa: ARG002 - asyncio passes it
+        return False
+
+
 class AsyncioWaiter:
     """A value that one task waits for, and that any code in the loop's thread can provide once."""
 
@@ -90,7 +97,8 @@ class AsyncioWaiter:
         state.check()
         host = self._host = runtime.live_host()
         if self._value is _NOTHING:
-            self._future = runtime.loop.create_future()
+            loop, defers = runtime.loop, state.scope.defers_native
+            self._future = _UncancellableFuture(loop=loop) if defers else loop.create_future()
             if seconds != math.inf:
                 self._set_timer(seconds)
             state.wait = self
@@ -99,7 +107,7 @@ class AsyncioWaiter:
                 await self._future
             except CancelledError as native:
                 value = self._value
-                if value is _NOTHING or value is _GIVEN_UP or value is _LATE:
+                if value is _NOTHING or value is _GIVEN_UP or (value is _LATE and not defers):
                     self._value = _GIVEN_UP
                     raise
                 state.defer(native, earlier)
