@@ -194,3 +194,18 @@ def test_a_wiped_member_comes_back_in_steps() -> None:
     assert settle(world) == ((1, 2, 3), (), ())
     assert world.wiped == []
     assert victim.machine.digest == leader_of(world).machine.digest
+
+
+def test_a_learner_that_is_wiped_during_its_removal_is_not_waited_for() -> None:
+    world, operator = world_of()
+    assert operator.change(LEARNER)
+    settle(world)
+    assert operator.propose(leader_of(world), Change(removed=(4,)))
+    assert operator.may_wipe(world.processes[4])
+    world.processes[4].wipe()
+    world.wiped.append(4)
+
+    operator.readmit()
+
+    assert settle(world) == ((1, 2, 3), (), ())
+    assert world.wiped == []

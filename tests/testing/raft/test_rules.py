@@ -190,6 +190,24 @@ def test_every_rule_objects_to_its_mistake(rule):
     assert violation.text.startswith(f"Member {violation.member}")
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("rule", "number", "mistake"),
+    [
+        (Rule.TERMS, 4, ("election", "admit_newer_term", "not (leads or ", "not (")),
+        (Rule.TERMS, 32, ("check_quorum", "backs_a_lease", " and protects(raft, rival)", "")),
+        (Rule.FOLLOWS, 6, ("recovery", "trusts_heartbeats", "== raft.term", "< 0")),
+        (Rule.RETRIES, 3, ("snapshot", "nudge", "transfer.nudge()", "pass")),
+    ],
+)
+def test_leases_lost_disks_and_snapshots_excuse_no_more_than_they_need(rule, number, mistake):
+    schedule = survived_schedule(number)
+    module, *rest = mistake
+
+    with edited(Edit(f"kactors.raft.{module}", *rest))():
+        assert broken_rule(schedule) == rule.text
+
+
 def test_a_rule_applies_only_if_its_trait_is_declared():
     class WithoutPreVote(Ours):
         traits = OURS.traits - {Trait.PRE_VOTE}

@@ -165,15 +165,19 @@ class Operator:
         member = world.wiped[0]
         leader, process = world.leader(), world.processes[member]
         view = leader.view if leader is not None else None
-        if leader is None or view is None or process.view is None or view.outgoing:
+        if leader is None or view is None or view.outgoing:
             return
-        if not process.up or leader.pauses:
+        is_current = view.commit_index >= world.observer.highest
+        if is_current and member not in (*view.voters, *view.learners):
+            world.wiped.remove(member)  # its removal was under way when it lost its disk
+            return
+        if process.view is None or not process.up or leader.pauses:
             return
         if process.view.recovering:
             if member in view.voters:
                 self.propose(leader, Change(learners=(member,)))
         elif member in view.learners:
             self.propose(leader, Change(voters=(member,)))
-        elif member in view.voters and view.commit_index >= world.observer.highest:
+        elif member in view.voters and is_current:
             world.wiped.remove(member)
             self._settled = world.observer.highest
