@@ -84,7 +84,8 @@ class _ServicerContext:
     async def read(self) -> Any:
         self._check_running()
         message = await receive(self._loop, self._call)
-        self._check_running()
+        if not self._call.is_cancelled:
+            self._check_running()
         if message is None:
             return cygrpc.EOF
         deserialize = self._handler.request_deserializer
@@ -317,7 +318,10 @@ class AioServer:
         task.add_done_callback(partial(self._end_task, context))
 
         def cancel_task() -> None:
-            task.cancel()
+            if call.is_reading:  # as in the original, the read returns EOF first, in two turns
+                self._loop.call_soon(self._loop.call_soon, task.cancel)
+            else:
+                task.cancel()
 
         cancel_if_cancelled = on_loop(self._loop, lambda: call.is_cancelled, cancel_task)
         call.watch(lambda: cancel_if_cancelled() or call.is_over())

@@ -32,6 +32,8 @@ _READY: Final = {
 }
 """For each kind of operation, the method of a call that tells whether it is complete."""
 _NO_DEADLINE: Final = float(2**63)
+#: In the original, a handler's read may end cleanly before the call's cancellation is known.
+_LATE_CANCEL_CHANCE, _LATE_CANCEL_SECONDS = 0.25, 0.001
 
 
 class Event(NamedTuple):
@@ -107,6 +109,7 @@ def _start_batch(call: Any, operations: Iterable[Any], queue: Queue, tag: object
         call.finish(status._code, status._details, status._trailing_metadata)
     results = [_Result(call, kind) for kind in by_kind]
     pending = results[::-1]
+    call.is_reading |= _RECEIVE_MESSAGE in by_kind
 
     def complete() -> bool:
         while pending:
@@ -114,7 +117,11 @@ def _start_batch(call: Any, operations: Iterable[Any], queue: Queue, tag: object
                 return False
             if (result := pending.pop()).kind == _RECEIVE_MESSAGE:
                 result.received = call.receive()
-        queue.put(Event(tag, results))
+        races = call.is_reading and _KINDS.receive_close_on_server in by_kind and call.is_cancelled
+        if races and call.engine.random.random() < _LATE_CANCEL_CHANCE:
+            call.engine.after(_LATE_CANCEL_SECONDS, lambda: queue.put(Event(tag, results)))
+        else:
+            queue.put(Event(tag, results))
         return True
 
     call.watch(complete)

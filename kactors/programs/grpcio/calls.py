@@ -73,7 +73,7 @@ class Call(ABC):
         messages: those that have arrived, and were not read.
         status: the outcome, once the call is over.
         watchers: called after each change; one that returns True is removed.
-        is_reading: whether a read of `grpc.aio` waits for its message.
+        is_reading: whether a read waits for its message.
         is_writing: whether a write of `grpc.aio` has not returned yet.
     """
 

@@ -5,6 +5,7 @@ Outside of programs, each replacement calls the original.
 
 from __future__ import annotations
 
+import math
 import threading
 from collections.abc import Callable
 from functools import partial
@@ -103,16 +104,11 @@ def _wait(
 ) -> bool:
     """Wait without waking ten times a second; return whether the time has run out."""
     del spin_cb
-    end = (
-        None
-        if timeout is None or timeout >= threading.TIMEOUT_MAX
-        else thread.process.monotonic() + timeout
-    )
+    end = thread.process.monotonic() + (math.inf if timeout is None else timeout)
     while not wait_complete_fn():
-        left = None if end is None else end - thread.process.monotonic()
-        if left is not None and left <= 1e-9:
+        if (left := end - thread.process.monotonic()) <= 1e-9:
             return True
-        wait_fn(timeout=left)
+        wait_fn(timeout=left if left < threading.TIMEOUT_MAX else None)
     return False
 
 

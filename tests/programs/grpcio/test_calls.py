@@ -216,8 +216,9 @@ def test_asynchronous_calls_read_write_and_are_intercepted(run):
     async def double(_, context):
         context.add_done_callback(lambda _: events.append("done"))
         try:
-            while True:
-                await context.write(2 * await context.read())
+            while (request := await context.read()) is not grpc.aio.EOF:
+                await context.write(2 * request)
+            await asyncio.sleep(9)
         except asyncio.CancelledError:
             events.append("cancelled")
             raise

@@ -9,6 +9,7 @@ import grpc
 import pytest
 
 from kactors.programs.grpcio import servers
+from tests.programs.grpcio.conftest import serve
 
 ABORTED = grpc.StatusCode.ABORTED
 
@@ -189,6 +190,49 @@ def test_a_read_that_was_cancelled_still_takes_a_message(ask, pause, read):
         yield b"second"
 
     assert ask(read_again, lambda stub, _: stub(requests()), "stream_unary").decode() == repr(read)
+
+
+@pytest.mark.parametrize("cut", ["cancel", "deadline", "stop"])
+def test_a_cut_upload_ends_cleanly_before_its_handler_is_cancelled(ask, cut):
+    seen = []
+
+    async def store(requests, _):
+        seen.append([request async for request in requests])
+        await asyncio.sleep(0.1)
+        seen.append("not cancelled")
+
+    async def client(stub, server):
+        call = stub(timeout=2)
+        await call.write(b"half")
+        await asyncio.sleep(1)
+        if cut == "cancel":
+            call.cancel()
+        elif cut == "stop":
+            await server.stop(None)
+        await asyncio.sleep(2)
+
+    ask(store, client, "stream_unary")
+    assert seen == [[b"half"]]
+
+
+def test_a_cut_upload_sometimes_ends_cleanly_for_a_blocking_handler(run):
+    stored = []
+
+    def requests():
+        yield b"half"
+        time.sleep(2)
+
+    def main():
+        store = grpc.stream_unary_rpc_method_handler(lambda parts, _: stored.append([*parts]))
+        server = serve(handlers=[grpc.method_handlers_generic_handler("S", {"Store": store})])
+        with grpc.insecure_channel("b:50051") as channel:
+            stub = channel.stream_unary("/S/Store")
+            codes = {stub.future(requests(), timeout=1).code().name for _ in range(30)}
+        server.stop(None).wait()
+        return codes
+
+    assert run(main) == {"DEADLINE_EXCEEDED"}
+    assert 0 < stored.count([b"half"]) < 15
 
 
 @pytest.mark.parametrize("writers", [1, 2])
