@@ -299,12 +299,13 @@ class Outgoing:
         Raises:
             MessageTooLargeError: the request does not fit into an envelope.
         """
-        self.sent[type(message)] += 1
         self._numbers += 1
         try:
-            return self._streams.stream_reader(self._numbers, source, target, message)
+            reader = self._streams.stream_reader(self._numbers, source, target, message)
         except FrameTooLarge as problem:
             raise _too_large_error(target, type(message), problem) from problem
+        self.sent[type(message)] += 1
+        return reader
 
     def on_life_over(self, host: str, waiting: Set[int]) -> None:
         """Fail the requests to a host that has gone down, except those not sent yet.

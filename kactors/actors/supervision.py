@@ -23,7 +23,8 @@ def at_least(least: float) -> Validator:
 
     def validate_field(instance: object, field: Any, value: Any) -> None:
         if not (isinstance(value, (int, float)) and least <= value < math.inf):
-            raise _invalid_field_error(instance, field, value, f"a number of at least {least}")
+            wanted = "a finite number" if value == math.inf else f"a number of at least {least}"
+            raise _invalid_field_error(instance, field, value, wanted)
 
     return validate_field
 

@@ -45,10 +45,12 @@ class Timer:
 
     async def run(self) -> None:
         """Wait, then call the function."""
-        with self._scope:
-            await sleep(self._seconds)
-        if self.active:
-            self.active = False
+        try:
+            with self._scope:
+                await sleep(self._seconds)
+        finally:
+            is_due, self.active = self.active, False
+        if is_due:
             result: object = self._function(*self._args)
             if type(result) is CoroutineType:
                 result.close()

@@ -32,7 +32,7 @@ def test_what_makes_sense_is_accepted(good: dict[str, Any]) -> None:
     ("wrong", "wanted"),
     [
         ({"number": 0.99}, "a number of at least 1"),
-        ({"number": math.inf}, "a number of at least 1"),
+        ({"number": math.inf}, "a finite number"),
         ({"number": math.nan}, "a number of at least 1"),
         ({"number": "1"}, "a number of at least 1"),
         ({"more": 0}, "a number above 0"),

@@ -590,3 +590,12 @@ def test_a_timeout_that_no_frame_can_hold_travels_as_none() -> None:
     )
 
     assert ask(world, Ask(1), timeout=2**63) == Answer(1)
+
+
+def test_a_stream_whose_request_is_no_message_is_not_counted() -> None:
+    system = small_world().hosts["a"].system
+    with pytest.raises(EncodeError):
+        system.ref("b/server").open_stream(object())
+
+    sent, _ = system.counts()
+    assert sent == {}

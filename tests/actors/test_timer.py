@@ -95,3 +95,13 @@ def test_the_past_is_refused_where_it_is_asked_for(seconds: float) -> None:
 
     with pytest.raises(ValueError, match="non-negative"):
         alarm.after(seconds, print)
+
+
+@every_world
+def test_a_timer_is_not_active_after_the_end_of_its_actor() -> None:
+    world = small_world()
+    alarm = serve(world, Alarm).last
+    world.hosts["b"].undeploy("server")
+    world.run_for(0.1)
+
+    assert not alarm.never.active

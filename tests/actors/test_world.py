@@ -134,3 +134,10 @@ def test_an_actor_with_the_name_of_an_undeployed_process_is_no_process() -> None
     world.run_for(1)
 
     assert not serve(world).last.life.cell.is_in_process
+
+
+def test_a_call_on_a_host_that_is_down_names_the_remedy() -> None:
+    world = small_world()
+    world.crash("a")
+    with pytest.raises(AssertionError, match="'a' is down: restart it before it can run a task"):
+        world.call("a", lambda system: system.ref("b/server").request(Ask(1)))

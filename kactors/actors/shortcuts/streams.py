@@ -172,10 +172,9 @@ class ShortWriter(StreamWriter[Any]):
 
     def on_round(self, now: float, timing: StreamTiming) -> bool:
         """See `StreamWriter.on_round`; on an open way no heartbeat is due."""
-        if not (self.is_connected() and self._other_end.is_level(self._sent)):
-            return super().on_round(now, timing)
-        self.take_grant(self._other_end.hear_heartbeat())
-        self._spoke_this_round = True
+        if self.is_connected() and self._other_end.is_level(self._sent):
+            self.take_grant(self._other_end.hear_heartbeat())
+            self._spoke_this_round = True
         return super().on_round(now, timing)
 
 

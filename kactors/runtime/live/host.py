@@ -82,7 +82,7 @@ class LiveHost(HostState):
         Raises:
             RuntimeError: the world has ended.
         """
-        assert self.up, f"host {self.name!r} is down: restart it before it can run {async_fn}"
+        assert self.up, f"host {self.name!r} is down: restart it before it can run a task"
         task = LiveTask(name or name_of(async_fn), self)
         self.world.nursery.start_soon(self._run, task, async_fn, args, name=task.name)
         self.tasks[task] = None

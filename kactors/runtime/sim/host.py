@@ -73,7 +73,7 @@ class SimHost(HostState):
 
         An exception of the task ends the whole simulation.
         """
-        assert self.up, f"host {self.name!r} is down: restart it before it can run {async_fn}"
+        assert self.up, f"host {self.name!r} is down: restart it before it can run a task"
         before = current.use(self.kernel)  # for functions of the interface, called from outside
         try:
             coroutine = async_fn(*args)
