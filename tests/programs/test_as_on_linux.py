@@ -7,6 +7,7 @@ import asyncio
 import fcntl
 import importlib
 import os
+import pickle
 import platform
 import random
 import select
@@ -22,6 +23,8 @@ import time
 import uuid
 from collections.abc import Callable
 from contextlib import chdir, closing, suppress
+from datetime import date
+from multiprocessing.pool import ThreadPool
 from pathlib import Path
 from types import ModuleType
 from typing import Any
@@ -30,7 +33,7 @@ import pytest
 
 from kactors.actors import World
 from kactors.faults import UntestedWarning
-from kactors.programs import ProgramError
+from kactors.programs import NotSimulated, ProgramError
 from tests.programs.running import run
 from tests.programs.test_files import on
 
@@ -399,6 +402,16 @@ async def complete_twice() -> object:
     return [await result for result in asyncio.as_completed([asyncio.sleep(1, "done")] * 2)]
 
 
+def call_attributes_of_a_class() -> object:
+    class Store:
+        opener: Any = open
+        choose: Any = random.choice
+        name: Any = socket.gethostname
+
+    with Store().opener("f") as file:
+        return file.read(), Store().choose([1]), Store().name()
+
+
 LINUX = pytest.mark.skipif(sys.platform != "linux", reason="only Linux has this function")
 
 
@@ -406,6 +419,10 @@ LINUX = pytest.mark.skipif(sys.platform != "linux", reason="only Linux has this 
     ("work", "result"),
     [
         (use_old_locals, ([(False, [1, 2, 3])], "main", [1, 2])),
+        (call_attributes_of_a_class, ("real", 1, "a")),
+        (lambda: pickle.loads(pickle.dumps(random.choice)) is random.choice, True),
+        (lambda: socket.getfqdn("::"), "a"),
+        (lambda: date.fromtimestamp(86399.9999999).day, 1),
         (draw_after_a_seed, (False, random.Random(1).random())),
         (lambda: asyncio.run(complete_twice()), ["done"]),
         (lambda: time.mktime((2020, 13, 1, 0, 0, 0, 0, 0, 0)), 1609459200),
@@ -426,6 +443,14 @@ def test_wrong_arguments_raise_as_in_cpython(world: World) -> None:
         on(world, "a", lambda: time.sleep(float("inf")))
     with pytest.raises(TypeError):
         on(world, "a", lambda: os.write(os.open("f", os.O_WRONLY), number))
+    with pytest.raises(TypeError):
+        _thread._local.__setattr__(number, "name", 1)
+
+
+def test_the_refusal_of_a_thread_pool_names_one_that_works(world: World) -> None:
+    with ThreadPool(1) as pool, pytest.raises(NotSimulated, match="ThreadPoolExecutor"):
+        on(world, "a", lambda: pool.apply(int))
+    pool.join()
 
 
 def test_signal_zero_tells_whether_the_process_of_a_pid_file_is_alive(world: World) -> None:

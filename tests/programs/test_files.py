@@ -462,6 +462,16 @@ def test_a_lock_on_a_shared_file_ends_with_its_process(world: World, project: Pa
     assert on(world, "b", lock)
 
 
+def test_a_lock_on_a_duplicate_ends_with_its_process(world: World) -> None:
+    def lock() -> bool:
+        with Path("lock").open("w") as file:
+            fcntl.flock(os.dup(file.fileno()), fcntl.LOCK_EX | fcntl.LOCK_NB)
+        return True
+
+    assert on(world, "a", lock)
+    assert on(world, "a", lock)
+
+
 def test_reading_a_shared_file_is_no_change(world: World, project: Path) -> None:
     def read() -> str:
         (project / "config").read_text()

@@ -95,3 +95,33 @@ def test_a_factory_may_be_a_function_with_its_own_parameter(world: World) -> Non
             return database.execute("select 1").fetchone()
 
     assert on(world, "a", main) == (1,)
+
+
+def test_a_generator_may_fill_one_row_again_and_again(world: World) -> None:
+    def rows() -> Any:
+        row = {}
+        for number in range(2):
+            row["x"] = number
+            yield row
+
+    def main() -> Any:
+        database = sqlite3.connect("db")
+        database.execute("create table t (x)").executemany("insert into t values (:x)", rows())
+        with closing(database):
+            return database.execute("select x from t").fetchall()
+
+    assert on(world, "a", main) == [(0,), (1,)]
+
+
+def test_the_end_of_a_process_does_not_call_the_close_of_a_subclass(world: World) -> None:
+    class Committing(sqlite3.Connection):
+        def close(self) -> None:
+            self.commit()
+            super().close()
+
+    def main() -> Any:
+        database = sqlite3.connect("db", factory=Committing)
+        database.executescript("create table if not exists t (x); begin; insert into t values (1)")
+        return database.execute("select count(*) from t").fetchone()
+
+    assert [on(world, "a", main) for _ in range(2)] == [(1,), (1,)]

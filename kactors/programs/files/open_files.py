@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import sys
 from _thread import _local
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager, suppress
@@ -94,7 +95,8 @@ class OpenFiles:
         self.lost = True
         for database in tuple(self.databases):
             with suppress(database.Error):
-                database.close()  # which rolls back, as the next process would
+                # This rolls back, as the next process would; the method of a subclass may commit.
+                sys.modules["sqlite3"].Connection.close(database)
         files = self._open_by_descriptor()
         if files:
             nowhere = os.open(os.devnull, os.O_RDWR)

@@ -145,7 +145,7 @@ def _from_timestamp(_: object, cls: Any, timestamp: float, tz: tzinfo | None = N
 
 
 def _date_from_timestamp(thread: object, cls: Any, timestamp: float) -> Any:
-    return cls.fromordinal(_from_timestamp(thread, datetime, timestamp).toordinal())
+    return cls.fromordinal(_from_timestamp(thread, datetime, timestamp // 1).toordinal())
 
 
 def _simulated_now(thread: "ProgramThread", cls: Any, tz: tzinfo | None = None) -> Any:

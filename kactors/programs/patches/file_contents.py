@@ -148,8 +148,8 @@ def close(call: Call, fd: int) -> None:
 def duplicate(call: Call, number: int) -> int:
     """Implement `os.dup`."""
     copy: int = call.original(number)
-    if entry := call.files.descriptors.get(number):
-        call.files.descriptors[copy] = entry
+    if number in call.files.descriptors or _content(call, copy):
+        call.files.descriptors[copy] = call.spelled(number), os.fstat(copy)
     return copy
 
 

@@ -68,7 +68,7 @@ def _gethostbyname_ex(thread: "ProgramThread", host: str) -> tuple[str, list[str
 
 
 def _getfqdn(thread: "ProgramThread", name: str = "") -> str:
-    return name or _gethostname(thread)
+    return _gethostname(thread) if name in {"", "0.0.0.0", "::"} else name  # noqa: S104 - not bound
 
 
 def _getnameinfo(thread: "ProgramThread", address: Any, flags: int = 0) -> tuple[str, str]:

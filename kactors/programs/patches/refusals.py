@@ -43,6 +43,7 @@ _CLOCK: Final = "that would set the clock of the real machine: use the fault `Cl
 _ROOT: Final = "all hosts share one real process: leave this call out in simulations"
 _NAMESPACES: Final = "that would reach the real machine: leave this call out in simulations"
 _PROCESSES: Final = "a real process would run outside of the simulated world: use threads"
+_POOLS: Final = "the pools of multiprocessing are not simulated: use a `ThreadPoolExecutor`"
 _ZMQ: Final = "it is written in C and would reach real addresses: use sockets or asyncio"
 
 _TRIO: Final = "its loop is not simulated: use asyncio or threads"
@@ -106,24 +107,13 @@ def _refuse_connections(module: ModuleType) -> None:
     names, instead = _INSTEAD[module.__name__]
     for name in names:
         original: Any = getattr(module, name, None)
-        full_name = f"{module.__name__}.{name}"
+        called = f"{module.__name__}.{name}, which is written in C and would reach real addresses"
+        refuse = _unsupported_function(called, f"use {instead}")
         if inspect.isclass(original):
-            members = {
-                "__init__": _refusing_in_programs(vars(original)["__init__"], full_name, instead)
-            }
+            members = {"__init__": for_all_code(vars(original)["__init__"], refuse)}
             setattr(module, name, type(name, (original,), members))
         elif original is not None:
-            setattr(module, name, _refusing_in_programs(original, full_name, instead))
-
-
-def _refusing_in_programs(original: Any, name: str, instead: str) -> Any:
-    def raise_not_simulated(thread: "ProgramThread", *_: Any, **__: Any) -> Any:
-        raise NotSimulated(
-            f"{thread.process!r} calls {name}, which is written in C and would reach real "
-            f"addresses: use {instead}{or_as_executable(thread.process)}"
-        )
-
-    return for_all_code(original, raise_not_simulated)
+            setattr(module, name, for_all_code(original, refuse))
 
 
 def _refuse_method(kind: str, method: str, instead: str, dispatch: Any, module: ModuleType) -> None:
@@ -200,7 +190,7 @@ def refuse_in_libraries() -> None:
     # The workers of a pool that was created outside of the simulation may be running already.
     for name, kind, method, instead, dispatch in (
         ("multiprocessing.process", "BaseProcess", "start", _PROCESSES, for_all_code),
-        ("multiprocessing.pool", "Pool", "_check_running", _PROCESSES, for_all_code),
+        ("multiprocessing.pool", "Pool", "_check_running", _POOLS, for_all_code),
         ("concurrent.futures.process", "ProcessPoolExecutor", "submit", _PROCESSES, for_all_code),
         ("concurrent.futures.thread", "ThreadPoolExecutor", "submit", NEEDS_LOOP, for_plain_code),
         (

@@ -6,7 +6,7 @@ import threading
 import warnings
 from collections.abc import Callable, Iterator
 from functools import partial, wraps
-from types import ModuleType
+from types import FunctionType, ModuleType
 from typing import Any, Final
 
 from kactors.preloading import preload
@@ -124,6 +124,13 @@ def install() -> None:
     locks.replace_c_locks()
 
 
+class _Unbound(staticmethod):  # type: ignore[type-arg]  # generic only in the stubs
+    """A function that does not become a method in a class, just like `open` or `random.choice`."""
+
+    def __reduce__(self) -> str:
+        return self.__name__
+
+
 def replace(replacements: list[Replacement], *, in_place: bool) -> None:
     """Install replacements; those of functions in C ``in_place``, or else by their names."""
     known: dict[int, Any] = {}
@@ -134,6 +141,8 @@ def replace(replacements: list[Replacement], *, in_place: bool) -> None:
             change(original, replacement)
             continue
         if isinstance(owner, ModuleType):
+            if isinstance(replacement, FunctionType) and not isinstance(original, FunctionType):
+                replacement = _Unbound(replacement)
             known[id(original)] = replacement
             originals.append(original)  # keeps the identities taken
         setattr(owner, name, replacement)

@@ -101,11 +101,8 @@ def _send(thread: "ProgramThread", number: int, target: "ProgramThread | None") 
 def _kill(thread: "ProgramThread", target: int, number: int) -> None:
     is_own = index(target) in {0, thread.process.number}
     if not is_own and number == 0:  # it asks whether the process of a PID file is alive
-        alive = (other for other in knowing_number if not other.dead)
-        if target not in {
-            1,
-            *(other.number for other in alive if other.host is thread.process.host),
-        }:
+        of_host = (other for other in knowing_number if other.host is thread.process.host)
+        if target not in {1, *(other.number for other in of_host if not other.dead)}:
             raise OSError(errno.ESRCH, os.strerror(errno.ESRCH))
     elif not is_own:
         raise NotSimulated(

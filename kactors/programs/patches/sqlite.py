@@ -76,8 +76,9 @@ def _patient_cursor(base: Any) -> Any:
             return result
 
         def executemany(self, sql: str, parameters: Any, /) -> Any:
-            execute = partial(super().executemany, sql, list(parameters))
-            return _patiently(self.connection, execute, sql)
+            # A generator may fill the same row again.
+            rows = [row.copy() if type(row) in {dict, list} else row for row in parameters]
+            return _patiently(self.connection, partial(super().executemany, sql, rows), sql)
 
         def executescript(self, script: str, /) -> Any:
             execute = partial(super().executescript, script)

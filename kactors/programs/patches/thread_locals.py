@@ -48,6 +48,7 @@ def replacements() -> Iterator[Replacement]:
     write = ctypes.PYFUNCTYPE(ctypes.c_int, *[_Object] * 3)(_slot_of(_local, _TP_SETATTRO))
 
     def assign(local: Any, name: str, *value: object) -> None:
+        read(local, "__class__")  # raises for an object of another type, which `write` would harm
         write(_Object(_own_copy(local)), name, _Object(*value))
 
     allow_changes(_local)
