@@ -25,12 +25,13 @@ from kactors import classes
 from kactors.evidence.trace import Level, Recorder
 from kactors.faults.errors import InvalidFaultError, UnsupportedFaultError
 from kactors.faults.fault import SYMBOL, Effect, Fault, FaultTarget, Overlaps
+from kactors.faults.host import KillActor
 from kactors.faults.network_fault import NetworkFault
 from kactors.faults.plan import FaultPlan, sort_key
 from kactors.faults.reasons import needs_one_of
 from kactors.faults.untested import InjectionReport, users_place
 from kactors.faults.watcher import AwaitedTrigger, TriggerWatcher
-from kactors.faults.when import At, For, Until, When
+from kactors.faults.when import ActorStarted, At, For, Until, When
 from kactors.faults.worlds import WorldTarget
 
 _ENDS_FIRST = 0
@@ -398,10 +399,12 @@ class Injector:
     def _wait(self, course: _Course, when: When, phase: int) -> None:
         """Begin or end a fault when its trigger has fired and its delay has passed."""
         step = self._end_fault if phase == _ENDS_FIRST else self._begin_fault
+        # A start is announced just before the actor is created.
+        lacks_actor = isinstance(course.fault, KillActor) and isinstance(when.trigger, ActorStarted)
 
         def on_fired() -> None:
             course.watch = None
-            if when.delay_ns:
+            if when.delay_ns or lacks_actor or self._watcher.hold_program_at(when.trigger):
                 at_ns = self._target.now_ns() + when.delay_ns
                 self._schedule.add(at_ns, (phase, course.order), partial(step, course))
             else:

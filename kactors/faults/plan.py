@@ -12,17 +12,7 @@ from kactors.actors.world import World
 from kactors.actors.world_host import zones_of
 from kactors.faults.errors import InvalidFaultError, UnknownHostError
 from kactors.faults.fault import SYMBOL, Fault
-from kactors.faults.when import (
-    ActorDied,
-    ActorStarted,
-    At,
-    Delivered,
-    For,
-    Messages,
-    Point,
-    Sent,
-    matches,
-)
+from kactors.faults.when import ActorDied, ActorStarted, At, For, Messages, Point, matches
 from kactors.faults.zones import Zones, with_own_names, without_zones
 
 if TYPE_CHECKING:
@@ -167,7 +157,7 @@ def _address_patterns(fault: Fault) -> Iterator[str]:
     parts: list[object] = [getattr(fault, field.name) for field in attrs.fields(type(fault))]
     parts += fault.triggers()
     for part in parts:
-        if isinstance(part, (Messages, Sent, Delivered)):
+        if isinstance(part, Messages):
             yield part.source
             yield part.target
         elif isinstance(part, (ActorStarted, ActorDied)):

@@ -11,7 +11,6 @@ from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kactors.programs.current import current
-from kactors.runtime.errors import BrokenResourceError
 from kactors.storage.disk_faults import DiskOperation
 from kactors.storage.sim_disk import SimDisk
 from kactors.transport.envelope import Envelope
@@ -89,10 +88,6 @@ class Points:
         self._announce(Operation(kind, stack.host_name, peer.host_name, data, channel))
 
     def _on_disk(self, name: str, operation: DiskOperation, path: str) -> None:
-        host, task = self._hosts[name], self._kernel.task
-        if not host.up and task is not None and task.host is host and current.thread is None:
-            # An actor that has crashed at a send runs on until it waits.
-            raise BrokenResourceError(f"{path}: {name} has crashed")
         if kind := _OF_DISKS.get(operation):
             self._announce(Operation(kind, name, "", path, "disk"))
 

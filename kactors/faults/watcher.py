@@ -118,6 +118,19 @@ class TriggerWatcher:
         """Stop waiting for a trigger; no effect if it has fired."""
         self._source_of(watch.trigger).remove(watch)
 
+    def hold_program_at(self, trigger: Trigger) -> bool:
+        """Let a program wait at the probe that it has just hit; return whether there is one.
+
+        A thread cannot be killed from within, and would go on with its next writes.
+        """
+        if not isinstance(trigger, ProbeHit) or (probes := self._target.probes) is None:
+            return False
+        from kactors.programs.current import current  # most runs have no programs
+
+        if (thread := current.thread) and not (thread.ended or thread.process.dead):
+            probes.after_hit = thread.hold_process
+        return thread is not None
+
     def _source_of(self, trigger: Trigger) -> _Source:
         match trigger:
             case Sent():

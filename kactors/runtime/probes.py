@@ -34,6 +34,7 @@ class Probes:
     Attributes:
         hits: the number of times that each probe has fired or held, including 0.
         on_hit: called with the name of each probe that fires or holds.
+        after_hit: set by a listener, and called once when all listeners have seen the hit.
     """
 
     def __init__(
@@ -41,6 +42,7 @@ class Probes:
     ) -> None:
         self.hits: Counter[str] = Counter()
         self.on_hit: list[Callable[[str], None]] = []
+        self.after_hit: Callable[[], None] | None = None
         self._seed = seed
         self._buggify = buggify
         self._active = active
@@ -84,8 +86,12 @@ class Probes:
 
     def _record_hit(self, name: str) -> None:
         self.hits[name] += 1
-        for listener in self.on_hit:
-            listener(name)
+        if self.on_hit:
+            for listener in tuple(self.on_hit):  # they may remove themselves
+                listener(name)
+            after_hit, self.after_hit = self.after_hit, None
+            if after_hit is not None:
+                after_hit()
 
 
 class _Current:

@@ -28,8 +28,10 @@ from kactors.faults import (
     InvalidFaultError,
     Kill,
     Point,
+    ProbeHit,
     Reboot,
     Reset,
+    Sent,
     Stop,
     UnknownHostError,
     UntestedWarning,
@@ -37,6 +39,7 @@ from kactors.faults import (
 )
 from kactors.faults.errors import UnsupportedFaultError
 from kactors.programs.native import NativeUnavailable, check_available
+from kactors.runtime.probes import Probes, sometimes
 from tests.faults.points_workloads import PORT, files_of, points_of, world_of
 from tests.seeds import for_seeds, usually
 
@@ -407,3 +410,29 @@ def test_a_live_world_refuses_resets_and_points_when_they_are_injected(fault, re
                 world.inject(fault)
 
     asyncio.run(main())
+
+
+def test_an_actor_changes_no_file_after_the_message_at_which_its_host_has_crashed():
+    kill = Kill("a", start=When(Sent(where={"text": "2"})), forever=True)
+
+    assert outcome("actor", kill) == ("12", {"old": ""})
+
+
+@pytest.mark.parametrize(("kind", "expected"), [(Kill, []), (Reboot, []), (Stop, [2])])
+def test_the_faults_of_all_plans_strike_before_a_program_goes_on_from_a_probe(kind, expected):
+    went_on = []
+
+    def program():
+        if sometimes("halfway", world.time < 1):
+            went_on.append(round(world.time))
+        time.sleep(100)
+
+    with World(1, probes=Probes(1)) as world:
+        world.add_host("a").run_program(program)
+        world.add_host("b")
+        faults = [kind(host, start=When(ProbeHit("halfway")), end=For(2)) for host in "ab"]
+        injectors = [world.inject(fault) for fault in faults]
+        world.run_for(5)
+
+    assert went_on == expected
+    assert all(injector.spans() for injector in injectors)

@@ -4,7 +4,18 @@ import pytest
 
 from kactors.actors import Actor, Request, RestartCondition, RestartPolicy, World, serves
 from kactors.actors.errors import NotRunningError
-from kactors.faults import At, Bounce, FaultPlan, For, Pause, StopActor, UntestedWarning
+from kactors.faults import (
+    ActorStarted,
+    At,
+    Bounce,
+    FaultPlan,
+    For,
+    KillActor,
+    Pause,
+    StopActor,
+    UntestedWarning,
+    When,
+)
 from kactors.wire import message
 
 
@@ -93,3 +104,11 @@ def test_a_misspelled_actor_is_reported():
     world, _, _ = new_world(StopActor("a/sever", start=At(1), end=For(1)))
     with pytest.warns(UntestedWarning, match="no actor sever ran on a; there are server"), world:
         world.run_for(3)
+
+
+def test_an_actor_can_be_killed_at_its_own_start():
+    world, _, _ = new_world(KillActor("a/server", start=When(ActorStarted("a/server"))))
+    with world:
+        world.run_for(5)
+
+        assert world.hosts["a"].system.cells["server"].lives == 2

@@ -171,3 +171,22 @@ def test_a_goal_that_is_met_before_the_fault_of_a_test_gets_a_warning():
 
     assert warning.startswith("the goal 'early' was decided")
     assert "call `require` after the fault has ended" in warning
+
+
+@pytest.mark.usefixtures("outcome")
+def test_the_end_of_a_fault_that_waits_for_its_host_counts_from_the_injection():
+    options = Options(storm=None, nodes=0)
+    environment = prepared.environment_for(options)
+
+    def durations():
+        cluster = Cluster(environment, options, Replay(0, ()), Path(__file__))
+        cluster.inject(*(Pause(HOST, start=At(at), end=Until(at + 1)) for at in (1, 8)))
+        cluster.run_for(3)
+        cluster.run_controller(Forgetful)
+        cluster.run_for(10)
+        with pytest.raises(FaultWithoutEffect, match="started only after its end"):
+            cluster.faults.check()
+        spans = [span for injector in cluster.faults.injectors for span in injector.spans()]
+        return [span.ended_ns - span.began_ns for span in spans]
+
+    assert in_copy(durations) == [1e9]

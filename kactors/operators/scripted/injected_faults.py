@@ -87,7 +87,7 @@ class InjectedFaults:
         """Raise `FaultWithoutEffect` if a fault had no effect.
 
         Args:
-            unarmed: faults that name a host which never existed, with their places in the test.
+            unarmed: faults that name a host which did not exist in time, with their places.
 
         Raises:
             FaultWithoutEffect: a fault had no effect; the message says what it waited for.
@@ -137,7 +137,7 @@ def _missing_host_text(fault: Fault, hosts: Sequence[str]) -> str:
         FaultPlan((fault,)).check(hosts)
     except UnknownHostError as problem:
         return f"It names {str(problem).rpartition(', names ')[2]}"
-    return "Its host was started, but nothing happened afterwards."
+    return "Its host was started only after its end, or nothing happened afterwards."
 
 
 def _awaited(fault: Fault) -> Iterator[tuple[Messages | Trigger, int]]:

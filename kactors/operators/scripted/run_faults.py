@@ -8,7 +8,7 @@ from kactors.faults.errors import UnknownHostError
 from kactors.faults.fault import SYMBOL, Fault
 from kactors.faults.injector import FiredFault, Injector
 from kactors.faults.plan import FaultPlan
-from kactors.faults.when import At, For
+from kactors.faults.when import At, For, Until
 from kactors.operators.scripted.injected_faults import InjectedFaults
 from kactors.operators.scripted.options import CONTROLLER, Options
 from kactors.operators.scripted.schedule import Aim, FaultsOfPart, Place, Replay, drawn
@@ -120,13 +120,17 @@ class RunFaults:
         """Arm the faults that were waiting for a host which exists by now."""
         now_s = self._environment.clock.now_s
         ready = [later for later in self._later if self._is_ready(later.fault)]
-        self._later = [later for later in self._later if later not in ready]
         faults = []
         for pending in ready:
-            fault = pending.fault
-            if isinstance(fault.start, At) and now_s > pending.injected_s:
-                start = At(round(max(0.0, fault.start.seconds - now_s + pending.injected_s), 6))
+            fault, waited_s = pending.fault, now_s - pending.injected_s
+            if isinstance(fault.start, At) and waited_s:
+                start = At(round(max(0.0, fault.start.seconds - waited_s), 6))
                 fault = attrs.evolve(fault, start=start)
+            if isinstance(fault.end, Until) and waited_s:
+                if (left_s := round(fault.end.seconds - waited_s, 6)) <= 0:
+                    continue  # `check` reports it
+                fault = attrs.evolve(fault, end=Until(left_s))
+            self._later.remove(pending)
             if pending.place is None:
                 self.inject(FaultPlan((fault,)), pending.line)
             else:
