@@ -1,8 +1,8 @@
 """Nurseries on asyncio, equivalent to ``trio.Nursery`` with strict groups.
 
 A nursery is left in three steps. If its body has raised, the children are cancelled. Then it waits
-for all of them. Finally `EXITS` says what it raises, and its cancel scope removes the cancellation
-that is its own.
+for all of them. Finally it raises the errors and any cancellation, of which its cancel scope
+removes its own.
 
 A *foreign* cancellation is one that no cancel scope has caused, such as that of `asyncio.timeout`.
 No scope may remove it, and it takes precedence over a scope's cancellation of the body.
@@ -12,9 +12,8 @@ from __future__ import annotations
 
 import asyncio
 from asyncio import CancelledError
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from contextvars import copy_context
-from enum import Enum, auto
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Final, Self, TypeVar
 
@@ -30,40 +29,6 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 _GROUP_MESSAGE: Final = "exceptions from a nursery"
-
-
-class Ending(Enum):
-    """The way in which the tasks of a nursery have ended, apart from their errors."""
-
-    #: No cancellation has to be passed on.
-    FINISHED = auto()
-    #: A scope has cancelled a child, and the nursery's own task has not noticed anything.
-    CHILD_CANCELLED = auto()
-    #: The nursery's own task was cancelled, in the body or while it waited for the children.
-    PARENT_CANCELLED = auto()
-
-
-class Exit(Enum):
-    """The exception that a nursery raises, before its scope has removed its own cancellation."""
-
-    NOTHING = auto()
-    NEW_CANCELLATION = auto()
-    SAME_CANCELLATION = auto()
-    GROUP = auto()
-    GROUP_WITH_CANCELLATION = auto()
-
-
-#: (whether the body or a child has raised an error, the ending) -> the exit.
-EXITS: Final[Mapping[tuple[bool, Ending], Exit]] = {
-    (False, Ending.FINISHED): Exit.NOTHING,
-    # A cancellation alone is not put into a group, because asyncio recognises only a bare one.
-    (False, Ending.CHILD_CANCELLED): Exit.NEW_CANCELLATION,
-    (False, Ending.PARENT_CANCELLED): Exit.SAME_CANCELLATION,
-    (True, Ending.FINISHED): Exit.GROUP,
-    # As in trio, an outer scope has to find its cancellation in the group.
-    (True, Ending.CHILD_CANCELLED): Exit.GROUP_WITH_CANCELLATION,
-    (True, Ending.PARENT_CANCELLED): Exit.GROUP_WITH_CANCELLATION,
-}
 
 
 class AsyncioNursery:
@@ -136,25 +101,14 @@ class AsyncioNursery:
     def _exception_at_exit(
         self, state: TaskState, of_parent: BaseException | None
     ) -> BaseException | None:
-        """Return the exception that `EXITS` prescribes, given that of the nursery's own task."""
-        if isinstance(of_parent, CancelledError):
-            ending = Ending.PARENT_CANCELLED
-        elif self._child_cancelled and self.cancel_scope.cancelled:
-            ending = Ending.CHILD_CANCELLED
-        else:
-            ending = Ending.FINISHED
+        """Return the exception of the nursery, given that of its own task."""
+        parent_cancelled = isinstance(of_parent, CancelledError)
         errors, self._errors = self._errors, []
-        match EXITS[bool(errors), ending]:
-            case Exit.NOTHING:
-                return None
-            case Exit.NEW_CANCELLATION:
-                return state.cancellation()
-            case Exit.SAME_CANCELLATION:
-                return of_parent
-            case Exit.GROUP:
-                return BaseExceptionGroup(_GROUP_MESSAGE, errors)
-            case Exit.GROUP_WITH_CANCELLATION:
-                return BaseExceptionGroup(_GROUP_MESSAGE, [*errors, state.cancellation()])
+        if parent_cancelled or (self._child_cancelled and self.cancel_scope.cancelled):
+            if not errors:  # no group, because asyncio recognises only a bare cancellation
+                return of_parent if parent_cancelled else state.cancellation()
+            errors.append(state.cancellation())  # as in trio, an outer scope has to find it there
+        return BaseExceptionGroup(_GROUP_MESSAGE, errors) if errors else None
 
     async def _wait_for_children(self, state: TaskState) -> CancelledError | None:
         """Wait until no child is left; return a native cancellation that came meanwhile."""

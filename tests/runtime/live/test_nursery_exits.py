@@ -1,11 +1,10 @@
-"""A nursery on asyncio raises what its table says."""
+"""A nursery on asyncio raises the errors of its tasks, and passes cancellations on."""
 
 from typing import Any
 
 import pytest
 
 from kactors.runtime import cancel_scope, open_nursery, sleep, sleep_forever
-from kactors.runtime.aio.nursery import EXITS, Ending, Exit
 from tests.loops import run_live
 
 
@@ -16,7 +15,7 @@ def shape(exception: BaseException | None) -> Any:
     return exception and ("error" if isinstance(exception, ValueError) else "cancellation")
 
 
-async def leave(fails: bool, ending: Ending) -> tuple[BaseException | None, BaseException | None]:
+async def leave(fails: bool, cancelled: str) -> tuple[BaseException | None, BaseException | None]:
     """Return the exceptions of a nursery's body and of the nursery, inside of an outer scope."""
     of_body = of_nursery = None
 
@@ -30,11 +29,11 @@ async def leave(fails: bool, ending: Ending) -> tuple[BaseException | None, Base
         try:
             async with open_nursery() as nursery:
                 nursery.start_soon(last_child)
-                if ending is not Ending.FINISHED:
+                if cancelled != "nobody":
                     outer.cancel()
-                if ending is Ending.CHILD_CANCELLED:
+                if cancelled == "child":
                     nursery.start_soon(sleep_forever)
-                if ending is Ending.PARENT_CANCELLED:
+                if cancelled == "parent":
                     try:
                         await sleep_forever()
                     except BaseException as cancellation:
@@ -46,28 +45,21 @@ async def leave(fails: bool, ending: Ending) -> tuple[BaseException | None, Base
 
 
 @pytest.mark.parametrize(
-    ("fails", "ending", "exit_", "expected"),
+    ("fails", "cancelled", "expected"),
     [
-        (False, Ending.FINISHED, Exit.NOTHING, None),
-        (False, Ending.CHILD_CANCELLED, Exit.NEW_CANCELLATION, "cancellation"),
-        (False, Ending.PARENT_CANCELLED, Exit.SAME_CANCELLATION, "cancellation"),
-        (True, Ending.FINISHED, Exit.GROUP, ["error"]),
-        (True, Ending.CHILD_CANCELLED, Exit.GROUP_WITH_CANCELLATION, ["cancellation", "error"]),
-        (True, Ending.PARENT_CANCELLED, Exit.GROUP_WITH_CANCELLATION, ["cancellation", "error"]),
+        (False, "nobody", None),
+        (False, "child", "cancellation"),
+        (False, "parent", "cancellation"),
+        (True, "nobody", ["error"]),
+        (True, "child", ["cancellation", "error"]),
+        (True, "parent", ["cancellation", "error"]),
     ],
 )
-def test_each_row_of_the_table_is_followed(
-    fails: bool, ending: Ending, exit_: Exit, expected: object
-) -> None:
-    of_body, of_nursery = run_live("asyncio", leave, fails, ending, jumping=True)
+def test_only_errors_make_a_group(fails: bool, cancelled: str, expected: object) -> None:
+    of_body, of_nursery = run_live("asyncio", leave, fails, cancelled, jumping=True)
 
-    assert EXITS[fails, ending] is exit_
     assert shape(of_nursery) == expected
-    assert (of_body is not None and of_nursery is of_body) == (exit_ is Exit.SAME_CANCELLATION)
-
-
-def test_the_table_has_every_case() -> None:
-    assert set(EXITS) == {(fails, ending) for fails in (False, True) for ending in Ending}
+    assert (of_body is not None and of_nursery is of_body) == (cancelled == "parent" and not fails)
 
 
 def test_started_has_no_effect_after_the_end_of_its_task() -> None:
