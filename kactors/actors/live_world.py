@@ -6,7 +6,9 @@ import asyncio
 import signal
 from collections.abc import Awaitable, Callable
 from inspect import isawaitable
-from types import TracebackType
+from math import inf
+from threading import current_thread, main_thread  # noqa: TID251 - live-only module
+from types import FrameType, TracebackType
 from typing import TYPE_CHECKING, Any, Final, Self, TypeVar, TypeVarTuple
 
 import trio  # noqa: TID251 - live-only module
@@ -20,9 +22,11 @@ from kactors.actors.stream_writer import StreamTiming
 from kactors.actors.system import System
 from kactors.actors.world_host import Injectable, WorldHost
 from kactors.evidence.trace import Level, Recorder
-from kactors.runtime import live
+from kactors.runtime import cancelled_class, current_effective_deadline, live
 from kactors.runtime import probes as running
+from kactors.runtime.aio.task import absorb_cancellation
 from kactors.runtime.clock import NANOSECONDS
+from kactors.runtime.host_state import LIVE_HOST
 from kactors.runtime.interface import name_of
 from kactors.runtime.live.backend import trio_backend
 from kactors.runtime.probes import Probes
@@ -115,7 +119,26 @@ class LiveWorld:
     async def __aenter__(self) -> Self:
         await self.live.__aenter__()
         self._probes_before = running.current.use(self.probes)
+        self._keep_ctrl_c_from_actors()
         return self
+
+    def _keep_ctrl_c_from_actors(self) -> None:
+        """Let trio give the first Ctrl-C to its main task, as asyncio does, and not to an actor."""
+        original: Any = signal.getsignal(signal.SIGINT)
+
+        def restore() -> None:
+            if signal.getsignal(signal.SIGINT) is interrupt:
+                signal.signal(signal.SIGINT, original)
+
+        def interrupt(number: int, frame: FrameType | None) -> None:
+            restore()
+            # Without a frame, trio does not raise the exception in the running code.
+            original(number, frame if LIVE_HOST.get(None) is None else None)
+
+        is_from_trio = str(getattr(original, "__module__", "")).startswith("trio.")
+        if is_from_trio and current_thread() is main_thread():
+            signal.signal(signal.SIGINT, interrupt)
+            self.live.on_exit.append(restore)
 
     async def __aexit__(
         self,
@@ -227,7 +250,12 @@ class LiveWorld:
 
         async def keep_outcome() -> None:
             try:
-                results.append(await run(system, *args))
+                try:
+                    results.append(await run(system, *args))
+                except cancelled_class() as cancellation:
+                    if current_effective_deadline() == -inf:
+                        raise
+                    absorb_cancellation(cancellation)
             except Exception as error:  # noqa: BLE001 - it goes to the caller, whatever it is
                 errors.append(error)
 

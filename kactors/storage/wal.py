@@ -97,8 +97,7 @@ class Wal:
         self._release_turn = ObservableLock()
         self._failure: BaseException | None = None
         self._closed = False
-        self._writes: _Writes
-        self._known_writes: int
+        self._writes, self._known_writes = _Writes(), 0
 
     @classmethod
     async def open(

@@ -24,6 +24,7 @@ from kactors.actors import (
 from kactors.actors.live_world import LiveWorld
 from kactors.runtime import (
     Lock,
+    StrayCancellationError,
     cancel_scope,
     current_effective_deadline,
     current_host,
@@ -526,3 +527,35 @@ def test_a_nursery_does_not_swallow_an_earlier_cancellation(stage: Stage, in_bod
         return task.cancelled()
 
     assert stage.result_of(work)
+
+
+def read_cancelled_future() -> Any:
+    future = asyncio.get_running_loop().create_future()
+    future.cancel()
+    return future.result()
+
+
+def test_a_stray_cancellation_in_a_plain_handler_crashes_only_its_actor(stage: Stage) -> None:
+    class Reader(Actor):
+        @serves
+        def ask(self, request: Ask) -> Answer:
+            return Answer(read_cancelled_future())
+
+    async def work(actor: Actor) -> None:
+        with pytest.raises(ActorFailedError, match="StrayCancellationError"):
+            await actor.request(actor.spawn(Reader, "reader"), Ask(1))
+
+    assert stage.run(work) == Answer(1)
+
+
+def test_a_stray_cancellation_in_a_live_call_reaches_the_caller() -> None:
+    async def read(system: System) -> None:
+        read_cancelled_future()
+
+    async def main() -> None:
+        async with LiveWorld() as world:
+            world.add_host("a")
+            with pytest.raises(StrayCancellationError):
+                await world.call("a", read)
+
+    run_on_loop("asyncio", main, jumping=True)

@@ -17,7 +17,7 @@ from kactors.actors import (
     RestartPolicy,
     handles,
 )
-from kactors.runtime import open_nursery, sleep, sleep_forever
+from kactors.runtime import move_on_after, open_nursery, sleep, sleep_forever
 from kactors.transport.memory import MemoryHub
 from tests.actors.cast import (
     Answer,
@@ -364,3 +364,70 @@ def test_a_second_signal_is_not_ignored_if_the_loop_had_a_handler_for_it():
             return signal.getsignal(signal.SIGTERM)
 
     assert run_on_loop("asyncio", main, jumping=False) == signal.SIG_DFL
+
+
+@pytest.fixture
+def usual_ctrl_c():
+    before = signal.signal(signal.SIGINT, signal.default_int_handler)
+    yield
+    assert signal.signal(signal.SIGINT, before) is signal.default_int_handler
+
+
+@pytest.mark.usefixtures("usual_ctrl_c")
+@pytest.mark.parametrize(("presses", "expected"), [(1, ["stopped"]), (2, ["raised", "stopped"])])
+def test_only_a_second_ctrl_c_is_raised_in_an_actor(run, presses, expected):
+    steps = []
+
+    class Busy(Actor):
+        async def on_start(self):
+            try:
+                for _ in range(presses):
+                    signal.raise_signal(signal.SIGINT)
+            except KeyboardInterrupt:
+                steps.append("raised")
+
+        async def on_stop(self):
+            steps.append("stopped")
+
+    async def main():
+        async with LiveWorld() as world:
+            world.add_host("a").deploy(Busy, "busy")
+            await sleep(9)
+
+    with pytest.raises(KeyboardInterrupt):
+        run(main)
+    assert steps == expected
+
+
+@pytest.mark.usefixtures("usual_ctrl_c")
+def test_a_world_leaves_the_handler_of_ctrl_c_as_it_was(run):
+    async def main():
+        before = signal.getsignal(signal.SIGINT)
+        async with LiveWorld(), LiveWorld():
+            pass
+        assert signal.getsignal(signal.SIGINT) is before
+
+    run(main)
+
+
+def test_a_crash_ends_the_shielded_work_of_an_actor(run):
+    steps = []
+
+    class Committer(Actor):
+        async def on_start(self):
+            with move_on_after(9, shield=True):
+                steps.append("begun")
+                await sleep(2)
+            steps.append("committed")
+
+    async def main():
+        async with LiveWorld() as world:
+            host = world.add_host("a")
+            host.deploy(Committer, "committer")
+            await sleep(1)
+            host.machine.restart()
+            await sleep(9)
+
+    run(main)
+
+    assert steps == ["begun", "begun", "committed"]

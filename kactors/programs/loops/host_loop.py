@@ -126,9 +126,9 @@ class _HostRuntime(AsyncioRuntime):
     def call(self, function: Callable[..., T], *args: Any) -> T:
         """Call a plain function with the clocks, the loop and the other globals of the process."""
         if current.thread is not None and current.thread.process is self._process:
-            return function(*args)
+            return super().call(function, *args)
         with self._process.entered():
-            return function(*args)
+            return super().call(function, *args)
 
     def forget_tasks(self) -> None:
         """Drop the tasks of a killed process, whose exceptions would keep its objects alive."""

@@ -18,7 +18,7 @@ from kactors.runtime.aio.timers import Timers
 from kactors.runtime.aio.waiter import AsyncioWaiter
 from kactors.runtime.batch import Batch
 from kactors.runtime.clock import NANOSECONDS
-from kactors.runtime.errors import NoRuntimeError
+from kactors.runtime.errors import NoRuntimeError, StrayCancellationError
 from kactors.runtime.host import Host
 from kactors.runtime.host_state import LIVE_HOST
 from kactors.runtime.interface import Nursery
@@ -104,7 +104,15 @@ class AsyncioRuntime:
 
     def call(self, function: Callable[..., T], *args: Any) -> T:
         """Call a plain function as the loop would; the caller need not run on the loop."""
-        return function(*args)
+        try:
+            return function(*args)
+        except CancelledError as cause:
+            if self.dead:
+                raise
+            raise StrayCancellationError(
+                "a plain function has raised CancelledError: it has probably read the result of a "
+                "cancelled task or future, and should catch that error"
+            ) from cause
 
     def seconds_until(self, deadline: float, host: LiveHost | None) -> float:
         """Return the loop's time until a host's monotonic clock shows ``deadline``."""
@@ -214,7 +222,10 @@ class AsyncioRuntime:
 
     def cancel_scope(self, *, deadline: float, shield: bool) -> AsyncioCancelScope:
         """Return a new cancel scope."""
-        return AsyncioCancelScope(self, deadline=deadline, shield=shield)
+        scope = AsyncioCancelScope(self, deadline=deadline, shield=shield)
+        if shield and (host := self.live_host()) is not None:
+            host.note_shield(scope)
+        return scope
 
     def waiter(self) -> AsyncioWaiter:
         """Return a new waiter."""

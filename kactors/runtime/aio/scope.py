@@ -30,6 +30,7 @@ class AsyncioCancelScope:
     """
 
     __slots__ = (
+        "__weakref__",
         "_cancel_called",
         "_deadline",
         "_host",

@@ -11,8 +11,8 @@ call of `asyncio.Task.cancel`, which is repeated only if the task is still in th
 after `REPEAT_SECONDS`.
 
 A cancellation that does not come from a scope, but from `asyncio.timeout` or a call of
-`Task.cancel` by other code, is called *native* here. No scope catches it, and no shield stops it
-unless it comes from `kactors.runtime.functions.uninterruptible`.
+`Task.cancel` by other code, is called *native* here. No scope catches it, and no shield stops it,
+except one that was passed to `kactors.runtime.functions.uninterruptible`.
 """
 
 from __future__ import annotations

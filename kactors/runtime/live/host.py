@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Awaitable
 from typing import TYPE_CHECKING, Any, TypeVar
+from weakref import WeakSet
 
+from kactors.runtime.contexts import OWNER
 from kactors.runtime.host_state import LIVE_HOST, HostState
 from kactors.runtime.interface import name_of
 from kactors.runtime.live.backend import Flag, ParkingLot, current_backend
@@ -12,7 +14,7 @@ from kactors.runtime.live.clock import LiveClock
 
 if TYPE_CHECKING:
     from kactors.runtime.disk import Disk
-    from kactors.runtime.interface import AsyncFunction
+    from kactors.runtime.interface import AsyncFunction, CancelScope
     from kactors.runtime.live.world import LiveHostGroup
 
 T = TypeVar("T")
@@ -53,8 +55,8 @@ class LiveHost(HostState):
     """A `kactors.runtime.Host` in real time; created by `LiveHostGroup.add_host`.
 
     A crash cancels the host's tasks. Their cleanup code still runs, unlike in the simulated world,
-    and so does shielded work. A pause suspends each task at the next call of `kactors.runtime` that
-    waits; the code between two such calls continues.
+    and can wait behind a new shield. A pause suspends each task at the next call of
+    `kactors.runtime` that waits; the code between two such calls continues.
 
     Attributes:
         tasks: the root tasks of this incarnation.
@@ -68,6 +70,7 @@ class LiveHost(HostState):
         self._dying: dict[LiveTask, None] = {}  # doomed tasks that have not ended yet
         self._crashes = 0
         self._held = ParkingLot()
+        self._shields: WeakSet[CancelScope] = WeakSet()
 
     @property
     def seed(self) -> int:
@@ -117,6 +120,11 @@ class LiveHost(HostState):
             await task.ended.wait()
         await boot()
 
+    def note_shield(self, scope: CancelScope) -> None:
+        """Let a crash lift a user's shield; those of transports stay, to release their ports."""
+        if OWNER.get() is not None:
+            self._shields.add(scope)
+
     def crash(self) -> None:
         """Cancel all tasks, and discard the host's state in memory."""
         if not self.up:
@@ -133,6 +141,8 @@ class LiveHost(HostState):
         for task in reversed(doomed):
             task.doomed = True
             task.scope.cancel()
+        for scope in self._shields:
+            scope.shield = False
 
     def restart(self) -> None:
         """Start the next incarnation, which runs `boot` with the remaining data on the disk."""

@@ -189,7 +189,10 @@ class LiveRuntime:
         clock = None if host is None else host.clock
         if clock is not None:
             deadline = clock.loop_deadline(deadline)
-        return LiveCancelScope(trio.CancelScope(deadline=deadline, shield=shield), clock)
+        scope = LiveCancelScope(trio.CancelScope(deadline=deadline, shield=shield), clock)
+        if shield and host is not None:
+            host.note_shield(scope)
+        return scope
 
     def waiter(self) -> LiveWaiter:
         """Return a new waiter."""

@@ -14,7 +14,7 @@ class LiveCancelScope:
     ``clock`` converts the deadline; None if no conversion is necessary.
     """
 
-    __slots__ = ("_clock", "_scope")
+    __slots__ = ("__weakref__", "_clock", "_scope")
 
     def __init__(self, scope: trio.CancelScope, clock: LiveClock | None) -> None:
         self._scope = scope
