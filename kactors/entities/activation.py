@@ -99,9 +99,11 @@ class Activation(Actor):
             if before.due_ms is None or before.due_ms > min(now_ms, remind.polled_ms):
                 await self._commit(before)  # which finds out whether another host has set one
                 return False
-            rest = dict(before.reminders)
-            reminder = rest.pop(name := min(rest, key=rest.__getitem__))
-            if every_ms := reminder.every_ms:
+            name = min(before.reminders, key=before.reminders.__getitem__)
+            reminder, entity = before.reminders[name], self._entity
+            # A task may have set or cancelled reminders since the last commit, even this one.
+            rest = dict(before.reminders if entity is None else entity._entity_reminders)
+            if rest.get(name) == reminder and (every_ms := rest.pop(name).every_ms):
                 late_ms = (now_ms - reminder.due_ms) % every_ms
                 rest[name] = reminder._replace(due_ms=now_ms - late_ms + every_ms)
             try:

@@ -159,3 +159,19 @@ def test_a_reminder_that_runs_on_several_joining_hosts_takes_effect_once():
             deploy(world, [Counting])
             assert world.call("a", partial(remind, str(seed))) == str(seed)
     assert max(runs.values()) > 1
+
+
+@pytest.mark.parametrize("name", ["a", "another"])
+def test_the_handler_of_a_reminder_stores_one_that_a_task_has_set(name):
+    class Planning(Notebook):
+        async def on_start(self):
+            self.start_soon(self.plan)
+
+        async def plan(self):
+            await sleep(0.5)
+            self.remind(name, Note("b"), 3)
+
+    site = Site(Planning)
+    site.ask(Schedule("a", 1))
+    site.world.run_for(5)
+    assert site.ask(Read()) == "ab"
