@@ -30,6 +30,7 @@ _WRAPPERS: Final = {
 }  # fmt: skip
 _KEYWORDS: Final = ("!", "{", "do", "elif", "else", "exec", "if", "then", "until", "while")
 _ABSOLUTE_PATH: Final = re.compile(r"(?<![\w./~$})-])/[\w.+@%-][^\s,:;'\"=<>|&()]*")
+_MODULE_SUFFIXES: Final = (".cjs", ".js", ".mjs", ".php", ".py", ".rb", ".ts")
 _SCRIPT_BYTES: Final = 65_536
 #: Computing takes no virtual time, so a JVM's optimizing compiler finishes all that it is given,
 #: which doubles the cost of a start; and the sampler for jstat wakes twenty times a second. They
@@ -127,6 +128,8 @@ class Installation:
         """Replace a renamed folder at the beginning of a word, or of the value of an option."""
         option, equals, value = word.partition("=") if word.startswith("-") else ("", "", word)
         for folder, path in self._renamed.items():
+            if value.startswith(f"{folder}/../"):  # it has another parent on the host
+                return self._with_host_paths(word.replace(f"{folder}/..", str(folder.parent), 1))
             if f"{value}/".startswith(f"{folder}/"):
                 return option + equals + path + value[len(str(folder)) :]
         return word
@@ -229,7 +232,7 @@ class Installation:
 
     def _add_named_paths(self, text: str) -> None:
         """Make the absolute paths in an argument visible, except those of system services."""
-        text = text.replace(":///", ":/")
+        text = re.sub(r"(^|\s)-[A-Za-z]/", " /", text.replace(":///", ":/"))  # as in -I/usr/lib
         for match in (text, text.partition("=")[2], *_ABSOLUTE_PATH.findall(text)):
             path = _normalized(re.sub(r"/[^/]*\*.*", "", match))  # a pattern needs its folder
             if not path.is_absolute() or _is_inside_any(path, (*_HOST_STATE, Path(HOME))):
@@ -239,14 +242,24 @@ class Installation:
                 self._make_visible(self._start)  # `HostFolder.show` links it to `HOME`
             elif not _exists(path) and _exists(path.parent):
                 self.directories.append(str(path.parent))
+            elif path.suffix in _MODULE_SUFFIXES and _exists(path):
+                self._add_modules(path.parent, path.suffix)
             if _exists(path) and path.is_file() and os.access(path, os.X_OK):
                 self._add_executable(path)
+
+    def _add_modules(self, folder: Path, suffix: str) -> None:
+        """Make the modules and packages beside a script visible, unless its folder is shared."""
+        # Not the folder itself: a prepared disk could not keep the files that are written there.
+        if folder != Path.home() and str(folder)[1:] not in ("", *OWN_FOLDERS):
+            for pattern in (f"*{suffix}", f"*/*{suffix}", "node_modules", "package.json"):
+                for module in folder.glob(pattern):
+                    self._make_visible(folder / module.relative_to(folder).parts[0])
 
 
 def _commands_in(script: str) -> Iterator[str]:
     """Yield the words of a shell script that may be commands."""
     for line in re.split(r"[;&|()`\n]", script):
-        words = re.findall(r"[^\s<>'\"\0]+", re.sub(r"\b\w+=\S*|(^|\s)#.*", "", line))
+        words = re.findall(r"[^\s<>'\"\0]+", re.sub(r'\b\w+=(".*?")?\S*|(^|\s)#.*', "", line))
         words = [word for word in words if word not in _KEYWORDS]
         yield from words if any(Path(word).name in _WRAPPERS for word in words) else words[:1]
 

@@ -296,6 +296,7 @@ def _last_output(*lines: str, prepare: str = "") -> str:
         "sh -c 'for i in 1; do A=b tool; done'",
         "sh -c 'while ! tool; do exit; done'",
         "sh -c 'other; tool'",
+        "sh -c 'A=\"b c\" tool'",
         "sh -c './script argument'",
         "timeout 5 tool",
         "timeout 5 ./script",
@@ -332,6 +333,22 @@ def test_patterns_urls_and_new_files_have_their_folders(script, run, start):
     folder = _executable(start.parent / "libraries/a.jar", "a\n").parent
 
     assert _shell(run, script.replace("TOP", str(folder))) == "a\n"
+
+
+def test_a_path_may_follow_a_short_option_or_leave_the_start_folder(start):
+    file = _executable(start.parent / "settings/file", "a\n")
+    (start / "lines").write_text("a\nb\n")
+
+    assert _last_output(f"grep -f{file} lines") == "a\n"
+    assert _last_output(f"cat {start}/../settings/file") == "a\n"
+
+
+def test_a_script_has_the_modules_beside_it(start):
+    script = _executable(start.parent / "service/main.py", "import module, package.part")
+    _executable(script.parent / "module.py", "print(1)")
+    _executable(script.parent / "package/part.py", "print(2)")
+
+    assert _last_output(f"env {sys.executable} -S {script}") == "1\n2\n"
 
 
 def test_naming_a_parent_folder_hides_no_written_files(start):
@@ -389,15 +406,27 @@ def test_output_appears_at_its_time():
         assert (program.output, round(world.time)) == ("tick\n", 2)
 
 
-def test_reading_the_output_excuses_no_failure():
+def test_neither_reading_the_output_nor_a_late_signal_excuses_a_failure():
     with pytest.raises(ProgramError, match="status 3"):
-        _wait_for_output("sh -c 'sleep 2; exit 3'")
+        _read_and_signal("sh -c 'sleep 2; exit 3'")
 
 
-def _wait_for_output(line: str) -> None:
+def _read_and_signal(line: str) -> None:
     with World(seed=1) as world:
         program = world.add_host("a").run_program(line)
         world.run_until(lambda: bool(program.output), timeout=5.0)
+        program.signal()
+
+
+def test_a_signal_to_a_host_that_is_down_is_lost():
+    with World(seed=1) as world:
+        program = world.add_host("a").run_program("sleep 100")
+        world.crash("a")
+        program.signal()
+        world.hosts["a"].machine.restart()
+        world.run_for(1.0)
+
+        assert program.running
 
 
 def test_a_program_that_a_fault_keeps_down_is_not_running():
