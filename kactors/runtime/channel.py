@@ -161,11 +161,10 @@ class SendChannel(_End[T]):
         try:
             self.send_nowait(value)
         except WouldBlock:
-            await self._send_later(value)
+            pass  # a wait in here would show this error in the traceback of every timeout
         else:
             await cancel_shielded_checkpoint()
-
-    async def _send_later(self, value: T) -> None:
+            return
         sleeper: Waiter[Answer[None]] = waiter()
         senders = self._channel.senders
         senders[sleeper] = (value, self)
@@ -174,7 +173,7 @@ class SendChannel(_End[T]):
         finally:
             senders.pop(sleeper, None)
         if not isinstance(answer, tuple):
-            raise answer from None
+            raise answer
 
     def clone(self) -> "SendChannel[T]":
         """Return another sending end of the same channel.
@@ -247,11 +246,10 @@ class ReceiveChannel(_End[T]):
         try:
             value = self.receive_nowait()
         except WouldBlock:
-            return await self._receive_later()
-        await cancel_shielded_checkpoint()
-        return value
-
-    async def _receive_later(self) -> T:
+            pass  # as in `SendChannel.send`
+        else:
+            await cancel_shielded_checkpoint()
+            return value
         sleeper: Waiter[Answer[T]] = waiter()
         channel = self._channel
         channel.receivers[sleeper] = self
@@ -260,7 +258,7 @@ class ReceiveChannel(_End[T]):
         finally:
             channel.receivers.pop(sleeper, None)
         if not isinstance(answer, tuple):
-            raise answer from None
+            raise answer
         return answer[0]
 
     def clone(self) -> "ReceiveChannel[T]":

@@ -53,7 +53,7 @@ class Clock:
     ) -> None:
         self._true_ns = true_ns
         self._offset_ns = offset_ns
-        self._drift_ppm = drift_ppm
+        self._drift_ppm = int(drift_ppm)
         self._anchor_true_ns = self._anchor_local_ns = true_ns()
         #: Whether monotonic time differs, or may come to differ, from true time.
         self.skewed = drift_ppm != 0
@@ -99,7 +99,7 @@ class Clock:
         true = self._true_ns()
         self._anchor_local_ns = self.local_ns(true)
         self._anchor_true_ns = true
-        self._drift_ppm = drift_ppm
+        self._drift_ppm = int(drift_ppm)
         self.skewed = True
 
     def local_ns(self, true_ns: int) -> int:

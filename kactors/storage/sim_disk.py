@@ -56,6 +56,7 @@ class SimDisk:
         wipes: the number of times that it was replaced by an empty one.
         observers: called with every operation; they may crash the host.
         on_power_failure: called before a crash discards unsynced data.
+        is_caller_dead: tells whether the running code is the cleanup of a crashed host.
     """
 
     def __init__(
@@ -80,6 +81,7 @@ class SimDisk:
         self._life = 0
         self.wipes = 0
         self.on_power_failure: list[Callable[[], None]] = []
+        self.is_caller_dead: Callable[[], bool] = lambda: False
 
     def _stream_factory(self, seed: int) -> Callable[[str], Chance]:
         return lambda kind: stream(seed, "disk", self._host, kind)
@@ -216,7 +218,7 @@ class SimDisk:
         durable.
         """
         check_directory(name)
-        self.announce(DiskOperation.SYNC_DIRECTORY, name)
+        await self._begin(DiskOperation.SYNC_DIRECTORY, name)
         await self.sync_announced(name)
 
     async def sync_announced(self, name: str = "") -> None:
@@ -243,6 +245,8 @@ class SimDisk:
 
     async def _begin(self, operation: DiskOperation, name: str) -> None:
         """Notify the observers, and hang while the disk is stalled."""
+        if self.is_caller_dead():
+            raise BrokenResourceError(f"{name!r} cannot be used, because its host has crashed")
         self.announce(operation, name)
         if self.faults.stalled:
             await self._hang(name)

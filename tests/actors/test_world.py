@@ -9,6 +9,7 @@ from kactors.actors import Actor, RestartPolicy, World
 from kactors.actors.system import System
 from kactors.evidence.digest import Digest
 from kactors.programs import ProgramError
+from kactors.runtime import sleep_forever
 from kactors.storage.sim_disk import SimDisk
 from tests.actors.cast import Ask, serve, small_world
 from tests.storage.driver import drive
@@ -141,3 +142,30 @@ def test_a_call_on_a_host_that_is_down_names_the_remedy() -> None:
     world.crash("a")
     with pytest.raises(AssertionError, match="'a' is down: restart it before it can run a task"):
         world.call("a", lambda system: system.ref("b/server").request(Ask(1)))
+
+
+@pytest.mark.parametrize("has_loop", [False, True])
+@pytest.mark.parametrize("crashes_itself", [False, True])
+def test_the_cleanup_of_a_crashed_host_deletes_no_file(
+    has_loop: bool, crashes_itself: bool
+) -> None:
+    class Locker(Actor):
+        uses_asyncio = has_loop
+
+        async def on_start(self) -> None:
+            await disk.open("lock", create=True)
+            await disk.sync_directory()
+            try:
+                if crashes_itself:
+                    world.crash("a")
+                await sleep_forever()
+            finally:
+                await disk.delete("lock")
+
+    disk = SimDisk()
+    with World() as world:
+        world.add_host("a", disk=disk).deploy(Locker, "locker")
+        world.run_for(1)
+        world.crash("a")
+
+        assert drive(disk.list()) == ("lock",)

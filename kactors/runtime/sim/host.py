@@ -229,4 +229,5 @@ class SimHost(HostState):
 
 
 def _halt_kernel(kernel: Kernel) -> None:
-    kernel.halt()
+    if kernel.awaited is not None and kernel.awaited.done:  # else an error has ended that run
+        kernel.halt()

@@ -378,9 +378,7 @@ class Kernel(EventQueue):
     @types.coroutine
     def sleep(self, seconds: float) -> Generator[None, None, None]:
         """Wait for ``seconds`` of the host's monotonic time."""
-        task = self.task
-        if task is None:
-            task = self.running()
+        task = self.task or self.running()
         if task.scope.cancelled:
             raise Cancelled
         # `not >` also catches NaN.

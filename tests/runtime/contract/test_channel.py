@@ -506,7 +506,7 @@ def test_async_with_closes_an_end(run: Run) -> None:
             nursery.start_soon(produce, send)
             with pytest.raises(EndOfChannel) as raised:
                 await receive.receive()
-        assert raised.value.__suppress_context__
+        assert raised.value.__context__ is None
         assert receive.statistics().open_receive_channels == 0
 
     run(main)

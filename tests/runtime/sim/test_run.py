@@ -623,3 +623,28 @@ def test_the_error_of_a_run_can_be_sent_to_another_process(error: SimulationErro
     copy = pickle.loads(pickle.dumps(error))
 
     assert (type(copy), str(copy), vars(copy)) == (type(error), str(error), vars(error))
+
+
+def test_the_death_of_an_awaited_task_does_not_end_a_later_run() -> None:
+    async def crash_and_fail() -> None:
+        await sleep(1.0)
+        victim.crash()
+        raise KeyError
+
+    with Simulation() as simulation:
+        victim = simulation.add_host("a")
+        simulation.add_host("b").spawn(crash_and_fail)
+        with pytest.raises(KeyError):
+            simulation.run_until_done(victim.spawn(sleep, 5.0))
+        simulation.run_for(10.0)
+
+        assert simulation.time == 11.0
+
+
+def test_a_drift_may_be_a_float() -> None:
+    with Simulation() as simulation:
+        host = simulation.add_host("a", drift_ppm=1e3)
+        host.set_drift(1e6)
+        simulation.run_until_done(host.spawn(sleep, 2.0))
+
+        assert simulation.time == 1.0
