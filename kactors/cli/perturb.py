@@ -216,7 +216,3 @@ def _check_programs(context: click.Context, subject: dict[str, Any]) -> None:
                 parse(line)
         except ProgramError as problem:
             raise click.UsageError(str(problem), context) from None
-        except ValueError as problem:
-            raise click.UsageError(
-                f"{line!r} is not a valid command line: {problem}", context
-            ) from None

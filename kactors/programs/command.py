@@ -43,9 +43,17 @@ class Command:
     run: Callable[[], Any]
 
 
+def words_of(line: str) -> list[str]:
+    """Split a command line as a shell does, or raise `ProgramError`."""
+    try:
+        return shlex.split(line)
+    except ValueError as problem:
+        raise ProgramError(f"{problem} in {line!r}: quote its words as in a shell") from None
+
+
 def is_python(line: str) -> bool:
     """Return whether a command line starts a Python program, or is not executable at all."""
-    words = shlex.split(line)
+    words = words_of(line)
     if not words or _INTERPRETER.fullmatch(words[0]) or words[0].endswith(".py"):
         return True
     return shutil.which(words[0]) is None or ("/" not in words[0] and words[0] in console_scripts())
@@ -85,7 +93,7 @@ def parse(line: str) -> Command:
     Raises:
         ProgramError: the command does not start a Python program.
     """
-    words = shlex.split(line)
+    words = words_of(line)
     if has_interpreter := bool(words and _INTERPRETER.fullmatch(words[0])):
         words = list(dropwhile(_WITHOUT_EFFECT.__contains__, words[1:]))
         if words[:1] == ["-m"] and len(words) > 1:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import inspect
 import os
-import shlex
 import signal
 import sys
 from collections.abc import Callable, Mapping
@@ -13,7 +12,7 @@ from traceback import clear_frames
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.programs import patches
-from kactors.programs.command import apply_variables, is_python, parse, split_env
+from kactors.programs.command import apply_variables, is_python, parse, split_env, words_of
 from kactors.programs.current import current
 from kactors.programs.errors import ProgramError
 from kactors.programs.files.host_files import HostFiles
@@ -153,7 +152,7 @@ class Program(Lives):
         space = ModuleSpace(shared=not self._script, report=files.report, spare=spare)
         own = ProcessGlobals(environment, list(self._arguments), ProgramPolicy(), modules, space)
         own.output = spare.output.moved_to(self._output) if spare else Output(self._output)
-        own.variables = own_variables(environment)
+        own.variables = own_variables(environment, is_command=self._script)
         stack = machine.network.stack
         process = self.process = Process(machine, stack, self.name, self._lives, own)
         places = machine.program_places
@@ -271,6 +270,7 @@ def make_program(
     for variable, value in dict[str, object](environment).items():
         if not isinstance(value, str | bytes | os.PathLike):
             raise ProgramError(f"the variable {variable} of {name} is {value!r}: give a string")
+    environment = {variable: os.fsdecode(value) for variable, value in environment.items()}
     if isinstance(program, str) and not is_python(program):
         from kactors.programs.native import NativeProgram
 
@@ -279,8 +279,10 @@ def make_program(
     if isinstance(program, str):
         command = parse(program)
         main, arguments = command.run, list(command.arguments)
-    else:
+    elif callable(program) and not inspect.isgeneratorfunction(program):
         main = program
+    else:
+        raise ProgramError(f"{program!r} is no program: give a string, or a function without yield")
     patches.install()
     file_patches.install()
     script = own_modules or isinstance(program, str)
@@ -306,7 +308,7 @@ def name_of(program: str | Main) -> str:
         'manager'
     """
     if isinstance(program, str):
-        words = split_env(shlex.split(program))[1]
+        words = split_env(words_of(program))[1]
         words = [word for word in words if word not in {"python", "python3", "-m"}]
         if words and words[0].startswith("-"):  # as in "env python3 -c ..."
             return "python"

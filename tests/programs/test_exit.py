@@ -191,6 +191,12 @@ def test_a_task_that_retries_is_killed_on_its_own_host(world, caught):
         "sys.stdout = io.TextIOWrapper(sys.stdout.buffer); print('last')",
         "sys.stdout = io.TextIOWrapper(sys.stdout.detach()); print('last')",
         "os.fdopen(sys.stdout.fileno(), 'w').close(); print('last', flush=True)",
+        "def lines():\n try: yield\n finally: print(*words)\nwords = ['last']; next(g := lines())",
+        "class A:\n def __del__(self): self is a or print('last')\na, b = A(), A()",
+        (
+            "class Tee(list):\n write, out = list.append, sys.stdout\n"
+            " def flush(self): self.out.writelines(self)\nsys.stdout = Tee(); print('last')"
+        ),
         "with sys.stdout as file: file.write('last')",
         "os.chdir(os.path.dirname(__file__)); print('last')",
         "class State:\n def __del__(self): print('last')\n(lambda state: sys.exit())(State())",
@@ -208,3 +214,29 @@ def test_a_script_comes_to_its_last_output(world, tmp_path, monkeypatch, code):
 
     assert program.output.strip() == "last"
     assert os.fstat(1)
+
+
+def test_finalizers_and_plain_tasks_are_killed_on_their_own_host(world):
+    seen = []
+
+    class Client:
+        def __del__(self):
+            seen.append(socket.gethostname())
+            seen.append(threading.Event().wait(0.01))
+
+    async def serve():
+        client = Client()
+        client.cycle = client
+        try:
+            await asyncio.sleep(9)
+        finally:
+            seen.append(os.environ.get("HOSTNAME"))
+
+    async def main():
+        await asyncio.Task(serve())
+
+    world.hosts["a"].run_program(main)
+    world.run_for(1)
+    world.crash("a")
+
+    assert seen == ["a", "a"]

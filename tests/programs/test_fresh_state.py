@@ -245,3 +245,25 @@ def test_the_folder_for_temporary_files_has_to_exist_at_its_first_use(named, use
         world.run_for(1)
 
     assert seen == [used]
+
+
+def test_a_module_that_patches_a_shared_package_stays_fresh(package: Path, tmp_path: Path) -> None:
+    tie_to_c(package)
+    source = f"import {package.name} as lib\nlib.Handler = lambda: 0\nlives = []"
+    (tmp_path / "patching.py").write_text(source)
+    script = "from patching import lives\nlives.append(1)\nprint(lives)"
+
+    assert lives(tmp_path / "run.py", script) == (["[1]"] * 4, [])
+
+
+def test_each_life_configures_logging_afresh(tmp_path: Path) -> None:
+    source = """
+import logging.config
+print(logging.getLogRecordFactory().__name__)
+logging.setLogRecordFactory(lambda *arguments: logging.LogRecord(*arguments))
+logging.getLogger("early")
+logging.config.dictConfig({"version": 1})
+for name in ("early", "late"):
+    logging.getLogger(name).error(name)
+"""
+    assert lives(tmp_path / "run.py", source) == (["LogRecord", "late"] * 4, [])

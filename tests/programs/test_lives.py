@@ -222,3 +222,15 @@ def test_a_script_may_have_any_name(world: World, tmp_path: Path, line: str) -> 
     world.run_for(1)
 
     assert program.output == "ran\n"
+
+
+def test_an_import_that_waits_holds_up_no_other_program(world: World, tmp_path: Path) -> None:
+    (tmp_path / "waiting.py").write_text("import time\nprint('began')\ntime.sleep(9)")
+    (tmp_path / "starter.py").write_text("import waiting")
+    programs = [
+        world.hosts["a"].run_program("python -m starter", environment={"PYTHONPATH": tmp_path})
+        for _ in range(2)
+    ]
+    world.run_for(1)
+
+    assert [program.output for program in programs] == ["began\n"] * 2

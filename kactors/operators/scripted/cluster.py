@@ -30,6 +30,7 @@ from kactors.operators.scripted.run_faults import RunFaults
 from kactors.operators.scripted.schedule import Aim, Replay
 from kactors.operators.scripted.settling import Settling
 from kactors.operators.scripted.text_timeline import TextTimeline
+from kactors.programs.command import words_of
 from kactors.programs.endings import ends_at_every_start
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.random import stream
@@ -215,9 +216,7 @@ class Cluster:
             options: further arguments of `kactors.cluster.SimulatedCluster.run_program`.
         """
         if isinstance(program, str):
-            program = shlex.join(
-                self._resolve_in_test_directory(word) for word in shlex.split(program)
-            )
+            program = shlex.join(map(self._resolve_in_test_directory, words_of(program)))
         options = {"restart_after": 1.0, **options}
         if service_account:
             options["user"] = user_of(None, (), service_account)

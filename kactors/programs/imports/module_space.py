@@ -37,6 +37,7 @@ from kactors.programs.imports import shared_state
 from kactors.programs.imports.extensions import is_tied_to_c
 from kactors.programs.imports.modules import HIDDEN, stand_ins
 from kactors.programs.imports.snapshots import Snapshot
+from kactors.runtime.frames import is_users_module
 
 _LARGE: Final = frozenset({"kubernetes", "kubernetes_asyncio", "botocore", "googleapiclient"})
 """Generated packages; their only state is exchanged by `kactors.programs.imports.modules`."""
@@ -211,11 +212,17 @@ def _used_by(module: Any) -> dict[str, None]:
             other = value.__name__
         elif isinstance(value, type | FunctionType):
             other = value.__module__
+            if _is_users(sys.modules.get(other)) and not _is_users(module):
+                continue  # a monkey patch
         else:
             continue
         if isinstance(other, str) and other != _MAIN and is_private(other):
             packages[other.partition(".")[0]] = None
     return packages
+
+
+def _is_users(module: object) -> bool:
+    return is_users_module(getattr(module, "__dict__", {}))
 
 
 def private_names() -> list[str]:

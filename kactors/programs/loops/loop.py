@@ -9,6 +9,7 @@ import warnings
 from asyncio.unix_events import _UnixSelectorEventLoop
 from collections.abc import Callable
 from contextvars import Context
+from functools import partial
 from itertools import count
 from typing import TYPE_CHECKING, Any, Final
 
@@ -113,9 +114,8 @@ class ProgramLoop(NetworkLoop):
 
     def close_tasks(self, run: Callable[[Callable[[], None]], None]) -> None:
         """Close the remaining coroutines of a killed program, in the order of their creation."""
-        tasks = [task for task in asyncio.all_tasks(self) if isinstance(task, ProgramTask)]
-        for task in sorted(tasks, key=hash):
-            run(task.close_coroutine)
+        for task in sorted(asyncio.all_tasks(self), key=hash):
+            run(partial(_close_coroutine, task))
         self._ready.clear()  # type: ignore[attr-defined]  # private
         self._scheduled.clear()  # type: ignore[attr-defined]  # private
         if not self.is_closed() and not self.is_running():
@@ -218,7 +218,7 @@ def _next_hash() -> int:
 
 
 class ProgramTask(asyncio.Task[Any]):
-    """A task that can be ended without its loop."""
+    """A task whose error survives its cancellation."""
 
     def cancel(self, msg: Any = None) -> bool:
         """Cancel the task; if it has failed, keep its error, which asyncio would mark as read."""
@@ -229,18 +229,19 @@ class ProgramTask(asyncio.Task[Any]):
         unread.report(hooked=True)  # an assertion, before `gather(return_exceptions=True)` reads it
         return False
 
-    def close_coroutine(self) -> None:
-        """Close the coroutine of a killed program."""
-        self._log_destroy_pending = False
-        coroutine: Any = self.get_coro()
-        asyncio._set_running_loop(self.get_loop())
-        for _ in range(CLOSINGS_MAX):
-            try:
-                coroutine.close()
-            except RuntimeError:
-                continue  # it has awaited something
-            except BaseException:  # noqa: BLE001 - cleanup of a killed program
-                return
+
+def _close_coroutine(task: Any) -> None:
+    """Close the coroutine of a killed program."""
+    task._log_destroy_pending = False
+    coroutine = task.get_coro()
+    asyncio._set_running_loop(task.get_loop())
+    for _ in range(CLOSINGS_MAX):
+        try:
+            coroutine.close()
+        except RuntimeError:
+            continue  # it has awaited something
+        except BaseException:  # noqa: BLE001 - cleanup of a killed program
             return
-        # It catches everything. Python finalizes an object only once, and later it would spin.
-        ctypes.pythonapi.PyObject_CallFinalizer(ctypes.py_object(coroutine))
+        return
+    # It catches everything. Python finalizes an object only once, and later it would spin.
+    ctypes.pythonapi.PyObject_CallFinalizer(ctypes.py_object(coroutine))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ctypes
 import logging
 import socket
 import sys
@@ -13,9 +14,11 @@ from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import thread as executors
 from contextlib import contextmanager, suppress
 from enum import IntEnum
+from functools import cache
+from importlib import _bootstrap
 from inspect import isfunction
 from queue import Empty
-from types import ModuleType, NoneType
+from types import GeneratorType, ModuleType, NoneType
 from typing import TYPE_CHECKING, Any, Final
 
 from greenlet import GreenletExit
@@ -160,10 +163,25 @@ class _SocketDefaults:
     )
 
 
-def own_variables(environment: Mapping[str, str]) -> list[tuple[Any, str, Any]]:
+def _new_logger(name: str) -> logging.Logger:
+    """Return a logger that is new to a process, though ``dictConfig`` may have found another's."""
+    logger = logging.Manager.getLogger(logging.root.manager, name)
+    logger.disabled = False
+    return logger
+
+
+def own_variables(
+    environment: Mapping[str, str], *, is_command: bool
+) -> list[tuple[Any, str, Any]]:
     """Return the hooks and settings that a program begins with, with their places."""
     handlers: list[Any] = []
+    of_command: list[tuple[Any, str, Any]] = [
+        (_bootstrap, "_module_locks", {}),
+        (logging, "_logRecordFactory", logging.getLogRecordFactory()),
+        (logging.root.manager, "getLogger", cache(_new_logger)),
+    ]
     return [
+        *(of_command if is_command else ()),
         (_SocketDefaults(), "timeout", socket.getdefaulttimeout()),
         (sys, "stdin", sys.stdin),
         (sys, "excepthook", sys.__excepthook__),
@@ -180,6 +198,10 @@ def _delete_variables(variables: dict[str, Any]) -> None:
     kinds = {name: type(value) for name, value in variables.items() if not name.startswith("__")}
     names = [name for name in kinds if isfunction(getattr(kinds[name], "__del__", None))]
     others = [name for name in reversed(kinds) if not callable(variables[name])]
+    for name in names:
+        if kinds[name].__module__ == "__main__":  # in place, because they may use each other
+            ctypes.pythonapi.PyObject_CallFinalizer(ctypes.py_object(variables.get(name)))
+    names += [name for name in others if kinds[name] is GeneratorType]
     names += [name for name in others if kinds[name].__module__ == "__main__"]
     names += [name for name in others if kinds[name] in {dict, list, set, tuple}]
     for name in names + [name for name in others if kinds[name] not in _PLAIN]:

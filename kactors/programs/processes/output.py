@@ -63,8 +63,8 @@ class Output:
 def flush_wrappers() -> None:
     """Empty the streams with which a program has replaced its standard output and error."""
     for stream in (sys.stdout, sys.stderr):
-        if isinstance(stream, io.TextIOWrapper):
-            with suppress(OSError, ValueError):
+        if isinstance(stream, io.TextIOWrapper) or ending.files is None:
+            with suppress(Exception):
                 stream.flush()
 
 

@@ -282,13 +282,17 @@ class Process:
                 thread.kill()
             self._threads.clear()
             self.close_loops()
-            self.signals.handlers.clear()
-            self.globals.variables.clear()
-            self.interpreter = Interpreter()
             self.globals.space.end()
-            # Now, while its effects are ignored: later, finalizers of the dead program would run at
-            # a moment that the seed does not decide.
-            self.globals.space.collect()
+            # Later, finalizers would run on the real machine, whenever Python collects. Their
+            # thread is never started, because no stack may be left in the middle of a collection.
+            outside, current.thread = current.thread, ProgramThread(self, lambda: None)
+            try:
+                self.signals.handlers.clear()
+                self.globals.variables.clear()
+                self.interpreter = Interpreter()
+                self.globals.space.collect()
+            finally:
+                current.thread = outside
 
     def _kill_later(self) -> None:
         """Close the process, and kill it once its own code, which is the caller, has returned."""
