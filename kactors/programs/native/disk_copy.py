@@ -85,8 +85,9 @@ def _entries_of(top: Path, folder: str, names: dict[int, str]) -> Iterator[_Entr
                     if not key.startswith(_OVERLAY) or key == f"{_OVERLAY}opaque"
                 }
         if stat.S_ISREG(about.st_mode):
-            # A new log of a database is mostly zeros, which need not be written.
-            data = path.read_bytes().rstrip(b"\0")
+            # Zeros that take space stay: a database relies on those of its log on a full disk.
+            allocated = min(about.st_size, about.st_blocks * 512)
+            data = path.read_bytes().rstrip(b"\0").ljust(allocated, b"\0")
         owner, same_as = (about.st_uid, about.st_gid), "" if first == name else first
         yield _Entry(name, about.st_mode, owner, about.st_size, data, attributes, same_as)
         if stat.S_ISDIR(about.st_mode):

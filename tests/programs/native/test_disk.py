@@ -92,6 +92,12 @@ def test_synchronous_writes_survive_a_power_failure(c_program: Compile) -> None:
         ("fill a; truncate -s 0 a; fill b", True),
         ("fallocate -l 64K a; fill b", False),
         ("fallocate -l 64K a; fill a conv=notrunc", True),
+        ("touch a; fallocate -n -l 64K a; fill b", False),
+        ("touch a; fallocate -n -l 64K a; fill b; fill a conv=notrunc", True),
+        ("touch a; fallocate -n -l 64K a; rm a; fill b", True),
+        ("fallocate -l 64K a; truncate -s 0 a; fill b; fill a conv=notrunc", False),
+        ("truncate -s 1M a; fallocate -l 64K a; fill a conv=notrunc", True),
+        ("fallocate -o 64K -l 64K a; fill a conv=notrunc", False),
         ("truncate -s 1M b; fill a; fill b conv=notrunc", False),
         ("fill a; test $(stat -f -c %a/%b .) = 0/26214400", True),
         ("fill a; echo >> a; fill /dev/shm/b", True),
@@ -107,6 +113,19 @@ def test_files_take_and_give_back_the_free_space(script: str, fits: bool) -> Non
         world.run_for(1.0)
 
         assert program.output.split()[-1] == ("0" if fits else "1")
+
+
+@pytest.mark.parametrize(("command", "status"), [("fallocate -l", "0"), ("truncate -s", "1")])
+@needs_namespaces
+def test_a_prepared_file_has_the_space_that_it_had(command: str, status: str) -> None:
+    with World(seed=1) as world:
+        host = world.add_host("a")
+        host.prepare_disk(f"{command} 64K /srv/log")
+        host.machine.disk.faults.capacity_bytes = 0
+        program = host.run_program("sh -c 'echo entry 1<> /srv/log; echo $?'")
+        world.run_for(1.0)
+
+        assert program.output.split()[-1] == status
 
 
 def test_a_long_listing_outlasts_many_others(run: Run) -> None:

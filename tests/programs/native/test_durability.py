@@ -186,6 +186,7 @@ def test_a_page_of_a_failed_sync_stays_lost_after_a_restart(start, c_program, su
     [
         ("sync_error", "write_pages 4 fsync 0", ".x.."),
         ("sync_error", "truncate 0 write_pages 4 fsync 0", ".x"),
+        ("sync_error", f"{MAP} write_pages 4 msync 2", "xx.x"),
         ("lost_write", "write_pages 4", ".x.."),
         ("lost_write", "write 0 write 0", ".x.."),
         ("lost_write", "truncate 0 write 3", ".x."),

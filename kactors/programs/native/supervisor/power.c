@@ -106,6 +106,10 @@ static void split_at_range(struct file *file, size_t index, off_t begin, off_t e
   if (end <= NEVER - unit) split_write(file, index, (end + unit - 1) / unit * unit);
 }
 
+static bool is_in_range(const struct write *write, off_t begin, off_t end, off_t unit) {
+  return (write->at + write->size - 1) / unit >= begin / unit && write->at / unit <= (end - 1) / unit;
+}
+
 /* Saves the writes before a number to the pages of a range. The file's length is saved with any range. */
 static void save_range(struct file *file, uint64_t number, off_t begin, off_t end) {
   bool is_before_resize = false;
@@ -114,8 +118,7 @@ static void save_range(struct file *file, uint64_t number, off_t begin, off_t en
     struct write *write = &file->writes[i];
     if (write->number > number) continue;
     is_before_resize |= !write->size;
-    bool is_in_range = (write->at + write->size - 1) / PAGE >= begin / PAGE && write->at / PAGE <= (end - 1) / PAGE;
-    if (is_in_range || is_before_resize) write->time = INT64_MIN; /* so `forget_saved` takes it for written back */
+    if (is_in_range(write, begin, end, PAGE) || is_before_resize) write->time = INT64_MIN; /* so `forget_saved` takes it for written back */
     else write->was_revived = write->is_length_saved = true;
   }
   file->own_range_sync = file->inode->range_synced;
@@ -181,11 +184,14 @@ bool leaves_unsynced(void) {
 }
 
 /* A sync has failed. Linux then marks the pages as clean: they can still be read, but no sync writes them. */
-void drop_writes(struct inode *inode) {
+void drop_writes(struct inode *inode, off_t begin, off_t end) {
   forget_saved(written_back_before(clocks[NOW]));
   for (struct file *file = files; file; file = file->next)
-    for (size_t i = 0; i < file->count && is_part_of(file->inode, inode); i++)
-      if (file->writes[i].fate == PENDING && file->writes[i].size) { file->writes[i].fate = DROPPED; file->unsaved++; }
+    for (size_t i = 0; i < file->count && is_part_of(file->inode, inode); i++) {
+      split_at_range(file, i, begin, end, PAGE);
+      struct write *write = &file->writes[i];
+      if (write->fate == PENDING && write->size && is_in_range(write, begin, end, PAGE)) { write->fate = DROPPED; file->unsaved++; }
+    }
 }
 
 /* -- noting changes ----------------------------------------------------------------------------- */
@@ -212,7 +218,7 @@ static void revive(struct file *file, off_t begin, off_t end, uint64_t number) {
     off_t unit = file->writes[i].fate == DROPPED ? PAGE : 1;
     if (file->writes[i].fate != PENDING) split_at_range(file, i, begin, end, unit);
     struct write *write = &file->writes[i];
-    if (write->fate == PENDING || (write->at + write->size - 1) / unit < begin / unit || write->at / unit > (end - 1) / unit) continue;
+    if (write->fate == PENDING || !is_in_range(write, begin, end, unit)) continue;
     write->fate = PENDING;
     write->was_revived = true;
     write->astray = 0;

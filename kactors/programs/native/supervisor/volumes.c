@@ -87,19 +87,11 @@ static bool refuses(struct thread *t, struct volume *volume, bool writes, long g
   return true;
 }
 
-/* Returns the space that fallocate takes. After ftruncate, a file is long enough but has no blocks yet. */
-static long space_of_allocation(const struct user_regs_struct *r, const struct statx *about) {
-  long size = (long)about->stx_size, allocated = (long)about->stx_blocks * 512;
-  long growth = (long)(r->rdx + r->r10) - (allocated < size ? allocated : size);
-  return r->rsi & FALLOC_FL_PUNCH_HOLE ? 0 : growth < (long)r->r10 ? growth : (long)r->r10;
-}
-
 static bool refuses_descriptor(struct thread *t, int fd, bool writes) {
   struct statx about;
   if (kind_of(&processes[t->process], fd) != PLAIN) return false;
   struct volume *volume = volume_of(t, open_descriptor(t, fd), &about);
   if (!volume) return false;
-  if (t->regs.orig_rax == SYS_fallocate) return refuses(t, volume, true, space_of_allocation(&t->regs, &about));
   return refuses(t, volume, writes, writes && (volume->full || volume->capacity) ? space_of_write(t, fd, volume->capacity) : 0);
 }
 
