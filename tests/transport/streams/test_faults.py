@@ -533,3 +533,51 @@ def test_a_connection_without_a_route_keeps_its_programs_timeout(bench, patience
         return await failure(stream.opened())
 
     assert bench.world.call("a", main) == (ConnectionTimedOut, seconds)
+
+
+@pytest.mark.parametrize("rule", [LinkRule(clog=True), LinkRule(cut=True)])
+def test_a_late_acknowledgement_ends_the_backoff(bench, rule):
+    async def main(stream):
+        await sleep(1)
+        bench.rules.set("test", "b", "a", rule)
+        await stream.send_all(b"1")
+        await sleep(30)
+        bench.rules.clear_all()
+        if rule.cut:
+            await bench.kept[0].send_all(b"carries the acknowledgement")
+        await stream.send_all(b"2")
+        await sleep(0.01)
+
+    bench.run(main)
+    assert [data for _, data in bench.arrived] == [b"1", b"2"]
+
+
+def test_a_slow_connection_catches_up_after_a_pause():
+    async def main(stream):
+        receiver = world.hosts["b"].machine
+        for step in range(100):
+            if step == 20:
+                receiver.pause()
+            await stream.send_all(bytes([step]))
+            await sleep(0.1)
+            receiver.resume()
+        await sleep(1)
+
+    with World(seed=1, latency_of=same_everywhere(Constant(1))) as world:
+        bench = Bench(world)
+        bench.run(main)
+        assert b"".join(data for _, data in bench.arrived) == bytes(range(100))
+
+
+def test_a_host_that_is_killed_in_a_pause_repeats_its_lost_data(bench):
+    async def main(stream):
+        await sleep(1)
+        bench.rules.set("test", "b", "a", LinkRule(cut=True))
+        await bench.kept[0].send_all(b"x")
+        bench.rules.clear_all()
+        bench.world.hosts["b"].machine.pause()
+        await sleep(1)
+        bench.world.crash("b", power=False)
+        return await stream.receive_some(), await stream.receive_some()
+
+    assert bench.run(main) == (b"x", b"")
