@@ -227,7 +227,7 @@ class Activation(Actor):
                 elif self._has_changed(entity):
                     self._restore(entity)
                     # An attribute of its own may refer to a part of the discarded state.
-                    if vars(entity).keys() - _BASE_ATTRIBUTES or getattr(entity, "__slots__", ()):
+                    if {*vars(entity), *getattr(entity, "__slots__", ())} - _BASE_ATTRIBUTES:
                         self._may_continue = False
                 return outcome
         self._may_continue = False

@@ -279,7 +279,7 @@ def make_program(
     if isinstance(program, str):
         command = parse(program)
         main, arguments = command.run, list(command.arguments)
-    elif callable(program) and not inspect.isgeneratorfunction(program):
+    elif not inspect.isgeneratorfunction(program) and callable(program):
         main = program
     else:
         raise ProgramError(f"{program!r} is no program: give a string, or a function without yield")

@@ -319,7 +319,7 @@ class AioServer:
 
         def cancel_task() -> None:
             if call.is_reading:  # as in the original, the read returns EOF first, in two turns
-                self._loop.call_soon(self._loop.call_soon, task.cancel)
+                self._loop.call_soon(lambda: self._loop.call_soon(task.cancel))
             else:
                 task.cancel()
 

@@ -121,8 +121,10 @@ class AsyncioRuntime:
     async def until_resumed(self) -> None:
         """Wait while the caller's live host is paused."""
         host = self.live_host()
-        if host is None or not host.paused:
-            return
+        if host is not None and host.paused:
+            await self._wait_resumed(host)
+
+    async def _wait_resumed(self, host: LiveHost) -> None:
         state = self.state()
         native, earlier = None, state.task.cancelling()
         while host.paused:

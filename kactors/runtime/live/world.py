@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 ResultT = TypeVar("ResultT")
 ArgsT = TypeVarTuple("ArgsT")
 
-GUEST_LOOP: trio.lowlevel.RunVar[asyncio.AbstractEventLoop] = trio.lowlevel.RunVar("GUEST_LOOP")
+GUEST_LOOP = trio.lowlevel.RunVar["asyncio.AbstractEventLoop | None"]("GUEST_LOOP", None)
 """Within a guest run, the asyncio loop that trio is a guest of."""
 
 
@@ -104,7 +104,7 @@ class LiveHostGroup:
 
     async def __aenter__(self) -> Self:
         self.backend = current_backend()
-        self.guest_loop = GUEST_LOOP.get(None) if self.backend is trio_backend() else None
+        self.guest_loop = GUEST_LOOP.get() if self.backend is trio_backend() else None
         self._manager = self.backend.open_nursery()
         self.nursery = await self._manager.__aenter__()
         IN_USE.add(self.backend)
