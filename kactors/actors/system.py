@@ -6,6 +6,8 @@ import sys
 from collections import Counter
 from collections.abc import Callable, Collection, Set
 from contextlib import suppress
+from contextvars import copy_context
+from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.actors.actor import Actor
@@ -41,8 +43,9 @@ from kactors.actors.system_messages import (
 from kactors.evidence.trace import Recorder
 from kactors.runtime import Host, Nursery, cancel_scope, open_nursery, sleep, sleep_forever
 from kactors.runtime.clock import NANOSECONDS
+from kactors.runtime.host_state import HostState
 from kactors.runtime.sim import SimHost
-from kactors.transport.envelope import Address, Envelope, Kind, Transport
+from kactors.transport.envelope import Address, Deliver, Envelope, Kind, Transport
 from kactors.wire import encode, tag_of
 from kactors.wire.sharing import encode_shared
 
@@ -186,8 +189,7 @@ class System:
             async with open_nursery() as outer:
                 with cancel_scope(shield=True):
                     async with open_nursery() as ground:
-                        self.transport.watch_lives(self._life_is_over)
-                        await self.transport.start(self.receiver.deliver, ground)
+                        await self._start_transport(outer, ground)
                         ground.start_soon(self.streams.keep, name="streams")
                         if not self._loopback:
                             carry = self.sender.carry_local
@@ -202,6 +204,28 @@ class System:
         finally:
             self.silence()
             self.streams.close("this host's actors were stopped")
+
+    async def _start_transport(self, outer: Nursery, ground: Nursery) -> None:
+        async def limit_start() -> None:
+            try:
+                await sleep_forever()
+            finally:  # not at once, because a short program may have queued messages already
+                starting.deadline = self.now() + DRAIN_SECONDS
+
+        deliver: Deliver = self.receiver.deliver
+        with cancel_scope() as starting:
+            if not self._loopback:  # a simulated transport starts at once, and knows of pauses
+                outer.start_soon(limit_start)
+                deliver = partial(self._after_pause, deliver)
+            self.transport.watch_lives(partial(self._after_pause, self._life_is_over))
+            await self.transport.start(deliver, ground)
+
+    def _after_pause(self, function: Callable[..., None], *args: object) -> None:
+        """Call a function now, or when the host resumes."""
+        if self.host.paused and isinstance(self.host, HostState):
+            self.host.when_resumed(partial(copy_context().run, self._after_pause, function, *args))
+        else:
+            function(*args)
 
     def _life_is_over(self, host: str, incarnation: int, waiting: Set[int]) -> None:
         """Fail the requests to an incarnation of another host that has ended."""

@@ -16,7 +16,7 @@ BURST_BYTES_MAX: Final = 48 * 2**20
 _WAIT: Final = "use `await ref.enqueue(message)`, which waits for room, or send less at a time"
 #: The reasons that a program can mend. The others are faults of the network or of a host.
 _REMEDIES: Final = {
-    "no such host": "check the name of the host, and the peers of the transport",
+    "no such host": "check that the host is up, its name, and the peers of the transport",
     "inbox full": _WAIT,
     "queue full": _WAIT,
     "frame too large": "raise frame_bytes_max",

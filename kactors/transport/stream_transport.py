@@ -296,7 +296,7 @@ class StreamTransport(ABC):
         try:
             with current_backend().cancel_scope(seconds):
                 return self._new_channel(await self._connect(endpoint), server_side=False)
-        except (OSError, UnicodeError) as error:  # the latter for a name such as a..b
+        except OSError as error:
             kind = NoListener if _is_refusal(error) else Unreachable
             raise kind(f"nothing can be reached at {endpoint}: {error}") from error
         raise Unreachable(f"nothing answered at {endpoint} within {seconds} s")
@@ -382,7 +382,7 @@ class StreamTransport(ABC):
         self._changed.unpark_all()
 
 
-def _is_refusal(error: Exception) -> bool:
+def _is_refusal(error: OSError) -> bool:
     """Return whether an attempt to connect has failed because no process listens there."""
     attempts = error.__cause__  # one for each address of a name
     causes = attempts.exceptions if isinstance(attempts, BaseExceptionGroup) else (error,)

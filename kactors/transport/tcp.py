@@ -63,7 +63,7 @@ class TcpTransport(StreamTransport):
         host, port = split_endpoint(endpoint)
         try:
             return await current_backend().listen_tcp(host, port, _BACKLOG)
-        except (OSError, UnicodeError) as error:
+        except OSError as error:
             raise EndpointError(
                 f"cannot listen at {endpoint}: {error}; choose another endpoint, or end "
                 "whatever has it"

@@ -121,3 +121,38 @@ def test_a_request_that_a_fault_delays_has_not_left(tmp_path: Path) -> None:
 
     assert isinstance(found[0], LifeOverError)
     assert found[1] == Answer(2)
+
+
+@both_loops
+def test_a_paused_host_serves_a_request_only_when_it_resumes(tmp_path: Path) -> None:
+    async def body(world: LiveWorld, servers: Lives) -> None:
+        a, b = world.hosts.values()
+        await quick(a.system)
+        b.machine.pause()
+        asking = a.spawn(quick)
+        await until(lambda: b.system.transport.statistics()["received"] == 2)
+        assert servers.last.asked == [2]
+
+        b.machine.resume()
+        assert await asking.wait() == Answer(2)
+
+    in_unix_world(tmp_path, body)
+
+
+@both_loops
+def test_a_paused_host_gets_an_answer_before_the_end_of_its_sender(tmp_path: Path) -> None:
+    async def body(world: LiveWorld, _: Lives) -> None:
+        a, b = world.hosts.values()
+        await quick(a.system)
+        counts = a.system.transport.statistics
+        refusals = counts().get("failed: unreachable", 0)
+        world.hooks.on_delivered.append(lambda _: a.machine.pause())
+        asking = a.spawn(quick)
+        await until(lambda: counts()["received"] == 2)
+        b.machine.crash()
+        await until(lambda: counts().get("failed: unreachable", 0) > refusals)
+
+        a.machine.resume()
+        assert await asking.wait() == Answer(2)
+
+    in_unix_world(tmp_path, body, faults=True)

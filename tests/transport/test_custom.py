@@ -4,7 +4,8 @@ from typing import Any
 
 import pytest
 
-from kactors.runtime import open_nursery, sleep, sleep_forever
+from kactors.actors import LiveWorld
+from kactors.runtime import current_time, open_nursery, sleep, sleep_forever
 from kactors.transport.custom import BaseTransport
 from kactors.transport.envelope import Address, Envelope, Kind
 from kactors.transport.framing import PING, FrameEncoder
@@ -92,3 +93,18 @@ def test_closing_before_the_start_counts_what_was_queued(live_loop: str) -> None
     run_live(live_loop, transport.aclose)
 
     assert transport.statistics()["dropped: closed"] == 1
+
+
+def test_a_world_ends_while_a_transport_waits_for_its_broker(live_loop: str) -> None:
+    class Waiting(Scripted):
+        async def open(self) -> None:
+            await sleep(3600)
+
+    async def main() -> float:
+        began = current_time()
+        async with LiveWorld() as world:
+            world.add_host("a", lambda _: Waiting())
+            await sleep(10)
+        return current_time() - began
+
+    assert run_live(live_loop, main, jumping=True) < 12
