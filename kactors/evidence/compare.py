@@ -1,17 +1,16 @@
 """Comparison of two runs that should be equal: finds the first difference.
 
-Everything works on iterables, so that traces are compared straight from their files.
+Everything works on iterables, so that events are read only up to the difference.
 """
 
 from collections import deque
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from itertools import zip_longest
-from typing import Any, Protocol, TypeVar
+from typing import Protocol
 
 import attrs
 
-from kactors.evidence.digest import Checkpoint, Digest, DigestEvent
-from kactors.evidence.trace import Record
+from kactors.evidence.digest import Checkpoint, DigestEvent
 
 CONTEXT = 3
 """The number of equal events shown before a difference."""
@@ -21,8 +20,6 @@ _SHOWN_BYTES = 32
 
 TEXT = b"text\n"
 """Begins a payload of lines of text: of two that differ, the first line that does is shown."""
-
-E = TypeVar("E", DigestEvent, Record)
 
 
 @attrs.frozen
@@ -53,20 +50,13 @@ class Difference:
         return "\n".join(lines)
 
 
-def describe(event: DigestEvent | Record) -> str:
+def describe(event: DigestEvent) -> str:
     """Return a one-line description of an event."""
-    if isinstance(event, DigestEvent):
-        source, target = "/".join(event.source), "/".join(event.target)
-        return (
-            f"{event.time_ns / _NS:.9f} s, sequence {event.sequence}: {source} -> {target}, "
-            f"{_payload_text(event.payload)}"
-        )
-    host = f"{event.host}#{event.incarnation}" if event.host else "the world"
-    origin = f"{host}/{event.actor}" if event.actor else host
-    fields = "".join(f", {name}={value!r}" for name, value in event.fields.items())
-    local = f" (local {event.local_ns / _NS:.9f} s)" if event.local_ns != event.true_ns else ""
-    time = f"{event.true_ns / _NS:.9f} s{local}"
-    return f"{time}, record {event.sequence}: {origin} {event.what}{fields}"
+    source, target = "/".join(event.source), "/".join(event.target)
+    return (
+        f"{event.time_ns / _NS:.9f} s, sequence {event.sequence}: {source} -> {target}, "
+        f"{_payload_text(event.payload)}"
+    )
 
 
 def _payload_text(payload: bytes) -> str:
@@ -76,7 +66,9 @@ def _payload_text(payload: bytes) -> str:
     return f"{len(payload)} bytes {text}{'...' if len(payload) > _SHOWN_BYTES else ''}"
 
 
-def first_difference(left: Iterable[E], right: Iterable[E], *, first: int = 0) -> Difference | None:
+def first_difference(
+    left: Iterable[DigestEvent], right: Iterable[DigestEvent], *, first: int = 0
+) -> Difference | None:
     """Return the first difference between two sequences of events, or None if they are equal.
 
     Reads no further than the difference.
@@ -86,7 +78,7 @@ def first_difference(left: Iterable[E], right: Iterable[E], *, first: int = 0) -
         right: the events of the second run.
         first: the position of the first of these events in their runs.
     """
-    before: deque[E] = deque(maxlen=CONTEXT)
+    before: deque[DigestEvent] = deque(maxlen=CONTEXT)
     lefts, rights = iter(left), iter(right)
     index = first
     while True:
@@ -106,9 +98,11 @@ def first_difference(left: Iterable[E], right: Iterable[E], *, first: int = 0) -
         index += 1
 
 
-def _differing_lines(first: E | None, other: E | None) -> tuple[E | None, E | None]:
+def _differing_lines(
+    first: DigestEvent | None, other: DigestEvent | None
+) -> tuple[DigestEvent | None, DigestEvent | None]:
     """Reduce two events with several lines of text to the first lines that differ."""
-    if not (isinstance(first, DigestEvent) and isinstance(other, DigestEvent)):
+    if first is None or other is None:
         return first, other
     are_texts = first.payload.startswith(TEXT) and other.payload.startswith(TEXT)
     if not are_texts or first.payload == other.payload:
@@ -120,9 +114,7 @@ def _differing_lines(first: E | None, other: E | None) -> tuple[E | None, E | No
     return first._replace(payload=TEXT + left), other._replace(payload=TEXT + right)
 
 
-def _differing_fields(
-    first: DigestEvent | Record | None, other: DigestEvent | Record | None
-) -> tuple[str, ...]:
+def _differing_fields(first: DigestEvent | None, other: DigestEvent | None) -> tuple[str, ...]:
     if first is None or other is None:
         return ()
     return tuple(
@@ -168,35 +160,3 @@ def differing_window(left: Digested, right: Digested) -> tuple[int, int] | None:
 def _next_checkpoint(checkpoints: Sequence[Checkpoint], begin: int, events: int) -> int:
     later = (checkpoint.events for checkpoint in checkpoints if checkpoint.events > begin)
     return next(later, events)
-
-
-def compare_runs(
-    first: Callable[[Digest], Any], second: Callable[[Digest], Any], *, every: int = 4096
-) -> Difference | None:
-    """Execute two runs that should be equal; return the first difference, or None.
-
-    Each run is executed a second time only if the digests differ, to record the events around
-    the difference.
-
-    Args:
-        first: executes the first run, and adds its events to the given digest.
-        second: executes the second run in the same way.
-        every: the number of events between checkpoints, which is also the number recorded.
-    """
-    digests = Digest(every=every), Digest(every=every)
-    first(digests[0])
-    second(digests[1])
-    window = differing_window(*digests)
-    if window is None:
-        return None
-    again = Digest(keep=window), Digest(keep=window)
-    first(again[0])
-    second(again[1])
-    difference = first_difference(again[0].kept, again[1].kept, first=window[0])
-    if difference is None:
-        lines = [f"events {window[0]} to {window[1]} differed, and were the same when run again"]
-        lines += [
-            "the run is not deterministic: look for real time, unseeded randomness or threads"
-        ]
-        return Difference(window[0], lines[0], lines[1], (), ())
-    return difference

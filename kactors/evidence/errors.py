@@ -9,7 +9,3 @@ class EvidenceError(KactorsError):
 
 class WindowError(EvidenceError):
     """The requested range of events is invalid."""
-
-
-class TraceFormatError(EvidenceError):
-    """A line of a trace file is malformed."""

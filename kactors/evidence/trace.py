@@ -6,11 +6,11 @@ None`` first, so that a run without a trace costs nothing.
 
 import json
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from enum import IntEnum
-from typing import Any, NamedTuple, Protocol, TextIO
+from typing import NamedTuple, Protocol, TextIO
 
-from kactors.evidence.errors import TraceFormatError, WindowError
+from kactors.evidence.errors import WindowError
 
 Value = str | int | float | bool | None
 """The type of a record's fields."""
@@ -154,52 +154,3 @@ def write_lines(records: Iterable[Record], file: TextIO) -> None:
     for record in records:
         file.write(json.dumps(record._asdict(), separators=(",", ":")))
         file.write("\n")
-
-
-def read_lines(file: Iterable[str]) -> Iterator[Record]:
-    """Yield the trace records in lines that `write_lines` has written.
-
-    Raises:
-        TraceFormatError: a line is malformed; the message contains its number and the reason.
-    """
-    for number, line in enumerate(file, start=1):
-        if line.strip():
-            yield _parse_record(number, line)
-
-
-_TYPES: Mapping[str, type] = {
-    "sequence": int,
-    "true_ns": int,
-    "local_ns": int,
-    "host": str,
-    "incarnation": int,
-    "actor": str,
-    "what": str,
-    "level": int,
-    "fields": dict,
-}
-
-
-def _parse_record(number: int, line: str) -> Record:
-    try:
-        record: Any = json.loads(line)
-    except ValueError as exc:
-        raise TraceFormatError(
-            f"line {number} is not JSON ({exc}): give a trace written by `write_lines`"
-        ) from exc
-    if not isinstance(record, dict) or set(record) != set(_TYPES):
-        raise TraceFormatError(
-            f"line {number} is not a record: it needs exactly the fields {', '.join(_TYPES)}"
-        )
-    for name, kind in _TYPES.items():
-        if type(record[name]) is not kind:
-            raise TraceFormatError(
-                f"line {number}: {name} is {record[name]!r}: it needs to be of type {kind.__name__}"
-            )
-    for name, value in record["fields"].items():
-        if value is not None and not isinstance(value, (str, int, float)):
-            raise TraceFormatError(
-                f"line {number}: the field {name!r} is {value!r}: give a string, a number, a "
-                "boolean or null"
-            )
-    return Record(**record)

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from kactors.evidence.compare import compare_runs, first_difference
+from kactors.evidence.compare import first_difference
 from kactors.evidence.digest import Digest, DigestEvent
 from kactors.wire import encode
 from tests.actors.cast import Note
@@ -68,7 +68,12 @@ def test_another_seed_gives_another_run() -> None:
 
 
 def test_two_runs_of_a_process_do_not_differ() -> None:
-    assert compare_runs(lambda digest: run(3, digest), lambda digest: run(3, digest)) is None
+    first, second = Digest(), Digest()
+
+    run(3, first)
+    run(3, second)
+
+    assert (first.hexdigest(), first.events) == (second.hexdigest(), second.events)
 
 
 def test_a_set_that_an_actor_iterates_over_is_caught() -> None:

@@ -5,7 +5,7 @@ import json
 
 from kactors.actors import Actor, Address, World, handles
 from kactors.evidence.chrome import write_chrome
-from kactors.evidence.trace import read_lines, write_lines
+from kactors.evidence.trace import Record, write_lines
 from kactors.runtime import sleep
 from kactors.wire import message
 
@@ -80,7 +80,7 @@ def test_it_is_read_back_from_json_lines() -> None:
     write_lines(world.recorder.records, file)
     file.seek(0)
 
-    assert list(read_lines(file)) == list(world.recorder.records)
+    assert [Record(**json.loads(line)) for line in file] == list(world.recorder.records)
 
 
 def test_perfetto_gets_spans_and_arrows() -> None:

@@ -1,21 +1,16 @@
 """The comparison: it names the first event that differs."""
 
-import io
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 
-import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from kactors.evidence.compare import (
     TEXT,
-    compare_runs,
-    describe,
     differing_window,
     first_difference,
 )
 from kactors.evidence.digest import Digest, DigestEvent
-from kactors.evidence.trace import Record, read_lines, write_lines
 
 
 def events(count: int, **changed: DigestEvent) -> list[DigestEvent]:
@@ -47,6 +42,13 @@ def test_the_first_difference_is_named_with_its_fields_and_what_came_before() ->
     )
 
 
+def test_a_difference_in_a_window_has_its_place_in_the_whole_run() -> None:
+    difference = first_difference(events(10)[5:], events(10, at_7=OTHER)[5:], first=5)
+
+    assert difference is not None
+    assert difference.index == 7
+
+
 def test_a_run_that_ends_early_differs_at_its_end() -> None:
     """Whichever of the two it is."""
     shorter = first_difference(events(3), events(5))
@@ -72,34 +74,6 @@ def test_a_comparison_reads_no_further_than_the_difference() -> None:
 
     assert difference is not None
     assert difference.index == 11
-
-
-def record(number: int, what: str = "tick") -> Record:
-    """Return a record."""
-    return Record(number, number * 10**9, number * 10**9 + 5, "a", 1, "x", what, 20, {"n": number})
-
-
-def test_traces_are_compared_from_their_files() -> None:
-    """Line by line."""
-    files = []
-    for changed in ("tick", "tock"):
-        file = io.StringIO()
-        write_lines([record(n, changed if n == 3 else "tick") for n in range(5)], file)
-        files.append(io.StringIO(file.getvalue()))
-
-    difference = first_difference(read_lines(files[0]), read_lines(files[1]))
-
-    assert difference is not None
-    assert difference.fields == ("what",)
-    assert difference.right == "3.000000000 s (local 3.000000005 s), record 3: a#1/x tock, n=3"
-
-
-def test_records_of_hosts_and_of_the_world_are_described() -> None:
-    host = record(1)._replace(actor="", local_ns=10**9)
-    world = host._replace(host="", fields={})
-
-    assert describe(host) == "1.000000000 s, record 1: a#1 tick, n=1"
-    assert describe(world) == "1.000000000 s, record 1: the world tick"
 
 
 def digest_of(found: list[DigestEvent], every: int = 10) -> Digest:
@@ -140,41 +114,6 @@ def test_a_longer_run_differs_after_the_end_of_the_shorter(
 
 def test_equal_digests_have_no_window() -> None:
     assert differing_window(digest_of(events(25)), digest_of(events(25))) is None
-
-
-def playing(found: list[DigestEvent]) -> Callable[[Digest], None]:
-    """Return a run with these events."""
-
-    def run(digest: Digest) -> None:
-        for event in found:
-            digest.add(*event)
-
-    return run
-
-
-@pytest.mark.parametrize("place", [0, 7, 49, 99])
-def test_two_runs_are_compared_event_by_event_only_where_they_differ(place: int) -> None:
-    """The place is that of the whole run."""
-    changed = events(100, **{f"at_{place}": OTHER._replace(sequence=10**6)})
-
-    difference = compare_runs(playing(events(100)), playing(changed), every=10)
-
-    assert difference is not None
-    assert difference.index == place
-    assert compare_runs(playing(changed), playing(changed)) is None
-
-
-def test_a_run_that_does_not_repeat_itself_is_told_so() -> None:
-    """The second time, both were the same: the difference is not between the two."""
-    times = iter([1, 2, 3, 3])
-
-    def run(digest: Digest) -> None:
-        digest.add(next(times), 0, ("a", "x"), ("b", "y"), b"")
-
-    difference = compare_runs(run, run)
-
-    assert difference is not None
-    assert "the run is not deterministic" in str(difference)
 
 
 def test_events_that_differ_only_in_their_time_keep_their_text() -> None:

@@ -1,14 +1,14 @@
 """The trace: what is recorded, what is kept, and its file."""
 
 import io
-import re
+import json
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kactors.evidence.errors import TraceFormatError, WindowError
-from kactors.evidence.trace import Level, Record, Recorder, read_lines, write_lines
+from kactors.evidence.errors import WindowError
+from kactors.evidence.trace import Level, Record, Recorder, write_lines
 from tests.transport.fake_world import FakeHost, FakeScheduler
 
 values = st.one_of(st.text(), st.integers(), st.booleans(), st.none(), st.floats(-1e9, 1e9))
@@ -94,42 +94,5 @@ def test_a_file_holds_what_was_written(written: list[Record]) -> None:
     file = io.StringIO()
     write_lines(written, file)
 
-    assert list(read_lines(io.StringIO(file.getvalue()))) == written
+    assert [Record(**json.loads(line)) for line in file.getvalue().splitlines()] == written
     assert file.getvalue().count("\n") == len(written)
-
-
-GOOD = (
-    '{"sequence":1,"true_ns":2,"local_ns":3,"host":"a","incarnation":1,"actor":"x",'
-    '"what":"y","level":20,"fields":{}}\n'
-)
-
-
-@pytest.mark.parametrize(
-    ("line", "says"),
-    [
-        ("{", "line 2 is not JSON ("),
-        ("[]", "line 2 is not a record: it needs exactly the fields sequence, true_ns"),
-        ("{}", "line 2 is not a record"),
-        (GOOD.replace('"a"', "5"), "line 2: host is 5: it needs to be of type str"),
-        (GOOD.replace('"true_ns":2', '"true_ns":true'), "line 2: true_ns is True: it needs"),
-        (GOOD.replace('"fields":{}', '"fields":{"x":[]}'), "line 2: the field 'x' is []: give a"),
-    ],
-)
-def test_a_line_that_is_no_record_is_explained(line: str, says: str) -> None:
-    with pytest.raises(TraceFormatError, match=re.escape(says)):
-        list(read_lines(io.StringIO(GOOD + line)))
-
-
-def test_empty_lines_are_passed_over() -> None:
-    """Files end with one, and people leave them."""
-    assert len(list(read_lines(io.StringIO("\n" + GOOD + "\n\n")))) == 1
-
-
-@given(st.text())
-def test_noise_ends_in_one_error(noise: str) -> None:
-    """Nothing but `TraceFormatError` comes out of a file that is no trace."""
-    try:
-        list(read_lines(io.StringIO(noise)))
-    except TraceFormatError:
-        return
-    assert not noise.strip()
