@@ -1,5 +1,7 @@
 """Exceptions of the runtime interface; the names and meanings are trio's."""
 
+from typing import NoReturn
+
 from kactors.errors import KactorsError
 
 
@@ -33,3 +35,20 @@ class BrokenResourceError(RuntimeInterfaceError):
 
 class StrayCancellationError(RuntimeInterfaceError):
     """A task has raised `asyncio.CancelledError`, although nothing has cancelled it."""
+
+
+def raise_as_it_was(error: BaseException) -> NoReturn:
+    """Raise an exception that was taken out of a group, and keep its own context."""
+    context = error.__context__
+    try:
+        raise error
+    finally:
+        error.__context__ = context
+        del error
+
+
+def require_not_nan(deadline: float) -> float:
+    """Return the deadline of a cancel scope; raise `ValueError` if it is nan."""
+    if deadline != deadline:  # noqa: PLR0124 - the quickest way to know nan
+        raise ValueError("a deadline is a number of seconds, not nan")
+    return deadline

@@ -17,9 +17,10 @@ from contextvars import copy_context
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Final, Self, TypeVar
 
-from kactors.runtime.aio.scope import AsyncioCancelScope, raise_as_it_was
+from kactors.runtime.aio.scope import AsyncioCancelScope
 from kactors.runtime.aio.task import MESSAGE, UNINTERRUPTIBLE, TaskState, stray_cancellation
 from kactors.runtime.contexts import context_for_child
+from kactors.runtime.errors import raise_as_it_was
 from kactors.runtime.frames import where
 from kactors.runtime.interface import AsyncFunction, name_of
 

@@ -10,9 +10,10 @@ import asyncio
 import math
 from asyncio import CancelledError
 from types import TracebackType
-from typing import TYPE_CHECKING, NoReturn, Self
+from typing import TYPE_CHECKING, Self
 
 from kactors.runtime.aio.task import MESSAGE, TaskState
+from kactors.runtime.errors import raise_as_it_was, require_not_nan
 
 if TYPE_CHECKING:
     from kactors.runtime.aio.runtime import AsyncioRuntime
@@ -55,7 +56,7 @@ class AsyncioCancelScope:
     ) -> None:
         self._runtime = runtime
         self._host = runtime.live_host()
-        self._deadline = _require_number(deadline)
+        self._deadline = require_not_nan(deadline)
         self._shield = shield
         self._cancel_called = self._left = self.cancelled = self.cancelled_caught = False
         self._timer: Timer | None = None
@@ -197,7 +198,7 @@ class AsyncioCancelScope:
 
     @deadline.setter
     def deadline(self, value: float) -> None:
-        self._deadline = _require_number(value)
+        self._deadline = require_not_nan(value)
         self._cancel_timer()
         if self.state is not None and not self._left:
             self._arm()
@@ -264,19 +265,3 @@ class AsyncioCancelScope:
                 if member.scope is scope:
                     member.follow_scope()
             todo.extend(reversed(scope.children))
-
-
-def raise_as_it_was(error: BaseException) -> NoReturn:
-    """Raise an exception that was taken out of a group, and keep its own context."""
-    context = error.__context__
-    try:
-        raise error
-    finally:
-        error.__context__ = context
-        del error
-
-
-def _require_number(deadline: float) -> float:
-    if math.isnan(deadline):
-        raise ValueError("a deadline is a number of seconds, not nan")
-    return deadline

@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Any, Final, Self, TypeVar, TypeVarTuple
 
 import trio  # noqa: TID251 - live-only module
 
-from kactors.runtime.aio.scope import raise_as_it_was
 from kactors.runtime.disk import NoDisk
+from kactors.runtime.errors import raise_as_it_was
 from kactors.runtime.interface import Runtime, RuntimeChoice, current
 from kactors.runtime.live.backend import Backend, current_backend, trio_backend
 from kactors.runtime.live.clock import LiveClock

@@ -18,9 +18,10 @@ from __future__ import annotations
 
 import math
 from types import TracebackType
-from typing import TYPE_CHECKING, Final, NoReturn, Self
+from typing import TYPE_CHECKING, Final, Self
 
 from kactors.runtime.clock import NANOSECONDS, first_ns_at
+from kactors.runtime.errors import raise_as_it_was, require_not_nan
 from kactors.runtime.sim.errors import Cancelled
 from kactors.runtime.sim.task import Entry, Task
 
@@ -57,7 +58,7 @@ class SimCancelScope:
     def __init__(self, kernel: Kernel, deadline: float = math.inf, *, shield: bool = False) -> None:
         self._kernel = kernel
         # Only nan differs from itself: any other deadline costs no call.
-        self._deadline = deadline if deadline == deadline else _require_not_nan(deadline)  # noqa: PLR0124 - false for NaN
+        self._deadline = deadline if deadline == deadline else require_not_nan(deadline)  # noqa: PLR0124 - false for NaN
         self._shield = shield
         self._cancel_called = False
         self._entry: Entry | None = None
@@ -177,7 +178,7 @@ class SimCancelScope:
 
     @deadline.setter
     def deadline(self, value: float) -> None:
-        self._deadline = _require_not_nan(value)
+        self._deadline = require_not_nan(value)
         self.start_timer()
 
     def start_timer(self) -> None:
@@ -292,19 +293,3 @@ class CrashedScope(SimCancelScope):
 
     @cancelled.setter
     def cancelled(self, value: bool) -> None: ...
-
-
-def raise_as_it_was(error: BaseException) -> NoReturn:
-    """Raise an exception that was taken out of a group, and keep its own context."""
-    context = error.__context__
-    try:
-        raise error
-    finally:
-        error.__context__ = context
-        del error
-
-
-def _require_not_nan(deadline: float) -> float:
-    if deadline != deadline:  # noqa: PLR0124 - the quickest way to know nan
-        raise ValueError("a deadline is a number of seconds, not nan")
-    return deadline

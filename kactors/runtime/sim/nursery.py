@@ -6,8 +6,9 @@ from collections.abc import Callable
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Final, Protocol, Self, TypeVar
 
+from kactors.runtime.errors import raise_as_it_was
 from kactors.runtime.interface import current, name_of
-from kactors.runtime.sim.cancel import SimCancelScope, raise_as_it_was
+from kactors.runtime.sim.cancel import SimCancelScope
 from kactors.runtime.sim.errors import SimulationError
 from kactors.runtime.sim.task import Task
 from kactors.runtime.sim.watchdog import StepTooLong
