@@ -22,7 +22,13 @@ from kactors.actors.supervision import above
 from kactors.api.names import is_ip
 from kactors.cluster.addresses import DNS_IP
 from kactors.node.dns.resolver import Dialer, ResolvConf
-from kactors.node.errors import ConnectionRefused, ConnectionTimedOut, LookupFailed, NoSuchName
+from kactors.node.errors import (
+    ConnectionRefused,
+    ConnectionTimedOut,
+    LookupFailed,
+    NoSuchName,
+    ProbeErrored,
+)
 from kactors.node.ingress.controller import Fetch
 from kactors.node.machine import Life, NodeMachine
 from kactors.node.proxy.dataplane import Attempt, Connection, DataPlane, Underlay
@@ -473,8 +479,11 @@ class TrafficClient(Actor):
         request = {
             "httpGet": {"port": connection.port, "path": target.page, "httpHeaders": headers}
         }
-        seconds = target.timeout_seconds
-        problem = await probe_port(network_of(self.host), connection.ip, (), request, seconds)
+        network, seconds = network_of(self.host), target.timeout_seconds
+        try:
+            problem = await probe_port(network, connection.ip, (), request, seconds, body_max=inf)
+        except ProbeErrored as error:
+            return str(error)
         return problem.removeprefix("HTTP probe failed with ")
 
     async def _fetch(

@@ -5,6 +5,7 @@ pkg/probe/grpc/grpc.go, pkg/kubelet/lifecycle/handlers.go.
 """
 
 import ssl
+from contextlib import aclosing
 from functools import cache
 from typing import Final
 from urllib.parse import quote, urljoin, urlsplit
@@ -15,7 +16,7 @@ from kactors.node.errors import ProbeErrored
 from kactors.node.runtime.addresses import probed_port
 from kactors.runtime import TooSlowError, fail_after
 from kactors.transport.endpoint import join_endpoint
-from kactors.transport.http.client import HttpClient
+from kactors.transport.http.client import Answer, HttpClient
 from kactors.transport.http.messages import MalformedMessage
 from kactors.transport.streams import ConnectionRefused, StreamError, StreamNetwork
 
@@ -29,13 +30,15 @@ _DEFAULT_HEADERS: Final = (
     (b"user-agent", b"kube-probe/1.%d" % MINOR), (b"accept", b"*/*"), (b"connection", b"close"),
 )  # fmt: skip
 _BAD_STATUS: Final = "HTTP probe failed with statuscode: "
+_BAD_BODY: Final = "the body cannot be read: "
 #: Characters of a probe's path that are sent as they are.
 _IN_TARGETS: Final = "/?&=%:@!$'()*+,;[]"
 
 
 async def probe_port(
-    network: StreamNetwork, ip: str, ports: tuple[Object, ...], probe: Object, seconds: float
-) -> str:
+    network: StreamNetwork, ip: str, ports: tuple[Object, ...], probe: Object, seconds: float,
+    *, body_max: float = 10 * 1024,
+) -> str:  # fmt: skip
     """Execute a probe; return its error, or an empty text if it succeeds.
 
     Args:
@@ -44,9 +47,10 @@ async def probe_port(
         ports: the ports that the container declares.
         probe: a ``Probe`` that is not a command.
         seconds: the timeout.
+        body_max: the number of bytes of an HTTP body that are read; by default the kubelet's.
 
     Raises:
-        ProbeErrored: the container has no port with the probe's name.
+        ProbeErrored: the container has no port with the probe's name, or the body is broken.
     """
     port = probed_port(probe, ports)
     if port is None:
@@ -57,7 +61,7 @@ async def probe_port(
     try:
         with fail_after(seconds):
             if request is not None:
-                return await _get(network, request, host, port, seconds)
+                return await _get(network, request, host, port, body_max)
             if "grpc" in probe:
                 return await _grpc_health_check(
                     network, probe["grpc"].get("service") or "", host, port
@@ -80,7 +84,7 @@ async def call_hook(
 ) -> str:
     """Execute a hook that is not a command; see `probe_port`.
 
-    Unlike a probe, it succeeds with any HTTP status, and ``tcpSocket`` always fails.
+    Unlike a probe, it succeeds with any HTTP status and body, and ``tcpSocket`` always fails.
     """
     if "httpGet" not in handler:
         return "invalid handler"
@@ -92,8 +96,8 @@ async def call_hook(
     try:
         error = await probe_port(network, ip, ports, probe, seconds)
     except ProbeErrored as problem:
-        return str(problem)
-    return "" if error.startswith(_BAD_STATUS) else error
+        error = str(problem)
+    return "" if error.startswith((_BAD_STATUS, _BAD_BODY)) else error
 
 
 async def _grpc_health_check(network: StreamNetwork, service: str, ip: str, port: int) -> str:
@@ -132,7 +136,7 @@ def _unverified_tls() -> ssl.SSLContext:
 
 
 async def _get(
-    network: StreamNetwork, request: Object, host: str, port: int, seconds: float
+    network: StreamNetwork, request: Object, host: str, port: int, body_max: float
 ) -> str:
     """Send an HTTP request, and follow redirects on the same host."""
     headers = [
@@ -148,14 +152,13 @@ async def _get(
         tls = _unverified_tls() if url.scheme == "https" else None
         client = HttpClient(network, host, port, tls=tls)
         target = (url.path or "/") + (f"?{url.query}" if url.query else "")
-        try:
-            answer = await client.request("GET", target, headers=headers, timeout=seconds)
-        finally:
-            await client.aclose()
+        async with aclosing(client), client.open("GET", target, headers=headers) as answer:
+            problem = await _discard_body(answer, body_max)
         location = dict(answer.headers).get(b"location", b"").decode("latin-1")
         if answer.status not in _MOVED or not location:
-            good = answer.status in _GOOD
-            return "" if good else f"{_BAD_STATUS}{answer.status}"
+            if problem:
+                raise ProbeErrored(problem)
+            return "" if answer.status in _GOOD else f"{_BAD_STATUS}{answer.status}"
         try:
             url = urlsplit(urljoin(url.geturl(), quote(location, _IN_TARGETS)))
             port = url.port or (443 if url.scheme == "https" else 80)
@@ -166,6 +169,16 @@ async def _get(
         if url.hostname != host:
             return ""  # upstream does not follow it, and only warns
     return f"{_request_text(request, endpoint)}: stopped after {_REDIRECTS_MAX} redirects"
+
+
+async def _discard_body(answer: Answer, bytes_left: float) -> str:
+    """Read a body up to a limit; return its error, or an empty text."""
+    try:
+        while bytes_left > 0 and (piece := await answer.read()):
+            bytes_left -= len(piece)
+    except (StreamError, MalformedMessage) as error:
+        return f"{_BAD_BODY}{error}"
+    return ""
 
 
 def _request_text(request: Object, endpoint: str) -> str:

@@ -41,8 +41,10 @@ class _ResponseParser:
         self.keep_alive = False
         self._head = head
         self._parser = httptools.HttpResponseParser(self)
-        # Like Go's client, accept the bare line feeds of servers that are shell scripts.
-        self._parser.set_dangerous_leniencies(lenient_optional_cr_before_lf=True)
+        # Like Go's client, accept the bare line feeds of shell scripts, and chunks with a length.
+        self._parser.set_dangerous_leniencies(
+            lenient_optional_cr_before_lf=True, lenient_chunked_length=True
+        )
 
     def feed(self, data: bytes) -> None:
         try:

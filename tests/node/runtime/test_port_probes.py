@@ -7,7 +7,7 @@ import trustme
 
 from kactors.actors import World
 from kactors.node.errors import ProbeErrored
-from kactors.node.runtime.port_probes import probe_port
+from kactors.node.runtime.port_probes import call_hook, probe_port
 from kactors.runtime import current_host, sleep
 from kactors.transport.grpc import GrpcError, GrpcServer, StatusCode, Unary
 from kactors.transport.streams import accept_all, network_of
@@ -35,6 +35,10 @@ async def answer_http(stream):
     elif path == b"/host":
         named = request.count(b"\nhost:") == 1 and b"host: shop\r" in request
         await stream.send_all(b"HTTP/1.1 %d\r\n\r\n" % (200 if named else 400))
+    elif path.startswith(b"/cut/"):
+        await stream.send_all(
+            b"HTTP/1.1 200\r\ncontent-length: 20000\r\n\r\n" + bytes(int(path[5:]))
+        )
     elif path:
         await stream.send_all(b"HTTP/1.1 %s\r\ncontent-length: 0\r\n\r\n" % ANSWERS[path])
     await stream.aclose()
@@ -71,6 +75,8 @@ def get(path, port="http", **more):
         (get("/", 443, scheme="HTTPS"), ""),
         (get("/away"), ""),
         (get("/host", httpHeaders=[{"name": "Host", "value": "shop"}]), ""),
+        (get("/cut/10239"), "errored: the body cannot be read"),
+        (get("/cut/10240"), ""),
         (get("/sick"), "HTTP probe failed with statuscode: 503"),
         (get("/moved"), "HTTP probe failed with statuscode: 503"),
         (get("/secure"), "HTTP probe failed with statuscode: 503"),
@@ -88,9 +94,23 @@ def get(path, port="http", **more):
     ],
 )
 def test_a_probe_has_the_result_of_upstream(probe, problem):
+    result = result_of(probe_port, probe)
+    assert problem in result if problem else not result
+
+
+@pytest.mark.parametrize(("path", "fails"), [("/sick", False), ("/cut/1", False), ("/slow", True)])
+def test_a_hook_needs_only_the_head_of_an_answer(path, fails):
+    assert bool(result_of(call_hook, get(path))) == fails
+
+
+def test_a_caller_may_demand_the_whole_body():
+    assert "cannot be read" in result_of(probe_port, get("/cut/19999"), body_max=float("inf"))
+
+
+def result_of(send, probe, **options):
     async def ask(_):
         try:
-            return await probe_port(network_of(current_host()), "server", PORTS, probe, 1.0)
+            return await send(network_of(current_host()), "server", PORTS, probe, 1.0, **options)
         except ProbeErrored as error:
             return f"errored: {error}"
 
@@ -98,5 +118,4 @@ def test_a_probe_has_the_result_of_upstream(probe, problem):
         world.add_host("server").machine.spawn(serve)
         world.add_host("node")
         world.run_for(0.1)
-        result = world.call("node", ask)
-    assert problem in result if problem else not result
+        return world.call("node", ask)

@@ -78,6 +78,7 @@ def test_a_body_that_is_cut_short_is_an_error(run, data):
         ("GET", CHUNKED + b"0\r\nlink: a\r\n\r\n", b"ok"),
         ("GET", OK + b"content-length: 2\r\n\r\nokay", b"ok"),
         ("GET", OK + b"content-length: 2\r\n\r\nokHTTP/1.1 500 No\r\nlink: a\r\n\r\nno", b"ok"),
+        ("GET", CHUNKED.replace(OK, OK + b"content-length: 9\r\n") + b"0\r\n\r\n", b"ok"),
         ("HEAD", OK + b"content-length: 2\r\n\r\nok", b""),
     ],
 )
