@@ -21,7 +21,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 from kactors.safe_output import NewFile, replace_file, replace_files
 from kactors.transport.errors import CertificateExpiredError, CertificateFileError, TlsError
 from kactors.transport.framing import HOST_LENGTH_MAX
-from kactors.transport.tls import load_certificate, load_key
+from kactors.transport.tls import load_certificates, load_key
 
 CA_CERTIFICATE: Final = "ca.crt"
 CA_KEY: Final = "ca.key"
@@ -45,7 +45,7 @@ class Credentials:
         host: the host that the certificate names.
         certificate_pem: the certificate, which may be shown to any host.
         key_pem: the key for the host alone; PKCS #8, not encrypted.
-        ca_pem: the certificate of the authority that issued it.
+        ca_pem: the certificate of the authority that issued it, and any others to trust.
     """
 
     host: str
@@ -86,6 +86,8 @@ class Authority:
     def __init__(self, certificate: x509.Certificate, key: ec.EllipticCurvePrivateKey) -> None:
         self._certificate = certificate
         self._key = key
+        #: The certificates by which hosts verify each other: its own, and any others in ``ca.crt``.
+        self.certificate_pem = _certificate_pem(certificate)
 
     @classmethod
     def create(
@@ -146,8 +148,10 @@ class Authority:
             CertificateFileError: a file is missing or holds something else.
             CertificateMismatchError: the key is not the certificate's.
         """
-        certificate = load_certificate(directory / CA_CERTIFICATE)
-        return cls(certificate, _load_signing_key(directory, certificate))
+        trusted = load_certificates(directory / CA_CERTIFICATE)
+        authority = cls(trusted[0], _load_signing_key(directory, trusted[0]))
+        authority.certificate_pem = b"".join(map(_certificate_pem, trusted))
+        return authority
 
     def save(self, directory: Path) -> None:
         """Write ``ca.crt`` and ``ca.key``; the key allows impersonating any host.
@@ -163,11 +167,6 @@ class Authority:
                 )
         replace_file(directory / CA_KEY, _key_pem(self._key), mode=_KEY_MODE)
         replace_file(directory / CA_CERTIFICATE, self.certificate_pem, mode=_CERTIFICATE_MODE)
-
-    @property
-    def certificate_pem(self) -> bytes:
-        """The certificate that every host needs in order to verify the others."""
-        return self._certificate.public_bytes(serialization.Encoding.PEM)
 
     def issue(
         self,
@@ -197,12 +196,7 @@ class Authority:
             host, key.public_key(), now=now, lifetime=lifetime, addresses=addresses, names=names,
             organizations=organizations,
         )  # fmt: skip
-        return Credentials(
-            host=host,
-            certificate_pem=certificate.public_bytes(serialization.Encoding.PEM),
-            key_pem=_key_pem(key),
-            ca_pem=self.certificate_pem,
-        )
+        return Credentials(host, _certificate_pem(certificate), _key_pem(key), self.certificate_pem)
 
     def certify(self, host: str, request_pem: bytes, *, now: datetime) -> bytes:
         """Issue a certificate for a host's own key; return it in PEM.
@@ -226,7 +220,7 @@ class Authority:
             raise TlsError(
                 f"the certificate request of {host} proves no key of P-256: make another"
             )
-        return self._sign(host, key, now=now).public_bytes(serialization.Encoding.PEM)
+        return _certificate_pem(self._sign(host, key, now=now))
 
     def _sign(
         self,
@@ -330,6 +324,10 @@ def _key_usage(*, for_authority: bool) -> x509.KeyUsage:
         encipher_only=False,
         decipher_only=False,
     )
+
+
+def _certificate_pem(certificate: x509.Certificate) -> bytes:
+    return certificate.public_bytes(serialization.Encoding.PEM)
 
 
 def _key_pem(key: ec.EllipticCurvePrivateKey) -> bytes:

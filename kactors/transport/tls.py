@@ -224,8 +224,8 @@ def tls_from_files(
         CertificateExpiredError: a certificate is not valid at ``now``.
         CertificateMismatchError: the files do not belong together, or not to ``host``.
     """
-    authorities = _load_chain(ca)
-    chain = _load_chain(certificate)
+    authorities = load_certificates(ca)
+    chain = load_certificates(certificate)
     own = chain[0]
     load_key(key, belongs_to=own)
     if len(authorities) == 1:  # of several, some may have expired
@@ -252,7 +252,7 @@ def load_certificate(path: Path) -> x509.Certificate:
     Raises:
         CertificateFileError: the file is missing, unreadable, or holds something else.
     """
-    return _load_chain(path)[0]
+    return load_certificates(path)[0]
 
 
 def load_key(path: Path, *, belongs_to: x509.Certificate | None) -> PrivateKeyTypes:
@@ -276,7 +276,8 @@ def load_key(path: Path, *, belongs_to: x509.Certificate | None) -> PrivateKeyTy
     return key
 
 
-def _load_chain(path: Path) -> list[x509.Certificate]:
+def load_certificates(path: Path) -> list[x509.Certificate]:
+    """Return all certificates in a PEM file; see `load_certificate`."""
     try:
         return x509.load_pem_x509_certificates(_read_certificate_file(path))
     except ValueError as error:

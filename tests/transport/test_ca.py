@@ -235,3 +235,13 @@ def test_an_authority_of_another_tool_is_named_by_its_own_key_identifier(tmp_pat
     shake_hands(client, config.session(server_side=True))
 
     assert client.peer_hosts() == ("a",)
+
+
+def test_issuing_keeps_the_other_authorities_that_hosts_trust(tmp_path: Path) -> None:
+    own = Authority.ensure(tmp_path, "test", now=NOW)
+    bundle = own.certificate_pem + Authority.create("other", now=NOW).certificate_pem
+    (tmp_path / "ca.crt").write_bytes(bundle)
+
+    Authority.load(tmp_path).issue("a", now=NOW).save(tmp_path)
+
+    assert (tmp_path / "ca.crt").read_bytes() == bundle
