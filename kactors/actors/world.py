@@ -155,8 +155,7 @@ class World:
         machine.rests_housekeeping = self._shortcuts is not None
         if isinstance(drive, SimDisk):
             machine.on_crash.append(lambda: drive.crash(power=self._power))
-            kernel = machine.kernel
-            drive.is_caller_dead = lambda: not machine.up and bool(kernel.task and kernel.task.done)
+            drive.is_caller_dead = machine.is_caller_dead
         streams = machine.network = self.network.streams(machine)
         for alias in aliases:
             tcp.names.add(alias, name)

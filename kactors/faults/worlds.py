@@ -16,7 +16,6 @@ from kactors.faults.roles import FOLLOWER, LEADER, ReplicaRoles, check_roles
 from kactors.faults.when import Point
 from kactors.runtime import current_time_ns, sleep
 from kactors.runtime.clock import NANOSECONDS, Clock
-from kactors.runtime.errors import BrokenResourceError
 from kactors.runtime.probes import Probes
 from kactors.storage.sim_disk import SimDisk
 from kactors.storage.unreliable_disk import UnreliableDisk
@@ -204,17 +203,7 @@ class SimTarget(WorldTarget):
 
     def crash(self, host: str, *, power: bool) -> None:
         """Crash a host; a power failure also discards what its disk has not synced."""
-        kernel, disk = self._world.simulation.kernel, self.disk(host)
-        task = kernel.task
         self._world.crash(host, power=power)
-        if task is not None and task.host.name == host and isinstance(disk, SimDisk):
-
-            def refuse(_: object, path: str) -> None:
-                if kernel.task is task:  # it has triggered the crash, and runs on until it waits
-                    raise BrokenResourceError(f"{path}: {host} has crashed")
-                disk.observers = [other for other in disk.observers if other is not refuse]
-
-            disk.observers = [refuse, *disk.observers]
 
     def reset(self, ones: Collection[str], others: Collection[str]) -> bool:
         """Reset the TCP connections between groups of hosts; return whether there were any."""

@@ -145,27 +145,30 @@ def test_a_call_on_a_host_that_is_down_names_the_remedy() -> None:
 
 
 @pytest.mark.parametrize("has_loop", [False, True])
-@pytest.mark.parametrize("crashes_itself", [False, True])
-def test_the_cleanup_of_a_crashed_host_deletes_no_file(
-    has_loop: bool, crashes_itself: bool
-) -> None:
+@pytest.mark.parametrize("own_call", ["", "crash", "restart"])
+def test_the_cleanup_of_a_crashed_host_deletes_no_file(has_loop: bool, own_call: str) -> None:
     class Locker(Actor):
         uses_asyncio = has_loop
 
         async def on_start(self) -> None:
+            if world.hosts["a"].machine.incarnation > first_life:
+                return
             await disk.open("lock", create=True)
             await disk.sync_directory()
             try:
-                if crashes_itself:
-                    world.crash("a")
+                if own_call:
+                    getattr(world.hosts["a"].machine, own_call)()
                 await sleep_forever()
             finally:
                 await disk.delete("lock")
+                deletions.append(world.time)
 
-    disk = SimDisk()
+    disk, deletions = SimDisk(), []
     with World() as world:
         world.add_host("a", disk=disk).deploy(Locker, "locker")
+        first_life = world.hosts["a"].machine.incarnation
         world.run_for(1)
         world.crash("a")
 
         assert drive(disk.list()) == ("lock",)
+        assert not deletions

@@ -50,6 +50,7 @@ class SimHost(HostState):
         self.kernel_runs = False
         self.rests_housekeeping = False
         self._held: list[Task] = []
+        self._crashed_caller: Task | None = None
         self._ties: dict[str, int] = {}
         self.reseed()
         self._scope = self._fresh_scope()
@@ -153,11 +154,17 @@ class SimHost(HostState):
             kill(task)
         for task in doomed:
             if task is kernel.task:  # it is calling us: its coroutine cannot be closed now
+                self._crashed_caller = task
                 kernel.call_at(kernel.now_ns, clean_up, task)
             else:
                 clean_up(task)
         if kernel.awaited in doomed:
             kernel.call_at(kernel.now_ns, _halt_kernel, kernel)
+
+    def is_caller_dead(self) -> bool:
+        """Return whether the running task has died in a crash, and runs on or is cleaned up."""
+        task = self.kernel.task
+        return task is not None and task.done and (not self.up or task is self._crashed_caller)
 
     def restart(self) -> None:
         """Start the next incarnation, which runs `boot` with the remaining data on the disk."""
