@@ -165,7 +165,7 @@ class Authority:
                 raise FileExistsError(
                     f"{directory / name} exists: remove it if no host needs it any more"
                 )
-        replace_file(directory / CA_KEY, _key_pem(self._key), mode=_KEY_MODE)
+        replace_file(directory / CA_KEY, private_key_pem(self._key), mode=_KEY_MODE)
         replace_file(directory / CA_CERTIFICATE, self.certificate_pem, mode=_CERTIFICATE_MODE)
 
     def issue(
@@ -196,7 +196,9 @@ class Authority:
             host, key.public_key(), now=now, lifetime=lifetime, addresses=addresses, names=names,
             organizations=organizations,
         )  # fmt: skip
-        return Credentials(host, _certificate_pem(certificate), _key_pem(key), self.certificate_pem)
+        return Credentials(
+            host, _certificate_pem(certificate), private_key_pem(key), self.certificate_pem
+        )
 
     def certify(self, host: str, request_pem: bytes, *, now: datetime) -> bytes:
         """Issue a certificate for a host's own key; return it in PEM.
@@ -330,7 +332,8 @@ def _certificate_pem(certificate: x509.Certificate) -> bytes:
     return certificate.public_bytes(serialization.Encoding.PEM)
 
 
-def _key_pem(key: ec.EllipticCurvePrivateKey) -> bytes:
+def private_key_pem(key: ec.EllipticCurvePrivateKey) -> bytes:
+    """Return a private key as unencrypted PEM."""
     return key.private_bytes(
         serialization.Encoding.PEM,
         serialization.PrivateFormat.PKCS8,

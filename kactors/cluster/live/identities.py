@@ -8,7 +8,6 @@ from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Any, Final
 
-from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric.ec import (
     SECP256R1,
     EllipticCurvePrivateKey,
@@ -22,7 +21,7 @@ from kactors.cluster.live.errors import DataDirectoryBroken
 from kactors.cluster.manifests import authentication_config_map
 from kactors.controllers.certificates.authority import SigningAuthority
 from kactors.safe_output import replace_file
-from kactors.transport.ca import CA_CERTIFICATE, CA_KEY, LOOPBACK, Authority
+from kactors.transport.ca import CA_CERTIFICATE, CA_KEY, LOOPBACK, Authority, private_key_pem
 from kactors.transport.tls import load_certificate, load_key
 
 #: Maximum concurrent commands on a cluster; each needs its own certificate.
@@ -93,11 +92,7 @@ def _is_good(pki: Path, host: str, now: datetime) -> bool:
 
 
 def _new_token_key() -> bytes:
-    return generate_private_key(SECP256R1()).private_bytes(
-        serialization.Encoding.PEM,
-        serialization.PrivateFormat.PKCS8,
-        serialization.NoEncryption(),
-    )
+    return private_key_pem(generate_private_key(SECP256R1()))
 
 
 def token_authority(pki: Path) -> TokenAuthority:

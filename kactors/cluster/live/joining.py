@@ -35,7 +35,7 @@ from kactors.cluster.live.identities import https_context
 from kactors.cluster.live.settings import LiveSettings
 from kactors.errors import KactorsError
 from kactors.safe_output import replace_file
-from kactors.transport.ca import CA_CERTIFICATE, Authority
+from kactors.transport.ca import CA_CERTIFICATE, Authority, private_key_pem
 
 _FILE: Final = "join.token"
 _ISSUED: Final = "tokens.json"
@@ -247,7 +247,7 @@ async def join(
     replace_file(data.pki / CA_CERTIFICATE, authority, mode=0o644)
     for name, key in keys.items():
         replace_file(data.pki / f"{name}.crt", signed["certificates"][name], mode=0o644)
-        replace_file(data.pki / f"{name}.key", _private_key_pem(key), mode=_MODE)
+        replace_file(data.pki / f"{name}.key", private_key_pem(key), mode=_MODE)
     IssuedTokens.save(data.pki, joined["tokens"])
     settings = attrs.evolve(
         LiveSettings.from_json(joined["settings"]),
@@ -289,11 +289,3 @@ def _certificate_request(name: str, key: ec.EllipticCurvePrivateKey) -> str:
         .sign(key, hashes.SHA256())
     )
     return certificate.public_bytes(serialization.Encoding.PEM).decode()
-
-
-def _private_key_pem(key: ec.EllipticCurvePrivateKey) -> bytes:
-    return key.private_bytes(
-        serialization.Encoding.PEM,
-        serialization.PrivateFormat.PKCS8,
-        serialization.NoEncryption(),
-    )
