@@ -206,6 +206,16 @@ def test_a_volume_refuses_calls_while_its_fault_lasts(tell, fault, errors):
 
 
 @pytest.mark.slow
+def test_an_open_file_of_a_lost_volume_cannot_be_copied(tell):
+    copy = "until [ -e /disk/lost ]; do sleep 1; done; cat > /disk/copy 2>&1"  # with sendfile
+    start(tell, f"echo one > /claim/a; exec < /claim/a; echo up; {copy}; sleep 10000")
+
+    inject(tell, VolumeLost("default/*", start=NOW, end=For(60)))
+
+    assert "Input/output error" in run(tell, "touch /disk/lost; sleep 2; cat /disk/copy")
+
+
+@pytest.mark.slow
 def test_a_read_only_volume_refuses_every_change_and_nothing_else(tell):
     links = "ln -s /claim/a /disk/in; ln -s /disk /claim/out"
     start(tell, f"touch /claim/a; {links}; echo up; sleep 10000")

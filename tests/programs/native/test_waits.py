@@ -3,9 +3,12 @@
 The checks in C also pass on a real kernel: ``STEP_MS=200 ./waits NAME``.
 """
 
+import platform
 import re
 import shlex
 import signal
+import subprocess
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -56,6 +59,24 @@ def test_the_clock_has_jitter_and_figures_have_none(
 ) -> None:
     """FIPS modules need the first; Redis reads the second in a faster way from the second time."""
     program = run(f"{c_program('neighbors')} {part}")
+
+    assert (program.output, program.exits[0].status) == ("", 0)
+
+
+@pytest.mark.slow
+def test_the_status_of_a_process_has_the_counts_that_psutil_needs(run: Run) -> None:
+    assert run("grep -c voluntary_ctxt_switches /proc/self/status").output == "2\n"
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(platform.machine() != "x86_64", reason="sanitizers are supported on x86-64")
+@pytest.mark.parametrize("sanitizer", ["address", "thread"])
+def test_a_program_with_a_sanitizer_runs(run: Run, tmp_path: Path, sanitizer: str) -> None:
+    command = ["cc", f"-fsanitize={sanitizer}", "-xc", "-", "-o", str(tmp_path / "checked")]
+    if subprocess.run(command, input=b"int main(void) {}", check=False).returncode:
+        pytest.skip("the compiler lacks this sanitizer")
+
+    program = run(command[-1], environment={"ASAN_OPTIONS": "detect_leaks=0"})
 
     assert (program.output, program.exits[0].status) == ("", 0)
 

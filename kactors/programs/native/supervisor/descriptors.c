@@ -86,7 +86,7 @@ void forget_changed_files(struct thread *t, uint64_t call) {
   struct process *p = &processes[t->process];
   const struct user_regs_struct *r = &t->regs;
   switch (call) {
-    case SYS_close: forget_files(p, (unsigned)r->rdi, (unsigned)r->rdi); return;
+    case SYS_close: keep_awaited_file(p, (int)r->rdi); forget_files(p, (unsigned)r->rdi, (unsigned)r->rdi); return;
     case SYS_dup2: case SYS_dup3: forget_files(p, (unsigned)r->rsi, (unsigned)r->rsi); return;
     case SYS_close_range: if (!(r->rdx & CLOSE_ON_EXEC)) forget_files(p, (unsigned)r->rdi, (unsigned)r->rsi); return;
     case SYS_ioctl:

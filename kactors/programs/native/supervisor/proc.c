@@ -78,7 +78,8 @@ static void write_status(FILE *to, char *text) {
       if (!strncmp(line, kept[i], strlen(kept[i]))) fprintf(to, "%s\n", line);
   }
   fputs("VmPeak:\t 1000000 kB\nVmSize:\t 1000000 kB\nVmHWM:\t   40000 kB\nVmRSS:\t   40000 kB\nVmSwap:\t       0 kB\n"
-        "Cpus_allowed:\t1\nCpus_allowed_list:\t0\nMems_allowed:\t1\nMems_allowed_list:\t0\n", to);
+        "Cpus_allowed:\t1\nCpus_allowed_list:\t0\nMems_allowed:\t1\nMems_allowed_list:\t0\n"
+        "voluntary_ctxt_switches:\t0\nnonvoluntary_ctxt_switches:\t0\n", to);
 }
 
 /* Writes the host's mount points, from the kernel's mountinfo, without the devices, folders and options of the run. */

@@ -99,9 +99,30 @@ static bool file_is_ready(struct thread *t) {
   return ready;
 }
 
+/* A descriptor is about to be closed. Reads that wait for it keep its file, as Java's Process.destroy expects. */
+void keep_awaited_file(struct process *p, int fd) {
+  for (struct thread *t = threads; t < threads + thread_count; t++) {
+    bool reads = t->asked.orig_rax == SYS_read && (t->state == PARKED ? t->wait == FOR_FILES : t->asks);
+    if (!reads || t->process != p - processes || t->fd != fd || t->watch || kind_of(p, fd) != WAITS) continue;
+    t->watch = borrow(p, fd) + 1;
+    park(t, FOR_FILES, t->end);
+  }
+}
+
+static bool read_kept_file(struct thread *t) {
+  static char data[1 << 18];
+  if (!poll_once(&(struct pollfd){t->watch - 1, POLLIN, 0}, 1)) return false;
+  ssize_t size = read(t->watch - 1, data, t->asked.rdx < sizeof data ? t->asked.rdx : sizeof data);
+  if (size > 0) write_result(t, t->asked.rsi, data, (size_t)size);
+  answer(t, size < 0 ? -errno : size);
+  drop_watch(t);
+  return true;
+}
+
 /* Lets a thread whose descriptor is ready have a turn; returns whether it is. */
 bool wake_for_file(struct thread *t) {
   int64_t end = t->end;
+  if (t->watch) return read_kept_file(t);
   if (!file_is_ready(t)) return false;
   if (t->again) {
     t->again = false;

@@ -89,7 +89,7 @@ static bool refuses(struct thread *t, struct volume *volume, bool writes, long g
 
 static bool refuses_descriptor(struct thread *t, int fd, bool writes) {
   struct statx about;
-  if (kind_of(&processes[t->process], fd) != PLAIN) return false;
+  if ((!writes && !any_fails) || kind_of(&processes[t->process], fd) != PLAIN) return false;
   struct volume *volume = volume_of(t, open_descriptor(t, fd), &about);
   if (!volume) return false;
   return refuses(t, volume, writes, writes && (volume->full || volume->capacity) ? space_of_write(t, fd, volume->capacity) : 0);
@@ -138,10 +138,11 @@ bool on_volume_call(struct thread *t) {
   uint64_t flags;
   if (!volume_count) return false;
   switch (r->orig_rax) {
-    case SYS_write: case SYS_writev: case SYS_pwrite64: case SYS_pwritev: case SYS_pwritev2: case SYS_sendfile:
+    case SYS_write: case SYS_writev: case SYS_pwrite64: case SYS_pwritev: case SYS_pwritev2:
     case SYS_ftruncate: case SYS_fallocate: case SYS_fchmod: case SYS_fchown: case SYS_fsetxattr: case SYS_fremovexattr:
       return refuses_descriptor(t, (int)r->rdi, true);
-    case SYS_copy_file_range: case SYS_splice: return refuses_descriptor(t, (int)r->rdx, true);
+    case SYS_sendfile: return refuses_descriptor(t, (int)r->rsi, false) || refuses_descriptor(t, (int)r->rdi, true);
+    case SYS_copy_file_range: case SYS_splice: return refuses_descriptor(t, (int)r->rdi, false) || refuses_descriptor(t, (int)r->rdx, true);
     case SYS_msync:
       if (any_fails && r->rdx & MS_SYNC) visit_mapped_parts(t, refuse_mapped_sync);
       return r->orig_rax != SYS_msync;
@@ -150,7 +151,7 @@ bool on_volume_call(struct thread *t) {
       return false;
     case SYS_read: case SYS_readv: case SYS_pread64: case SYS_preadv: case SYS_preadv2: case SYS_getdents64:
     case SYS_fsync: case SYS_fdatasync: case SYS_syncfs:
-      return any_fails && refuses_descriptor(t, (int)r->rdi, false);
+      return refuses_descriptor(t, (int)r->rdi, false);
     case SYS_open: return refuses_path(t, -1, 0, r->rsi);
     case SYS_openat: return refuses_path(t, 0, 1, r->rdx);
     case SYS_openat2: return read_memory(&processes[t->process], r->rdx, &flags, sizeof flags) && refuses_path(t, 0, 1, flags);

@@ -5,7 +5,8 @@
 #define MACHINE_NAME "x86_64"
 #define MACHINE_AUDIT_ARCH AUDIT_ARCH_X86_64
 #define VDSO_PREFIX "__vdso_"
-#define CLOCK_PAGE 0x100000000000UL
+/* Just below position-independent programs, where no sanitizer has its shadow memory. */
+#define CLOCK_PAGE 0x555000000000UL
 
 #define BREAKPOINT "int3"
 #define CALL_INSTRUCTION 0x050f /* syscall */

@@ -309,6 +309,23 @@ CHECK(an_endless_sleep_has_time_left) {
   EXPECT(left.tv_sec > INT32_MAX);
 }
 
+static void *close_reading_end(void *pipe_ends) {
+  int *ends = pipe_ends;
+  nap(1);
+  EXPECT(!close(ends[0]) && open("/dev/zero", O_RDONLY) == ends[0]);
+  nap(1);
+  EXPECT(write(ends[1], "x", 1) == 1);
+  return NULL;
+}
+
+CHECK(a_read_keeps_the_pipe_that_another_thread_closes) {
+  int ends[2];
+  EXPECT(!pipe(ends));
+  in_thread(close_reading_end, ends);
+  EXPECT(read(ends[0], buffer, 9) == 1 && buffer[0] == 'x' && step() == 2);
+  EXPECT(poll(&(struct pollfd){ends[1]}, 1, 0) == 1); /* now it has no reader */
+}
+
 static void *start_dependent_child(void *unused) {
   IN_CHILD(prctl(PR_SET_PDEATHSIG, SIGTERM); nap(5));
   nap(1);
