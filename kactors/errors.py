@@ -10,9 +10,34 @@ There are three kinds of failures:
 Every error message says what was requested, what was found and what to do next.
 """
 
+import builtins
+from functools import partial
+from typing import Any
+
+
+def reduce_error(error: Any) -> tuple[Any, ...]:
+    """Let `copy` and `pickle` avoid a constructor, which may take other arguments than ``args``."""
+    cls, arguments, *state = _built_in_base(type(error)).__reduce__(error)
+    if getattr(cls, "__slots__", ()):  # the state lacks them, so only the constructor sets them
+        return cls, arguments, *state
+    return partial(_restore_error, cls), arguments, *state
+
+
+def _restore_error(cls: Any, *arguments: object) -> Any:
+    error = _built_in_base(cls).__new__(cls, *arguments)
+    _built_in_base(cls).__init__(error, *arguments)
+    return error
+
+
+def _built_in_base(cls: Any) -> Any:
+    """Return the base that decides the layout in memory; the ``__new__`` of others may refuse."""
+    return cls if cls is getattr(builtins, cls.__name__, None) else _built_in_base(cls.__base__)
+
 
 class KactorsError(Exception):
     """Any failure that kactors raises on purpose."""
+
+    __reduce__ = reduce_error
 
 
 class UntestedWarning(KactorsError, UserWarning):

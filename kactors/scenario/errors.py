@@ -44,10 +44,6 @@ class BrokenFile(ScenarioError):
         self.line = line
         self.problem = problem
 
-    def __reduce__(self) -> tuple[type["BrokenFile"], tuple[Path, int, str]]:
-        """Support pickling, by the constructor's arguments."""
-        return BrokenFile, (self.path, self.line, self.problem)
-
 
 class NoSuchPod(ScenarioError, LookupError):
     """A run had no pod with the requested name."""

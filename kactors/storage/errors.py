@@ -4,7 +4,7 @@ from kactors.errors import KactorsError
 
 
 class StorageError(KactorsError):
-    """Base of the errors of storage; never raised itself. Those of corruption do not unpickle."""
+    """Base of the errors of storage; never raised itself."""
 
 
 class DiskPathError(StorageError, ValueError):

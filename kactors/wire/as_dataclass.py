@@ -7,6 +7,7 @@ dataclass that is made when it is first asked for.
 import dataclasses
 import inspect
 import re
+import warnings
 from collections.abc import Callable
 from contextlib import suppress
 from functools import cache, wraps
@@ -32,6 +33,8 @@ def define(cls: Any, **options: Any) -> Any:
     _refuse_constructor(cls)
     if own is None:
         _refuse_dataclass_bases(cls)
+    elif options.get("kw_only") and not all(cls.__dataclass_fields__[name].kw_only for name in own):
+        warnings.warn(f"{cls.__qualname__} ignores kw_only: give it to @dataclass", stacklevel=3)
     if hasattr(cls, "__post_init__"):
         if getattr(cls, "__attrs_post_init__", call_post_init) is not call_post_init:
             raise DeclarationError(

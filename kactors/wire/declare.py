@@ -2,11 +2,12 @@
 
 import dataclasses
 from collections.abc import Callable
-from types import WrapperDescriptorType
-from typing import Any, TypeVar, dataclass_transform
+from types import MethodDescriptorType, WrapperDescriptorType
+from typing import Any, TypeVar, cast, dataclass_transform
 
 import attrs
 
+from kactors.errors import reduce_error
 from kactors.wire.as_dataclass import define
 from kactors.wire.class_names import mention
 from kactors.wire.errors import DeclarationError
@@ -93,11 +94,16 @@ def remote_error(tag: str, *, registry: Registry = REGISTRY) -> Callable[[type[E
     def declare_error(cls: type[E]) -> type[E]:
         if not issubclass(cls, Exception):
             raise DeclarationError(f"{cls.__qualname__} is not an exception: use @message")
-        exception: type[E] = define(cls, slots=False, auto_exc=True)
+        exception: Any = define(cls, slots=False, auto_exc=True)
+        for field in attrs.fields(exception):
+            if field.kw_only and isinstance(exception.__reduce__, MethodDescriptorType):
+                exception.__reduce__ = reduce_error
+            if field.name == "args":
+                exception.args = ()  # hides Python's attribute, which is set to all fields
         if isinstance(exception.__str__, WrapperDescriptorType):  # that of a built-in exception
-            exception.__str__ = _describe_error  # type: ignore[method-assign, assignment] # a default
+            exception.__str__ = _describe_error
         registry.add(exception, tag)
-        return exception
+        return cast("type[E]", exception)
 
     return declare_error
 

@@ -1,5 +1,7 @@
 """Errors that travel arrive as they were; the others leave their text."""
 
+import pickle
+
 import pytest
 
 from kactors.actors import errors
@@ -12,7 +14,10 @@ from kactors.actors.errors import (
     text_of,
     travels,
 )
-from kactors.wire import decode, encode
+from kactors.programs.errors import NotSimulated
+from kactors.storage.errors import WalCorruptError
+from kactors.transport.streams import ConnectionRefused
+from kactors.wire import FrameTooLarge, UnknownTag, decode, encode
 
 TRAVELLING = [
     errors.DeadlineExceededError("b/x", "test.ask", 0.5),
@@ -75,3 +80,19 @@ def test_leaves_of_nested_groups() -> None:
 
     assert list(leaves(group)) == [one, two, three]
     assert list(leaves(one)) == [one]
+
+
+@pytest.mark.parametrize(
+    "error",
+    [
+        FrameTooLarge(2, limit_bytes=1),
+        UnknownTag("tag"),
+        NotSimulated("a feature"),
+        WalCorruptError("log", 1, number=2, expected="a", found="b"),
+        ConnectionRefused("nothing listens"),
+        errors.DeadlineExceededError("b/x", "tag", 1.0),
+    ],
+)
+def test_an_error_can_be_pickled_whatever_its_constructor_takes(error: Exception) -> None:
+    copy = pickle.loads(pickle.dumps(error))
+    assert (type(copy), str(copy), vars(copy)) == (type(error), str(error), vars(error))

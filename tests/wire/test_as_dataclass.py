@@ -184,3 +184,19 @@ def test_post_init_computes_a_field_that_a_stored_message_lacks() -> None:
             object.__setattr__(self, "gross", self.gross or self.net)
 
     assert OWN.exact(strict=True).decode(msgpack.packb(["test.sale", 5]), Sale).gross == 5
+
+
+def test_kw_only_above_a_dataclass_gives_a_warning() -> None:
+    cls = dataclasses.make_dataclass("Positional", [("size", int)], frozen=True)
+    with pytest.warns(UserWarning, match="give it to @dataclass"):
+        message("test.positional", registry=OWN, kw_only=True)(cls)
+
+
+def test_an_error_keeps_its_keyword_fields_and_one_named_args() -> None:
+    @remote_error("test.command-failed", registry=OWN)
+    class CommandError(Exception):
+        args: list[str]
+        status: int = field(kw_only=True)
+
+    error = copy.copy(OWN.decode(OWN.encode(CommandError(["ls"], status=2)), CommandError))
+    assert (error.args, error.status) == (["ls"], 2)

@@ -15,10 +15,6 @@ class Cancelled(BaseException):
 class SimulationError(RuntimeInterfaceError):
     """A simulation cannot continue."""
 
-    def __reduce__(self) -> tuple[object, ...]:
-        # The constructors of the subclasses take other arguments than the message.
-        return Exception.__new__, (type(self), *self.args), vars(self)
-
 
 class DeadlockError(SimulationError):
     """A task waits, but no event is left that could wake it.
