@@ -38,6 +38,7 @@ class SnapshotWriter:
         header: the header of the file.
         file: the file, which only contains the header.
         done: called once, when the writing is over.
+        attempts: the store's latest attempt at each index, until it is durable or deleted.
     """
 
     def __init__(
@@ -49,6 +50,7 @@ class SnapshotWriter:
         header: SnapshotHeader,
         file: File,
         done: Callable[[], None],
+        attempts: dict[int, SnapshotHeader],
     ) -> None:
         self._disk = disk
         self._temporary = temporary
@@ -56,6 +58,7 @@ class SnapshotWriter:
         self._header = header
         self._file = file
         self._done = done
+        self._attempts = attempts
         self._blocks = 0
         self._digest = 0
         self._rest = b""
@@ -110,6 +113,7 @@ class SnapshotWriter:
         finally:
             await self.close()
         await self._disk.sync_directory(parent_of(self._final))
+        self._forget_attempt()
         return Snapshot(
             index=self._header.index,
             metadata=self._header.metadata,
@@ -118,14 +122,16 @@ class SnapshotWriter:
         )
 
     async def abort(self) -> None:
-        """Delete the unfinished file; may be called again until its index has another writer.
+        """Delete the unfinished file; may be called again.
 
         Raises:
             OSError: the disk failed; a later start of the transfer replaces the file.
         """
         await self.close()
-        with suppress(FileNotFoundError):
-            await self._disk.delete(self._temporary)
+        if self._attempts.get(self._header.index) is self._header:
+            with suppress(FileNotFoundError):
+                await self._disk.delete(self._temporary)
+                self._forget_attempt()
 
     async def close(self) -> None:
         """Close the file, keeping its data for `SnapshotStore.resume`; may be called again."""
@@ -171,6 +177,10 @@ class SnapshotWriter:
         if pieces:
             await self._file.append(b"".join(pieces))
 
+    def _forget_attempt(self) -> None:
+        if self._attempts.get(self._header.index) is self._header:
+            del self._attempts[self._header.index]
+
     def _check_open(self) -> None:
         if self._closed:
             raise ClosedResourceError(f"the writer of {self._final!r} was closed: make another")
@@ -198,6 +208,7 @@ class SnapshotStore:
         self._keep = keep
         self._block_bytes = block_bytes
         self._writing: dict[int, None] = {}
+        self._attempts: dict[int, SnapshotHeader] = {}
 
     @classmethod
     async def open(
@@ -308,8 +319,6 @@ class SnapshotStore:
     async def purge(self) -> tuple[int, ...]:
         """Delete all but the newest snapshots, and leftovers from before them.
 
-        Call it only after a successful commit, or the newest name may not be durable yet.
-
         Returns:
             The indices of the snapshots that were deleted, ascending.
 
@@ -320,12 +329,15 @@ class SnapshotStore:
         retained = [index for index, suffix in files if suffix == WHOLE][-self._keep :]
         if not retained:
             return ()
+        if self._attempts.keys() & retained:  # a commit has not synced its new name
+            await self._disk.sync_directory(self._directory)
         deleted: list[int] = []
         for index, suffix in files:
             obsolete = index < retained[0] or (
                 suffix in {PARTIAL, RESUMED} and index <= retained[-1]
             )
             if obsolete and index not in self._writing:
+                self._attempts.pop(index, None)
                 await self._disk.delete(self._path_of(index, suffix))
                 if suffix == WHOLE:
                     deleted.append(index)
@@ -337,6 +349,7 @@ class SnapshotStore:
         if index in self._writing:
             raise SnapshotBusyError(f"snapshot {index} is being written: wait for its writer")
         self._writing[index] = None
+        self._attempts[index] = header
         try:
             return await self._make_writer(header, resume=resume)
         except BaseException:
@@ -361,6 +374,7 @@ class SnapshotStore:
             header=header,
             file=file,
             done=lambda: self._writing.pop(index, None),
+            attempts=self._attempts,
         )
         try:
             await file.write(0, header.encode())

@@ -199,7 +199,7 @@ class Wal:
         returns may keep only the first of them.
 
         Args:
-            records: types from 1 to 252, with payloads that do not change afterwards.
+            records: types from 1 to 252, with their payloads.
 
         Raises:
             RecordTooLargeError: a payload exceeds the limit; no record was added.
@@ -208,8 +208,12 @@ class Wal:
             ClosedResourceError: the log was closed.
         """
         self._check_usable()
-        records = tuple(records)
-        self._queue.append(_Batch(records, _framed_bytes(records)))
+        records = list(records)
+        size = _framed_bytes(records)
+        for index, (type_, payload) in enumerate(records):
+            if type(payload) is not bytes:  # its owner may change it before it is written
+                records[index] = Record(type_, bytes(payload))
+        self._queue.append(_Batch(tuple(records), size))
         self._last += len(records)
         return self._last
 

@@ -1,6 +1,7 @@
 """Snapshot files."""
 
 import errno
+from unittest import mock
 
 import pytest
 from hypothesis import given
@@ -494,3 +495,24 @@ def test_a_new_attempt_gets_the_space_of_the_interrupted_one() -> None:
     disk.faults.capacity_bytes = disk.used_bytes
 
     assert drive(store.save(1, b"small")).size == 5
+
+
+def test_a_second_abort_spares_the_file_of_a_later_writer() -> None:
+    _, store = new_store()
+    first = drive(store.create(1))
+    drive(first.abort())
+    second = drive(store.create(1))
+    drive(first.abort())
+
+    assert drive(second.commit()).index == 1
+
+
+def test_purge_deletes_nothing_until_the_newest_name_is_durable() -> None:
+    _, store = new_store(keep=1)
+    drive(store.save(1, DATA))
+    with mock.patch.object(SimDisk, "sync_directory", side_effect=OSError("no sync")):
+        for step in (store.save(2, DATA), store.purge()):
+            with pytest.raises(OSError, match="no sync"):
+                drive(step)
+
+    assert drive(store.purge()) == (1,)

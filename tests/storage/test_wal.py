@@ -600,3 +600,14 @@ def test_a_payload_that_is_quick_can_be_written_through_at_the_end_of_a_segment(
         return wal.write_through([numbered(1)])
 
     assert run_simulated(main, SimDisk()) == 1
+
+
+def test_a_buffer_is_logged_as_it_was_when_it_was_appended() -> None:
+    async def main(disk: SimDisk) -> Recovery:
+        wal = await new_log(disk)
+        wal.append([Record(1, buffer := bytearray(b"old"))])
+        buffer[:] = b"new"
+        await wal.sync()
+        return await reopen(disk)
+
+    assert run_simulated(main).records == (Record(1, b"old"),)
