@@ -9,6 +9,7 @@ have any name. A subclass that overrides a handler need not mark it again.
 import inspect
 from collections.abc import Callable, Coroutine, Mapping
 from enum import Enum
+from functools import partial
 from types import MappingProxyType, SimpleNamespace, UnionType
 from typing import Any, Final, TypeVar, Union, get_args, get_origin, get_type_hints
 from weakref import WeakKeyDictionary
@@ -125,7 +126,13 @@ def is_handler(actor_class: type, name: str) -> bool:
 
 def hook_of(actor: object, name: str) -> Callable[[], Coroutine[Any, Any, None]]:
     """Return an actor's ``on_start`` or ``on_stop``; an empty one if a handler has that name."""
-    return _do_nothing if is_handler(type(actor), name) else getattr(actor, name)
+    hook = _do_nothing if is_handler(type(actor), name) else getattr(actor, name)
+    return hook if inspect.iscoroutinefunction(hook) else partial(_call_plain_hook, hook)
+
+
+async def _call_plain_hook(hook: Callable[[], object]) -> None:
+    if inspect.isawaitable(result := hook()):
+        await result
 
 
 async def _do_nothing() -> None:
@@ -151,7 +158,8 @@ def _collect_handlers(actor_class: type) -> dict[type, Handler]:
     by_type: dict[type, Handler] = {}
     for name in sorted(_marked_names(actor_class)):
         kind = _mark_of_method(actor_class, name)
-        function = inspect.unwrap(getattr(actor_class, name), stop=inspect.isfunction)
+        function = inspect.unwrap(_function_of(getattr(actor_class, name)), stop=inspect.isfunction)
+        is_static = isinstance(inspect.getattr_static(actor_class, name), staticmethod)
         if kind is None or not inspect.isfunction(function):
             continue
         handler_name = f"{actor_class.__qualname__}.{name}"
@@ -159,7 +167,7 @@ def _collect_handlers(actor_class: type) -> dict[type, Handler]:
             parameter.name
             for parameter in inspect.signature(function).parameters.values()
             if parameter.kind is not parameter.KEYWORD_ONLY or parameter.default is parameter.empty
-        ][1:]
+        ][0 if is_static else 1 :]
         handler = Handler(
             name, kind, inspect.iscoroutinefunction(function), wants_sender=len(parameters) == 2
         )
@@ -183,14 +191,23 @@ def _marked_names(actor_class: type) -> set[str]:
         name
         for base in actor_class.__mro__[:-1]
         for name, member in vars(base).items()
-        if hasattr(member, _MARK)
+        if _mark_of(member) is not None
     }
+
+
+def _function_of(member: Any) -> Any:
+    return getattr(member, "__func__", member)
+
+
+def _mark_of(member: object) -> object:
+    """Return the mark, whether it was put above or below `staticmethod` or `classmethod`."""
+    return getattr(member, _MARK, None) or getattr(_function_of(member), _MARK, None)
 
 
 def _mark_of_method(actor_class: type, name: str) -> HandlerKind | None:
     """Return the mark of a method, or of the one that it overrides."""
     for base in actor_class.__mro__:
-        kind = getattr(vars(base).get(name), _MARK, None)
+        kind = _mark_of(member) if (member := vars(base).get(name)) is not None else None
         if kind is not None:
             return HandlerKind(kind)
     return None

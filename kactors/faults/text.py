@@ -10,6 +10,8 @@ and the line of an error.
 
 import json
 import re
+import warnings
+from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from difflib import get_close_matches
@@ -19,7 +21,7 @@ from typing import Any
 import attrs
 import yaml
 
-from kactors.errors import KactorsError
+from kactors.errors import KactorsError, UntestedWarning
 from kactors.faults import disk, host, message, network, pod_network, services  # noqa: F401 - fills KINDS
 from kactors.faults.errors import InvalidFaultError, SchemaError
 from kactors.faults.fault import KIND_MODULES, KINDS, Fault
@@ -240,9 +242,17 @@ def _load_yaml(text: str) -> Any:
         raise SchemaError("this is nested too deeply for a fault plan: flatten it") from exc
 
 
+def _json_object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    for key, count in Counter(key for key, _ in pairs).items():
+        if count > 1:
+            problem = f"a fault plan repeats the key {key!r}, and only the last counts: keep one"
+            warnings.warn(problem, UntestedWarning, stacklevel=1)
+    return dict(pairs)
+
+
 def _load_json(text: str) -> Any:
     try:
-        return json.loads(text.removeprefix("\ufeff"))
+        return json.loads(text.removeprefix("\ufeff"), object_pairs_hook=_json_object)
     except json.JSONDecodeError as exc:
         raise SchemaError(f"this is not JSON ({exc.msg}): correct it", line=exc.lineno) from exc
     except RecursionError as exc:

@@ -289,3 +289,41 @@ def test_an_option_of_a_handler_is_not_taken_for_its_writer(recwarn) -> None:
             pass
 
     assert not recwarn
+
+
+def test_static_methods_and_class_methods_are_handlers() -> None:
+    class Static(Actor):
+        @staticmethod
+        @serves
+        def answer(_: Ask) -> Answer:
+            return Answer(1)
+
+    class OfClass(Actor):
+        @serves
+        @classmethod
+        async def answer(cls, _: Ask) -> Answer:
+            return Answer(1)
+
+    for actor_class in (Static, OfClass):
+        serve(world := small_world(), actor_class)
+        assert ask(world, Ask(1)) == Answer(1)
+
+
+def test_on_start_and_on_stop_may_be_plain_methods() -> None:
+    calls = []
+
+    class Plain(Actor):
+        def on_start(self):
+            calls.append("start")
+
+        @handles
+        def end(self, _: Note) -> None:
+            self.stop()
+
+        def on_stop(self):
+            calls.append("stop")
+
+    serve(world := small_world(), Plain)
+    tell(world, Note(1))
+
+    assert (calls, world.hosts["b"].system.failures) == (["start", "stop"], 0)

@@ -205,3 +205,8 @@ def test_json_may_begin_with_a_byte_order_mark() -> None:
 def test_a_time_that_overflows_in_nanoseconds_is_refused() -> None:
     with pytest.raises(SchemaError, match="give a finite number"):
         from_yaml("faults: [{kind: Crash, host: a, start: {at: 1.0e+300}}]")
+
+
+def test_a_repeated_key_in_json_gives_a_warning() -> None:
+    with pytest.warns(UserWarning, match="repeats the key 'faults'"):
+        assert from_json('{"faults": [1], "faults": []}') == FaultPlan()
