@@ -27,6 +27,8 @@ CLOSINGS_MAX = 100
 
 def kill(task: Task) -> None:
     """Stop a task permanently; its coroutine must be closed later."""
+    if task.waiter is not None:
+        task.waiter.give_up()
     task.unpark()
     task.done = task.stopped = True
     task.scope = CrashedScope(task.host.kernel)

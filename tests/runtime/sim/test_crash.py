@@ -461,3 +461,15 @@ def test_a_crash_ends_loops_that_catch_everything(
     crash_after(0.5, retry, depth)
 
     assert set(reports) == {"coroutine ignored GeneratorExit"}
+
+
+def test_the_waiter_of_a_killed_task_accepts_no_value() -> None:
+    waiters = []
+
+    async def wait() -> None:
+        waiters.append(waiter())
+        await waiters[0].wait()
+
+    crash_after(0.5, wait)
+
+    assert not waiters[0].wake("a lock")
