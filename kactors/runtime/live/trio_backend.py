@@ -140,7 +140,7 @@ class TrioBackend:
     async def connect_tcp(self, host: str, port: int) -> socket.socket:
         """Return a connected socket."""
         require_host_name(host)
-        return _detach((await trio.open_tcp_stream(host, port)).socket)
+        return _detach((await trio.open_tcp_stream(host, int(port))).socket)
 
     async def connect_unix(self, path: str) -> socket.socket:
         """Return a socket that is connected to one in the file system."""
@@ -149,7 +149,7 @@ class TrioBackend:
     async def listen_tcp(self, host: str, port: int, backlog: int) -> list[socket.socket]:
         """Return a listening socket for each address of ``host``."""
         require_host_name(host)
-        listeners = await trio.open_tcp_listeners(port, host=host, backlog=backlog)
+        listeners = await trio.open_tcp_listeners(int(port), host=host, backlog=backlog)
         return [_detach(listener.socket) for listener in listeners]
 
 

@@ -312,3 +312,22 @@ def test_a_missing_socket_file_is_not_called_a_reset(run, tmp_path):
             await two.client.connect_unix(str(tmp_path / "s"))
 
     run(main)
+
+
+@pytest.mark.parametrize(("host", "spell"), [("0.0.0.0", int), ("127.0.0.1", str)])
+def test_a_host_reaches_itself_by_the_wildcard_and_by_a_port_as_text(run, host, spell):
+    async def main(two):
+        listener = await two.client.listen(spell(0))
+        await (await two.client.connect(host, spell(listener.port))).aclose()
+        assert await read_all(await listener.accept()) == b""
+
+    run(main)
+
+
+@pytest.mark.parametrize("world_kind", ["sim"], indirect=True)
+def test_a_port_that_no_real_network_has_gives_a_warning(run):
+    async def main(two):
+        with pytest.warns(UserWarning, match="no port 70000"):
+            await two.client.listen(70_000)
+
+    run(main)
