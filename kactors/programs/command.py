@@ -51,6 +51,17 @@ def words_of(line: str) -> list[str]:
         raise ProgramError(f"{problem} in {line!r}: quote its words as in a shell") from None
 
 
+def shell_operators(line: str) -> list[str]:
+    """Return the words of a command line that only a shell understands.
+
+    Example:
+        >>> shell_operators("serve '>' --if=a>b >log 2>&1 && sh -c 'a | b'")
+        ['>log', '2>&1', '&&']
+    """
+    unquoted = re.sub(r"""\\.|'[^']*'|"(\\.|[^"\\])*\"""", "_", line, flags=re.DOTALL)
+    return [word for word in unquoted.split() if re.match(r"\d?[<>]|[|&;]", word)]
+
+
 def is_python(line: str) -> bool:
     """Return whether a command line starts a Python program, or is not executable at all."""
     words = words_of(line)

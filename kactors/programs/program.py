@@ -8,11 +8,19 @@ import os
 import signal
 import sys
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from traceback import clear_frames
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.programs import patches
-from kactors.programs.command import apply_variables, is_python, parse, split_env, words_of
+from kactors.programs.command import (
+    apply_variables,
+    is_python,
+    parse,
+    shell_operators,
+    split_env,
+    words_of,
+)
 from kactors.programs.current import current
 from kactors.programs.errors import ProgramError
 from kactors.programs.files.host_files import HostFiles
@@ -271,6 +279,11 @@ def make_program(
         if not isinstance(value, str | bytes | os.PathLike):
             raise ProgramError(f"the variable {variable} of {name} is {value!r}: give a string")
     environment = {variable: os.fsdecode(value) for variable, value in environment.items()}
+    if isinstance(program, str) and (operators := shell_operators(program)):
+        files_of(host).report(
+            f"{name} gets {operators[0]} as an argument, because no shell reads its command: "
+            "use `sh -c '...'`, or quote the argument."
+        )
     if isinstance(program, str) and not is_python(program):
         from kactors.programs.native import NativeProgram
 
@@ -320,18 +333,23 @@ def _report(error: BaseException) -> BaseException:
     """Print the exception that ends a program; return it, or the exit of the program's hook."""
     if isinstance(error, SystemExit):
         if not isinstance(error.code, int | None):
-            sys.stderr.write(f"{error.code}\n")
+            _print_error(f"{error.code}\n")
     elif sys.excepthook is sys.__excepthook__:
-        sys.stderr.write(report_of(error))
+        _print_error(report_of(error))
     else:
         try:
             sys.excepthook(type(error), error, error.__traceback__)
         except SystemExit as other:
             return _report(other)
         except Exception as other:  # noqa: BLE001 - reported as Python does
-            sys.stderr.write(f"Error in sys.excepthook:\n{report_of(other)}\n")
-            sys.stderr.write(f"Original exception was:\n{report_of(error)}")
+            _print_error(f"Error in sys.excepthook:\n{report_of(other)}\n")
+            _print_error(f"Original exception was:\n{report_of(error)}")
     return error
+
+
+def _print_error(text: str) -> None:
+    with suppress(AttributeError, ValueError):  # the program has removed or closed the stream
+        sys.stderr.write(text)
 
 
 def _ending(process: Process, error: BaseException | None) -> tuple[int, BaseException | None]:

@@ -126,3 +126,22 @@ def test_select_returns_a_socket_that_another_thread_closes_meanwhile():
         return is_returned
 
     assert run_beside(echo, client)
+
+
+def test_an_empty_buffer_takes_no_datagram():
+    def client():
+        with socket.socket(type=socket.SOCK_DGRAM) as own:
+            own.bind(("", 5))
+            own.sendto(b"kept", ("127.0.0.1", 5))
+            return own.recv_into(bytearray()), own.recv(9)
+
+    assert run_beside(echo, client) == (0, b"kept")
+
+
+def test_gethostbyname_takes_an_empty_name_but_no_ipv6():
+    def client():
+        with pytest.raises(socket.gaierror):
+            socket.gethostbyname("::1")
+        return socket.gethostbyname("")
+
+    assert run_beside(echo, client) == "0.0.0.0"

@@ -240,3 +240,17 @@ def test_finalizers_and_plain_tasks_are_killed_on_their_own_host(world):
     world.crash("a")
 
     assert seen == ["a", "a"]
+
+
+def test_a_failure_without_stderr_runs_the_exit_functions(world):
+    seen = []
+
+    def main():
+        atexit.register(seen.append, "exit")
+        sys.stderr = None
+        sys.exit("failed")
+
+    program = world.hosts["a"].run_program(main)
+    world.run_for(1)
+
+    assert (seen, program.exits[0].status) == (["exit"], 1)

@@ -520,3 +520,13 @@ def test_read_errors_reach_an_open_descriptor(world: World) -> None:
 
     with pytest.raises(OSError, match="Input/output"):
         on(world, "a", read)
+
+
+def test_a_host_deletes_cached_bytecode_only_for_itself(world: World) -> None:
+    bytecode = Path("package/__pycache__/module.pyc")
+    bytecode.parent.mkdir(parents=True)
+    bytecode.touch()
+    on(world, "a", lambda: shutil.rmtree("package"))
+
+    assert bytecode.exists()
+    assert not on(world, "a", bytecode.exists)

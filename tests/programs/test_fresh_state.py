@@ -267,3 +267,8 @@ for name in ("early", "late"):
     logging.getLogger(name).error(name)
 """
     assert lives(tmp_path / "run.py", source) == (["LogRecord", "late"] * 4, [])
+
+
+def test_each_life_may_set_the_start_method_of_multiprocessing(tmp_path: Path) -> None:
+    source = "import multiprocessing\nprint(multiprocessing.set_start_method('spawn'))"
+    assert lives(tmp_path / "run.py", source) == (["None"] * 4, [])

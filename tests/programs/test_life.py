@@ -14,6 +14,7 @@ from kactors.faults import At, FaultPlan, KillActor
 from kactors.faults.injector import Injector
 from kactors.faults.worlds import SimTarget
 from kactors.programs import Program
+from kactors.programs.imports import modules
 from kactors.runtime.sim import NeverAwaitsError
 from tests.work import tick_of_the_watchdog
 
@@ -279,3 +280,24 @@ def test_reading_a_file_that_has_escaped_a_power_failure_is_a_warning(world, tmp
 
     assert state.read_text() == "+"
     assert ["missing fsync" in text for text in world.simulation.limits_met] == [True] * power
+
+
+@pytest.mark.parametrize("factory", ["new_event_loop", "Loop"])
+def test_a_process_forgets_a_loop_that_it_has_closed(world, factory):
+    seen = []
+
+    def main():
+        loop = getattr(modules.uvloop(), factory)()
+        loop.close()
+        seen.append(loop in loop.process.loops)
+
+    world.hosts["a"].run_program(main)
+    world.run_for(1)
+
+    assert seen == [False]
+
+
+def test_a_redirection_in_a_command_gives_a_warning(tmp_path):
+    (script := tmp_path / "empty.py").touch()
+    with pytest.warns(UserWarning, match="gets > as an argument"), World() as world:
+        world.add_host("a").run_program(f"python {script} > log")

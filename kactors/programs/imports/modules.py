@@ -38,6 +38,7 @@ def _no_initial_value(_: Mapping[str, str]) -> None:
 
 _OWN: Final = (
     Own("asyncpg.connection", "_uid", lambda _: 0),  # it numbers prepared statements
+    Own("multiprocessing.context", "_default_context._actual_context", _no_initial_value),
     *(
         own
         for client in ("kubernetes", "kubernetes_asyncio")

@@ -54,7 +54,13 @@ class ProgramLoop(NetworkLoop):
     It waits in virtual time.
     """
 
-    def __init__(self, process: Process) -> None:
+    def __init__(self, process: Process | None = None) -> None:
+        if process is None:  # as in `uvloop.Loop()`
+            if current.thread is None:
+                raise ProgramError(
+                    "this loop is for programs on simulated hosts: see `run_program`"
+                )
+            process = current.thread.process
         super().__init__(process)
         self._clock_resolution = 1e-9
         self._turns = 0
@@ -190,6 +196,8 @@ class ProgramLoop(NetworkLoop):
         for number in () if self.process.dead else tuple(self._signal_handlers):
             self.remove_signal_handler(number)
         self._signal_handlers.clear()
+        if not self.process.dead and not asyncio.all_tasks(self):  # a kill has to close those
+            self.process.loops = [loop for loop in self.process.loops if loop is not self]
 
 
 # Python 3.14 deprecates policies, but they remain the only way to choose the loop of `asyncio.run`

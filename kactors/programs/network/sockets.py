@@ -448,4 +448,6 @@ class Socket:
 
     def recv_into(self, sock: Any, buffer: Any, nbytes: int = 0, flags: int = 0) -> int:
         """Receive into a buffer; return the number of bytes."""
+        if not (nbytes or memoryview(buffer).nbytes):
+            return 0
         return int(self.recvfrom_into(sock, buffer, nbytes, flags)[0])

@@ -46,7 +46,10 @@ class Call(NamedTuple):
         absolute = spelled if spelled.startswith("/") else os.path.join(_first_directory(), spelled)
         # Cached bytecode belongs to the machine, or the first run would differ from later ones.
         if "__pycache__" in spelled and not self.host.owns(os.path.normpath(absolute)):
-            return ""
+            # But a host deletes it only for itself, for which `shutil.rmtree` opens the folder.
+            opens_folder = self.original.__name__ == "open" and spelled.endswith("__pycache__")
+            if not (opens_folder or self.original.__name__ in {"unlink", "remove", "rmdir"}):
+                return ""
         name = self.host.resolve(absolute, follow=follow)
         is_memory = name.startswith("/dev/shm/")  # noqa: S108 - the host's
         return "" if name.startswith(KERNEL_FOLDERS) and not is_memory else name

@@ -59,7 +59,9 @@ def _getaddrinfo(
 
 
 def _gethostbyname(thread: "ProgramThread", host: str) -> str:
-    return addresses_of(thread.process, host)[0]
+    if ":" in host:
+        raise socket.gaierror(socket.EAI_ADDRFAMILY, "Address family for hostname not supported")
+    return addresses_of(thread.process, host or "0")[0]
 
 
 def _gethostbyname_ex(thread: "ProgramThread", host: str) -> tuple[str, list[str], list[str]]:
