@@ -216,9 +216,15 @@ class System:
         with cancel_scope() as starting:
             if not self._loopback:  # a simulated transport starts at once, and knows of pauses
                 outer.start_soon(limit_start)
-                deliver = partial(self._after_pause, deliver)
+                deliver = self._deliver_live
             self.transport.watch_lives(partial(self._after_pause, self._life_is_over))
             await self.transport.start(deliver, ground)
+
+    def _deliver_live(self, envelope: Envelope) -> None:
+        if self.host.paused:  # tested here too, because the general call slows each message
+            self._after_pause(self.receiver.deliver, envelope)
+        else:
+            self.receiver.deliver(envelope)
 
     def _after_pause(self, function: Callable[..., None], *args: object) -> None:
         """Call a function now, or when the host resumes."""

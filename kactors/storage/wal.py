@@ -208,12 +208,13 @@ class Wal:
             ClosedResourceError: the log was closed.
         """
         self._check_usable()
-        records = list(records)
+        records = tuple(records)
         size = _framed_bytes(records)
-        for index, (type_, payload) in enumerate(records):
-            if type(payload) is not bytes:  # its owner may change it before it is written
-                records[index] = Record(type_, bytes(payload))
-        self._queue.append(_Batch(tuple(records), size))
+        for record in records:
+            if type(record[1]) is not bytes:  # its owner may change it before it is written
+                records = tuple(Record(type_, bytes(payload)) for type_, payload in records)
+                break
+        self._queue.append(_Batch(records, size))
         self._last += len(records)
         return self._last
 
