@@ -20,6 +20,8 @@ def reduce_error(error: Any) -> tuple[Any, ...]:
     cls, arguments, *state = _built_in_base(type(error)).__reduce__(error)
     if getattr(cls, "__slots__", ()):  # the state lacks them, so only the constructor sets them
         return cls, arguments, *state
+    if isinstance(error, OSError) and error.errno is not None:  # a constructor may have set it
+        state = [{**vars(error), "errno": error.errno}]
     return partial(_restore_error, cls), arguments, *state
 
 

@@ -96,3 +96,16 @@ def test_leaves_of_nested_groups() -> None:
 def test_an_error_can_be_pickled_whatever_its_constructor_takes(error: Exception) -> None:
     copy = pickle.loads(pickle.dumps(error))
     assert (type(copy), str(copy), vars(copy)) == (type(error), str(error), vars(error))
+
+
+class RefusedWithNumberError(ConnectionRefused):
+    """Its number is not among its arguments."""
+
+    def __init__(self, text: str) -> None:
+        super().__init__(text)
+        self.errno = 111
+
+
+def test_a_pickled_error_keeps_the_errno_that_its_constructor_has_set() -> None:
+    copy = pickle.loads(pickle.dumps(RefusedWithNumberError("closed")))
+    assert (copy.errno, str(copy)) == (111, "closed")

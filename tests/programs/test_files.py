@@ -530,3 +530,11 @@ def test_a_host_deletes_cached_bytecode_only_for_itself(world: World) -> None:
 
     assert bytecode.exists()
     assert not on(world, "a", bytecode.exists)
+
+
+def test_deleted_bytecode_is_not_listed(world: World) -> None:
+    (folder := Path("__pycache__")).mkdir()
+    (bytecode := folder / "module.pyc").touch()
+    on(world, "a", bytecode.unlink)
+
+    assert on(world, "a", lambda: [*folder.iterdir(), *folder.glob("*")]) == []

@@ -46,9 +46,10 @@ class Call(NamedTuple):
         absolute = spelled if spelled.startswith("/") else os.path.join(_first_directory(), spelled)
         # Cached bytecode belongs to the machine, or the first run would differ from later ones.
         if "__pycache__" in spelled and not self.host.owns(os.path.normpath(absolute)):
-            # But a host deletes it only for itself, for which `shutil.rmtree` opens the folder.
-            opens_folder = self.original.__name__ == "open" and spelled.endswith("__pycache__")
-            if not (opens_folder or self.original.__name__ in {"unlink", "remove", "rmdir"}):
+            # But a host deletes it only for itself, and then no longer finds it in the folder.
+            function, is_folder = self.original.__name__, spelled.endswith("__pycache__")
+            reads_folder = is_folder and function in {"open", "listdir", "scandir"}
+            if not (reads_folder or function in {"unlink", "remove", "rmdir"}):
                 return ""
         name = self.host.resolve(absolute, follow=follow)
         is_memory = name.startswith("/dev/shm/")  # noqa: S108 - the host's
