@@ -204,7 +204,8 @@ void look_for_signals(void) {
       if (rank_of(t) != rank || (t->state != READY && !is_interruptible(t))) continue;
       uint64_t pending = p->pending | t->pending;
       if (pending) pending &= open_signals(t);
-      if (pending && t->done > 0) pending &= ~ignored_by(t); /* such a call cannot be restarted */
+      bool keeps_file = t->watch && t->asked.orig_rax == SYS_read;
+      if (pending && (t->done > 0 || keeps_file)) pending &= ~ignored_by(t); /* such a call cannot be restarted */
       if (!pending && !(p->stopped && t->state == PARKED)) continue;
       bool shared = pending & p->pending;
       if (t->state == READY && !shared && !t->asks) continue; /* it takes them in its next turn */

@@ -313,7 +313,7 @@ static void *close_reading_end(void *pipe_ends) {
   int *ends = pipe_ends;
   nap(1);
   EXPECT(!close(ends[0]) && open("/dev/zero", O_RDONLY) == ends[0]);
-  nap(1);
+  nap(2);
   EXPECT(write(ends[1], "x", 1) == 1);
   return NULL;
 }
@@ -321,8 +321,9 @@ static void *close_reading_end(void *pipe_ends) {
 CHECK(a_read_keeps_the_pipe_that_another_thread_closes) {
   int ends[2];
   EXPECT(!pipe(ends));
+  IN_CHILD(close(ends[0]); nap(2)); /* its SIGCHLD is ignored, and does not restart the read */
   in_thread(close_reading_end, ends);
-  EXPECT(read(ends[0], buffer, 9) == 1 && buffer[0] == 'x' && step() == 2);
+  EXPECT(read(ends[0], buffer, 9) == 1 && buffer[0] == 'x' && step() == 3);
   EXPECT(poll(&(struct pollfd){ends[1]}, 1, 0) == 1); /* now it has no reader */
 }
 
