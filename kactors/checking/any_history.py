@@ -33,10 +33,6 @@ _FIELDS: Final = {
 }
 _STORE: Final = {"get": "get", "put": "put", "cas": "cas", "read": "get", "write": "put"}
 _PORCUPINE: Final = ("get", "put", "append")
-_ERROR_WITHOUT_RETURN: Final = (
-    "operations with an error in 'result' count as refused although their 'return' is null: leave "
-    "'result' null if the outcome is unknown, as after a timeout"
-)
 
 
 @attrs.frozen
@@ -95,10 +91,9 @@ def _read(lines: Iterable[bytes], model: str) -> AnyHistory:
         raise MalformedHistory(1, "this is UTF-16 or UTF-32", "save the history as UTF-8")
     format_name = _format_of(first)
     if format_name == "operations":
-        history = AnyHistory(format_name, operations=list(parse_history(whole)))
-        if any(op.return_ns is None and not op.unknown for op in history.operations):
-            return _with_warning(history, _ERROR_WITHOUT_RETURN)
-        return history
+        warnings: set[str] = set()
+        operations = list(parse_history(whole, warnings))
+        return AnyHistory(format_name, operations=operations, warnings=tuple(sorted(warnings)))
     if format_name == "porcupine":
         ignored: set[str] = set()
         calls = _with_separate_clients(list(_read_porcupine(_numbered_lines(whole), ignored)))

@@ -37,8 +37,8 @@ def read_history(path: Path) -> list[Operation]:
         return list(parse_history(lines))
 
 
-def parse_history(lines: Iterable[bytes]) -> Iterator[Operation]:
-    """Yield the operation in each line; blank lines are skipped.
+def parse_history(lines: Iterable[bytes], warnings: set[str] | None = None) -> Iterator[Operation]:
+    """Yield the operation in each line that is not blank; add doubts to ``warnings``.
 
     Raises:
         MalformedHistory: a line is malformed.
@@ -46,7 +46,7 @@ def parse_history(lines: Iterable[bytes]) -> Iterator[Operation]:
     for number, line in enumerate(in_utf8(lines), start=1):
         if line.strip():
             try:
-                yield _parse_operation(fields.decode(line))
+                yield _parse_operation(fields.decode(line), warnings)
             except FieldFault as problem:
                 raise MalformedHistory(number, problem.problem, problem.remedy) from None
 
@@ -78,7 +78,7 @@ def write_history(operations: Iterable[Operation], file: IO[str]) -> None:
 # Reading ------------------------------------------------------------------------------------
 
 
-def _parse_operation(line: dict[str, Json]) -> Operation:
+def _parse_operation(line: dict[str, Json], warnings: set[str] | None) -> Operation:
     action = _parse_action(line)
     call = fields.time(line, "call")
     if "return" not in line:
@@ -104,6 +104,11 @@ def _parse_operation(line: dict[str, Json]) -> Operation:
     error = None
     if isinstance(result, dict) and "error" in result and (result["error"] or len(result) == 1):
         error, result = fields.text(result, "error"), None
+        if returned is None and warnings is not None:
+            warnings.add(
+                "an error whose 'return' is null counts as an unknown outcome; earlier versions of "
+                "`kactors store` wrote refusals in this way, so record such a history again"
+            )
     elif returned is not None and (reason := line.get("error")):
         error = fields.text(line, "error") if isinstance(reason, str) else fields.show(reason)
     if returned is None and result is not None:
@@ -117,7 +122,7 @@ def _parse_operation(line: dict[str, Json]) -> Operation:
         result=None if returned is None or error is not None else _parse_result(action, result),
         call_ns=call,
         return_ns=returned,
-        error=error,
+        error=None if returned is None else error,
         revision=fields.optional_count(line, "revision"),
         serializable=fields.flag(line, "serializable"),
         call_sequence=call_sequence,

@@ -449,15 +449,15 @@ def test_equal_values_of_edn_are_equal_in_any_spelling(name, written, answer):
     assert verdict(read(text.replace("77", written).replace("88", answer))) == "linearizable"
 
 
-def test_a_refusal_as_earlier_versions_wrote_it_stays_a_refusal():
+def test_an_error_in_the_result_without_a_return_is_an_unknown_outcome_with_a_warning():
     history = read(
         '{"client":"a","op":"put","key":"x","value":1,"call":1,"return":null,'
         '"result":{"error":"not the leader"}}\n'
         '{"client":"b","op":"get","key":"x","value":null,"call":2,"return":3,"result":1}'
     )
 
-    assert verdict(history) == "not linearizable"
-    assert "count as refused" in history.warnings[0]
+    assert verdict(history) == "linearizable"
+    assert "counts as an unknown outcome" in history.warnings[0]
 
 
 def test_a_log_may_begin_with_the_nemesis():

@@ -265,9 +265,10 @@ def test_an_operation_shows_its_times_in_seconds_unless_they_only_count_events()
     assert str(op(Put("x", "1"), 3, 17)).endswith("(3..17 ns)")
 
 
-def test_an_error_beside_the_result_is_a_refusal_only_with_a_return_time():
-    assert parse_one(error="timeout").error == "timeout"
-    assert parse_one(error="timeout", **{"return": None}).unknown
+@pytest.mark.parametrize("failure", [{"error": "timeout"}, {"result": {"error": "timeout"}}])
+def test_an_error_is_a_refusal_only_with_a_return_time(failure):
+    assert parse_one(**failure).error == "timeout"
+    assert parse_one(**failure, **{"return": None}).unknown
 
 
 def test_a_refusal_without_a_return_time_is_written_as_a_refusal():
