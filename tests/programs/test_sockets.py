@@ -152,6 +152,14 @@ def test_the_streams_of_a_killed_program_do_not_warn(world, is_secured):
     gc.collect()
 
 
+def test_a_stream_that_outlasts_its_loop_ends_with_its_program(world):
+    world.hosts["b"].run_program(serve())
+
+    _, writer = run(world, lambda: asyncio.open_connection("b", 7))
+
+    assert writer.is_closing()
+
+
 def test_the_limit_of_open_files_is_raised_for_many_sockets():
     def main():
         return len([socket.create_server((HERE, 0)) for _ in range(400)])

@@ -196,7 +196,9 @@ class ProgramLoop(NetworkLoop):
         for number in () if self.process.dead else tuple(self._signal_handlers):
             self.remove_signal_handler(number)
         self._signal_handlers.clear()
-        if not self.process.dead and not asyncio.all_tasks(self):  # a kill has to close those
+        # The end of the process has to close the tasks and transports that are left.
+        has_transports = any(transport._sock for transport in self._transports.values())
+        if not (self.process.dead or has_transports or asyncio.all_tasks(self)):
             self.process.loops = [loop for loop in self.process.loops if loop is not self]
 
 
