@@ -9,6 +9,9 @@ Source: ``pkg/kubelet/server/server.go`` of Kubernetes, whose paths these messag
 from kactors.actors.request import Request, StreamRequest
 from kactors.wire import message
 
+#: The size of the pieces in which long input is sent.
+INPUT_BYTES = 1 << 20
+
 
 @message("kubelet.output")
 class Output:

@@ -16,7 +16,7 @@ from kactors.actors.actor import Actor
 from kactors.actors.errors import RequestError
 from kactors.actors.stream_reader import StreamReader
 from kactors.api.errors import BadRequest, InternalError
-from kactors.api.kubelet_requests import Attach, ContainerLogs, Execute, Input, Output
+from kactors.api.kubelet_requests import INPUT_BYTES, Attach, ContainerLogs, Execute, Input, Output
 from kactors.api.objects import Object
 from kactors.api.times import parse_time
 from kactors.apiserver.http.channels import (
@@ -191,7 +191,9 @@ class Containers:
         while (received := await channels.receive()) is not None:
             channel, data = received
             if channel == STDIN:
-                await self.actor.request(kubelet, Input(session, data), timeout=60.0)
+                for start in range(0, max(1, len(data)), INPUT_BYTES):  # empty data is the end
+                    piece = Input(session, data[start : start + INPUT_BYTES])
+                    await self.actor.request(kubelet, piece, timeout=60.0)
             elif channel == RESIZE and data:
                 await self.actor.request(kubelet, Input(session, data, resize=True), timeout=60.0)
 

@@ -8,6 +8,7 @@ Source: ``staging/src/k8s.io/kubelet/pkg/cri/streaming/portforward`` of Kubernet
 """
 
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from typing import Final, Protocol
 
 import attrs
@@ -15,8 +16,8 @@ import attrs
 from kactors.actors.actor import Actor
 from kactors.actors.errors import RequestError
 from kactors.api.errors import BadRequest
-from kactors.api.kubelet_requests import Input, PortForward
-from kactors.runtime import open_channel, open_nursery
+from kactors.api.kubelet_requests import INPUT_BYTES, Input, PortForward
+from kactors.runtime import BrokenResourceError, open_channel, open_nursery
 from kactors.transport.envelope import Address
 from kactors.transport.http.messages import Response
 from kactors.transport.http.server import Exchange
@@ -124,12 +125,12 @@ class _Channel:
         self._socket = socket
         self._prefix = bytes([number])
         self._put, self._got = open_channel[bytes](_WAITING_MAX)
-        self._ignored = False
 
     async def take(self, data: bytes) -> None:
         """Add bytes that were received from the client."""
-        if data and not self._ignored:
-            await self._put.send(data)
+        with suppress(BrokenResourceError):  # after `ignore`
+            for start in range(0, len(data), INPUT_BYTES):
+                await self._put.send(data[start : start + INPUT_BYTES])
 
     async def send(self, data: bytes) -> None:
         if data:
@@ -143,7 +144,7 @@ class _Channel:
 
     def ignore(self) -> None:
         """Discard further data of this channel."""
-        self._ignored = True
+        self._got.close()
 
 
 async def _spdy(exchange: Exchange) -> SpdySession:

@@ -18,8 +18,8 @@ from kactors.transport.streams import ByteStream
 
 #: Names the protocols that a client offers, and the one that its server has chosen.
 PROTOCOL_HEADER: Final = b"sec-websocket-protocol"
-#: Maximum bytes of a reassembled message.
-_MESSAGE_MAX: Final = 4 << 20
+#: Maximum bytes of a reassembled message; ``DefaultMaxPayloadBytes`` of Go's x/net/websocket.
+_MESSAGE_MAX: Final = 32 << 20
 
 
 def is_websocket(request: Request) -> bool:

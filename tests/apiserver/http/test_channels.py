@@ -2,7 +2,9 @@
 
 from kactors.actors import System, World
 from kactors.apiserver.http.channels import open_channels
-from kactors.runtime import current_time, open_nursery
+from kactors.apiserver.http.port_forward import _Channel
+from kactors.runtime import current_time, open_nursery, sleep
+from kactors.runtime.sim import run
 from kactors.transport.http.messages import Response
 from kactors.transport.http.server import Exchange, HttpConnection, HttpLimits
 from kactors.transport.streams import connect, listen
@@ -45,3 +47,16 @@ def test_who_opens_no_streams_is_let_go() -> None:
     with World(seed=1) as world:
         world.add_host("a")
         assert 29 < world.call("a", story) < 31
+
+
+def test_a_port_that_closes_with_unread_input_does_not_block_its_websocket():
+    async def main():
+        channel = _Channel(None, 0)
+        async with open_nursery() as nursery:
+            for _ in range(100):
+                nursery.start_soon(channel.take, b"x")
+            await sleep(1.0)
+            channel.ignore()
+        return current_time()
+
+    assert run(main) == 1.0

@@ -46,6 +46,8 @@ class Kubelet(Actor):
         """Print the command; one without a name fails, one with a terminal has a size first."""
         while asked.tty and not self.requests:
             await sleep(0.01)
+        if asked.command == ("sleep",):
+            await sleep(10.0)
         await out.send(Output(" ".join(asked.command).encode()))
         await out.send(Output(status=int(asked.command == ("false",))))
 
@@ -299,5 +301,15 @@ def test_admission_of_connections() -> None:
         assert (code, "no shells" in status["message"]) == (422, True)
         code, status = await http.ask("POST", f"{POD}/exec?command=ls&stdout=1")
         assert (code, status["message"]) == (400, "Upgrade request required")
+
+    play(story)
+
+
+@pytest.mark.slow
+def test_a_command_gets_a_large_file_that_is_sent_as_one_message() -> None:
+    async def story(_http: Http, _api: Api) -> None:
+        target = f"{POD}/exec?command=sleep&stdin=true&stdout=true"
+        await messages(target, "v4.channel.k8s.io", said=bytes(1 + 9_000_000))
+        assert sum(map(len, Kubelet.requests)) == 9_000_000
 
     play(story)
