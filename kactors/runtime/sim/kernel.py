@@ -363,7 +363,7 @@ class Kernel(EventQueue):
         return min(heap[0][TRUE_NS] if heap else NEVER, self._until_ns)
 
     def work_done(self) -> int:
-        """Return a counter that increases with every task step and every event."""
+        """Return a counter that increases with every task step and every scheduled event."""
         return self.steps + self.sequence
 
     def _raise_livelock(self, repeated: int, due: object = None) -> None:
@@ -393,7 +393,7 @@ class Kernel(EventQueue):
                 return
         # `floor`, because int() would take three times as long. And time always moves: a loop that
         # sleeps for what is left until a float, and is left with less than a nanosecond, must end.
-        true_ns = self.now_ns + (floor(seconds * 1e9 + 0.5) or seconds > 0.0)
+        true_ns = self.now_ns + (floor(seconds * 1e9 + 0.5) or (1 if seconds else 0))
         if self.skewed and seconds:
             clock = task.host.clock
             elapsed = true_ns - self.now_ns

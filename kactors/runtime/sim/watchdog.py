@@ -82,7 +82,8 @@ def watchdog(kernel: Kernel, step_seconds_max: float) -> Generator[None]:
     def look(_signal: int, frame: FrameType | None) -> None:
         """Raise `StepTooLong` if one step has run for too long."""
         nonlocal seen, report
-        step = (kernel.work_done(), kernel.task)  # the counter is the same for a whole batch
+        # The counter is the same for a whole batch, and for events that schedule no others.
+        step = (kernel.work_done(), kernel.task, kernel.queued)
         ticks = seen[1] if kernel.task is not None and step == seen[0] else 0
         seen = (step, ticks + 1)
         if ticks >= 4:

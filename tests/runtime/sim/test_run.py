@@ -5,10 +5,12 @@ import pickle
 import signal
 import subprocess
 import sys
+import time  # noqa: TID251 - the watchdog measures real processor time
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
+import numpy as np
 import pytest
 
 from kactors.runtime import (
@@ -648,3 +650,29 @@ def test_a_drift_may_be_a_float() -> None:
         simulation.run_until_done(host.spawn(sleep, 2.0))
 
         assert simulation.time == 1.0
+
+
+@pytest.mark.parametrize("gap_ns", [0, 1])
+def test_many_short_callbacks_for_one_task_are_no_endless_step(gap_ns: int) -> None:
+    def work() -> None:
+        end = time.process_time() + 0.002
+        while time.process_time() < end:
+            sum(range(5000))
+
+    async def main() -> float:
+        async with open_nursery() as nursery:
+            for number in range(50):
+                simulation.kernel.call_at(number * gap_ns, nursery.call, work)
+            await sleep(1.0)
+        return current_time()
+
+    with Simulation(step_seconds_max=0.05) as simulation:
+        assert simulation.run_until_done(simulation.add_host("a").spawn(main)) == 1.0
+
+
+def test_the_clock_stays_a_plain_number_after_a_tiny_sleep_from_numpy() -> None:
+    async def main() -> float:
+        await sleep(np.float64(1e-12))
+        return current_time()
+
+    assert repr(run(main)) == "1e-09"
