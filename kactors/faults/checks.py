@@ -108,13 +108,15 @@ def check_signal(instance: object, field: Field, value: object) -> None:
 def check_seconds(instance: object, field: Field, value: object) -> None:
     """Accept finite numbers from 0."""
     if not is_number(value) or value < 0:  # type: ignore[operator]  # it is a number
-        raise refuse(instance, field, value, "give a finite number of seconds, 0 or more")
+        raise refuse(
+            instance, field, value, "give a finite number of seconds, 0 or more, as a plain float"
+        )
 
 
 def check_probability(instance: object, field: Field, value: object) -> None:
     """Accept probabilities from one in a million up to 1."""
     if not is_number(value) or not 1e-6 <= value <= 1:  # type: ignore[operator]  # it is a number
-        remedy = "give a probability from 0.000001 to 1, such as 0.05 for one in twenty"
+        remedy = "give a probability from 0.000001 to 1, such as the plain float 0.05 for 5%"
         raise refuse(instance, field, value, remedy)
 
 

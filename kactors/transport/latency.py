@@ -36,7 +36,7 @@ def check_seconds(instance: object, field: "attrs.Attribute[float]", value: Any)
     if type(value) not in {int, float} or not 0 <= value < math.inf:
         raise InvalidRuleError(
             f"{type(instance).__name__}.{field.name} is {value!r}: "
-            "give a finite number of seconds, 0 or more"
+            "give a finite number of seconds, 0 or more, as a plain float"
         )
 
 
@@ -49,7 +49,7 @@ def check_probability(instance: object, field: "attrs.Attribute[float]", value: 
     if type(value) not in {int, float} or not 0 <= value <= 1:
         raise InvalidRuleError(
             f"{type(instance).__name__}.{field.name} is {value!r}: "
-            "give a probability from 0 to 1, such as 0.05 for one in twenty"
+            "give a probability from 0 to 1, such as the plain float 0.05 for 5%"
         )
 
 

@@ -115,6 +115,8 @@ class Registry:
             return
         except DeclarationError:
             del self._tables.classes[tag], self._tables.tags[cls]
+            if before is not None:
+                self._tables.classes[tag] = before
             raise
         if before and getattr(sys.modules.get(cls.__module__), cls.__name__, None) is before:
             del self._layouts[cls]  # its forward references still mean the module's old classes

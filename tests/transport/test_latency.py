@@ -3,6 +3,7 @@
 import math
 from statistics import fmean
 
+import numpy as np
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -124,3 +125,8 @@ def test_bounds_in_the_wrong_order_are_refused() -> None:
 
 def test_the_longest_log_normal_latency_fits_in_64_bits() -> None:
     assert LogNormal(0.1, sigma=10).at([0.999])[0] < 2**63
+
+
+def test_the_refusal_of_a_number_from_numpy_names_the_wanted_type() -> None:
+    with pytest.raises(InvalidRuleError, match="plain float"):
+        Constant(np.float64(0.1))

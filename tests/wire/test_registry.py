@@ -269,3 +269,20 @@ def test_a_tag_that_is_no_text_is_no_message() -> None:
         with pytest.raises(Malformed, match="begins with a tag") as caught:
             ZOO.decode(msgpack.packb(data))
         assert not isinstance(caught.value, UnknownTag)
+
+
+def test_a_refused_class_leaves_the_tag_to_its_predecessor() -> None:
+    registry = Registry()
+
+    def load(kind: Any) -> type:
+        @message("test.reloaded", registry=registry)
+        class Reloaded:
+            number: kind
+
+        return Reloaded
+
+    first = load(int)
+    with pytest.raises(UnsupportedField):
+        load(Registry)
+
+    assert registry.decode(registry.encode(first(1))) == first(1)

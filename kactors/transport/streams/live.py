@@ -73,7 +73,7 @@ class LiveStreamNetwork:
             further.close()
         listener = LiveListener(listeners[0], self._open)
         if (owner := OWNER.get()) is not None:
-            owner.keep(listener, LiveListener.close)
+            owner.note(listener, LiveListener.close)
         return listener if tls is None else TlsListener(listener, tls)
 
     async def _listeners(self, port: int, host: str) -> Sequence[socket.socket]:
@@ -287,7 +287,9 @@ def _convert_error(error: BaseException | None, peer: str) -> StreamError:
         case errno.EADDRNOTAVAIL:
             return HostNotFound(f"{peer} is no address of this machine: give one, or none")
         case errno.EACCES | errno.EPERM:
-            return PortNotAllowed(f"{peer}: this user may not listen there; take a port from 1024")
+            return PortNotAllowed(
+                f"{peer}: this user may not use this address; to listen, take a port from 1024"
+            )
         case errno.EHOSTUNREACH | errno.ENETUNREACH:
             return HostUnreachable(f"{peer}: there is no way to this address")
     return ConnectionReset(f"{peer}: the connection was reset")

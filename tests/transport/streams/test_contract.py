@@ -1,17 +1,22 @@
 """The promises of a byte stream, in both worlds."""
 
+import errno
+import weakref
 from collections.abc import Callable
 from typing import Any
 
 import pytest
 
 from kactors.runtime import Event, cancel_scope, current_host, move_on_after, open_nursery, sleep
+from kactors.runtime.contexts import OWNER, Owner
+from kactors.runtime.live.backend import current_backend
 from kactors.transport.streams import (
     AddressInUse,
     ByteStream,
     ConnectionRefused,
     ConnectionReset,
     HostNotFound,
+    PortNotAllowed,
     StreamBusy,
     StreamClosed,
 )
@@ -329,5 +334,29 @@ def test_a_port_that_no_real_network_has_gives_a_warning(run):
     async def main(two):
         with pytest.warns(UserWarning, match="no port 70000"):
             await two.client.listen(70_000)
+
+    run(main)
+
+
+@pytest.mark.parametrize("world_kind", ["trio", "asyncio"], indirect=True)
+def test_an_actor_does_not_keep_its_closed_listeners(run):
+    async def main(two):
+        OWNER.set(Owner(main))
+        listener = weakref.ref(await two.client.listen(0))
+        await listener().aclose()
+        assert listener() is None
+
+    run(main)
+
+
+@pytest.mark.parametrize("world_kind", ["trio", "asyncio"], indirect=True)
+def test_a_forbidden_connection_is_not_blamed_on_listening(run, tmp_path, monkeypatch):
+    async def forbid(*_):
+        raise OSError(errno.EACCES, "Permission denied")
+
+    async def main(two):
+        monkeypatch.setattr(type(current_backend()), "connect_unix", forbid)
+        with pytest.raises(PortNotAllowed, match="may not use this address"):
+            await two.client.connect_unix(str(tmp_path / "s"))
 
     run(main)
