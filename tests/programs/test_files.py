@@ -3,6 +3,7 @@
 import asyncio
 import errno
 import fcntl
+import io
 import os
 import select
 import shelve
@@ -538,3 +539,71 @@ def test_deleted_bytecode_is_not_listed(world: World) -> None:
     on(world, "a", bytecode.unlink)
 
     assert on(world, "a", lambda: [*folder.iterdir(), *folder.glob("*")]) == []
+
+
+class _Blob(io.FileIO):
+    pass
+
+
+@pytest.mark.parametrize("kind", [io.FileIO, _Blob])
+def test_a_raw_file_is_on_the_disk_of_its_host(world: World, kind: type[io.FileIO]) -> None:
+    def write() -> None:
+        with kind("blob", "w") as file:
+            file.write(b"synced")
+            os.sync()
+            file.write(b" and lost")
+
+    def read() -> bytes:
+        with kind(file="blob") as file:
+            return file.read()
+
+    on(world, "a", write)
+    world.crash("a")
+    world.hosts["a"].machine.restart()
+
+    assert on(world, "a", read) == b"synced"
+    assert not Path("blob").exists()
+
+
+def test_a_subclass_of_raw_files_keeps_its_methods_but_a_crash_does_not_call_them() -> None:
+    class Loud(io.FileIO):
+        def write(self, data: Any) -> int:
+            return super().write(data.upper())
+
+        def close(self) -> None:
+            Path("closed").touch()
+
+    def main() -> None:
+        file = Loud("blob", "w")
+        file.write(b"a")
+        os.sync()
+        io.FileIO.write(file, b"lost")
+        time.sleep(9)
+
+    with World() as world:
+        world.add_host("a").run_program(main)
+        world.run_for(1)
+        world.crash("a")
+
+    assert world.hosts["a"].files.read("blob") == b"A"
+    assert not Path("closed").exists()
+
+
+def test_a_temporary_file_is_not_announced_as_its_folder(world: World) -> None:
+    paths: list[str] = []
+    disk: Any = world.hosts["a"].machine.disk
+    disk.observers.append(lambda _, path: paths.append(path))
+
+    on(world, "a", lambda: tempfile.TemporaryFile(dir=".").close())
+
+    assert Path(paths[0]).parent == Path.cwd()
+
+
+@pytest.mark.filterwarnings("ignore::ResourceWarning")
+def test_a_method_keeps_its_unbuffered_file_open(world: World) -> None:
+    def main() -> bytes:
+        Path("blob").open("wb", 0).write(b"abc")  # noqa: SIM115 - no other reference
+        Path("blob").open("r+b", 0).truncate(2)  # noqa: SIM115 - no other reference
+        return Path("blob").open("rb", 0).read()
+
+    assert on(world, "a", main) == b"ab"

@@ -7,6 +7,7 @@ import sys
 from _thread import _local
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager, suppress
+from io import FileIO
 from typing import TYPE_CHECKING, Any, Final
 from weakref import WeakSet
 
@@ -73,6 +74,12 @@ class OpenFiles:
         self._files.add(file)
         return file
 
+    def wrapped(self, raw: Any, file: Any) -> None:
+        """Let a file object take the place of its raw file, if that is registered."""
+        if raw in self._files:
+            self._files.remove(raw)
+            self._files.add(file)
+
     def flush(self, but: Collection[object]) -> None:
         """Flush the file objects, as Python does at exit, except for those that stay alive."""
         for file in self._open_by_descriptor():
@@ -104,7 +111,8 @@ class OpenFiles:
                 # The RuntimeError is that of a buffer whose thread has died within a write.
                 with suppress(OSError, ValueError, RuntimeError):
                     os.dup2(nowhere, file.fileno(), inheritable=False)
-                    file.close()
+                    # The method of a subclass would run on the machine's files.
+                    FileIO.close(file) if isinstance(file, FileIO) else file.close()
             os.close(nowhere)
         self._files.clear()
         while self.descriptors:

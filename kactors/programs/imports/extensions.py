@@ -15,6 +15,8 @@ from pathlib import Path
 from types import ModuleType
 from typing import Final
 
+from kactors.programs.files.open_files import on_machine
+
 _ENDINGS: Final = tuple(EXTENSION_SUFFIXES)
 _RELATIVE_IMPORT: Final = b"PyImport_ImportModuleLevel"
 """A function that all modules of Cython and mypyc call."""
@@ -49,7 +51,7 @@ def _source_of(extension: Path) -> Path:
 def _has_source(extension: Path) -> bool:
     """Return whether an extension was compiled from a file that Python can run as well."""
     try:
-        with io.FileIO(_source_of(extension)) as file:
+        with on_machine(), io.FileIO(_source_of(extension)) as file:
             return _NEEDS_COMPILER.search(file.readall()) is None
     except OSError:
         return False
@@ -57,7 +59,7 @@ def _has_source(extension: Path) -> bool:
 
 def _may_import(extension: Path, package: Path) -> bool:
     own_name = ".".join(_source_of(extension).relative_to(package.parent).with_suffix("").parts)
-    with io.FileIO(extension) as file:
+    with on_machine(), io.FileIO(extension) as file:
         code = file.readall().replace(own_name.encode(), b"")
     # Neither a path of a source file, nor the beginning of a name in C.
     name = re.escape(package.name.encode()) + rb"(?![/_-])"

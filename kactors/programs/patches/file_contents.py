@@ -9,7 +9,6 @@ import os
 import shutil
 import stat
 import weakref
-from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
@@ -39,7 +38,8 @@ def open_descriptor(
     name = call.to_change(path, dir_fd, follow=follow) if flags & _WRITING else ""
     if name:
         if flags & (os.O_TRUNC | os.O_EXCL):
-            host.mirror.announce(DiskOperation.CREATE, name)
+            is_unnamed = flags & os.O_DIRECTORY  # which is a part of Linux's O_TMPFILE
+            host.mirror.announce(DiskOperation.CREATE, f"{name}/(unnamed)" if is_unnamed else name)
         elif flags & os.O_CREAT:
             host.mirror.announce_creation(name)
         with call.changing(path):
@@ -76,18 +76,18 @@ def _open_for_writing(host: HostFiles, name: str, flags: int, mode: int) -> int:
     return number
 
 
-def open_file(
-    call: Call,
-    file: Any,
-    mode: str = "r",
-    buffering: int = -1,
-    encoding: str | None = None,
-    errors: str | None = None,
-    newline: str | None = None,
-    closefd: bool = True,
-    opener: Callable[[Any, int], int] | None = None,
-) -> Any:
-    """Implement `open`."""
+def open_file(call: Call, *arguments: Any, **options: Any) -> Any:
+    """Implement `open`, whose original calls `open_raw_file`."""
+    opened = call.original(*arguments, **options)
+    buffered = getattr(opened, "buffer", opened)
+    call.files.wrapped(getattr(buffered, "raw", buffered), opened)
+    return opened
+
+
+def open_raw_file(
+    call: Call, raw: Any, file: Any, mode: str = "r", closefd: bool = True, opener: Any = None
+) -> None:
+    """Implement the constructor of `io.FileIO`."""
 
     def open_on_host(path: Any, flags: int) -> int:
         return os.open(path, flags, 0o666)
@@ -97,46 +97,46 @@ def open_file(
     only_reads = set(mode).isdisjoint("wax+")
     if is_path and (call.to_change(file, only_reads=only_reads) or call.to_read(file) is not file):
         opener = open_on_host
-    opened = call.original(file, mode, buffering, encoding, errors, newline, closefd, opener)
-    buffered = getattr(opened, "buffer", opened)
-    raw = getattr(buffered, "raw", buffered)
+    call.original(raw, file, mode, closefd, opener)
+    number, reference = io.FileIO.fileno(raw), weakref.ref(raw)
     if closefd:
-        number, reference = raw.fileno(), weakref.ref(raw)
         name, is_open = call.host.readers.get(number, ("", bool))
         if is_open():  # from now on the file object knows that
             call.host.readers[number] = name, lambda: not getattr(reference(), "closed", True)
         if call.files.descriptors.pop(number, None):
-            call.files.opened(opened)
-    if call.host.content_of(os.fstat(raw.fileno())):
-        _observe(call.host, raw)
+            call.files.opened(raw)
+    if call.host.content_of(os.fstat(number)):
+        raw._host_files = call.host
         if closefd:
-            call.files.opened(opened)
-    return opened
+            call.files.opened(raw)
 
 
-def _observe(host: HostFiles, raw: Any) -> None:
-    """Lead the calls that buffers make of a `FileIO` through the host's disk."""
-    # Without a cycle of references, which would keep an abandoned file from being flushed.
-    number, reference = raw.fileno(), weakref.ref(raw)
+class RawMethod:
+    """A method of `io.FileIO` that leads the files of hosts through their disks.
 
-    def descriptor() -> int:
-        file = reference()
-        return number if file is None else int(file.fileno())
+    Other files get the method in C itself, so that no signal can separate a call from its result.
+    """
 
-    def read(name: str, *arguments: Any) -> Any:
-        host.mirror.check("read_error")
-        return getattr(io.FileIO, name)(reference(), *arguments)
+    def __init__(self, name: str) -> None:
+        self._name, self._original = name, getattr(io.FileIO, name)
 
-    def truncate(size: int | None = None) -> int:
-        size = os.lseek(descriptor(), 0, os.SEEK_CUR) if size is None else size
-        _resize(host, descriptor(), size)
-        return size
+    def __get__(self, raw: Any, _owner: object = None) -> Any:
+        if raw is None:
+            return lambda file, *arguments: self.__get__(file)(*arguments)
+        if (host := raw.__dict__.get("_host_files")) is None:
+            return self._original.__get__(raw, type(raw))  # Python 3.13 crashes without the type
+        return partial(self._call, host, raw)
 
-    if raw.writable():
-        raw.write = lambda data: _write_to(host, descriptor(), data)
-        raw.truncate = truncate
-    for name in ("read", "readall", "readinto"):
-        setattr(raw, name, partial(read, name))
+    def _call(self, host: HostFiles, raw: io.FileIO, *arguments: Any) -> Any:
+        if self._name.startswith("read"):
+            host.mirror.check("read_error")
+        elif raw.writable():
+            if self._name == "write":
+                return _write_to(host, raw.fileno(), *arguments)
+            size = raw.tell() if arguments in ((), (None,)) else arguments[0]
+            _resize(host, raw.fileno(), size)
+            return size
+        return self._original(raw, *arguments)
 
 
 def close(call: Call, fd: int) -> None:

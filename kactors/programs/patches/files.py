@@ -6,6 +6,7 @@ a `Call`, and passes it on unchanged if it concerns the real machine.
 
 from __future__ import annotations
 
+import io
 import os
 import ssl
 import tempfile
@@ -138,7 +139,11 @@ def replacements() -> Iterator[Replacement]:
     """Yield replacements for the functions that take paths or descriptors."""
     of_os = {name: function for function, names in _OF_OS.items() for name in names.split()}
     of_ssl = dict.fromkeys(("load_cert_chain", "load_verify_locations"), _load_certificates)
+    allow_changes(io.FileIO)
+    for name in ("read", "readall", "readinto", "write", "truncate"):
+        yield io.FileIO, name, file_contents.RawMethod(name)
     yield from (
+        *replacements_in(io.FileIO, {"__init__": file_contents.open_raw_file}, _for_programs),
         *replacements_in(os, of_os, _for_programs),
         *replacements_in(ssl.SSLContext, {**of_ssl}, _for_programs),
         *replacements_in(SourceFileLoader, {"_cache_bytecode": _cache_bytecode}, _for_programs),
