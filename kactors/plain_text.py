@@ -41,6 +41,12 @@ def listed(names: Iterable[object], most: int = 4) -> str:
     return " and ".join(filter(None, (", ".join(unique[:-1]), *unique[-1:])))
 
 
+def file_and_line(file: str, line: int | None) -> str:
+    """Return a short location in source code, with the package if the file's name says nothing."""
+    parts = file.split("/")
+    return f"{'/'.join(parts[-2:]) if parts[-1].startswith('__') else parts[-1]}:{line}"
+
+
 def parse_seconds(text: str, *, signed: bool = False) -> float | None:
     """Return the seconds of a duration; None if it is malformed, or negative but not ``signed``.
 

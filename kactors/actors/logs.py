@@ -66,7 +66,7 @@ def _describe(cell: LoggedActor, options: MutableMapping[str, Any]) -> str:
     host = cell.host
     if isinstance(host, SimHost):
         seconds = host.kernel.now_ns / NANOSECONDS
-        when = f"{seconds:.6f} s (seed {host.seed})"
+        when = f"{seconds:.6f} s (seed {host.kernel.shown_seed})"
     else:
         seconds = host.clock.wall_ns() / NANOSECONDS
         when = datetime.fromtimestamp(seconds, UTC).isoformat(timespec="milliseconds")

@@ -12,6 +12,7 @@ from time import monotonic  # noqa: TID251 - how long a process may take to answ
 from typing import Any, Final, TypeAlias
 
 from kactors import platforms
+from kactors.plain_text import file_and_line
 
 #: Takes the number of a job whose process is about to be killed, and a function for its place.
 OnUnfinished: TypeAlias = Callable[[int, Callable[[], str]], object]
@@ -74,7 +75,7 @@ class StackProbe:
                 frames.pop()  # the script or the test that has called kactors
             for file, line in frames:
                 if not file.startswith(_NOT_USERS) and "-packages/" not in file:
-                    return f"{Path(file).name}:{line}"
+                    return file_and_line(file, line)
         return ""
 
     def _read(self, timeout_s: float) -> str:

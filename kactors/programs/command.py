@@ -1,6 +1,7 @@
 """Command lines: finds the Python code that a shell command runs."""
 
 import builtins
+import filecmp
 import os
 import pkgutil
 import re
@@ -18,6 +19,7 @@ from typing import Any, Final
 import attrs
 
 from kactors.programs.errors import ProgramError
+from kactors.programs.files.open_files import on_machine
 
 _INTERPRETER: Final = re.compile(r"(.*/)?python[\d.]*[dtw]?(-dbg)?")
 _WITHOUT_EFFECT: Final = ("-u", "-B")
@@ -139,10 +141,20 @@ def apply_variables(environment: Mapping[str, str], *, is_command: bool) -> Iter
             for module in pkgutil.iter_modules(folders):
                 loaded = getattr(sys.modules.get(module.name), "__file__", None)
                 places = tuple(f"{folder}/{module.name}" for folder in folders)
-                if loaded and not loaded.startswith(places):
+                if loaded and not loaded.startswith(places) and not _is_copy(module, Path(loaded)):
                     yield f"{name}, but shares the {module.name} that was imported before"
         elif value and re.fullmatch("PYTHON[A-Z0-9]+", name) and name not in _HARMLESS_VARIABLES:
             yield f"{name}, which only a new interpreter reads"
+
+
+@on_machine()
+def _is_copy(module: Any, loaded: Path) -> bool:
+    """Return whether a module that `pkgutil` has found has the same source as a loaded one."""
+    top = loaded.parent.parent if module.ispkg else loaded.parent
+    files = [loaded, *(top / module.name).rglob("*.py")]
+    names = [str(file.relative_to(top)) for file in files]
+    folder = getattr(module.module_finder, "path", None)  # an archive has none
+    return folder is not None and filecmp.cmpfiles(top, folder, names, shallow=False)[0] == names
 
 
 def _run_script(name: str) -> None:

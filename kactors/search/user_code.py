@@ -13,6 +13,7 @@ from types import FrameType
 from typing import Any, Final
 
 from kactors.errors import KactorsError
+from kactors.plain_text import file_and_line
 
 #: In the default text of an object; it differs from run to run.
 ADDRESS: Final = re.compile(r" at 0x[0-9a-fA-F]+(?=>)")
@@ -91,7 +92,7 @@ def lines_text(lines: Sequence[Line], *, with_source: bool = False) -> str:
     Args:
         with_source: whether to add the code of the innermost one, on a line of its own.
     """
-    text = ", from ".join(f"{Path(file).name}:{line}" for file, line in lines[:-3:-1])
+    text = ", from ".join(file_and_line(file, line) for file, line in lines[:-3:-1])
     source = linecache.getline(*lines[-1]).strip() if lines and with_source else ""
     return f"{text}:\n    {source}" if source else text
 
@@ -108,7 +109,7 @@ def location_of(problem: BaseException) -> str:
         file = frame.f_code.co_filename
         # An interrupt of an endless loop has the frames of its handler on top.
         if not file.endswith(_INTERRUPTING) and not is_standard(file):
-            other = f"{Path(file).name}:{line}"
+            other = file_and_line(file, line)
     return users_line(problem) or other or "unknown"
 
 
@@ -119,5 +120,5 @@ def users_line(problem: BaseException) -> str:
     own = ""
     for frame, line in traceback.walk_tb(problem.__traceback__):
         if is_users(frame) and not is_standard(file := frame.f_code.co_filename):
-            own = f"{Path(file).name}:{line}"
+            own = file_and_line(file, line)
     return own

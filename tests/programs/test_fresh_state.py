@@ -18,6 +18,7 @@ from markupsafe import _speedups
 
 from kactors.actors import World
 from kactors.errors import UntestedWarning
+from kactors.faults import At, Cut, FaultPlan, For
 
 pytestmark = pytest.mark.slow
 
@@ -272,3 +273,30 @@ for name in ("early", "late"):
 def test_each_life_may_set_the_start_method_of_multiprocessing(tmp_path: Path) -> None:
     source = "import multiprocessing\nprint(multiprocessing.set_start_method('spawn'))"
     assert lives(tmp_path / "run.py", source) == (["None"] * 4, [])
+
+
+def test_the_bookkeeping_of_a_weak_dictionary_gives_no_warning(package: Path) -> None:
+    tie_to_c(package)
+    (package / "__init__.py").write_text("import weakref\ncache = weakref.WeakKeyDictionary()")
+
+    assert lives_with(package, "lib.cache[int] = 1\ndel lib.cache[int]") == ([], [])
+
+
+def test_the_simulator_logs_to_the_test_and_not_to_a_program(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    (script := tmp_path / "run.py").write_text("""
+import logging, socket, time
+logging.basicConfig(level="INFO")
+time.sleep(1)
+socket.socket(type=socket.SOCK_DGRAM).sendto(b"x", ("b", 9))
+logging.info("sent")
+""")
+    with caplog.at_level("INFO"), World() as world:
+        world.add_host("b")
+        program = world.add_host("a").run_program(f"python {script}")
+        world.inject(FaultPlan((Cut("a", "b", start=At(0), end=For(3)),)))
+        world.run_for(5)
+
+    assert program.output == "INFO:root:sent\n"
+    assert "a message from a to b was dropped (cut)" in caplog.messages

@@ -1,10 +1,12 @@
 """Code in C tells simulated threads apart, and stuck or misconfigured programs are reported."""
 
+import shutil
 import socket
 import sys
 import warnings
 from textwrap import dedent
 
+import attrs
 import pytest
 
 from kactors.actors import World
@@ -149,3 +151,10 @@ def test_a_command_imports_from_its_pythonpath_or_says_why_not(run, tmp_path):
     (folder / "attrs.py").write_text("")
     assert "shares the attrs that was imported" in run("", PYTHONPATH=str(folder))[1]
     assert "PYTHONOPTIMIZE, which only a new interpreter" in run("", PYTHONOPTIMIZE="1")[1]
+
+
+def test_a_copy_of_a_shared_package_is_a_warning_only_if_it_differs(run, tmp_path):
+    copy = shutil.copytree(attrs.__path__[0], tmp_path / "lib/attrs")
+    assert run("", PYTHONPATH=str(copy.parent)) == ("", "")
+    (copy / "validators.py").write_text("")
+    assert "shares the attrs" in run("", PYTHONPATH=str(copy.parent))[1]

@@ -9,7 +9,6 @@ import asyncio
 import json
 import re
 from collections.abc import Iterator, Sequence
-from pathlib import Path
 from types import FrameType
 from typing import Any, Final
 
@@ -18,6 +17,7 @@ import attrs
 from kactors.api.meta import annotations_of
 from kactors.api.objects import Object
 from kactors.client.controller import Controller
+from kactors.plain_text import file_and_line
 from kactors.runtime.clock import NANOSECONDS
 from kactors.scenario.runner.convergence import unsettled
 from kactors.scenario.runner.ground_truth import SIGNS_OF_LIFE, Change
@@ -198,7 +198,7 @@ def _user_code_location(site: Site) -> str:
     if not site:
         return "an unknown place"
     file, function, line = own[-1] if own else site[0]
-    return f"{function}() at {Path(file).name}:{line}"
+    return f"{function}() at {file_and_line(file, line)}"
 
 
 def is_heartbeat(change: Change) -> bool:

@@ -26,13 +26,14 @@ import typing
 import warnings
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager, suppress
-from functools import cache
+from functools import cache, partial
 from importlib import import_module
 from importlib.util import find_spec
 from types import FunctionType, ModuleType
 from typing import Any, Final, NamedTuple
 
 from kactors.programs.current import current
+from kactors.programs.files.open_files import on_machine
 from kactors.programs.imports import shared_state
 from kactors.programs.imports.extensions import is_tied_to_c
 from kactors.programs.imports.modules import HIDDEN, stand_ins
@@ -421,6 +422,24 @@ def _exchange_loggers(own: Any) -> Any:
             setattr(logger, name, values[name])
     root.manager._clear_cache()  # type: ignore[attr-defined]
     return before
+
+
+def _with_logging_of_test(logger: logging.Logger, name: str, /, *rest: Any, **options: Any) -> Any:
+    """Call a method of one of the simulator's loggers, whose records no program may get."""
+    call = partial(getattr(type(logger), name), logger, *rest, **options)
+    if _TABLE.owner is None:
+        return call()
+    of_program = _exchange_loggers(_TABLE.owner._loggers)
+    try:
+        with on_machine():
+            return call()
+    finally:
+        _exchange_loggers(of_program)
+
+
+for _logger in map(logging.getLogger, ("kactors.actors", "kactors.transport")):
+    for _name in ("isEnabledFor", "makeRecord", "handle"):
+        setattr(_logger, _name, partial(_with_logging_of_test, _logger, _name))
 
 
 def used() -> tuple[str, ...]:

@@ -22,6 +22,7 @@ from operator import is_
 from random import Random
 from types import CellType, FunctionType, MethodType, ModuleType
 from typing import Any, Final, NamedTuple
+from weakref import WeakKeyDictionary, WeakSet, WeakValueDictionary
 
 from kactors.runtime.frames import is_users_module
 
@@ -87,6 +88,8 @@ class _Package:
             elif kind in _COLLECTIONS:
                 self._copies.append((place, value, value, [], list(value)))
                 pending += [(place, item) for item in value]
+            elif kind in (WeakKeyDictionary, WeakSet, WeakValueDictionary):
+                pending.append((place, value.data))  # the other attributes are bookkeeping
             elif (state := self._state_in_c(value)) is not None:
                 self._opaque[id(value)] = (place, value, state)
             elif kind is tuple or self._owns(kind) or kind.__module__ in _HOLDERS:

@@ -57,7 +57,7 @@ class BackgroundErrors:
     def origin(self) -> Origin:
         """Return the origin of an error that happens now."""
         host = self.process.host
-        return Origin(self.process.name, host.name, host.kernel.now_ns, host.kernel.seed)
+        return Origin(self.process.name, host.name, host.kernel.now_ns, host.kernel.shown_seed)
 
     def counts(self, error: BaseException, *, hooked: bool = False) -> bool:
         """Return whether an error is worth a report.

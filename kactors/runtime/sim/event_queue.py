@@ -86,6 +86,7 @@ class EventQueue:
     def reseed(self, seed: int) -> None:
         """Use another seed from now on."""
         self.seed = seed
+        self.shown_seed = seed  # for messages; a harness that derives seeds puts the user's here
         self.timing.reseed(seed)
         self.tie_key = derive_seed(seed, "ties") & TIE_MASK | 1
 

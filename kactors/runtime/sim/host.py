@@ -87,7 +87,7 @@ class SimHost(HostState):
         self._scope.members.pop(task, None)  # type: ignore[union-attr]  # a root scope has members
         if error is not None:
             kernel = self.kernel
-            at = f"{kernel.now_ns / NANOSECONDS:.9f} s of a run with seed {kernel.seed}"
+            at = f"{kernel.now_ns / NANOSECONDS:.9f} s of a run with seed {kernel.shown_seed}"
             error.add_note(f"raised by {task!r} at {at}")
             task.failure = error
             raise error

@@ -14,6 +14,7 @@ from typing import Final, NamedTuple
 from weakref import WeakValueDictionary
 
 from kactors.errors import UntestedWarning
+from kactors.plain_text import file_and_line
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.frames import is_users
 
@@ -96,7 +97,7 @@ def _count(errors: _ErrorsByPlace, origin: Origin, error: BaseException) -> None
     steps = list(traceback.walk_tb(cause.__traceback__))
     kind = type(cause).__name__
     for frame, line in ([step for step in steps if is_users(step[0])] or steps)[-1:]:
-        kind += f" at {Path(frame.f_code.co_filename).name}:{line} in {frame.f_code.co_name}"
+        kind += f" at {file_and_line(frame.f_code.co_filename, line)} in {frame.f_code.co_name}"
     key = (origin.host, origin.program, kind)
     known = errors.get(key)
     times = 1 if known is None else known.times + 1

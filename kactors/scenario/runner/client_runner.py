@@ -4,11 +4,11 @@ import inspect
 import traceback
 from collections.abc import Iterator, Sequence
 from functools import partial
-from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.checking.availability import Availability, most_frequent
 from kactors.checking.operation import Operation
+from kactors.plain_text import file_and_line
 from kactors.scenario.application_clients import Clients, History, RunPhase
 from kactors.scenario.runner.availability import row_of_operations
 from kactors.scenario.runner.convergence import unsettled
@@ -77,7 +77,7 @@ class ClientRunner:
     def _violation_for(self, clients: Clients, history: History, error: BaseException) -> Violation:
         file, kind = clients.function.__code__.co_filename, type(error).__name__
         frames = [step for step in traceback.extract_tb(error.__traceback__) if step[0] == file]
-        location = f" at {Path(file).name}:{frames[-1].lineno}" if frames else ""
+        location = f" at {file_and_line(file, frames[-1].lineno)}" if frames else ""
         detail = str(error) or (frames[-1].line if frames else "")
         text = f"{history.name} raised {kind}{location}: {detail}"
         place = place_of(error, lambda name: name == file) or "in a library"

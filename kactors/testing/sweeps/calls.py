@@ -8,6 +8,7 @@ import linecache
 import os
 import traceback
 import warnings
+from collections import Counter
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
@@ -111,7 +112,11 @@ class Call:
         if not self.is_done:
             lines = self._simulation.waiting()
             lines = [line for line in lines if _IN_KACTORS not in line] or lines
-            waits = "".join(f"\n    {line}" for line in lines[:_WAITS_SHOWN])
+            counts = Counter(sorted(lines, key=lambda line: not line.startswith(f"{CLIENT}:")))
+            lines = [line + f" ({count} times)" * (count > 1) for line, count in counts.items()]
+            if hidden := sum(list(counts.values())[_WAITS_SHOWN:]):
+                lines[_WAITS_SHOWN:] = [f"and {hidden} more"]
+            waits = "".join(f"\n    {line}" for line in lines)
             raise Unfinished(
                 f"the {self._part} has not ended within its `timeout` of {self._timeout:g} s of "
                 f"virtual time. These tasks wait:{waits}"

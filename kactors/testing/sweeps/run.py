@@ -187,6 +187,7 @@ class Run:
                     disk.faults.loses_all_unsynced = aim.fault == "bounce"
                 # Otherwise each power failure would draw the same losses of unsynced data.
                 self._world.reseed(derive_seed(self._test.seed, *map(str, self._struck)))
+                self._world.simulation.kernel.shown_seed = self._test.seed
 
     def _count_failed_start(self, program: Lives) -> None:
         if not _awaits_restart(program) or not program.ended_at_start or self._has_faults():

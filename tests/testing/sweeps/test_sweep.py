@@ -7,6 +7,7 @@ import os
 import re
 import socket
 import sys
+import threading  # noqa: TID251 - a simulated program's
 import time  # noqa: TID251 - a simulated program's
 from functools import partial
 from pathlib import Path
@@ -417,3 +418,36 @@ def test_an_invalid_argument_is_named(options, words):
 def test_an_asynchronous_setup_is_refused():
     with pytest.raises(KactorsError, match="remove its `async`"):
         sweep(asyncio.sleep, ledger.workload)
+
+
+def test_an_unfinished_workload_is_listed_first_and_all_other_waits_are_counted():
+    def idle():
+        time.sleep(99)
+
+    def serve():
+        for _ in range(10):
+            threading.Thread(target=idle).start()
+        idle()
+
+    def setup(world):
+        world.add_host("pool").run_program(serve)
+        for name in "abcdefgh":
+            world.add_host(name).run_program(idle)
+
+    with pytest.raises(AssertionError, match=r"(?s)wait:\s+client:.*\(10 times\).*and 3 more"):
+        sweep(setup, idle, lambda: True, timeout=5)
+
+
+def test_an_error_after_a_fault_names_its_package_and_the_seed_of_the_sweep():
+    def fail_after_restart():
+        if time.time() % 3600 > 0.5:
+            code = compile("1 / 0", "/src/shop/__init__.py", "exec")
+            threading.Thread(target=exec, args=(code, {})).start()
+        time.sleep(9999)
+
+    def setup(world):
+        ledger.setup("", world)
+        world.hosts["ledger"].run_program(fail_after_restart)
+
+    with pytest.warns(UntestedWarning, match=r"at shop/__init__.py:1 .*\n.* with seed 0:"):
+        sweep(setup, ledger.workload, ledger.check, kinds=[Bounce], second_faults=False)
