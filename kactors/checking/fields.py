@@ -36,7 +36,8 @@ def decode(line: bytes) -> dict[str, Json]:
     except json.JSONDecodeError as error:
         location = f"at column {error.colno}" if error.lineno == 1 else "past its end"
         raise FieldFault(
-            f"not JSON: {error.msg.lower()} {location}", "write one JSON object on each line"
+            f"not JSON: {error.msg.lower().removesuffix(' at')} {location}",
+            "write one JSON object on each line",
         ) from None
     except (ValueError, RecursionError):
         raise FieldFault(
@@ -119,7 +120,7 @@ def objects(line: dict[str, Json], name: str) -> list[dict[str, Json]]:
 def key(line: dict[str, Json]) -> Key:
     """Return the key of an operation."""
     raw_key = line.get("key")
-    if isinstance(raw_key, int) or raw_key is None:
+    if not isinstance(raw_key, str | dict):
         actual = f"is {show(raw_key)}" if "key" in line else "is missing"
         raise FieldFault(f"'key' {actual}", 'write a string or {"base64": "..."}')
     held = value(raw_key, "'key'")

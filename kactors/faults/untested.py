@@ -26,7 +26,7 @@ from kactors.errors import UntestedWarning
 from kactors.faults.fault import Fault
 from kactors.faults.host import ClockDrift, ClockJump
 from kactors.faults.reasons import why_missed, worth_a_warning
-from kactors.faults.when import Point
+from kactors.faults.when import Point, ProbeHit
 
 if TYPE_CHECKING:
     from kactors.faults.injector import Injector
@@ -169,6 +169,9 @@ class InjectionReport:
             if not (entry.began and isinstance(entry.fault, ClockJump | ClockDrift))
         }
         missed = self._injector.mistaken() | missed
+        for fault in missed:
+            if not target.probes and any(isinstance(part, ProbeHit) for part in fault.triggers()):
+                missed[fault] += "; give the world `probes=kactors.runtime.probes.Probes(seed)`"
         if self._is_random:
             _tallies.setdefault(self._place, _Tally()).add(faults, missed)
         elif missed:

@@ -113,7 +113,7 @@ class ActorStarted:
 
 @classes.frozen(repr=False)
 class ActorDied:
-    """An actor ends, for whatever reason.
+    """An actor stops or fails; a crash of its host does not count.
 
     Attributes:
         address: the address as ``host/name`` or only ``host``; with ``*``, ``?`` and ``[...]``.

@@ -155,6 +155,7 @@ MALFORMED: list[tuple[dict[str, Json], str]] = [
     ({"op": "scan"}, "'op' is \"scan\""),
     ({"op": None}, "'op' is null"),
     ({"key": None}, "'key' is null"),
+    ({"key": 1.5}, "'key' is 1.5.*write a string or"),
     ({"key": 5}, "'key' is 5"),
     ({"key": ["x"]}, r"'key' is \[\"x\"\]"),
     ({"key": {"base64": "?"}}, "'key' is not base64"),
@@ -221,6 +222,7 @@ def test_a_missing_field_is_named(name: str) -> None:
 @pytest.mark.parametrize(
     ("raw", "found"),
     [
+        (b'{"a\tb"}', "not JSON: invalid control character at column 4"),
         (b"put x 1", "not JSON: expecting value at column 1"),
         (b'{"client": "a",', "not JSON"),
         (b"[1, 2]", r"JSON, but \[1, 2\]"),

@@ -20,6 +20,7 @@ from kactors.faults import (
     KillActor,
     Loss,
     Messages,
+    ProbeHit,
     Restart,
     Sent,
     StopActor,
@@ -283,3 +284,7 @@ def test_a_fault_of_the_links_of_a_crashed_host_is_a_warning():
     with world_with("journal") as world:  # and none if it returns in time
         world.inject(FaultPlan((Bounce(HOSTS[0], start=NOW, end=For(0.5)), isolate)))
         world.run_for(3)
+
+
+def test_a_fault_at_a_probe_says_that_the_world_needs_probes():
+    assert "give the world `probes=" in warning_of(Crash(HOSTS[0], start=When(ProbeHit("*"))))

@@ -8,6 +8,7 @@ from __future__ import annotations
 import math
 import threading
 from collections.abc import Callable
+from contextvars import copy_context
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, NoReturn
 
@@ -88,7 +89,7 @@ class _DaemonThread(threading.Thread):
     """A thread that the core does not count for its handling of forks."""
 
     def __init__(self, _: ProgramThread, target: Any, args: Any = ()) -> None:
-        super().__init__(target=target, args=args, daemon=True)
+        super().__init__(target=copy_context().run, args=(target, *args), daemon=True)
 
     def setDaemon(self, daemonic: bool) -> None:  # noqa: N802 - grpcio calls it
         """Set the flag, without the warning of the standard library."""

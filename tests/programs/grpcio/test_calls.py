@@ -8,6 +8,7 @@ import signal
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from contextvars import ContextVar
 
 import grpc
 import pytest
@@ -454,3 +455,14 @@ def test_a_future_takes_an_infinite_timeout(run):
         return grpc.insecure_channel(TARGET).unary_unary("/S/Echo").future(b"x").result(math.inf)
 
     assert run(main) == b"x"
+
+
+def test_an_iterator_of_requests_sees_the_context_of_its_caller(run, server):
+    tenant = ContextVar("tenant", default=b"nobody")
+
+    def main():
+        tenant.set(b"shop")
+        echo = grpc.insecure_channel(TARGET).stream_unary("/S/Echo")
+        return echo(tenant.get() for _ in range(1))
+
+    assert run(main) == b"shop"
