@@ -10,6 +10,8 @@ import shelve
 import shutil
 import socket
 import sqlite3
+import subprocess
+import sys
 import tempfile
 import time
 from collections.abc import Callable
@@ -607,3 +609,24 @@ def test_a_method_keeps_its_unbuffered_file_open(world: World) -> None:
         return Path("blob").open("rb", 0).read()
 
     assert on(world, "a", main) == b"ab"
+
+
+@pytest.mark.slow
+def test_after_a_simulation_a_debugger_can_print_and_the_last_file_is_flushed() -> None:
+    source = """
+import os, sys
+from kactors.actors import World
+with World() as world:
+    world.add_host("a").run_program(lambda: None)
+    world.run_for(1)
+sys.settrace(lambda *_: sys.stdout.flush())
+print("traced", flush=True)
+sys.settrace(None)
+file = open("results", "w")
+file.write("kept")
+os.register_at_fork(before=file.flush)  # keeps the file beyond the end of all modules
+"""
+    environment = {**os.environ, "PYTHONUNBUFFERED": ""}
+    subprocess.run([sys.executable, "-c", source], check=True, env=environment)
+
+    assert Path("results").read_text() == "kept"

@@ -88,15 +88,11 @@ def open_raw_file(
     call: Call, raw: Any, file: Any, mode: str = "r", closefd: bool = True, opener: Any = None
 ) -> None:
     """Implement the constructor of `io.FileIO`."""
-
-    def open_on_host(path: Any, flags: int) -> int:
-        return os.open(path, flags, 0o666)
-
     closefd = closefd and file not in (0, 1, 2)  # the standard streams belong to the test
     is_path = opener is None and not isinstance(file, int)
     only_reads = set(mode).isdisjoint("wax+")
     if is_path and (call.to_change(file, only_reads=only_reads) or call.to_read(file) is not file):
-        opener = open_on_host
+        opener = partial(os.open, mode=0o666)
     call.original(raw, file, mode, closefd, opener)
     number, reference = io.FileIO.fileno(raw), weakref.ref(raw)
     if closefd:
@@ -115,16 +111,17 @@ class RawMethod:
     """A method of `io.FileIO` that leads the files of hosts through their disks.
 
     Other files get the method in C itself, so that no signal can separate a call from its result.
+    That path uses no global or built-in name, because those are gone at Python's last flush.
     """
 
     def __init__(self, name: str) -> None:
         self._name, self._original = name, getattr(io.FileIO, name)
 
-    def __get__(self, raw: Any, _owner: object = None) -> Any:
+    def __get__(self, raw: Any, owner: type) -> Any:
         if raw is None:
-            return lambda file, *arguments: self.__get__(file)(*arguments)
+            return lambda *arguments: self.__get__(arguments[0], owner)(*arguments[1:])
         if (host := raw.__dict__.get("_host_files")) is None:
-            return self._original.__get__(raw, type(raw))  # Python 3.13 crashes without the type
+            return self._original.__get__(raw, owner)  # Python 3.13 crashes without the class
         return partial(self._call, host, raw)
 
     def _call(self, host: HostFiles, raw: io.FileIO, *arguments: Any) -> Any:

@@ -9,6 +9,7 @@ from __future__ import annotations
 import io
 import os
 import ssl
+import sys
 import tempfile
 import weakref
 from collections.abc import Callable, Iterator
@@ -164,6 +165,10 @@ def replacements() -> Iterator[Replacement]:
 def install() -> None:
     """Install the replacements, once."""
     tempfile.gettempdir()  # its first call creates a file, which only one run would do
+    # These keep the method in C, or a debugger would stop, and print, under the buffer's lock.
+    for stream in (sys.__stdout__, sys.__stderr__):
+        if type(raw := getattr(getattr(stream, "buffer", None), "raw", None)) is io.FileIO:
+            vars(raw)["write"] = raw.write
     replace(list(replacements()), in_place=True)
     # That has changed the hashes of the functions, which `shutil` looks up in these sets.
     for name in ("dir_fd", "effective_ids", "fd", "follow_symlinks"):
