@@ -47,8 +47,8 @@ class Call(NamedTuple):
         # Cached bytecode belongs to the machine, or the first run would differ from later ones.
         if "__pycache__" in spelled and not self.host.owns(os.path.normpath(absolute)):
             # But a host deletes it only for itself, and then no longer finds it in the folder.
-            function, is_folder = self.original.__name__, spelled.endswith("__pycache__")
-            reads_folder = is_folder and function in {"open", "listdir", "scandir"}
+            function, ends = self.original.__name__, ("__pycache__", "__pycache__/")
+            reads_folder = spelled.endswith(ends) and function in {"open", "listdir", "scandir"}
             if not (reads_folder or function in {"unlink", "remove", "rmdir"}):
                 return ""
         name = self.host.resolve(absolute, follow=follow)
