@@ -10,7 +10,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Final, TypeVar
 
-from kactors.runtime import Lock, cancel_scope, checkpoint_if_cancelled, current_host, move_on_after
+from kactors.runtime import Lock, checkpoint_if_cancelled, current_host, move_on_after
 from kactors.transport.streams.base import (
     MAX_BYTES,
     BegunStream,
@@ -235,8 +235,9 @@ class TlsStream:
         """Send the few bytes of a handshake, which a cancelled receiver must not lose."""
         if self._outgoing.pending:
             async with self._sending:
-                with cancel_scope(shield=True):
-                    await self._send_records()
+                # A shield would defeat timeouts where even a small send waits, as in a tunnel.
+                await checkpoint_if_cancelled()
+                await self._send_records()
 
     async def _send_records(self) -> None:
         """Send the bytes that OpenSSL has produced; the caller holds the lock for sending."""

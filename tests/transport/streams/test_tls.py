@@ -318,6 +318,22 @@ def test_a_handshake_goes_on_after_a_cancelled_receive(run, turns):
     run(main)
 
 
+def test_a_timeout_ends_a_handshake_whose_first_send_waits(run, monkeypatch):
+    async def slow_send(_stream, _data):
+        await sleep(5)
+        pytest.fail("the timeout has not ended the send")
+
+    async def main(two):
+        listener = await two.server.listen(0)
+        async with aclosing(await two.client.connect(two.address, listener.port)) as plain:
+            monkeypatch.setattr(type(plain), "send_all", slow_send)
+        with move_on_after(0.1) as scope:
+            await two.client.connect(two.address, listener.port, tls=client_context())
+        assert scope.cancelled_caught
+
+    run(main)
+
+
 def test_decrypted_bytes_are_kept_from_a_cancelled_task_and_after_closing(run):
     async def main(two):
         ours, theirs = await talk(two, server_context(), client_context())
