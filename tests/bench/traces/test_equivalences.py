@@ -14,7 +14,7 @@ from kactors.bench.traces.generator import generate
 from tests.bench.traces.helpers import GIB, read, written
 from tests.bench.traces.samples import clock, date, table
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("young_garbage_only")]
 
 NODES = [make_node(name, (("cpu", 4000), ("memory", 16 * GIB))) for name in "abc"]
 #: What is measured on this machine, or only describes the input.

@@ -47,11 +47,11 @@ def command_of(name, folder, *, syncs):
     return f"{program} {(0 if syncs else _NO_SYNC) | (_WRITE_MAP if 'map' in name else 0)}"
 
 
-def outcome_of(command, seed):
+def outcome_of(command, seed, *, may_fail=True):
     """Return whether acknowledged writes were "kept" or "lost", or the database is "broken"."""
     with World(seed=seed) as world, redirect_stderr(StringIO()):
         host = world.add_host("a")
-        program = host.run_program(command)
+        program = host.run_program(command, may_fail=may_fail)
         assert world.run_until(lambda: "acknowledged" in program.output, timeout=30), program.output
         world.run_for(0.5 + seed % 10 / 10)
         world.crash("a", power=True)

@@ -22,5 +22,6 @@ def test_a_database_that_does_not_sync_loses_writes(name, tmp_path):
 
 def test_a_database_that_syncs_loses_nothing(name, tmp_path):
     command = command_of(name, tmp_path, syncs=True)
+    seeds = range(1 if name == "mariadb" else 4)
 
-    assert {outcome_of(command, seed) for seed in range(1 if name == "mariadb" else 4)} == {"kept"}
+    assert {outcome_of(command, seed, may_fail=False) for seed in seeds} == {"kept"}
