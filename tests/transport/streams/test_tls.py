@@ -319,9 +319,11 @@ def test_a_handshake_goes_on_after_a_cancelled_receive(run, turns):
 
 
 def test_a_timeout_ends_a_handshake_whose_first_send_waits(run, monkeypatch):
-    async def slow_send(_stream, _data):
+    sent = []
+
+    async def slow_send(_stream, data):
         await sleep(5)
-        pytest.fail("the timeout has not ended the send")
+        sent.append(data)
 
     async def main(two):
         listener = await two.server.listen(0)
@@ -330,6 +332,7 @@ def test_a_timeout_ends_a_handshake_whose_first_send_waits(run, monkeypatch):
         with move_on_after(0.1) as scope:
             await two.client.connect(two.address, listener.port, tls=client_context())
         assert scope.cancelled_caught
+        assert not sent
 
     run(main)
 
