@@ -329,8 +329,8 @@ def _has_loop_without_calls(code: CodeType) -> bool:
 def _is_uninterrupted(frame: FrameType) -> bool:
     """Return whether no switch may happen within a call, however deep."""
     code = frame.f_code
-    # The buffer around a raw stream holds a lock in C; `_observe` patches the streams of files.
-    if code.co_qualname.startswith("_observe.<locals>."):
+    # The buffer around a raw stream holds a lock in C; `RawMethod` patches the streams of files.
+    if code.co_qualname.startswith("RawMethod."):
         return True
     if code.co_name in {"readinto", "write"}:
         owner: Any = frame.f_globals.get(code.co_qualname.partition(".")[0])
