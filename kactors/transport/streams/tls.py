@@ -232,7 +232,7 @@ class TlsStream:
             self._incoming.write(data)
 
     async def _flush_handshake(self) -> None:
-        """Send the few bytes of a handshake, which a cancelled receiver must not lose."""
+        """Send the few bytes of a handshake; a task that is already cancelled leaves them."""
         if self._outgoing.pending:
             async with self._sending:
                 # A shield would defeat timeouts where even a small send waits, as in a tunnel.
