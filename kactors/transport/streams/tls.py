@@ -10,7 +10,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Final, TypeVar
 
-from kactors.runtime import Lock, checkpoint_if_cancelled, current_host, move_on_after
+from kactors.runtime import Lock, cancel_scope, checkpoint_if_cancelled, current_host, move_on_after
 from kactors.transport.streams.base import (
     MAX_BYTES,
     BegunStream,
@@ -232,12 +232,12 @@ class TlsStream:
             self._incoming.write(data)
 
     async def _flush_handshake(self) -> None:
-        """Send the few bytes of a handshake; a task that is already cancelled leaves them."""
+        """Send the few bytes of a handshake, which a server's cancelled receiver must not lose."""
         if self._outgoing.pending:
             async with self._sending:
-                # A shield would defeat timeouts where even a small send waits, as in a tunnel.
-                await checkpoint_if_cancelled()
-                await self._send_records()
+                # A client's timeout has to end its send, which may wait in a tunnel.
+                with cancel_scope(shield=self._tls.server_side and not self._agreed):
+                    await self._send_records()
 
     async def _send_records(self) -> None:
         """Send the bytes that OpenSSL has produced; the caller holds the lock for sending."""

@@ -38,8 +38,8 @@ class Two:
 Test = Callable[[Two], Awaitable[Any]]
 
 
-def _simulated(test: Test) -> Any:
-    with World(seed=1) as world:
+def _simulated(test: Test, seed: int = 1) -> Any:
+    with World(seed=seed) as world:
         hosts = [world.add_host(name).machine for name in ("server", "client")]
         two = Two(network_of(hosts[0]), network_of(hosts[1]), "server")
         return world.call("client", lambda _: test(two))

@@ -315,7 +315,8 @@ def test_a_handshake_goes_on_after_a_cancelled_receive(run, turns):
             with fail_after(10):
                 assert await theirs.receive_some() == b"hello"
 
-    run(main)
+    for seed in range(1, 7):
+        run(main, seed)
 
 
 def test_a_timeout_ends_a_handshake_whose_first_send_waits(run, monkeypatch):
