@@ -237,6 +237,7 @@ class TlsStream:
             async with self._sending:
                 # A client's timeout has to end its send, which may wait in a tunnel.
                 with cancel_scope(shield=self._tls.server_side and not self._agreed):
+                    await checkpoint_if_cancelled()
                     await self._send_records()
 
     async def _send_records(self) -> None:
