@@ -5,7 +5,7 @@ Source: kubernetes pkg/kubelet/volumemanager/populator/desired_state_of_world_po
 pkg/volume/util/operationexecutor/operation_generator.go (nodeExpandVolume).
 """
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from fnmatch import fnmatchcase
 from typing import Any, Final
 
@@ -130,20 +130,16 @@ _RESIZES: Final = ("Resizing", "FileSystemResizePending")
 
 
 @classes.frozen
-class _Mounted:
+class MountedClaim:
     """A volume that a pod has mounted on this node.
 
     Attributes:
-        claim: ``namespace/name``.
         volume: name of the PersistentVolume.
         attached: its name as an attached volume; empty if it is none.
-        one_pod: no other pod may have it.
     """
 
-    claim: str
     volume: str
     attached: str
-    one_pod: bool
 
 
 def claims_of(pod: Object) -> Iterator[tuple[str, str]]:
@@ -155,21 +151,24 @@ def claims_of(pod: Object) -> Iterator[tuple[str, str]]:
             yield volume["name"], f"{name_of(pod)}-{volume['name']}"
 
 
+@classes.define
 class ClaimedVolumes:
     """Mounts and unmounts the PersistentVolumes of the pods on one node.
 
     Args:
         client: the client for the apiservers.
         store: the contents of the volumes.
+        mounted: the machine's mounts by pod UID and claim, which outlast the kubelet.
+        report: reports `in_use` in the Node's status.
         attach: whether CSI volumes must be attached by a controller before they are mounted.
     """
 
-    def __init__(self, client: Client, store: VolumeStore, node: str, *, attach: bool) -> None:
-        self._client = client
-        self._store = store
-        self._node = node
-        self._attach = attach
-        self._mounted: dict[str, dict[str, _Mounted]] = {}  # by pod uid and claim
+    _client: Client
+    _store: VolumeStore
+    _node: str
+    _mounted: dict[str, dict[str, MountedClaim]]
+    _report: Callable[[], None]
+    _attach: bool
 
     @property
     def in_use(self) -> tuple[str, ...]:
@@ -222,7 +221,9 @@ class ClaimedVolumes:
                 attached = ""
             if self._store.is_lost(key):
                 raise VolumeNotReady(f"volume {volume_name}: input/output error")
-            pod_mounts[key] = _Mounted(key, volume_name, attached, one_pod)
+            pod_mounts[key] = MountedClaim(volume_name, attached)
+            if attached:
+                self._report()
         await self._expand(claim, volume)
         directory = self._store.directory(volume_name, key)
         directory.source = volume

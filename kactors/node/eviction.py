@@ -77,9 +77,9 @@ class EvictionManager:
         self._capacity = {name: value(config.capacity.get(name, "0")) for name in _UNITS}
         runtime.node_memory = self._capacity[MEMORY]
         # Huge pages count as used, not as less capacity, on which percentages are based.
-        self._huge = (
-            huge_page_bytes(config) if enabled("HugepageAwareEviction", config.minor) else 0
-        )
+        huge = huge_page_bytes(config) if enabled("HugepageAwareEviction", config.minor) else 0
+        # The threshold also applies to the pods' cgroup; source: ``addAllocatableThresholds``.
+        self._set_aside = max(huge, value(config.reserved.get(MEMORY, "0")))
         self._used_disk = partial(life.disk.used, self._capacity[DISK])
         runtime.limit_pulls(partial(life.disk.has_room, self._capacity[DISK]))
         self.images = ImageGarbageCollector(
@@ -134,7 +134,7 @@ class EvictionManager:
     def _short_at_most(self) -> bool:
         """Return whether a shortage is possible, from quick estimates that are never too low."""
         memory, disk = self._runtime.used_at_most
-        short = zip(_UNITS, (memory + self._huge, disk), strict=True)
+        short = zip(_UNITS, (memory + self._set_aside, disk), strict=True)
         return self._disk.is_filled or any(
             shortage_of(name, self._config.eviction_hard, self._capacity[name], used)
             for name, used in short
@@ -144,7 +144,7 @@ class EvictionManager:
         if resource == DISK:
             used = self._used_disk()
         else:
-            used = self._huge + sum(
+            used = self._set_aside + sum(
                 self._container_usage(container.id, resource)
                 for container in self._runtime.containers()
             )

@@ -125,8 +125,9 @@ class Kubelet(Actor):
             lambda: [(worker.pod, worker.probes) for worker in self.workers.values()],
         )
         self._claimed = ClaimedVolumes(
-            client, self._machine.store, config.node, attach=config.controller_attach_detach
-        )
+            client, self._machine.store, config.node, life.claims, self._report_node,
+            attach=config.controller_attach_detach,
+        )  # fmt: skip
         volumes = VolumeManager(
             client,
             life.volumes,
@@ -154,7 +155,7 @@ class Kubelet(Actor):
         self._eviction = EvictionManager(
             config, life, self._context, self._active_pods, self._evict_pod, self._node
         )
-        self._shutdown = Shutdown(self._running_workers, self._shutdown_changed)
+        self._shutdown = Shutdown(self._running_workers, self._report_node)
         self._agent = NodeAgent(
             config, client, life.runtime, self.host, self._node, self._look,
             lambda: self._claimed.in_use, recorder if config.detailed_events else None,
@@ -287,7 +288,7 @@ class Kubelet(Actor):
         self._eviction.look()
         return self._shutdown.problem, self._eviction.conditions
 
-    def _shutdown_changed(self) -> None:
+    def _report_node(self) -> None:
         self._agent.look()
 
     def _running_workers(self) -> list[PodWorker]:
@@ -296,7 +297,13 @@ class Kubelet(Actor):
         ]
 
     def _active_pods(self) -> list[Object]:
-        return [worker.pod for worker in self._running_workers() if worker.runs_on]
+        """Return the pods that are ranked for eviction, including those that are still stopping."""
+        containers = self._life.runtime.containers
+        return [
+            worker.pod
+            for worker in self._running_workers()
+            if worker.runs_on or any(container.running for container in containers(worker.uid))
+        ]
 
     def _evict_pod(self, pod: Object, failure: PodFailure, grace: float) -> None:
         self._context.tell(pod, WARNING, failure.reason, failure.message)
@@ -379,14 +386,16 @@ class Kubelet(Actor):
 
         Source: ``HandlePodCleanups``, ``evictPodLogsDirectories``.
         """
+        # A pod may have mounted its volumes without getting a sandbox.
+        names = {uid: ("", uid) for uid in self._life.claims}
         for sandbox in self._life.runtime.sandboxes():
-            if sandbox.pod_uid in self.workers:
+            names[sandbox.pod_uid] = sandbox.namespace, sandbox.name
+        for uid, (namespace, name) in names.items():
+            if uid in self.workers:
                 continue
-            metadata = {"name": sandbox.name, "namespace": sandbox.namespace}
+            metadata = {"name": name, "namespace": namespace, "uid": uid}
             spec: Object = {"containers": [], "terminationGracePeriodSeconds": 1}
-            worker = PodWorker(
-                self._context, {"metadata": {**metadata, "uid": sandbox.pod_uid}, "spec": spec}
-            )
+            worker = PodWorker(self._context, {"metadata": metadata, "spec": spec})
             worker.gone()
             self._begin_worker(worker)
         for uid in self._life.runtime.logged_pods():
@@ -416,7 +425,11 @@ class Kubelet(Actor):
 
     def _admission_rejection(self, pod: Object, node: Object) -> Rejection | None:
         others, allocatable = self._others(pod), allocatable_of(self.config)
-        return admit(pod, node, others, allocatable, self._life.runtime.features)
+        check = partial(admit, pod, node, others, features=self._life.runtime.features)
+        # Preemption cures only a lack of resources, so other reasons come first for a critical pod.
+        if is_critical(pod) and (rejection := check(dict.fromkeys(allocatable, "1P"))):
+            return rejection
+        return check(allocatable)
 
     def _make_room(self, pod: Object) -> bool:
         """Preempt less important pods for a critical one; return whether that makes enough room."""

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable
 import attrs
 
 from kactors import classes
-from kactors.node.claimed_volumes import VolumeStore
+from kactors.node.claimed_volumes import MountedClaim, VolumeStore
 from kactors.node.disk_space import DiskSpace
 from kactors.node.proxy.network_policy import PolicyAgent
 from kactors.node.proxy.routing import AffinityTable
@@ -61,6 +61,7 @@ class Life:
     Attributes:
         runtime: containers.
         volumes: mounted directories, by pod uid and volume name.
+        claims: mounted PersistentVolumes, by pod uid and claim.
         affinity: the session affinity of clients.
         counts: the number of connections by outcome.
         policies: enforces NetworkPolicies, if anything does.
@@ -69,6 +70,7 @@ class Life:
 
     runtime: SimulatedRuntime
     volumes: dict[str, dict[str, VolumeDir]] = attrs.field(factory=dict)
+    claims: dict[str, dict[str, MountedClaim]] = attrs.field(factory=dict)
     services: ServiceTable = attrs.field(factory=ServiceTable)
     affinity: AffinityTable = attrs.field(factory=AffinityTable)
     counts: dict[str, int] = attrs.field(factory=dict)

@@ -177,3 +177,65 @@ def test_a_pod_does_not_wait_if_the_driver_requires_no_attachment() -> None:
         cluster.world.run_for(20)
         assert cluster.phase() == "Running"
         assert not (cluster.get("Node", "n1") or {})["status"].get("volumesInUse")
+
+
+def attach_and_run(cluster: StorageCluster) -> None:
+    """Run the pod ``web`` with an attached volume, until it is ready."""
+    name = attachment_name("handle", "csi.example.org", "n1")
+    cluster.put({"apiVersion": "storage.k8s.io/v1", "kind": "VolumeAttachment",
+                 "metadata": {"name": name}, "status": {"attached": True}})  # fmt: skip
+    cluster.run("web")
+    cluster.until_ready("web")
+
+
+def is_in_use(cluster: StorageCluster) -> bool:
+    return bool((cluster.get("Node", "n1") or {})["status"].get("volumesInUse"))
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_a_volume_is_reported_in_use_before_its_pod_is_ready(seed: int) -> None:
+    """Otherwise it would be detached without the usual wait if the node crashed then."""
+    with StorageCluster(controller_attach_detach=True, seed=seed) as cluster:
+        attach_and_run(cluster)
+        assert is_in_use(cluster)
+
+
+def test_a_volume_stays_in_use_while_its_kubelet_restarts() -> None:
+    with StorageCluster(controller_attach_detach=True) as cluster:
+        attach_and_run(cluster)
+        cluster.world.run_for(15)
+        cluster.world.inject(FaultPlan((VolumeStuck("default/data", start=At(0), end=For(60)),)))
+        cluster.delete_pod("web")
+        cluster.world.hosts["n1"].system.stop("kubelet")
+        cluster.world.run_for(5)
+        cluster.start_kubelet()
+        assert cluster.until(lambda: not is_in_use(cluster), 120) > 55
+
+
+def test_a_new_kubelet_unmounts_for_a_vanished_pod_that_had_no_sandbox() -> None:
+    with StorageCluster(controller_attach_detach=True, pod_cidr="") as cluster:
+        name = attachment_name("handle", "csi.example.org", "n1")
+        cluster.put({"apiVersion": "storage.k8s.io/v1", "kind": "VolumeAttachment",
+                     "metadata": {"name": name}, "status": {"attached": True}})  # fmt: skip
+        cluster.run("web")
+        cluster.world.run_for(15)
+        assert is_in_use(cluster)
+        cluster.world.hosts["n1"].system.stop("kubelet")
+        cluster.world.run_for(5)
+        cluster.store.write(cluster.key("Pod", "web"), None)
+        cluster.start_kubelet()
+        cluster.until(lambda: not is_in_use(cluster), 15)
+
+
+def test_the_files_of_a_claim_are_no_ephemeral_storage() -> None:
+    with StorageCluster() as cluster:
+        main = container(
+            volumeMounts=[{"name": "data", "mountPath": "/data"}],
+            resources={"limits": {"ephemeral-storage": "1Ki"}},
+        )
+        data = {"name": "data", "persistentVolumeClaim": {"claimName": "data"}}
+        cluster.run_pod(behaviour=QUICK, containers=[main], volumes=[data])
+        cluster.until_ready("web")
+        cluster.files("web").write(PATH, bytes(2000))
+        cluster.world.run_for(30)
+        assert cluster.phase() == "Running"

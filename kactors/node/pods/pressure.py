@@ -136,12 +136,13 @@ def message_of(shortage: Shortage, pod: Object, usage: Usage) -> str:
 
 def on_disk(pod: Object, written: Mapping[str, int]) -> int:
     """Return the disk usage of a pod's volumes in bytes; source: ``localVolumeNames``."""
-    in_memory = {
+    elsewhere = {
         volume["name"]
         for volume in pod["spec"].get("volumes") or ()
         if (volume.get("emptyDir") or {}).get("medium") == "Memory"
+        or volume.keys() & {"persistentVolumeClaim", "ephemeral"}
     }
-    return sum(size for name, size in written.items() if name not in in_memory)
+    return sum(size for name, size in written.items() if name not in elsewhere)
 
 
 def over_volume_limit(pod: Object, written: Mapping[str, int]) -> str:
