@@ -35,6 +35,12 @@ _RUNTIME_CHECK_SECONDS: Final = 5.0
 _STALE_SECONDS: Final = 30.0
 #: The share of freezes after which the status is computed before the next check, as recorded.
 _STALE_SHARE: Final = 0.4
+#: Other labels are set only when the Node is created. Source: ``updateDefaultLabels``.
+_RESTORED_LABELS: Final = (
+    "kubernetes.io/hostname", "kubernetes.io/os", "kubernetes.io/arch",
+    "topology.kubernetes.io/zone", "topology.kubernetes.io/region",
+    "node.kubernetes.io/instance-type",
+)  # fmt: skip
 
 
 class NodeAgent:
@@ -111,7 +117,9 @@ class NodeAgent:
             self._registered = await self._nodes.create(wanted)
             self._is_new = True
         except AlreadyExists:
-            own = {part: wanted["metadata"][part] for part in ("annotations", "labels")}
+            labels = wanted["metadata"]["labels"]
+            restored = {key: labels[key] for key in _RESTORED_LABELS if key in labels}
+            own = {"annotations": wanted["metadata"]["annotations"], "labels": restored}
             self._registered = await self._nodes.patch(self._config.node, {"metadata": own})
         self.registered.set()
 
