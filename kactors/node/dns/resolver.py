@@ -3,7 +3,7 @@
 Source: kubernetes pkg/kubelet/network/dns/dns.go; resolv.conf(5).
 """
 
-from typing import Final, TypeVar
+from typing import Final
 
 from kactors import classes
 from kactors.actors.errors import RequestError
@@ -14,11 +14,10 @@ from kactors.node.errors import ConnectionFailed, ConnectionRefused, LookupFaile
 from kactors.node.proxy.dataplane import Attempt, Connection, DataPlane
 from kactors.runtime import Random, current_time
 
-AnswerT = TypeVar("AnswerT")
-
-
 DNS_PORT: Final = 53
 _ALIASES_MAX: Final = 8
+#: The shortest wait for one of several addresses. Source: Go's ``partialDeadline``.
+_LEAST_SECONDS: Final = 2.0
 
 
 @classes.frozen(kw_only=True)
@@ -201,7 +200,8 @@ class Dialer:
         until = current_time() + seconds
         for number, ip in enumerate((*addresses[first:], *addresses[:first]), 1):
             # Each of those that are left has its share, as with Go's dialer.
-            share = (until - current_time()) / (len(addresses) - number + 1)
+            left = until - current_time()
+            share = max(left / (len(addresses) - number + 1), min(left, _LEAST_SECONDS))
             try:
                 return await self._network.connect(
                     ip,
@@ -211,7 +211,8 @@ class Dialer:
                     seconds=share,
                     attempt=self.attempt,
                 )
-            except ConnectionFailed:
-                if number == len(addresses):
+            except ConnectionFailed as error:
+                used_up = share == left and not isinstance(error, ConnectionRefused)
+                if number == len(addresses) or used_up or current_time() >= until:
                     raise
         raise AssertionError("the last try returns or raises")

@@ -70,3 +70,11 @@ def test_the_last_problem_is_told() -> None:
             cluster.dial("set.default", seconds=2.0)
         with pytest.raises(ConnectionRefused):
             cluster.dial(cluster.status("dns-1")["podIP"], port=99)
+
+
+def test_a_silent_address_uses_up_a_short_timeout() -> None:
+    """Go's dialer waits at least two seconds for each address."""
+    with DialCluster() as cluster:
+        cluster.put_headless("10.244.3.250", cluster.status("dns-1")["podIP"])
+        with pytest.raises(ConnectionTimedOut, match=r"10\.244\.3\.250"):
+            _ = [cluster.dial("set.default", seconds=1.0) for _ in range(10)]
