@@ -4,7 +4,7 @@ A name exists if there are records for it or below it. Then a query for a missin
 an empty answer, and not "no such name". That matters because a resolver continues along its search
 path only after the latter.
 
-Source: the specification (see `records`); coredns plugin/kubernetes/kubernetes.go.
+Source: the specification (see `records`); coredns plugin/kubernetes/kubernetes.go, reverse.go.
 """
 
 from collections.abc import Iterable, Iterator
@@ -28,12 +28,6 @@ from kactors.node.dns.records import (
 )
 from kactors.node.proxy.endpoint import address_order, endpoints_of, service_key_of
 
-# The names of one Service and of its endpoints, as a function of its objects.
-#
-# Source: the specification (see `records`); coredns plugin/kubernetes/kubernetes.go
-# (findServices), reverse.go.
-
-
 #: The records of each name, each once.
 Names = dict[str, dict[Record, None]]
 
@@ -43,15 +37,13 @@ class ServiceNames:
     """One Service with its EndpointSlices and, after the first query, its DNS names.
 
     Attributes:
-        named: host names of the ready endpoints that have one, by address, of each slice.
         reverse: the names of addresses.
     """
 
     obj: Object | None = None
     slices: dict[str, Object] = attrs.field(factory=dict)
-    named: dict[str, dict[str, str]] = attrs.field(factory=dict)
     names: Names | None = None
-    reverse: dict[str, str] = attrs.field(factory=dict)
+    reverse: dict[str, str] | None = None
 
 
 def _is_headless(service: Object) -> bool:
@@ -135,15 +127,15 @@ def _headless_records(base: str, service: ServiceNames) -> Names:
 
 
 def reverse_names_of(known: ServiceNames, zone: str) -> dict[str, str]:
-    """Return the reverse names for a Service's address and its named endpoints."""
+    """Return the reverse names for a Service's address and its ready endpoints."""
     service = known.obj
     if service is None or (service.get("spec") or {}).get("type") == "ExternalName":
         return {}
-    base = _service_domain(service, zone)
-    named = {
-        ip: f"{host}.{base}" for key in sorted(known.named) for ip, host in known.named[key].items()
-    }
-    return named | dict.fromkeys(map(canonical_ip, addresses_of(service)), base)
+    if known.reverse is None:
+        base = _service_domain(service, zone)
+        hosts = {ip: f"{host}.{base}" for ip, host in hosts_of(known).items()}
+        known.reverse = hosts | dict.fromkeys(map(canonical_ip, addresses_of(service)), base)
+    return known.reverse
 
 
 class Rcode(Enum):
@@ -186,7 +178,6 @@ class DnsIndex:
         self._service_of: dict[str, str] = {}  # of each slice
         self._namespaces: dict[str, None] = {}
         self._counts: dict[str, int] = {}  # of Services by namespace
-        self._reverse: dict[str, dict[str, None]] = {}  # keys of Services by address
 
     # -- objects -------------------------------------------------------------------------
 
@@ -205,7 +196,7 @@ class DnsIndex:
             namespace = namespace_of(service)
             self._counts[namespace] = self._counts.get(namespace, 0) + 1
         names.obj = service
-        self._invalidate(key_of(service), names)
+        names.names = names.reverse = None
 
     def remove_service(self, service: Object) -> None:
         """Remove a Service."""
@@ -215,7 +206,7 @@ class DnsIndex:
             return
         names.obj = None
         self._counts[namespace_of(service)] -= 1
-        self._invalidate(key, names)
+        names.names = names.reverse = None
         self._drop_empty(key)
 
     def set_slice(self, endpoint_slice: Object) -> None:
@@ -227,10 +218,7 @@ class DnsIndex:
             self._service_of[key] = service
             names = self._services.setdefault(service, ServiceNames())
             names.slices[key] = endpoint_slice
-            named = [item for item in endpoint_slice.get("endpoints") or () if item.get("hostname")]
-            ready = ready_addresses({**endpoint_slice, "endpoints": named})
-            names.named[key] = {ip: endpoint["hostname"] for ip, endpoint in ready}
-            self._invalidate(service, names)
+            names.names = names.reverse = None
 
     def remove_slice(self, endpoint_slice: Object) -> None:
         """Remove an EndpointSlice."""
@@ -240,25 +228,14 @@ class DnsIndex:
         service = self._service_of.pop(key, None)
         if service is not None:
             names = self._services[service]
-            del names.slices[key], names.named[key]
-            self._invalidate(service, names)
+            del names.slices[key]
+            names.names = names.reverse = None
             self._drop_empty(service)
 
     def _drop_empty(self, key: str) -> None:
         names = self._services[key]
         if names.obj is None and not names.slices:
             del self._services[key]
-
-    def _invalidate(self, key: str, service_names: ServiceNames) -> None:
-        """Discard the cached names of a Service, and update its reverse names."""
-        service_names.names = None
-        for ip in service_names.reverse:
-            self._reverse[ip].pop(key, None)
-            if not self._reverse[ip]:
-                del self._reverse[ip]
-        service_names.reverse = reverse_names_of(service_names, self.zone)
-        for ip in service_names.reverse:
-            self._reverse.setdefault(ip, {})[key] = None
 
     # -- questions -----------------------------------------------------------------------
 
@@ -333,10 +310,11 @@ class DnsIndex:
 
     def _answer_reverse(self, asked: str, kind: RecordType | None) -> Answer:
         ip = _reversed(asked)
-        keys = self._reverse.get(ip)
-        if not keys:
+        # Such questions are much rarer than changes of endpoints, so no index is kept for them.
+        tables = (reverse_names_of(service, self.zone) for service in self._services.values())
+        values = sorted({table[ip] for table in tables if ip in table})
+        if not values:
             return _NO_SUCH_NAME
-        values = sorted({self._services[key].reverse[ip] for key in keys})
         return _of_kind([Record(f"{asked}.", RecordType.PTR, value) for value in values], kind)
 
     def records(self) -> Iterator[Record]:
@@ -345,7 +323,7 @@ class DnsIndex:
             if service.obj is not None:
                 for records in names_of(service, self.zone).values():
                     yield from records
-                for ip, name in service.reverse.items():
+                for ip, name in reverse_names_of(service, self.zone).items():
                     yield Record(reverse_name(ip), RecordType.PTR, name)
 
 

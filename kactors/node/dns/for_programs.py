@@ -1,5 +1,6 @@
 """The cluster's DNS for real programs, which send packets or call ``getaddrinfo``."""
 
+import re
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import Final
@@ -19,6 +20,7 @@ from kactors.runtime import Random
 from kactors.transport.streams.sim.tcp_stack import TcpNetwork
 
 _ZONE: Final = "cluster.local"
+_IN_NAMESPACE: Final = re.compile(r"([^.]+)\.(?:svc|pod)\.cluster\.local\.$")
 _ADDRESS_TYPES: Final = ("A", "AAAA")
 _FORWARDED_SECONDS: Final = 30
 #: Programs outside of the cluster resolve names like pods of the namespace ``default``.
@@ -81,14 +83,17 @@ class StoredNames:
 
     def answer(self, query: DnsQuery) -> DnsAnswer:
         """See `NameServer.answer`."""
-        index = DnsIndex(_ZONE)
-        inside, in_zone, _ = query.name.lower().rpartition(f".svc.{_ZONE}.")
-        if in_zone:
-            namespace = inside.rpartition(".")[2]
+        index, name, loaded = DnsIndex(_ZONE), query.name, set[str]()
+        while (match := _IN_NAMESPACE.search(name.lower())) and match[1] not in loaded:
+            namespace = match[1]
+            loaded.add(namespace)
+            index.set_namespace({"metadata": {"name": namespace}})
             for service in self.objects("services", namespace):
                 index.set_service(service)
             for endpoint_slice in self.objects("endpointslices", namespace):
                 index.set_slice(endpoint_slice)
+            if records := answer_from(index, query).records:
+                name = records[-1].value  # an alias may lead to another namespace
         return answer_from(index, query)
 
 

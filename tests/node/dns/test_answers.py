@@ -78,7 +78,7 @@ def test_a_headless_service_has_those_of_its_endpoints() -> None:
     assert ask(index(headless(), two(conditions=UNREADY)), "db.default.svc.cluster.local") == [
         "10.1.0.1"
     ]
-    assert ask(made, "2.0.1.10.in-addr.arpa", PTR) == "NXDOMAIN"
+    assert ask(made, "2.0.1.10.in-addr.arpa", PTR) == ["10-1-0-2.db.default.svc.cluster.local."]
 
 
 def test_ipv6_addresses_have_records_of_their_own() -> None:

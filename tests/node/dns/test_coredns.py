@@ -118,7 +118,7 @@ def test_ports_of_endpoints_are_answered_once(made: DnsIndex) -> None:
 @pytest.mark.parametrize(
     ("address", "expected"),
     [
-        ("10.0.0.99", ["double-ep.one"]),
+        ("10.0.0.99", ["10-0-0-99.two", "double-ep.one"]),
         ("10.0.0.100", ["ep1a.one"]),
         ("192.168.1.100", ["one"]),
         ("1234:abcd::1", ["ep1b.one"]),
@@ -129,7 +129,7 @@ def test_ports_of_endpoints_are_answered_once(made: DnsIndex) -> None:
     ],
 )
 def test_addresses_have_names_as_by_coredns(address: str, expected: list[str] | str) -> None:
-    """Those of Services, and of endpoints with a host name; one in two slices has one name."""
+    """Those of Services and of endpoints; one in two slices has one name."""
     made = index(
         service("one", clusterIP="192.168.1.100", ports=HTTP),
         service("two", clusterIP="None", ports=HTTP),

@@ -203,7 +203,7 @@ def test_an_answer_that_is_too_large_is_asked_for_again() -> None:
         read_question(QUESTION), DnsAnswer("NOERROR", many), "cluster.local", datagram=True
     )
     assert struct.unpack_from(">H", packet, 2)[0] & 0x0200
-    assert len(packet) == len(QUESTION)
+    assert len(packet) == len(QUESTION) + 30 * 16, "as many records as fit into 512 bytes"
 
 
 @pytest.mark.parametrize("packet", [b"", QUESTION[:15], b"\xff" * 40])
