@@ -455,6 +455,7 @@ def ingress_manifests(replicas: int = 2) -> tuple[Object, ...]:
             "metadata": {"name": _ROLE},
             "rules": [
                 {"apiGroups": [""], "resources": ["services"], "verbs": read},
+                {"apiGroups": ["discovery.k8s.io"], "resources": ["endpointslices"], "verbs": read},
                 {"apiGroups": [_NETWORKING], "resources": ["ingresses", "ingressclasses"],
                  "verbs": read},
                 {"apiGroups": [_NETWORKING], "resources": ["ingresses/status"],

@@ -1,5 +1,7 @@
 """Requests from outside, through a load balancer and an Ingress controller, to pods."""
 
+import pytest
+
 from kactors.api.objects import Object, field
 from kactors.cluster.manifests import ingress_manifests
 from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
@@ -31,12 +33,15 @@ SHOP: Object = {
 }
 
 
-def test_an_ingress_leads_from_outside_to_pods() -> None:
+@pytest.mark.parametrize("spec", [{}, {"clusterIP": "None"}])
+def test_an_ingress_leads_from_outside_to_pods(spec: Object) -> None:
     """By the host of the request; another host finds nothing."""
     topology = Topology.of(masters=1, nodes=2, dns_replicas=0, cloud=CloudOptions())
+    web = service("web")
+    web["spec"] |= spec
     with SimulatedCluster(topology, seed=4) as cluster:
         cluster.wait_until_ready()
-        cluster.apply(*ingress_manifests(1), deployment("web", 2), service("web"), SHOP)
+        cluster.apply(*ingress_manifests(1), deployment("web", 2), web, SHOP)
 
         def address(plural: str, name: str, namespace: str) -> str:
             found = cluster.observer.object(plural, name, namespace) or {}

@@ -12,6 +12,7 @@ from kactors.actors.request import Request
 from kactors.api.errors import ApiError
 from kactors.api.meta import creation_time_of, key_of, name_of, namespace_of
 from kactors.api.objects import Object, field
+from kactors.api.service_addresses import addresses_of
 from kactors.client.config import ClientConfig
 from kactors.client.errors import ClientError
 from kactors.client.informer import SharedInformerFactory
@@ -20,6 +21,7 @@ from kactors.node.dns.server import MountedToken
 from kactors.node.errors import ConnectionRefused, ConnectionTimedOut
 from kactors.node.network import Program, ProgramContext
 from kactors.node.proxy.dataplane import Connected
+from kactors.node.proxy.endpoint import endpoints_of, service_key_of
 from kactors.runtime import sleep
 from kactors.transport.envelope import Address
 from kactors.wire import message
@@ -30,7 +32,7 @@ class Fetched:
     """The answer to a request.
 
     Attributes:
-        status: as in HTTP: 200, 404 without a rule, 502 or 503 if the Service does not answer.
+        status: as in HTTP: 200, 404 without a rule, 503 or 504 if the Service does not answer.
         service: ``namespace/name`` of the Service.
         ip, port: of the endpoint.
         end: the container that has answered.
@@ -150,6 +152,7 @@ CONTROLLER: Final = "kactors.dev/ingress"
 #: Its own Service, in its own namespace.
 SERVICE: Final = "ingress"
 _STATUS_SECONDS: Final = 10.0
+_HEADLESS: Final = "service.kubernetes.io/headless"
 
 
 class IngressController(Actor):
@@ -171,6 +174,8 @@ class IngressController(Actor):
         self._ingresses = informers.informer("ingresses").lister
         self._classes = informers.informer("ingressclasses").lister
         self._services = informers.informer("services").lister
+        self._slices = informers.informer("endpointslices", label_selector=_HEADLESS).lister
+        self._random = self.random("endpoints")
         self.start_soon(self._keep_status, name="status")
 
     def _served(self) -> list[Object]:
@@ -196,11 +201,11 @@ class IngressController(Actor):
             return Fetched(404)
         service = self._services.get(backend.service, backend.namespace)
         key, port = f"{backend.namespace}/{backend.service}", _port_of(service, backend)
-        if service is None or port is None:
+        if service is None or port is None or not (targets := self._targets(service, port)):
             return Fetched(503, key)
         try:
             connection = await self._context.network.connect(
-                service["spec"]["clusterIP"], port, source_ip=self._context.ip,
+                *self._random.choice(targets), source_ip=self._context.ip,
                 seconds=0.8 * asked.seconds,
             )  # fmt: skip
         except ConnectionRefused:
@@ -208,6 +213,14 @@ class IngressController(Actor):
         except ConnectionTimedOut:
             return Fetched(504, key)
         return Fetched(200, key, connection.ip, connection.port, connection.end)
+
+    def _targets(self, service: Object, port: Object) -> list[tuple[str, int]]:
+        """Return the address of a Service, or its ready endpoints if it is headless."""
+        if addresses := addresses_of(service):
+            return [(addresses[0], port["port"])]
+        slices = [part for part in self._slices.list() if service_key_of(part) == key_of(service)]
+        endpoints = endpoints_of(slices, port.get("name") or "")
+        return [(endpoint.ip, endpoint.port) for endpoint in endpoints if endpoint.ready]
 
     async def _keep_status(self) -> None:
         """Write the controller's address to the status of its Ingresses."""
@@ -228,12 +241,9 @@ class IngressController(Actor):
             return  # the next turn tries again
 
 
-def _port_of(service: Object | None, backend: IngressBackend) -> int | None:
-    for port in field(service or {}, "spec", "ports", default=()) or ():
-        if backend.port in {port["port"], port.get("name")}:
-            number: int = port["port"]
-            return number
-    return None
+def _port_of(service: Object | None, backend: IngressBackend) -> Object | None:
+    ports = field(service or {}, "spec", "ports", default=()) or ()
+    return next((port for port in ports if backend.port in {port["port"], port.get("name")}), None)
 
 
 def ingress_program(replicas: Iterable[Address]) -> Program:
