@@ -4,7 +4,8 @@ Handlers are plain functions, which are called in order while the store changes:
 work queues or update caches, and cannot wait. Each object is added once, updated with its previous
 state, and deleted once, even if the deletion was missed and only shows in a later list. An object
 that was deleted and created again is reported as deleted and added, because it is another object.
-(Upstream reports an update here, and each controller has to compare uids.)
+(Upstream reports an update here, and each controller has to compare uids.) After a new list, each
+unchanged object is reported as in a resync, which wakes controllers after an outage.
 
 Source: client-go ``tools/cache/shared_informer.go``, ``delta_fifo.go``.
 """
@@ -17,7 +18,7 @@ import attrs
 from kactors import classes
 from kactors.api.fields import FieldSelector
 from kactors.api.labels import LabelSelector
-from kactors.api.meta import key_of, resource_version_of, uid_of
+from kactors.api.meta import key_of, uid_of
 from kactors.api.objects import Object
 from kactors.client.indexer import BY_NAMESPACE, Indexer, IndexFunction, Lister, index_by_namespace
 from kactors.client.reflector import Reflector, Selection
@@ -168,9 +169,8 @@ class SharedInformer:
         """Register a handler: it receives the present objects at once, then every change."""
         registration = Registration(handler, resync_period, self)
         self._registrations.append(registration)
-        if self.has_synced():
-            for obj in self.indexer.list():
-                handler.on_add(obj, is_in_initial_list=True)
+        for obj in self.indexer.list():
+            handler.on_add(obj, is_in_initial_list=True)
         if resync_period:
             registration.resync_at = current_time() + resync_period
             self._resync_changed.set()
@@ -191,14 +191,16 @@ class SharedInformer:
     # -- called by the reflector ---------------------------------------------------------------
 
     def replace(self, objects: Sequence[Object]) -> None:
-        """Replace the contents by these objects, and call the handlers for each difference."""
+        """Replace the contents by these objects, and call the handlers for each of them."""
         by_key = {key_of(obj): obj for obj in objects}
         for key in self.indexer:
             if key not in by_key:
                 self._remove(key)
         initial = not self.has_synced()
         for key, obj in by_key.items():
-            self._store_and_notify(key, obj, initial=initial)
+            # Handlers can tell an unchanged object by ``old is new``.
+            old = self.indexer.get(key)
+            self._store_and_notify(key, old if old == obj else obj, initial=initial)
         self._synced.set()
 
     def apply(self, event: WatchEvent) -> None:
@@ -212,8 +214,6 @@ class SharedInformer:
     def _store_and_notify(self, key: str, obj: Object, *, initial: bool) -> None:
         old = self.indexer.get(key)
         if old is not None:
-            if resource_version_of(old) == resource_version_of(obj):
-                return
             if uid_of(old) == uid_of(obj):
                 self.indexer.put(key, obj)
                 for registration in tuple(self._registrations):
@@ -323,6 +323,8 @@ class SharedInformerFactory:
 
     async def _run(self, informer: SharedInformer) -> None:
         """Run an informer in a scope in which `stop` can cancel it."""
+        if informer not in self._informers.values():  # stopped before this task began
+            return
         with cancel_scope() as scope:
             self._scopes[informer] = scope
             await informer.run()

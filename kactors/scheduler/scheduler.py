@@ -180,7 +180,8 @@ class _Handler:
 
     def on_update(self, old: Object, new: Object) -> None:
         """Pass a changed object to the scheduler's core."""
-        self.changed(self.kind, old, new)
+        if old is not new:  # a new list repeats objects, which must not undo what is assumed
+            self.changed(self.kind, old, new)
 
     def on_delete(self, obj: Object, *, final_state_unknown: bool) -> None:
         """Pass a deleted object to the scheduler's core."""

@@ -155,7 +155,8 @@ class Witness(SharedInformer):
         """Learn of a change."""
         if self._known.get(key_of(new)) is not old or uid_of(old) != uid_of(new):
             self.objections.append(f"{key_of(new)} was updated from what it was not")
-        self._note(new, known=True)
+        if new is not old:  # a new list repeats what has not changed
+            self._note(new, known=True)
 
     def on_delete(self, obj: Object, *, final_state_unknown: bool) -> None:
         """Learn that an object is gone."""

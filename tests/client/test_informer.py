@@ -189,7 +189,7 @@ def test_a_dead_replica_costs_its_silence_and_no_list() -> None:
 
 
 def test_what_was_missed_is_told_after_a_new_list() -> None:
-    """Deletions too; an object that was created anew is another one; the unchanged are not told."""
+    """Deletions too; an object that was created anew is another one; the unchanged are resynced."""
     diary = Diary()
 
     async def work(client: Client, informers: SharedInformerFactory) -> None:
@@ -221,6 +221,7 @@ def test_what_was_missed_is_told_after_a_new_list() -> None:
         "update default/changed",
         "lost default/new-life",
         "add default/new-life",
+        "resync default/same",
     ]
     assert diary.lost == 2
 
@@ -364,3 +365,45 @@ def test_a_copy_that_is_cut_off_at_random_equals_the_store_when_all_is_quiet(see
         run(cluster, work)
         assert diary.known == cluster.objects("pods")
         assert all(resource_version_of(obj) for obj in diary.known.values())
+
+
+def test_an_informer_that_is_stopped_before_its_task_runs_never_lists() -> None:
+    async def work(client: Client, informers: SharedInformerFactory) -> None:
+        informer = informers.informer("pods")
+        informers.stop(client.resource("pods").resource)
+        await sleep(5.0)
+        assert informer.lists == 0
+
+    with FakeCluster() as cluster:
+        run(cluster, work)
+
+
+def test_a_handler_that_is_added_during_the_first_list_misses_nothing() -> None:
+    diary = Diary()
+
+    async def work(client: Client, informers: SharedInformerFactory) -> None:
+        def register(_: Object) -> None:
+            informer.add_handler(diary)
+
+        await client.resource("pods").create(pod("a"))
+        informer = informers.informer("pods")
+        informer.add_handler(ResourceEventHandlerFuncs(add=register))
+        await informer.wait_for_sync()
+
+    with FakeCluster() as cluster:
+        run(cluster, work)
+
+    assert diary.told == ["initial default/a"]
+
+
+def test_a_list_replaces_an_object_whose_revision_a_restored_store_has_used_again() -> None:
+    async def work(client: Client, informers: SharedInformerFactory) -> None:
+        created = await client.resource("pods").create(pod("a"))
+        informer = informers.informer("pods")
+        await informer.wait_for_sync()
+        other = replaced(created, "n1", "spec", "nodeName")
+        informer.replace([other])
+        assert informer.lister.list() == (other,)
+
+    with FakeCluster() as cluster:
+        run(cluster, work)

@@ -88,8 +88,9 @@ class LiveTruth:
     def _on_added(self, resource: str, obj: Object) -> None:
         self._record_change(resource, obj, obj)
 
-    def _on_updated(self, resource: str, _old: Object, new: Object) -> None:
-        self._record_change(resource, new, new)
+    def _on_updated(self, resource: str, old: Object, new: Object) -> None:
+        if old is not new:  # a new list repeats objects that nobody has written
+            self._record_change(resource, new, new)
 
     def _on_deleted(self, resource: str, obj: Object) -> None:
         self._record_change(resource, obj, None)
