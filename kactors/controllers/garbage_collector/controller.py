@@ -4,11 +4,11 @@ from collections.abc import Iterable
 from typing import ClassVar, Final
 
 from kactors import classes
-from kactors.api.errors import Conflict, NotFound
+from kactors.api.errors import ApiError, Conflict, NotFound
 from kactors.api.meta import is_being_deleted, namespace_of, owners_of, uid_of
 from kactors.api.objects import Object
 from kactors.api.registry import REGISTRY
-from kactors.client.errors import TerminalError
+from kactors.client.errors import ClientError, StaleCache, TerminalError
 from kactors.client.events import WARNING
 from kactors.client.informer import ResourceEventHandlerFuncs, SharedInformer
 from kactors.client.resource_client import ResourceClient
@@ -135,6 +135,7 @@ class GarbageCollector(ObjectController):
         Source: ``attemptToOrphanWorker``.
         """
         uid = uid_of(owner)
+        problems: list[ApiError | ClientError] = []
 
         async def release(dependent: Node) -> None:
             """Remove the owner reference from a dependent."""
@@ -150,8 +151,12 @@ class GarbageCollector(ObjectController):
                         await _merge_patch(their_client, obj, patch_owners(obj, without=(uid,)))
             except NotFound:
                 return
+            except (ApiError, ClientError) as problem:
+                problems.append(problem)  # in an exception group, it would end the controller
 
         await parallelize(ORPHANED_AT_ONCE, self.graph.dependents(uid), release)
+        if problems:
+            raise problems[0]
         await _merge_patch(client, owner, patch_finalizers(owner, ORPHAN))
 
     def _cached_object(self, client: ResourceClient, node: Node) -> Object | None:
@@ -189,6 +194,8 @@ class GarbageCollector(ObjectController):
                     sometimes(_CIRCLE)
                     obj = await _merge_patch(client, obj, patch_owners(obj, unblock=True))
                 await _delete(client, obj, policy)
+            case None if not all(map(self.graph.get, states)):
+                raise StaleCache(uid)  # an owner can come and go without any event
 
     async def _state_of(self, obj: Object, reference: Object) -> OwnerState:
         """Return the state of an owner, from the graph or else from the apiserver.

@@ -126,9 +126,11 @@ def test_orphans_are_released_after_a_conflict() -> None:
             return Conflict("configmaps", request.name)
 
         server.before = refuse
+        server.requests.clear()
         plane.delete("configmaps", "default/owner", propagationPolicy="Orphan")
         plane.settle()
         assert refused == ["orphan"] * 4
+        assert "list" not in {request.verb for request in server.requests}, "it has not restarted"
         assert plane.names("configmaps") == ["orphan"]
         assert not owners_of(plane.objects("configmaps")["default/orphan"])
 
@@ -177,3 +179,16 @@ def test_a_dependent_that_has_once_waited_is_taken_for_a_circle() -> None:
             plane.delete("configmaps", f"default/{name}", propagationPolicy="Foreground")
             plane.settle()
         assert plane.names("configmaps") == ["held", "middle"]
+
+
+def test_an_owner_that_no_watch_reports_is_read_until_it_is_gone() -> None:
+    """Events are not watched; other objects can come and go between two lists."""
+    with ControlPlane() as plane:
+        plane.run(GarbageCollector)
+        owner = plane.create("events", make("v1", "Event", "owner"))
+        plane.create("configmaps", config_map("child", owner))
+        plane.settle()
+        assert plane.names("configmaps") == ["child"]
+        plane.delete("events", "default/owner")
+        plane.settle(10.0)
+        assert plane.names("configmaps") == []
