@@ -113,6 +113,12 @@ class JobController(ObjectController):
         if self.own_writes.behind(key):
             # With an old status, finished pods would be counted twice, or replaced.
             raise StaleCache(key)
+        if is_finished(job):
+            self._failures.pop(uid_of(job), None)
+            left = self._without_released(key, [*self.pods.controlled_by(uid_of(job))])
+            for pod in filter(is_tracked, left):
+                await self._release(pod, key)
+            return None
         if self._sure.get(key) != uid_of(job) and not await self._make_sure(key, job):
             return BEHIND_SECONDS
         pods = self._without_released(key, await self._pods_of(job))
@@ -121,10 +127,7 @@ class JobController(ObjectController):
         satisfied = self.expectations.satisfied_expectations(key)
         decide = partial(plan, complete=complete, failures=failures, minor=self._context.minor)
         step = decide(job, pods, self.now_ns(), acts=satisfied)
-        if is_finished(job):
-            self._failures.pop(uid_of(job), None)
-        else:
-            self._failures[uid_of(job)] = step.failures
+        self._failures[uid_of(job)] = step.failures
         problem = await self._manage(key, job, step)
         if problem is not None:
             if step.check_in is not None:  # the deadline may come before the retry
@@ -277,7 +280,7 @@ class JobController(ObjectController):
         pod = self.pods.get_by_key(key)
         if pod is None or not _orphan(pod):
             return
-        if adopters(self.jobs, pod, lambda job, _: not is_being_deleted(job)):
+        if adopters(self.jobs, pod, lambda job, _: not (is_being_deleted(job) or is_finished(job))):
             return
         if owner := owner_of_controller(pod):
             # If no Job has taken the name of its owner, `_free_orphans` releases it.

@@ -288,3 +288,17 @@ def test_an_orphan_loses_its_finalizer_if_the_job_that_could_adopt_it_goes() -> 
         plane.delete("jobs", "default/work")
         plane.settle()
         assert not tracked(plane)
+
+
+def test_a_finished_job_adopts_no_pod_and_costs_a_new_leader_no_request() -> None:
+    done = {"conditions": [{"type": "Complete", "status": "True"}]}
+    finished = job(manualSelector=True, selector={"matchLabels": {"a": "b"}}) | {"status": done}
+    stray = replaced(pod("p", labels={"a": "b"}), [TRACKING_FINALIZER], "metadata", "finalizers")
+    with ControlPlane() as plane:
+        plane.create("jobs", finished)
+        plane.create("pods", stray)
+        plane.run(JobController)
+        plane.settle()
+        assert not plane.objects("pods")["default/p"]["metadata"].get("ownerReferences")
+        assert not tracked(plane)
+        assert "get" not in {request.verb for request in plane.all[0].requests}
