@@ -264,8 +264,9 @@ class NodeLifecycleController(ObjectController):
             await self._set_taints(node, self._with_eviction_taint)
             return
         zone = zone_key(node)
-        queue = self._queues.setdefault(zone, RateLimitedQueue(self._eviction_rate_of(zone)))
-        queue.add(name_of(node))
+        queue = self._queues.setdefault(zone, RateLimitedQueue(self._eviction_rate_of(zone, 0)))
+        if queue.add(name_of(node)):
+            self._wake_tainter()  # as upstream's, it does not wait for the new state of the zone
 
     def _with_eviction_taint(self, node: Object) -> list[Object] | None:
         return with_no_execute(node, no_execute_key(ready_status(node)), self.now_ns())
@@ -308,11 +309,10 @@ class NodeLifecycleController(ObjectController):
 
     # -- zones -----------------------------------------------------------------------------------
 
-    def _eviction_rate_of(self, zone: str) -> float:
+    def _eviction_rate_of(self, zone: str, nodes: int) -> float:
         state = self.zones.get(zone, ZoneState.NORMAL)
         if disruption({}, self.zones) is Disruption.ENTERED:
             return 0.0
-        nodes = sum(zone_key(node) == zone for node in self.nodes.list())
         return self.rates.of_zone(state, nodes)
 
     async def _handle_disruption(self, counts: dict[str, list[int]]) -> None:
@@ -333,9 +333,12 @@ class NodeLifecycleController(ObjectController):
             await parallelize(UPDATE_WORKERS, self.nodes.list(), self._try_reachable)
         elif change is Disruption.LEFT:
             self._health = {name: health.reset(now) for name, health in self._health.items()}
-        for zone in counts:
+        for zone, numbers in counts.items():
             queue = self._queues.setdefault(zone, RateLimitedQueue(self.rates.normal))
-            queue.set_rate(self._eviction_rate_of(zone), now)
+            queue.set_rate(self._eviction_rate_of(zone, sum(numbers)), now)
+        self._wake_tainter()
+
+    def _wake_tainter(self) -> None:
         queued, self._queued = self._queued, Event()
         queued.set()
 

@@ -7,7 +7,7 @@ from kactors.api.meta import get_condition, is_being_deleted
 from kactors.api.objects import Object, replaced
 from kactors.api.times import format_micro_time
 from kactors.controllers.node_lifecycle.controller import EXCLUDED, NodeLifecycleController
-from kactors.controllers.node_lifecycle.decisions import ready_status
+from kactors.controllers.node_lifecycle.decisions import EvictionRates, ready_status
 from kactors.controllers.taint_eviction import TaintEvictionController
 from kactors.transport.latency import Constant
 from kactors.transport.link import ANY, LinkRule
@@ -289,3 +289,26 @@ def test_a_lease_is_read_again_before_its_node_counts_as_lost(minor: int, status
             status,
             "Unknown",
         ]
+
+
+def test_a_node_is_tainted_while_pods_are_marked_and_before_its_zone_is_judged() -> None:
+    with ControlPlane() as plane:
+        nodes = Nodes(plane, *"aaaa")
+        for number in range(20):
+            plane.create("pods", bound(f"p{number}", "n0"))
+        nodes.live(10)
+        plane.all[0].slowness = 0.05
+        nodes.silent |= {"n0", "n1", "n2"}
+        nodes.live(90)
+        assert nodes.tainted() == 1
+
+
+def test_excluded_nodes_do_not_make_a_zone_large(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(NodeLifecycleController, "rates", EvictionRates(large_zone=4))
+    with ControlPlane() as plane:
+        nodes = Nodes(plane, *"aaaaa")
+        plane.set("nodes", "n4", "", "metadata", "labels", EXCLUDED)
+        nodes.live(20)
+        nodes.silent |= {"n0", "n1", "n2"}
+        nodes.live(70)
+        assert (silent(nodes), nodes.tainted()) == (3, 0)
