@@ -14,6 +14,7 @@ from kactors.api.meta import (
     uid_of,
 )
 from kactors.api.objects import Object, field
+from kactors.client.errors import ClientError
 from kactors.client.events import NORMAL, WARNING
 from kactors.client.informer import ResourceEventHandlerFuncs
 from kactors.controllers.cronjob.decisions import (
@@ -25,6 +26,7 @@ from kactors.controllers.cronjob.decisions import (
     plan,
     reference_to,
 )
+from kactors.controllers.job.decisions import is_finished
 from kactors.controllers.object_controller import BEHIND_SECONDS, ObjectController, OwnWrites
 
 if TYPE_CHECKING:
@@ -59,8 +61,6 @@ class CronJobController(ObjectController):
 
     def _changed(self, old: Object, new: Object) -> None:
         """Reconcile a changed CronJob now, or at the next run if its schedule has changed.
-
-        So runs of the new schedule that would have been due before the change are not started.
 
         Source: ``updateCronJob``.
         """
@@ -146,12 +146,22 @@ class CronJobController(ObjectController):
                 await jobs.delete(name_of(old_job), namespace_of(old_job), options=options)
             except NotFound:
                 continue
+            except (ApiError, ClientError) as problem:
+                self.recorder.event(cron_job, WARNING, "FailedDelete", f"Deleted job: {problem}")
+                if is_finished(old_job):
+                    continue  # only a Job that is to be replaced holds up the next one
+                raise
             self.recorder.event(
                 cron_job, NORMAL, "SuccessfulDelete", f"Deleted job {name_of(old_job)}"
             )
         status = step.status
         if step.create is not None:
-            created = await self._create(key, cron_job, step.create)
+            try:
+                created = await self._create(key, cron_job, step.create)
+            except (ApiError, ClientError):
+                if status != cron_job.get("status"):  # earlier Jobs may have ended
+                    await self.write_status("cronjobs", cron_job, status)
+                raise
             if created is not None:
                 active = [*status.get("active", ()), reference_to(created)]
                 status = {**status, "active": active, "lastScheduleTime": step.due}

@@ -6,7 +6,6 @@ cleanupFinishedJobs), utils.go.
 
 from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime
-from email.utils import format_datetime
 from typing import TYPE_CHECKING, Final
 from zoneinfo import ZoneInfo
 
@@ -131,21 +130,13 @@ def plan(cron_job: Object, schedule: "CronSchedule", jobs: Sequence[Object], now
     if check_in is None:
         message = f"invalid schedule: {cron_job['spec']['schedule']} : {_NO_RUN}"
         return attrs.evolve(quiet, notes=(*quiet.notes, Note(WARNING, "InvalidSchedule", message)))
-    due = _due(cron_job, schedule, now_ns)
+    due, missed = _due(cron_job, schedule, now_ns)
     if due is None:
         return quiet
-    if _missed_many(cron_job, schedule, now_ns):
+    if missed > _MANY:
         note = Note(WARNING, "TooManyMissedTimes", _TOO_MANY)
         quiet = attrs.evolve(quiet, notes=(*quiet.notes, note))
 
-    def because(kind: str, reason: str, message: str) -> Plan:
-        """Return a plan that only records an event."""
-        return attrs.evolve(quiet, notes=(*quiet.notes, Note(kind, reason, message)))
-
-    deadline = field(cron_job, "spec", "startingDeadlineSeconds")
-    if deadline is not None and due + deadline * SECOND < now_ns:
-        message = f"Missed scheduled time to start a job: {_format_rfc1123(due)}"
-        return because(WARNING, "MissSchedule", message)
     job = job_of(cron_job, due)
     started = [reference["name"] for reference in quiet.status.get("active", ())]
     last = field(cron_job, "status", "lastScheduleTime")
@@ -156,7 +147,7 @@ def plan(cron_job: Object, schedule: "CronSchedule", jobs: Sequence[Object], now
         message = (
             "Not starting job because prior execution is running and concurrency policy is Forbid"
         )
-        return because(NORMAL, "JobAlreadyActive", message)
+        return attrs.evolve(quiet, notes=(*quiet.notes, Note(NORMAL, "JobAlreadyActive", message)))
     if policy == "Replace" and started:
         active = {reference["uid"] for reference in quiet.status["active"]}
         replaced = tuple(job for job in jobs if uid_of(job) in active)
@@ -195,12 +186,22 @@ def _last_schedule_ns(cron_job: Object) -> int:
     return parse_time(last) if last else creation_time_of(cron_job)
 
 
-def _due(cron_job: Object, schedule: "CronSchedule", now_ns: int) -> int | None:
-    """Return the latest due run that was not started; earlier missed runs are skipped.
+def _due(cron_job: Object, schedule: "CronSchedule", now_ns: int) -> tuple[int | None, int]:
+    """Return the latest due run that was not started, and an estimate of the missed runs.
+
+    As upstream, it takes all intervals to be as long as the first, and searches only the last two.
+    So no run is due in a longer gap of the schedule, such as the night of ``*/5 9-17 * * *``.
 
     Source: ``mostRecentScheduleTime``.
     """
-    return schedule.last_until(_earliest(cron_job, now_ns), now_ns)
+    first = schedule.next_after(_earliest(cron_job, now_ns))
+    if first is None or first > now_ns:
+        return None, 0
+    second = schedule.next_after(first)
+    if second is None or second > now_ns:
+        return first, 0
+    missed = (now_ns - first) // (second - first) + 1
+    return schedule.last_until(first + (missed - 2) * (second - first), now_ns), missed
 
 
 def _earliest(cron_job: Object, now_ns: int) -> int:
@@ -214,20 +215,6 @@ def _earliest(cron_job: Object, now_ns: int) -> int:
     if deadline is not None:
         earliest = max(earliest, now_ns - deadline * SECOND)
     return earliest
-
-
-def _missed_many(cron_job: Object, schedule: "CronSchedule", now_ns: int) -> bool:
-    """Return whether more than 100 runs were missed, estimated from the first interval."""
-    first = schedule.next_after(_earliest(cron_job, now_ns))
-    second = None if first is None else schedule.next_after(first)
-    if first is None or second is None or second > now_ns:
-        return False
-    return (now_ns - first) // (second - first) + 1 > _MANY
-
-
-def _format_rfc1123(time_ns: int) -> str:
-    moment = datetime.fromtimestamp(time_ns // SECOND, UTC)
-    return format_datetime(moment)
 
 
 def reference_to(job: Object) -> Object:

@@ -6,7 +6,8 @@ from typing import Any
 import pytest
 
 from kactors.api.cron_schedule import parse_schedule
-from kactors.api.meta import annotations_of, name_of
+from kactors.api.errors import Forbidden
+from kactors.api.meta import annotations_of, controller_ref, name_of
 from kactors.api.objects import Object, replaced
 from kactors.api.times import format_time
 from kactors.controllers.cronjob.controller import CronJobController
@@ -208,3 +209,22 @@ def test_a_job_that_is_deleted_as_soon_as_it_ends_is_not_reported_as_missing() -
     made = step(cron_job(active=[done], successfulJobsHistoryLimit=0), 60, done)
     assert (made.delete, made.notes) == ((done,), ())
     assert step(cron_job(active=[done]), 60).reason == "MissingJob"
+
+
+@pytest.mark.parametrize(("verb", "active"), [("create", 0), ("delete", 1)])
+def test_a_refused_write_holds_up_neither_the_status_nor_other_jobs(verb: str, active: int) -> None:
+    refusal = Forbidden("jobs", "", "denied")
+    with ControlPlane() as plane:
+        late = cron_job("0 0 1 1 *", "2000-01-01T00:00:00Z", successfulJobsHistoryLimit=0)
+        owner = controller_ref(plane.create("cronjobs", late))
+        plane.create("jobs", replaced(ended(1), [owner], "metadata", "ownerReferences"))
+        plane.all[0].before = lambda request: (
+            refusal if (request.verb, request.resource) == (verb, "jobs") else None
+        )
+        plane.run(CronJobController)
+        plane.settle()
+        status = plane.objects("cronjobs")["default/tick"]["status"]
+        assert "lastSuccessfulTime" in status
+        assert len(status.get("active", ())) == active
+        reasons = {event["reason"] for event in plane.objects("events").values()}
+        assert f"Failed{verb.title()}" in reasons
