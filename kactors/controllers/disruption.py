@@ -297,6 +297,7 @@ class DisruptionController(ObjectController):
         if pod is None or left is None or left > 0:
             return left
         condition = {"type": DISRUPTION_TARGET, "status": "False",
+                     "observedGeneration": generation_of(pod),
                      "lastTransitionTime": format_time(self.now_ns())}  # fmt: skip
         conditions = with_condition(field(pod, "status", "conditions", default=()), condition)
         changed = replaced(pod, conditions, "status", "conditions")
@@ -313,20 +314,19 @@ class DisruptionController(ObjectController):
                 scales[reference["uid"]] = known or await self._ask_scale(reference, pod)
         return scales
 
-    def _known_scale(self, reference: Object | None, namespace: str) -> Scale | None:
-        """Return the scale of the top owner, if it is of a built-in kind.
+    def _known_scale(self, reference: Object, namespace: str) -> Scale | None:
+        """Return the scale of a built-in owner; for a ReplicaSet that of its Deployment, if any.
 
         Source: ``finders``.
         """
-        scale: Scale | None = None
-        while reference is not None:
-            lister = self.owners.get((reference["apiVersion"], reference["kind"]))
-            owner = lister.get(reference["name"], namespace) if lister else None
-            if owner is None or uid_of(owner) != reference["uid"]:
-                break
-            scale = uid_of(owner), field(owner, "spec", "replicas", default=1)
-            reference = owner_of_controller(owner)
-        return scale
+        lister = self.owners.get((reference["apiVersion"], reference["kind"]))
+        owner = lister.get(reference["name"], namespace) if lister else None
+        if owner is None or uid_of(owner) != reference["uid"]:
+            return None
+        above = owner_of_controller(owner)
+        if above and (reference["kind"], above["kind"]) == ("ReplicaSet", "Deployment"):
+            return self._known_scale(above, namespace)
+        return uid_of(owner), field(owner, "spec", "replicas", default=1)
 
     async def _ask_scale(self, reference: Object, pod: Object) -> Scale | str:
         """Return the scale of an owner of any kind; source: ``getScaleController``."""

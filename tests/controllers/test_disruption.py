@@ -6,12 +6,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kactors.api.meta import get_condition, is_true, uid_of
+from kactors.api.meta import controller_ref, get_condition, is_true, uid_of
 from kactors.api.objects import Object, replaced
 from kactors.api.times import format_time
 from kactors.controllers.disruption import BudgetStatus, DisruptionController, budget, stale_in
 from tests.controllers.cluster import ControlPlane
-from tests.controllers.objects import T0, at, make, pod, replica_set
+from tests.controllers.objects import T0, at, deployment, make, pod, replica_set
 
 
 def pdb(status: Object | None = None, **spec: Any) -> Object:
@@ -165,6 +165,7 @@ def test_a_pod_that_stays_after_its_eviction() -> None:
         plane.settle(10.0)
         assert get("poddisruptionbudgets")["default/web"]["status"]["disruptionsAllowed"] == 1
         assert not is_true(get("pods")["default/p"], "DisruptionTarget")
+        assert get("pods")["default/p"]["status"]["conditions"][-1]["observedGeneration"] == 1
         reasons = {event["reason"] for event in get("events").values()}
         assert reasons == {"NotDeleted", "MultiplePodDisruptionBudgets"}
 
@@ -248,3 +249,19 @@ def test_a_budget_notices_scaling_and_lost_labels_only_when_one_of_its_pods_chan
         assert counts() == (2, 2)
         plane.set("pods", "default/b", "a", "metadata", "labels", "tier")
         assert counts() == (5, 1)
+
+
+def test_the_owner_of_a_deployment_does_not_decide_its_scale() -> None:
+    with ControlPlane() as plane:
+        plane.run(DisruptionController)
+        owner = plane.create("deployments", deployment("operator", replicas=1))
+        for resource, obj in (
+            ("deployments", deployment("web", replicas=3)),
+            ("replicasets", replica_set("web", replicas=2)),
+            ("pods", pod("p", labels={"app": "web"})),
+        ):
+            references = [controller_ref(owner)]
+            owner = plane.create(resource, replaced(obj, references, "metadata", "ownerReferences"))
+        plane.create("poddisruptionbudgets", pdb(maxUnavailable=1))
+        plane.settle()
+        assert plane.objects("poddisruptionbudgets")["default/web"]["status"]["expectedPods"] == 3
