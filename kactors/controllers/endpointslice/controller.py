@@ -1,9 +1,10 @@
 """The EndpointSlice controller: writes the slices of a Service's pods."""
 
+from collections import Counter
 from collections.abc import Sequence
 from typing import ClassVar
 
-from kactors.api.errors import NotFound
+from kactors.api.errors import ApiError, NotFound
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import (
     generation_of,
@@ -15,6 +16,8 @@ from kactors.api.meta import (
     uid_of,
 )
 from kactors.api.objects import Object, field
+from kactors.client.control import namespace_terminates
+from kactors.client.errors import ClientError
 from kactors.client.events import NORMAL, WARNING
 from kactors.client.informer import ResourceEventHandlerFuncs
 from kactors.client.rate_limiter import RateLimiter, default_controller_rate_limiter
@@ -25,9 +28,11 @@ from kactors.controllers.endpointslice.slices import (
     Changes,
     EndpointMemo,
     desired,
+    of_family,
     plan,
 )
 from kactors.controllers.endpointslice.zone_hints import (
+    allocate,
     cpu_ratios,
     plan_by_zone,
     wants_zone_hints,
@@ -50,11 +55,13 @@ class SliceWriter(ObjectController):
         manager: the label of the slices that are the controller's own.
         retry_seconds_max: the longest pause after failures, of which the first is a second.
         behind_seconds: after which to look again if the cache does not show the last write.
+        repair_seconds: after which a slice that others have changed or deleted is restored.
     """
 
     manager: ClassVar[str]
     retry_seconds_max: ClassVar[float] = 1000.0
     behind_seconds: ClassVar[float] = 1.0
+    repair_seconds: ClassVar[float] = 1.0
     max_retries: ClassVar[int | None] = MAX_RETRIES
 
     def rate_limiter(self) -> RateLimiter[str]:
@@ -73,7 +80,7 @@ class SliceWriter(ObjectController):
 
     def _queue_service_of(self, endpoint_slice: Object) -> None:
         for key in _service_of(endpoint_slice):
-            self.queue.add(key)
+            self.queue.add_after(key, 0 if self.own_writes.is_waiting(key) else self.repair_seconds)
 
     def _changed(self, old: Object, new: Object) -> None:
         """Queue the Service of a slice, unless the change is our own; source: ``ShouldSync``."""
@@ -143,11 +150,28 @@ class EndpointSliceController(SliceWriter):
         self.nodes = self.observes("nodes", self._zones_changed).lister
 
     def _zones_changed(self, _: Object) -> tuple[str, ...]:
-        """Return the Services with zone hints, if CPUs are distributed differently over zones."""
+        """Return the Services whose zone hints no longer suit the distribution of CPUs."""
         if not self._by_zone or (ratios := cpu_ratios(self.nodes.list())) == self._ratios:
             return ()
         self._ratios = ratios
-        return tuple(self._by_zone)
+        return tuple(
+            key
+            for key, families in self._by_zone.items()
+            if any(self._is_overloaded(key, family) for family in families)
+        )
+
+    def _is_overloaded(self, key: str, family: str) -> bool:
+        """Return whether there are hints, but too few for a zone; source: ``serviceOverloaded``."""
+        hinted = Counter(
+            zone["name"]
+            for endpoint_slice in of_family(self.slices_of(key), family)
+            for endpoint in endpoint_slice.get("endpoints") or ()
+            for zone in field(endpoint, "hints", "forZones", default=())
+        )
+        shares = allocate(self._ratios, hinted.total())
+        if isinstance(shares, str):
+            return bool(hinted)
+        return any(hinted[zone] < share.minimum for zone, share in shares.items())
 
     async def reconcile(self, key: str) -> float | None:
         """Reconcile the slices of a Service; source: ``syncService``.
@@ -180,18 +204,22 @@ class EndpointSliceController(SliceWriter):
             tuple([with_trigger_time(endpoint_slice, time) for endpoint_slice in part])
             for part in (changes.create, changes.update)
         )
-        await self.write(key, Changes(create, update, changes.delete))
-        if not field(service, "spec", "publishNotReadyAddresses"):
-            self._check_nodes(key, service, pods)
+        try:
+            await self.write(key, Changes(create, update, changes.delete))
+            if not field(service, "spec", "publishNotReadyAddresses"):
+                self._check_nodes(key, pods)
+        except (ApiError, ClientError) as problem:
+            if not namespace_terminates(problem):
+                message = f"Error updating Endpoint Slices for Service {key}: {problem}"
+                self.recorder.event(service, WARNING, "FailedToUpdateEndpointSlices", message)
+                raise
         return None
 
-    def _check_nodes(self, key: str, service: Object, pods: Sequence[Object]) -> None:
+    def _check_nodes(self, key: str, pods: Sequence[Object]) -> None:
         missing = {node for node in {*map(node_of, pods)} if self.nodes.get(node) is None}
         for pod in pods if missing else ():
             if (node := node_of(pod)) in missing and uses_pod(pod):
                 why = f"skipping Pod {name_of(pod)} for Service {key}: Node {node} Not Found"
-                message = f"Error updating Endpoint Slices for Service {key}: {why}"
-                self.recorder.event(service, WARNING, "FailedToUpdateEndpointSlices", message)
                 raise NodeNotFound(why)
 
     def _plan_by_zone(

@@ -10,12 +10,7 @@ reconciler,utils}.go.
 from collections.abc import Iterator
 from typing import ClassVar, Final
 
-from kactors.api.meta import (
-    annotations_of,
-    key_of,
-    labels_of,
-    name_of,
-)
+from kactors.api.meta import annotations_of, labels_of, name_of
 from kactors.api.objects import Object, field
 from kactors.client.events import WARNING
 from kactors.controllers.endpointslice.controller import SliceWriter
@@ -26,9 +21,7 @@ from kactors.controllers.endpointslice.slices import (
     identity,
     plan,
 )
-from kactors.controllers.service_endpoints import (
-    Endpoint,
-)
+from kactors.controllers.service_endpoints import Endpoint
 
 MIRRORING: Final = "endpointslicemirroring-controller.k8s.io"
 MAX_PER_SUBSET: Final = 1000
@@ -68,8 +61,13 @@ def mirrored(endpoints: Object) -> dict[Group, list[Endpoint]]:
         for body in list(_endpoints_of_subset(subset))[:MAX_PER_SUBSET]:
             family = "IPv6" if ":" in body["addresses"][0] else "IPv4"
             group = wanted.setdefault((family, ports), [])
-            group.append(Endpoint(identity(body), body))
+            group.append(Endpoint(_address_key(body), body))
     return wanted
+
+
+def _address_key(endpoint: Object) -> str:
+    """Return the identity of a mirrored endpoint, whose target may have several addresses."""
+    return f"{identity(endpoint)}/{endpoint['addresses'][0]}"
 
 
 def skipped_addresses(endpoints: Object) -> int:
@@ -96,6 +94,7 @@ class EndpointSliceMirroringController(SliceWriter):
     component: ClassVar[str] = "endpoint-slice-mirroring-controller"
     manager: ClassVar[str] = MIRRORING
     retry_seconds_max: ClassVar[float] = 100.0
+    repair_seconds: ClassVar[float] = 0.0
 
     def setup(self) -> None:
         """Watch Endpoints, Services and EndpointSlices."""
@@ -117,7 +116,6 @@ class EndpointSliceMirroringController(SliceWriter):
             name: text for name, text in annotations_of(endpoints).items() if name not in _OWN
         }
         metadata: Object = {"labels": labels, "annotations": annotations}
-        assert key == key_of(endpoints), "slices are known by the name of the Service"
         if skipped := skipped_addresses(endpoints):
             message = (
                 f"A max of {MAX_PER_SUBSET} addresses can be mirrored to EndpointSlices per "
@@ -125,6 +123,14 @@ class EndpointSliceMirroringController(SliceWriter):
             )
             self.recorder.event(endpoints, WARNING, "TooManyAddressesToMirror", message)
         wanted = mirrored(endpoints)
-        changes = plan(endpoints, wanted, existing, MAX_PER_SUBSET, metadata, placeholders=False)
+        changes = plan(
+            endpoints,
+            wanted,
+            existing,
+            MAX_PER_SUBSET,
+            metadata,
+            placeholders=False,
+            identify=_address_key,
+        )
         await self.write(key, changes)
         return None

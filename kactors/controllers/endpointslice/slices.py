@@ -133,6 +133,12 @@ def _endpoints_of(
     return endpoints
 
 
+def identity(endpoint: Object) -> str:
+    """Return the identity of an endpoint: its pod's uid, or else its address."""
+    key: str = (endpoint.get("targetRef") or {}).get("uid") or endpoint["addresses"][0]
+    return key
+
+
 def plan(
     service: Object,
     wanted: Mapping[Group, Sequence[Endpoint]],
@@ -141,6 +147,7 @@ def plan(
     metadata: Object | None = None,
     *,
     placeholders: bool = True,
+    identify: Callable[[Object], str] = identity,
 ) -> Changes:
     """Return the changes that give the slices the desired endpoints.
 
@@ -152,6 +159,7 @@ def plan(
         max_endpoints: the maximum number of endpoints in a slice.
         metadata: the labels and annotations of the slices; by default derived from the Service.
         placeholders: whether to create an empty slice for an IP family without endpoints.
+        identify: returns the `Endpoint.uid` of an endpoint in a slice.
     """
     metadata = metadata or {"labels": _slice_labels(service)}
     groups: dict[Group, list[Object]] = {}
@@ -166,7 +174,7 @@ def plan(
     update: list[Object] = []
     delete: list[Object] = []
     for group, endpoints in wanted.items():
-        pieces = _fill(groups.get(group, ()), endpoints, max_endpoints)
+        pieces = _fill(groups.get(group, ()), endpoints, max_endpoints, identify)
         for old, bodies in pieces:
             piece = _new_slice(service, group, bodies, metadata)
             if old is None:
@@ -184,14 +192,11 @@ def plan(
     return Changes(tuple(create), tuple(update), (*delete, *others))
 
 
-def identity(endpoint: Object) -> str:
-    """Return the identity of an endpoint: its pod's uid, or else its address."""
-    key: str = (endpoint.get("targetRef") or {}).get("uid") or endpoint["addresses"][0]
-    return key
-
-
 def _fill(
-    slices: Sequence[Object], endpoints: Sequence[Endpoint], most: int
+    slices: Sequence[Object],
+    endpoints: Sequence[Endpoint],
+    most: int,
+    identify: Callable[[Object], str],
 ) -> Iterator[tuple[Object | None, list[Object]]]:
     """Yield each slice with its new endpoints; ``None`` stands for a new slice."""
     left = {endpoint.uid: endpoint.body for endpoint in endpoints}
@@ -200,7 +205,7 @@ def _fill(
         before: list[Object] = old.get("endpoints") or []
         bodies = []
         for endpoint in before:
-            body = left.pop(identity(endpoint), None)
+            body = left.pop(identify(endpoint), None)
             if body is not None:
                 bodies.append(body)
         remaining.append((old, bodies, bodies != before))

@@ -1,10 +1,12 @@
 """Tests of slices and Endpoints before an apiserver."""
 
+from kactors.api.errors import Forbidden
 from kactors.api.meta import is_being_deleted, name_of
 from kactors.api.objects import Object, replaced
 from kactors.controllers.endpoints import EndpointsController
 from kactors.controllers.endpointslice.controller import EndpointSliceController
 from tests.controllers.cluster import ControlPlane
+from tests.controllers.endpointslice.test_zone_hints import MODE, SERVICE, machine
 from tests.controllers.objects import make, node, pod
 from tests.controllers.test_with_apiserver import RealPlane
 
@@ -148,3 +150,50 @@ def test_a_deleted_slice_is_replaced_while_a_finalizer_holds_it() -> None:
             lambda client: client.resource("endpointslices").delete(name_of(held), "default")
         )
         assert sorted(map(is_being_deleted, slices())) == [False, True]
+
+
+def test_a_deleted_slice_returns_after_a_second() -> None:
+    with ControlPlane() as plane:
+        plane.run(EndpointSliceController)
+        plane.create("services", SERVICE)
+        plane.settle()
+        plane.delete("endpointslices", *plane.objects("endpointslices"))
+        plane.settle(0.9)
+        assert not plane.names("endpointslices")
+        plane.settle(0.2)
+        assert plane.names("endpointslices")
+
+
+def test_a_refused_slice_is_reported() -> None:
+    refusal = Forbidden("endpointslices", "", "exceeded quota")
+    with ControlPlane() as plane:
+        plane.create("services", SERVICE)
+        plane.all[0].before = lambda request: (
+            refusal if (request.verb, request.resource) == ("create", "endpointslices") else None
+        )
+        plane.run(EndpointSliceController)
+        plane.settle()
+        (event,) = plane.objects("events").values()
+        assert event["reason"] == "FailedToUpdateEndpointSlices"
+
+
+def test_a_node_can_end_zone_hints_but_only_a_pod_brings_them_back() -> None:
+    def hinted() -> int:
+        plane.settle()
+        (found,) = plane.objects("endpointslices").values()
+        return sum("hints" in endpoint for endpoint in found["endpoints"])
+
+    with ControlPlane() as plane:
+        plane.run(EndpointSliceController)
+        for zone in "ab":
+            plane.create("nodes", machine(zone))
+            plane.create("pods", pod(zone, labels={"app": "web"}, node=f"n-{zone}"))
+        plane.kubelet()
+        plane.create("services", replaced(SERVICE, {MODE: "Auto"}, "metadata", "annotations"))
+        assert hinted() == 2
+        plane.create("nodes", machine("c"))
+        assert hinted() == 0
+        plane.delete("nodes", "n-c")
+        assert hinted() == 0
+        plane.set("pods", "default/a", "yes", "metadata", "labels", "changed")
+        assert hinted() == 2

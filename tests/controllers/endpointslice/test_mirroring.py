@@ -111,3 +111,14 @@ def test_a_thousand_addresses_of_a_subset_are_copied() -> None:
         assert (ready.count(True), ready.count(False)) == (990, 10)
         (event,) = plane.objects("events").values()
         assert event["message"].endswith("10 addresses were skipped")
+
+
+def test_all_addresses_of_one_target_are_copied() -> None:
+    addresses = [{"ip": ip, "targetRef": {"uid": "one"}} for ip in ("10.1.0.1", "10.2.0.1")]
+    with ControlPlane() as plane:
+        plane.run(EndpointSliceMirroringController)
+        plane.create("services", service())
+        plane.create("endpoints", {**endpoints(), "subsets": [{"addresses": addresses}]})
+        plane.settle()
+        (found,) = plane.objects("endpointslices").values()
+        assert (len(found["endpoints"]), found["metadata"]["generation"]) == (2, 1)
