@@ -19,6 +19,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 from kactors import classes
 
 BACKDATED: Final = timedelta(minutes=5)
+_SHORT_LIVED: Final = timedelta(hours=8)
 _BEGIN: Final = datetime(2020, 1, 1, tzinfo=UTC)
 _END: Final = datetime(2120, 1, 1, tzinfo=UTC)
 _EXTENDED: Final = {
@@ -73,10 +74,11 @@ class SigningAuthority:
         Only its DNS names and IP addresses become alternative names: other kinds would make it
         valid for a host in the cluster's own transport.
         """
-        names = [name for name in _alternative_names(request)
+        names = [name for name in alternative_names(request)
                  if isinstance(name, x509.DNSName | x509.IPAddress)]  # fmt: skip
         usages = list(usages)
-        end = min(now + lifetime - BACKDATED, self.certificate.not_valid_after_utc)
+        counted_from = now if lifetime < _SHORT_LIVED else now - BACKDATED
+        end = min(counted_from + lifetime, self.certificate.not_valid_after_utc)
         builder = (
             x509.CertificateBuilder()
             .subject_name(request.subject)
@@ -110,7 +112,8 @@ def key_from_seed(name: str, seed: int) -> Ed25519PrivateKey:
     return Ed25519PrivateKey.from_private_bytes(raw)
 
 
-def _alternative_names(request: x509.CertificateSigningRequest) -> Iterable[x509.GeneralName]:
+def alternative_names(request: x509.CertificateSigningRequest) -> Iterable[x509.GeneralName]:
+    """Return the subject alternative names of a request."""
     try:
         extension = request.extensions.get_extension_for_class(x509.SubjectAlternativeName)
     except x509.ExtensionNotFound:

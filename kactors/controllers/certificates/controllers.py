@@ -14,7 +14,7 @@ from typing import ClassVar, Final
 from cryptography import x509
 from cryptography.x509.oid import NameOID
 
-from kactors.api.errors import NotFound
+from kactors.api.errors import Forbidden, NotFound
 from kactors.api.meta import creation_time_of, get_condition, is_true, name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field, replaced
 from kactors.api.times import format_time, parse_time
@@ -25,7 +25,7 @@ from kactors.api.validation.certificates import (
 from kactors.client.errors import TerminalError
 from kactors.client.rate_limiter import RateLimiter, default_controller_rate_limiter
 from kactors.client.resources import GroupVersionResource
-from kactors.controllers.certificates.authority import SigningAuthority
+from kactors.controllers.certificates.authority import SigningAuthority, alternative_names
 from kactors.controllers.object_controller import ObjectController
 from kactors.controllers.pods import SECOND
 
@@ -52,16 +52,10 @@ def _common_name(request: x509.CertificateSigningRequest) -> str:
     return next(iter(_subject_values(request, NameOID.COMMON_NAME)), "")
 
 
-def _alternative_names(request: x509.CertificateSigningRequest) -> Sequence[x509.GeneralName]:
-    try:
-        return list(request.extensions.get_extension_for_class(x509.SubjectAlternativeName).value)
-    except x509.ExtensionNotFound:
-        return []
-
-
-def _has_exactly(usages: Sequence[str], wanted: frozenset[str]) -> bool:
-    """Return whether the usages are the required ones; ``key encipherment`` is optional."""
-    return set(usages) in ({*wanted}, wanted - {"key encipherment"})
+def _fault_of_usages(usages: Sequence[str], wanted: frozenset[str]) -> str:
+    """Return a message unless these are the wanted usages; ``key encipherment`` is optional."""
+    fits = {*usages, "key encipherment"} == wanted
+    return "" if fits else f"usages did not match [{' '.join(sorted(wanted))}]"
 
 
 def _fault_of_node(request: x509.CertificateSigningRequest) -> str:
@@ -79,9 +73,9 @@ def _fault_of_kubelet_client(request: x509.CertificateSigningRequest, usages: Se
         (x509.DNSName, "DNS"), (x509.RFC822Name, "Email"), (x509.IPAddress, "IP"),
         (x509.UniformResourceIdentifier, "URI"),
     ):  # fmt: skip
-        if any(isinstance(name, kind) for name in _alternative_names(request)):
+        if any(isinstance(name, kind) for name in alternative_names(request)):
             return f"{name} subjectAltNames are not allowed"
-    return "" if _has_exactly(usages, _CLIENT) else "usages did not match [client auth]"
+    return _fault_of_usages(usages, _CLIENT)
 
 
 def _fault_of_kubelet_serving(
@@ -89,19 +83,21 @@ def _fault_of_kubelet_serving(
 ) -> str:
     if fault := _fault_of_node(request):
         return fault
-    names = _alternative_names(request)
+    names = alternative_names(request)
     if not any(isinstance(name, x509.DNSName | x509.IPAddress) for name in names):
         return "DNS or IP subjectAltName is required"
     if any(isinstance(name, x509.RFC822Name) for name in names):
         return "Email subjectAltNames are not allowed"
     if any(isinstance(name, x509.UniformResourceIdentifier) for name in names):
         return "URI subjectAltNames are not allowed"
-    return "" if _has_exactly(usages, _SERVER) else "usages did not match [server auth]"
+    return _fault_of_usages(usages, _SERVER)
 
 
 def _fault_of_client(_: x509.CertificateSigningRequest, usages: Sequence[str]) -> str:
-    fits = "client auth" in usages and set(usages) <= _CLIENT
-    return "" if fits else "usages did not match [client auth]"
+    if invalid := [usage for usage in usages if usage not in _CLIENT]:
+        return f"invalid usage for client certificate: {invalid[0]}"
+    fits = "client auth" in usages
+    return "" if fits else "missing required usage for client certificate: client auth"
 
 
 SIGNERS: Final[Mapping[str, Callable[[x509.CertificateSigningRequest, Sequence[str]], str]]] = {
@@ -190,6 +186,8 @@ class ApprovingController(_Certificates):
                 approved = replaced(signing, conditions, "status", "conditions")
                 await self.client.resource(REQUESTS).update(approved, subresource="approval")
                 return None
+        if is_client_of_node(signing, request):  # it is retried, for the permission may yet come
+            raise Forbidden(REQUESTS, key, "its requester may not have a kubelet's certificate")
         return None
 
     async def _is_requester_allowed(self, signing: Object, right: str) -> bool:
@@ -259,18 +257,19 @@ class SigningController(_Certificates):
 def expires_in(signing: Object, now_ns: int) -> float:
     """Return the seconds until a request can be deleted; not positive if it can be now.
 
-    Requests with a decision are kept for an hour, pending ones for a day, and none longer than its
-    certificate is valid.
+    Requests that wait for a decision or a certificate are kept for a day, others for an hour, and
+    none longer than its certificate is valid.
     """
     created_ns = creation_time_of(signing)
     ends = [] if field(signing, "status", "conditions") else [created_ns + 24 * 3600 * SECOND]
     certificate = field(signing, "status", "certificate")
     for kind in ("Approved", "Denied", "Failed"):
         condition = get_condition(signing, kind)
-        if condition is None or (kind == "Approved" and not certificate):
+        if condition is None:
             continue
         since = condition.get("lastUpdateTime")
-        ends.append((parse_time(since) if since else created_ns) + 3600 * SECOND)
+        hours = 24 if kind == "Approved" and not certificate else 1
+        ends.append((parse_time(since) if since else created_ns) + hours * 3600 * SECOND)
     if certificate:
         end = x509.load_pem_x509_certificate(b64decode(certificate)).not_valid_after_utc
         ends.append(int(end.timestamp()) * SECOND)

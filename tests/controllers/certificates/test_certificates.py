@@ -15,6 +15,7 @@ from kactors.api.objects import Object, field, replaced
 from kactors.api.times import format_time
 from kactors.controllers.certificates.authority import SigningAuthority
 from kactors.controllers.certificates.controllers import (
+    ApprovingController,
     CleanerController,
     SigningController,
     expires_in,
@@ -66,7 +67,7 @@ def signing(request: x509.CertificateSigningRequest, signer: str, usages: tuple[
     ("request_", "signer", "usages", "fault"),
     [
         (csr(*NODE), KUBELET, CLIENT, ""),
-        (csr(*NODE), KUBELET, SERVER, "usages did not match"),
+        (csr(*NODE), KUBELET, SERVER, "match [client auth digital signature key encipherment]"),
         (csr(*NODE, DNS), KUBELET, CLIENT, "DNS subjectAltNames are not allowed"),
         (csr("system:node:n1", "people"), KUBELET, CLIENT, "organization is not system:nodes"),
         (csr("n1", "system:nodes"), KUBELET, CLIENT, "does not begin with system:node:"),
@@ -76,7 +77,8 @@ def signing(request: x509.CertificateSigningRequest, signer: str, usages: tuple[
         (csr(*NODE, DNS, MAIL), SERVING, SERVER, "Email subjectAltNames are not allowed"),
         (csr("jane", "dev"), PERSON, CLIENT, ""),
         (csr("jane", "dev"), PERSON, ("client auth",), ""),
-        (csr("jane", "dev"), PERSON, SERVER, "usages did not match"),
+        (csr("jane", "dev"), PERSON, SERVER, "invalid usage for client certificate: server auth"),
+        (csr("jane", "dev"), PERSON, CLIENT[:1], "missing required usage"),
         (csr("x", ""), "kubernetes.io/legacy-unknown", SERVER, ""),
     ],
 )
@@ -158,14 +160,39 @@ def test_a_certificate_says_only_what_it_is_for() -> None:
 
 
 def test_requests_go_in_time() -> None:
-    """Undecided ones after a day, others an hour after the decision, without a certificate not."""
+    """Those that wait for a decision or a certificate go after a day, others after an hour."""
     request = csr("jane", "dev")
     assert expires_in(signing(request, PERSON, CLIENT), at(0)) == 24 * 3600
     assert expires_in(signing(request, PERSON, CLIENT, "Denied"), at(3600)) == 3600
-    assert expires_in(signing(request, PERSON, CLIENT, "Approved"), at(10**6)) > 0
+    assert expires_in(signing(request, PERSON, CLIENT, "Approved"), at(7200)) == 23 * 3600
     with ControlPlane() as plane:
         plane.run(CleanerController)
         plane.create("certificatesigningrequests", signing(request, PERSON, CLIENT, "Denied"))
         now_s = plane.world.hosts["kcm"].machine.clock.wall_ns() // 10**9
         plane.settle(max(0.0, at(7200) / 10**9 - now_s) + 10.0)
         assert plane.objects("certificatesigningrequests") == {}
+
+
+@pytest.mark.parametrize(("asked", "minutes"), [(10, 10), (479, 479), (480, 475)])
+def test_only_the_end_of_a_long_certificate_is_backdated(asked: int, minutes: int) -> None:
+    now, lifetime = datetime(2026, 1, 1, tzinfo=UTC), timedelta(minutes=asked)
+    text = Signer.authority.sign(csr(*NODE), CLIENT, serial=2, now=now, lifetime=lifetime)
+    end = x509.load_pem_x509_certificate(text.encode()).not_valid_after_utc
+    assert end - now == timedelta(minutes=minutes)
+
+
+def test_a_kubelet_that_gets_its_permission_late_is_approved() -> None:
+    rights: set[str] = set()
+
+    class Approver(ApprovingController):
+        async def _is_requester_allowed(self, signing: Object, right: str) -> bool:
+            del signing
+            return right in rights
+
+    with ControlPlane() as plane:
+        plane.run(Approver)
+        plane.create("certificatesigningrequests", signing(csr(*NODE), KUBELET, CLIENT))
+        for allowed in (False, True):
+            plane.settle(5.0)
+            assert any(sent.subresource == "approval" for sent in plane.all[0].requests) is allowed
+            rights.add("nodeclient")
