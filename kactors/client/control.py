@@ -225,20 +225,20 @@ async def create_expected(
 ) -> None:
     """Call ``create(index)`` in a `slow_start_batch`, and expect to see the objects it creates.
 
+    As in ``manageReplicas``, a creation of unknown outcome is not expected: that risks a surplus
+    object, but otherwise the owner would stand still until its expectations expire.
+
     Raises:
         ApiError, ClientError: the first problem; the others were not tried, or were created.
     """
     expectations.expect_creations(key, count)
-    unseen = count  # creations that will never be seen
+    unseen = count  # creations that have not succeeded
 
     async def one(index: int) -> None:
         """Create one object; count it as expected unless that fails."""
         nonlocal unseen
         try:
             await create(index)
-        except WriteOutcomeUnknown:
-            unseen -= 1  # it may come yet, so it stays expected
-            raise
         except ApiError as problem:
             if not namespace_terminates(problem):
                 raise
@@ -382,11 +382,8 @@ class PodControl:
 
         async def one(pod: Object) -> None:
             """Delete one pod."""
-            seen = True
             try:
                 seen = await self.delete_pod(pod, owner)
-            except WriteOutcomeUnknown as problem:
-                problems.append(problem)
             except (ApiError, ClientError) as problem:
                 seen = False
                 problems.append(problem)

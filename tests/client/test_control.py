@@ -114,8 +114,8 @@ def test_a_creation_of_unknown_outcome_is_found_out() -> None:
     assert "get pods" not in asked
 
 
-def test_a_creation_that_stays_unknown_stays_expected() -> None:
-    """The pod may come yet; what certainly failed, or was not tried, is not expected."""
+def test_a_creation_that_stays_unknown_is_not_waited_for() -> None:
+    """As upstream, only what has succeeded is expected."""
     expected = UIDTrackingControllerExpectations()
 
     async def work(control: PodControl) -> None:
@@ -123,7 +123,7 @@ def test_a_creation_that_stays_unknown_stays_expected() -> None:
             server.swallow = lambda request: request.resource == "pods"
         with pytest.raises(WriteOutcomeUnknown):
             await control.create_pods(KEY, expected, TEMPLATE, OWNER, 5)
-        assert expected.get_expectations(KEY) == (1, 0)
+        assert expected.get_expectations(KEY) == (0, 0)
         for server in cluster.all:
             server.before = lambda _: Forbidden("pods", "", "a quota")
         with pytest.raises(Forbidden):
