@@ -20,7 +20,7 @@ from kactors.api.errors import ApiError
 from kactors.api.features import MINOR, enabled
 from kactors.api.fields import FieldSelector
 from kactors.api.labels import LabelSelector
-from kactors.api.meta import key_of, namespace_of, owner_of_controller
+from kactors.api.meta import key_of, namespace_of, owner_of_controller, uid_of
 from kactors.api.objects import Object
 from kactors.client.config import ClientConfig
 from kactors.client.errors import ClientError, StaleCache, TerminalError
@@ -126,6 +126,7 @@ class Controller(Actor):
         self._context = context
         self._state = "waiting for caches"
         self._observed: list[SharedInformer] = []
+        self._reconciled: list[SharedInformer] = []
         self._registrations: list[Registration] = []
         self._failing: dict[str, str] = {}
 
@@ -159,7 +160,9 @@ class Controller(Actor):
         self, resource: GroupVersionResource | str, namespace: str = ""
     ) -> SharedInformer:
         """Reconcile each object of a resource whenever it changes; return the informer."""
-        return self.observes(resource, lambda obj: (key_of(obj),), namespace)
+        informer = self.observes(resource, lambda obj: (key_of(obj),), namespace)
+        self._reconciled.append(informer)
+        return informer
 
     def owns(
         self,
@@ -182,6 +185,11 @@ class Controller(Actor):
             owner = owner_of_controller(obj)
             if owner is None or owner["kind"] != owner_kind:
                 return ()
+            # A reference does not say whether its object has a namespace, but the caches do.
+            for informer in self._reconciled:
+                found = informer.indexer.get(owner["name"])
+                if found is not None and uid_of(found) == owner.get("uid"):
+                    return (owner["name"],)
             owner_namespace = namespace_of(obj)
             return (f"{owner_namespace}/{owner['name']}" if owner_namespace else owner["name"],)
 

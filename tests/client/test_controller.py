@@ -8,7 +8,7 @@ import attrs
 import pytest
 
 from kactors.actors import Actor, Address, System
-from kactors.api.errors import Forbidden
+from kactors.api.errors import Forbidden, Timeout
 from kactors.api.objects import replaced
 from kactors.client.config import ClientConfig
 from kactors.client.controller import (
@@ -366,3 +366,41 @@ def test_nobody_works_while_the_queue_is_empty() -> None:
         asked = sum(len(server.requests) for server in cluster.all)
         cluster.world.run_for(100.0)
         assert sum(len(server.requests) for server in cluster.all) == asked
+
+
+@pytest.mark.parametrize("replicas", [1, 3])
+def test_a_replica_set_scales_soon_after_its_writes_have_timed_out(replicas: int) -> None:
+    with FakeCluster(1) as cluster:
+        cluster.world.add_host("m1").deploy(lambda: ReplicaSets(context(cluster)), "controller")
+        want(cluster, "web", 2)
+        cluster.world.run_for(5.0)
+        cluster.all[0].before = lambda _: Timeout("etcd has not answered")
+        want(cluster, "web", replicas)
+        cluster.world.run_for(5.0)
+        cluster.all[0].before = lambda _: None
+        cluster.world.run_for(15.0)
+        assert len(cluster.objects("pods")) == replicas
+
+
+def test_an_owner_without_a_namespace_is_reconciled_for_what_it_owns_in_one() -> None:
+    keys: list[str] = []
+
+    class Tenants(Controller):
+        def setup(self) -> None:
+            self.owns("configmaps", "Namespace")
+            self.reconciles("namespaces")
+
+        async def reconcile(self, key: str) -> None:
+            keys.append(key)
+
+    with FakeCluster() as cluster:
+        cluster.world.add_host("m1").deploy(lambda: Tenants(context(cluster)), "controller")
+        names = {"name": "team", "uid": "uid-team"}
+        cluster.store.write(("", "namespaces", "", "team"), {"metadata": names})
+        cluster.world.run_for(5.0)
+        owners = [{"apiVersion": "v1", "kind": "Namespace", "controller": True, **names}]
+        owned = replaced(config_map("a"), owners, "metadata", "ownerReferences")
+        cluster.store.write(("", "configmaps", "default", "a"), owned)
+        cluster.world.run_for(5.0)
+
+    assert keys == ["team", "team"]
