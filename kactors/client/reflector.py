@@ -5,7 +5,7 @@ Theory of operation
 
 A list returns the objects at a revision; a watch from that revision delivers every change after it.
 A watch that ends or breaks is resumed from its last revision, so nothing is read twice. Only if the
-apiserver no longer has the changes since then (410 Expired), the resource is listed again. So
+apiserver no longer has the changes since then (410 Expired), or fails, there is a new list. So
 
 * the store only contains states that the resource had, and never goes back to an earlier one;
 * when the resource no longer changes, the store becomes equal to it, whatever has happened before.
@@ -33,7 +33,6 @@ from kactors.api.errors import (
     TOO_LARGE_RESOURCE_VERSION,
     ApiError,
     Expired,
-    InternalError,
     ServiceUnavailable,
     Timeout,
     TooManyRequests,
@@ -45,6 +44,7 @@ from kactors.api.objects import Object
 from kactors.client.errors import ClientError, ConnectionLost, WatchBroken, WatchRefused
 from kactors.client.rate_limiter import Backoff
 from kactors.client.resource_client import ObjectList, ResourceClient
+from kactors.client.session import RETRIES_MAX
 from kactors.client.watch import BOOKMARK, WatchEvent
 from kactors.runtime import Random, current_time, sleep
 from kactors.runtime.probes import declare, sometimes
@@ -166,7 +166,8 @@ class Reflector:
 
     async def _watch(self) -> None:
         """Watch until the history that is needed is gone; any other error is passed on."""
-        listed, config, refusals = self.revision, self._client.config, 0
+        listed, config = self.revision, self._client.config
+        refusals = retries = 0
         while True:
             began, before = current_time(), self.revision
             try:
@@ -190,10 +191,13 @@ class Reflector:
                     await sleep(wanted if config.client_go and wanted else self._nobody.next())
                 sometimes(_RESUMED)
                 continue
-            except (TooManyRequests, InternalError) as problem:
+            except TooManyRequests as problem:
                 self.problem = problem
-                await sleep(self._backoff.next())
+                # ``Request.Watch`` obeys ``Retry-After`` ten times before the reflector backs off.
+                retries = (retries + 1) % (RETRIES_MAX + 1)
+                await sleep((retries and problem.retry_after_s) or self._backoff.next())
                 continue
+            retries = 0
             if current_time() - began < _VERY_SHORT and self.revision == before:
                 await sleep(self._backoff.next())
 

@@ -30,10 +30,6 @@ from kactors.wire import maker
 
 _request: Final = maker(ApiRequest)
 
-_RESTARTS_MAX: Final = 3
-"""The maximum of new beginnings of a list in pages whose revision was compacted meanwhile."""
-
-
 FieldValidation: TypeAlias = Literal["", "Ignore", "Warn", "Strict"]
 """The handling of fields that the kind does not have: drop them silently, drop them with a warning,
 or refuse the request. By default the apiserver warns."""
@@ -115,7 +111,6 @@ class ResourceClient:
         etcd, too.
 
         Raises:
-            Expired: compaction was faster, several times in a row.
             ApiError, Unavailable: see the class.
         """
         shared = await self.list_shared(
@@ -142,20 +137,16 @@ class ResourceClient:
             field_selector=field_selector,
         )
         page_size = self._session.config.page_size
-        first = page_size if revision is None else 0
-        for restart in range(_RESTARTS_MAX + 1):
-            page = await turn(revision=revision, limit=first)
-            items = page.items
-            try:
-                while page.continue_token:
-                    page = await turn(continue_token=page.continue_token, limit=page_size)
-                    items += page.items
-            except Expired:
-                if restart == _RESTARTS_MAX:
-                    raise
-            else:
-                return ObjectList(items, page.revision)
-        raise AssertionError("the last turn returns or raises")
+        page = await turn(revision=revision, limit=page_size if revision is None else 0)
+        items = page.items
+        try:
+            while page.continue_token:
+                page = await turn(continue_token=page.continue_token, limit=page_size)
+                items += page.items
+        except Expired:
+            # Compaction cannot overtake a list in one piece. Source: ``FullListIfExpired``.
+            return await turn(revision=revision)
+        return ObjectList(items, page.revision)
 
     async def list_page(
         self,

@@ -90,7 +90,7 @@ DIAL: Final = WatchActor("")
 _PAUSE_FIRST: Final = 0.05
 _PAUSE_LONGEST: Final = 1.0
 #: client-go repeats a request so often if the answer has ``Retry-After``.
-_RETRIES_MAX: Final = 10
+RETRIES_MAX: Final = 10
 #: Linux reports "no route to host" after three unanswered ARP requests.
 _NO_ROUTE_SECONDS: Final = 3.0
 #: A component of a real cluster needs so much longer for a write than the simulated messages take.
@@ -132,14 +132,12 @@ class Session:
     def impatient(self, seconds: float) -> "Session":
         """Return a session with a time limit for each call, and half of it for each replica.
 
-        They are not delayed by client-side rate limits.
+        With `ClientConfig.client_go` one replica has all the time, because no other would be
+        tried. The calls are not delayed by client-side rate limits.
         """
+        patience = seconds if self.config.client_go else seconds / 2
         config = attrs.evolve(
-            self.config,
-            timeout=seconds,
-            read_timeout=seconds / 2,
-            write_timeout=seconds / 2,
-            qps=0.0,
+            self.config, timeout=seconds, read_timeout=patience, write_timeout=patience, qps=0.0
         )
         session = Session(self.requester, config, self.balancer)
         session.waits_for_webhooks = False
@@ -164,8 +162,9 @@ class Session:
         backoff: Backoff | None = None
         problem: Exception | None = None
         refusals = retries = 0
+        longest = config.read_timeout if reads else config.write_timeout
         while (left := end - current_time()) > MOMENT:
-            patience = min(left, config.read_timeout if reads else config.write_timeout)
+            patience = min(left, longest)
             if guard is not None and not reads:
                 # A leader's write must not outlast its lease.
                 patience = min(patience, guard())
@@ -183,14 +182,18 @@ class Session:
                 if again.has_waited:
                     continue
                 retries += wanted > 0
-                refusals += not (wanted or isinstance(again.problem, DeadlineExceededError))
-            if config.client_go and (retries > _RETRIES_MAX or refusals >= len(config.replicas)):
+                is_late = isinstance(again.problem, DeadlineExceededError)
+                refusals += not (wanted or is_late)
+                # client-go would still wait for the answer, so a slow read must get through.
+                longest *= 2 if is_late and config.client_go else 1
+            if config.client_go and (retries > RETRIES_MAX or refusals >= len(config.replicas)):
                 break
             if self.balancer.all_suspected():
                 # No back-off while another replica is left: failing over should be immediate.
                 backoff = backoff or Backoff(self._jitter, _PAUSE_FIRST, _PAUSE_LONGEST)
                 until_free = self.balancer.stuck_seconds() or inf
                 pause = max(pause, min(backoff.next(), until_free), wanted)
+            pause = max(pause, self._limiter.when(request) if wanted and self._limiter else 0.0)
             if pause >= end - current_time():
                 break
             if pause:

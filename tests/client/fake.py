@@ -165,6 +165,8 @@ class FakeApiServer(Actor):
         requests: what was asked of it, in order.
         before: asked before each request is carried out: returns the error to answer instead.
         swallow: whether a request shall be carried out and never answered.
+        slowness: seconds before it carries out a request.
+        watch_errors: the errors that end its next watches at once.
         lag: how many revisions its cache is behind.
         floor: changes up to this revision are not remembered, as where a replica has just begun.
         bookmark_seconds: how often watches are told how far they have come.
@@ -176,6 +178,8 @@ class FakeApiServer(Actor):
         self.watches = 0
         self.before: Trouble = lambda _: None
         self.swallow: Callable[[ApiRequest], bool] = lambda _: False
+        self.slowness = 0.0
+        self.watch_errors: list[ApiError] = []
         self.lag = 0
         self.floor = 0
         self.bookmark_seconds = 5.0
@@ -190,6 +194,8 @@ class FakeApiServer(Actor):
     async def serve(self, request: ApiRequest) -> ApiResponse:
         """Carry out a request."""
         self.requests.append(request)
+        if self.slowness:
+            await sleep(self.slowness)
         try:
             trouble = self.before(request)
             if trouble is not None:
@@ -278,6 +284,10 @@ class FakeApiServer(Actor):
     async def tell(self, request: ApiWatch, out: StreamWriter[WatchBatch]) -> None:
         """Tell what happens after a revision."""
         self.watches += 1
+        if self.watch_errors:
+            status = encode(self.watch_errors.pop().status())
+            await out.send(WatchBatch((WatchEvent("ERROR", status, 0),)))
+            return
         cut = self.cut
         selector = Selector.of(request)
         at = int(request.query.get("resourceVersion") or self.store.revision)

@@ -7,7 +7,7 @@ import pytest
 
 from kactors.actors import System
 from kactors.actors.requester import HostRequester
-from kactors.api.errors import ApiError, Expired
+from kactors.api.errors import ApiError, Expired, InternalError, TooManyRequests
 from kactors.api.requests import ApiRequest
 from kactors.client.config import ClientConfig
 from kactors.client.informer import ResourceEventHandlerFuncs, SharedInformerFactory
@@ -20,11 +20,12 @@ from tests.seeds import for_seeds
 Work = Callable[[Client, SharedInformerFactory], Awaitable[None]]
 
 
-def run(cluster: FakeCluster, work: Work) -> None:
+def run(cluster: FakeCluster, work: Work, *, client_go: bool = False) -> None:
     """Do something with a client and informers."""
 
     async def main(system: System) -> None:
-        client = Client.connect(HostRequester(system), ClientConfig(replicas=cluster.addresses))
+        config = ClientConfig(replicas=cluster.addresses, client_go=client_go)
+        client = Client.connect(HostRequester(system), config)
         async with open_nursery() as nursery:
             await work(client, SharedInformerFactory(client, nursery.start_soon))
             nursery.cancel_scope.cancel()
@@ -189,3 +190,25 @@ def test_a_quiet_replica_that_lives_is_kept() -> None:
         for server in cluster.all:
             server.bookmark_seconds = 1000.0
         run(cluster, work)
+
+
+@pytest.mark.parametrize(
+    ("errors", "seconds", "lists"),
+    [
+        ([TooManyRequests("busy", retry_after_s=1)] * 8, 8.5, 1),
+        ([TooManyRequests("busy", retry_after_s=1)] * 14, 15.0, 1),
+        ([InternalError("broken")], 2.0, 2),
+    ],
+)
+def test_a_refused_watch_is_repeated_as_by_client_go(
+    errors: list[ApiError], seconds: float, lists: int
+) -> None:
+    async def work(client: Client, informers: SharedInformerFactory) -> None:
+        (server,) = cluster.all
+        server.watch_errors = list(errors)
+        informer = informers.informer("pods")
+        await until(lambda: server.watches > len(errors), seconds)
+        assert informer.lists == lists
+
+    with FakeCluster(1) as cluster:
+        run(cluster, work, client_go=True)

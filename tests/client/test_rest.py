@@ -386,9 +386,10 @@ def test_a_long_list_is_read_in_pages_at_one_revision() -> None:
         assert len(cluster.objects("pods")) == 9
 
 
-def test_a_list_whose_revision_was_compacted_begins_anew() -> None:
+@pytest.mark.parametrize("times", [1, 10])
+def test_a_list_whose_revision_was_compacted_begins_anew(times: int) -> None:
     """Compaction between two pages costs a new beginning, not a wrong list."""
-    compactions = [None]
+    compactions = [None] * times
 
     async def work(client: Client) -> None:
         pods = client.resource("pods")

@@ -1,13 +1,13 @@
 """Company of requests: probes of suspect replicas, and second copies of reads."""
 
 from collections.abc import Awaitable, Callable
-from typing import TypeVar
+from typing import Any, TypeVar
 
 import pytest
 
 from kactors.actors import System
 from kactors.actors.requester import HostRequester
-from kactors.api.errors import ApiError, NotFound, ServiceUnavailable
+from kactors.api.errors import ApiError, NotFound, ServiceUnavailable, TooManyRequests
 from kactors.api.requests import ApiRequest
 from kactors.client.config import ClientConfig
 from kactors.client.errors import WriteOutcomeUnknown
@@ -19,11 +19,13 @@ from tests.client.objects import pod
 ResultT = TypeVar("ResultT")
 
 
-def run(cluster: FakeCluster, work: Callable[[Client], Awaitable[ResultT]]) -> ResultT:
+def run(
+    cluster: FakeCluster, work: Callable[[Client], Awaitable[ResultT]], **settings: Any
+) -> ResultT:
     """Do something as a client."""
 
     async def main(system: System) -> ResultT:
-        config = ClientConfig(replicas=cluster.addresses, token="secret")
+        config = ClientConfig(replicas=cluster.addresses, token="secret", **settings)
         return await work(Client.connect(HostRequester(system), config))
 
     result: ResultT = cluster.world.call("c", main)
@@ -266,3 +268,41 @@ def test_requests_beyond_the_limit_wait() -> None:
 
     with FakeCluster() as cluster:
         assert 2.0 <= cluster.world.call("c", main) < 2.5
+
+
+@pytest.mark.parametrize("replicas", [1, 3])
+def test_client_go_gives_a_slow_replica_the_whole_time_limit(replicas: int) -> None:
+    async def work(client: Client) -> None:
+        pods = client.impatient(5.0).resource("pods")
+        await pods.list()
+        for server in cluster.all:
+            server.slowness = 4.0
+        await pods.create(pod("a"))
+        await pods.get("a", "default")
+
+    with FakeCluster(replicas) as cluster:
+        run(cluster, work, client_go=True)
+
+
+@pytest.mark.parametrize("replicas", [1, 3])
+def test_client_go_gets_a_list_that_takes_longer_than_the_read_timeout(replicas: int) -> None:
+    async def work(client: Client) -> float:
+        pods = client.resource("pods")
+        await pods.list()
+        for server in cluster.all:
+            server.slowness = 8.0
+        return await seconds_of(pods.list())
+
+    with FakeCluster(replicas) as cluster:
+        assert run(cluster, work, client_go=True) < 14.0
+
+
+def test_retries_that_the_apiserver_asks_for_count_against_the_rate_limit() -> None:
+    async def work(client: Client) -> float:
+        server = current(cluster, client)
+        busy = TooManyRequests("busy", retry_after_s=1)
+        server.before = lambda _: busy if len(server.requests) < 3 else None
+        return await seconds_of(client.resource("pods").list())
+
+    with FakeCluster(1) as cluster:
+        assert run(cluster, work, qps=0.2, burst=1) == pytest.approx(10.0, abs=0.1)
