@@ -43,20 +43,32 @@ PROVISION_SECONDS: Final = "behaviour.kactors.dev/provision-seconds"
 ZONAL: Final = "behaviour.kactors.dev/zonal"
 _DEFAULT_SECONDS: Final = 1.0
 _ZONE: Final = "topology.kubernetes.io/zone"
+_HOSTNAME: Final = "kubernetes.io/hostname"
+#: The CSI drivers that serve the classes of disks that Kubernetes once had built in.
+_MIGRATED: Final = {
+    "kubernetes.io/aws-ebs": "ebs.csi.aws.com",
+    "kubernetes.io/azure-disk": "disk.csi.azure.com",
+    "kubernetes.io/cinder": "cinder.csi.openstack.org",
+    "kubernetes.io/gce-pd": "pd.csi.storage.gke.io",
+    "kubernetes.io/portworx-volume": "pxd.portworx.com",
+    "kubernetes.io/vsphere-volume": "csi.vsphere.vmware.com",
+}
+#: Provisioners whose volumes are directories on the node of their first pod.
+_LOCAL: Final = frozenset({"microk8s.io/hostpath", "openebs.io/local", "rancher.io/local-path"})
 
 
-def provisioned_volume(claim: Object, storage_class: Object, zone: str = "") -> Object:
+def provisioned_volume(claim: Object, storage_class: Object, place: str = "") -> Object:
     """Return the volume that a driver makes for a claim.
 
     Provisioners with a slash in their name, such as ``rancher.io/local-path``, are not drivers.
-    Their volumes are directories of a server, which need not be attached.
+    Their volumes are directories, which need not be attached. Those of `_MIGRATED` are disks.
 
     Args:
         claim: the claim, with the provisioner in an annotation.
         storage_class: the StorageClass of the claim.
-        zone: the zone from which the volume is accessible; empty for all that the class allows.
+        place: the volume's zone, or a local volume's host; empty for all that the class allows.
     """
-    provisioner = storage_class["provisioner"]
+    provisioner = _provisioner_of(storage_class)
     handle = f"volume-{uid_of(claim)}"
     source: Object = {"csi": {"driver": provisioner, "volumeHandle": handle}}
     if "/" in provisioner:
@@ -78,8 +90,11 @@ def provisioned_volume(claim: Object, storage_class: Object, zone: str = "") -> 
     }
     if attributes := claim["spec"].get("volumeAttributesClassName"):
         spec["volumeAttributesClassName"] = attributes
-    if zone:
-        topologies = [{"matchLabelExpressions": [{"key": _ZONE, "values": [zone]}]}]
+    if options := storage_class.get("mountOptions"):
+        spec["mountOptions"] = options
+    if place:
+        key = _HOSTNAME if provisioner in _LOCAL else _ZONE
+        topologies = [{"matchLabelExpressions": [{"key": key, "values": [place]}]}]
     else:
         topologies = storage_class.get("allowedTopologies") or []
     if topologies:
@@ -110,6 +125,11 @@ def zone_by_name(claim_name: str, zones: Sequence[str]) -> str:
     else:
         name, offset = claim_name, 0
     return sorted(zones)[(crc32(name.encode()) + offset) % len(zones)]
+
+
+def _provisioner_of(storage_class: Object) -> str:
+    name: str = storage_class["provisioner"]
+    return _MIGRATED.get(name, name)
 
 
 def _label_expressions(topology: Object) -> Sequence[Object]:
@@ -173,7 +193,7 @@ class SimulatedProvisioner(ObjectController):
         )
         seconds = parse_seconds(annotations_of(storage_class).get(PROVISION_SECONDS, ""))
         await sleep(_DEFAULT_SECONDS if seconds is None else seconds)
-        volume = provisioned_volume(claim, storage_class, self._zone_for(claim, storage_class))
+        volume = provisioned_volume(claim, storage_class, self._place_for(claim, storage_class))
         try:
             await self.client.resource("persistentvolumes").create(volume)
         except AlreadyExists:
@@ -181,14 +201,15 @@ class SimulatedProvisioner(ObjectController):
         message = f"Successfully provisioned volume {name_of(volume)}"
         self.recorder.event(claim, NORMAL, "ProvisioningSucceeded", message)
 
-    def _zone_for(self, claim: Object, storage_class: Object) -> str:
-        """Return the zone of a claim's new volume; empty if it is not bound to one."""
-        if annotations_of(storage_class).get(ZONAL) == "false":
+    def _place_for(self, claim: Object, storage_class: Object) -> str:
+        """Return the zone or host of a claim's new volume; empty if it is not bound to one."""
+        is_shared = any(mode.endswith("Many") for mode in claim["spec"]["accessModes"])
+        provisioner = _provisioner_of(storage_class)
+        if is_shared or annotations_of(storage_class).get(ZONAL) == "false":
             return ""
         if node := self.nodes.get(annotations_of(claim).get(SELECTED_NODE, "")):
-            return labels_of(node).get(_ZONE, "")
-        is_shared = any(mode.endswith("Many") for mode in claim["spec"]["accessModes"])
-        if is_shared or "/" in storage_class["provisioner"]:
+            return labels_of(node).get(_HOSTNAME if provisioner in _LOCAL else _ZONE, "")
+        if "/" in provisioner:
             return ""
         topologies = storage_class.get("allowedTopologies")
         allowed = {
