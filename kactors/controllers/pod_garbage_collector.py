@@ -110,8 +110,8 @@ class PodGarbageCollector(ObjectController):
         async with open_nursery() as nursery:
             nursery.start_soon(super()._work, name="workers")
             while True:
-                await sleep(PERIOD_SECONDS)
                 await self._collect_garbage()
+                await sleep(PERIOD_SECONDS)
 
     async def _collect_garbage(self) -> None:
         gone = await self._gone_nodes()
@@ -133,7 +133,7 @@ class PodGarbageCollector(ObjectController):
         self._missed = {name: self._missed.get(name, now) for name in absent}
         gone = []
         for name, since in self._missed.items():
-            if now - since < QUARANTINE_SECONDS:
+            if round(now - since) < QUARANTINE_SECONDS:  # two periods may add up to 39.999...
                 continue
             try:
                 await self.client.resource("nodes").get(name)

@@ -102,3 +102,15 @@ def test_a_node_is_missed_for_a_while() -> None:
         assert plane.names("pods") == ["p", "q"]
         plane.settle(45.0)
         assert plane.names("pods") == []
+
+
+@pytest.mark.parametrize("start", [0.1, 7.3, 25.1, 30.7, 100.3, 110.9])
+def test_a_new_collector_needs_forty_seconds_for_the_pods_of_a_deleted_node(start: float) -> None:
+    with ControlPlane() as plane:
+        plane.create("pods", pod("p", node="gone"))
+        plane.settle(start)
+        plane.run(PodGarbageCollector)
+        plane.settle(39.0)
+        assert plane.names("pods") == ["p"]
+        plane.settle()
+        assert plane.names("pods") == []
