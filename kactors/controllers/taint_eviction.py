@@ -46,12 +46,9 @@ def tolerated_for(pod: Object, taints: Sequence[Object]) -> float:
 
     Source: ``getMinTolerationTime``, and ``GetMatchingTolerations`` of component-helpers.
     """
-    tolerations: Sequence[Object] = field(pod, "spec", "tolerations", default=())
     shortest = inf
     for taint in taints:
-        covering = next(
-            (toleration for toleration in tolerations if tolerates(toleration, taint)), None
-        )
+        covering = _toleration_of(pod, taint)
         if covering is None:
             return 0.0
         seconds = covering.get("tolerationSeconds")
@@ -60,35 +57,9 @@ def tolerated_for(pod: Object, taints: Sequence[Object]) -> float:
     return shortest
 
 
-@classes.frozen
-class Eviction:
-    """The planned eviction of a pod.
-
-    Attributes:
-        since: when that was noticed, seconds.
-        due: when it is deleted.
-    """
-
-    since: float
-    due: float
-
-
-def reschedule(known: Eviction | None, seconds: float, now: float) -> Eviction | None:
-    """Return the planned eviction of a pod; ``None`` if it tolerates the taints for ever.
-
-    Source: ``processPodOnNode``.
-
-    Args:
-        known: the previously planned eviction, which remains valid unless the pod tolerates nothing
-            now.
-        seconds: see `tolerated_for`.
-        now: seconds.
-    """
-    if seconds == inf:
-        return None
-    if known is not None and seconds > 0:
-        return known
-    return Eviction(now, now + seconds)
+def _toleration_of(pod: Object, taint: Object) -> Object | None:
+    tolerations: Sequence[Object] = field(pod, "spec", "tolerations", default=())
+    return next((toleration for toleration in tolerations if tolerates(toleration, taint)), None)
 
 
 @classes.define
@@ -96,7 +67,7 @@ class _Pending:
     """The eviction of a pod; ``done`` when the pod was deleted."""
 
     uid: str
-    eviction: Eviction
+    due: float
     done: bool = False
 
 
@@ -158,18 +129,16 @@ class TaintEvictionController(ObjectController):
         node = self.nodes.get(node_of(pod)) if node_of(pod) else None
         if node is None:
             return
-        key, now = key_of(pod), current_time()
-        seconds = tolerated_for(pod, no_execute_taints(node))
+        key, taints = key_of(pod), no_execute_taints(node)
+        seconds = tolerated_for(pod, taints)
         known = self._pending.get(key)
         waiting = known is not None and known.uid == uid_of(pod) and not known.done
-        before = known.eviction if waiting and known is not None else None
-        eviction = reschedule(before, seconds, now)
-        if eviction is not None and eviction == before:
-            return
+        if waiting and seconds < inf and all(_toleration_of(pod, taint) for taint in taints):
+            return  # the planned time stays, even if the tolerations are shorter or longer now
         self._cancel_eviction(pod)
-        if eviction is not None:
-            self._pending[key] = _Pending(uid_of(pod), eviction)
-            self.queue.add_after(key, max(0.0, eviction.due - now))
+        if seconds < inf:
+            self._pending[key] = _Pending(uid_of(pod), current_time() + seconds)
+            self.queue.add_after(key, seconds)
 
     def _cancel_eviction(self, pod: Object) -> None:
         known = self._pending.pop(key_of(pod), None)
@@ -184,7 +153,7 @@ class TaintEvictionController(ObjectController):
         known, pod = self._pending.get(key), self.pods.get_by_key(key)
         if known is None or known.done or pod is None or uid_of(pod) != known.uid:
             return None
-        if (wait := known.eviction.due - current_time()) > 0:
+        if (wait := known.due - current_time()) > 0:
             return wait
         message = f"Marking for deletion Pod {key_of(pod)}"
         self.recorder.event(pod, NORMAL, "TaintManagerEviction", message)

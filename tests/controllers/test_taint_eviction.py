@@ -1,5 +1,7 @@
 """Tests of pods that nodes send away."""
 
+import pytest
+
 from kactors.api.errors import Forbidden
 from kactors.api.meta import get_condition, is_being_deleted
 from kactors.api.requests import ApiRequest
@@ -71,3 +73,19 @@ def test_an_eviction_that_fails_is_given_up() -> None:
         plane.set("nodes", "n1", [off, also], "spec", "taints")
         plane.settle()
         assert is_being_deleted(plane.objects("pods")["default/a"])
+
+
+@pytest.mark.parametrize("seconds", [0, 10, 60, 600, None])
+def test_another_tolerated_taint_keeps_the_time_of_an_eviction(seconds: int | None) -> None:
+    """Only one that is tolerated for ever cancels it."""
+    tolerations = [*PATIENT, {"key": "off", "operator": "Exists", "tolerationSeconds": seconds}]
+    with ControlPlane() as plane:
+        plane.run(TaintEvictionController)
+        plane.create("nodes", node("n1"))
+        plane.create("pods", pod("a", spec={"nodeName": "n1", "tolerations": tolerations}))
+        for key in ("silent", "off"):
+            plane.set("nodes", "n1", [{"key": key, "effect": "NoExecute"}], "spec", "taints")
+            plane.settle(29.0)
+        assert not is_being_deleted(plane.objects("pods")["default/a"])
+        plane.settle()
+        assert is_being_deleted(plane.objects("pods")["default/a"]) == (seconds is not None)

@@ -5,12 +5,7 @@ from math import inf
 import pytest
 
 from kactors.api.objects import Object
-from kactors.controllers.taint_eviction import (
-    Eviction,
-    no_execute_taints,
-    reschedule,
-    tolerated_for,
-)
+from kactors.controllers.taint_eviction import no_execute_taints, tolerated_for
 from tests.controllers.objects import node, pod
 
 
@@ -48,17 +43,6 @@ def test_without_taints_a_pod_stays() -> None:
     assert tolerated_for(pod(), no_execute_taints(node("n"))) == inf
     blocked = node("n", spec={"taints": [{"key": "a", "effect": "NoSchedule"}, taint("b")]})
     assert no_execute_taints(blocked) == [taint("b")]
-
-
-def test_what_is_due_is_kept() -> None:
-    """Other taints change nothing, unless one is not tolerated at all."""
-    first = reschedule(None, 300.0, 10.0)
-    assert first == Eviction(10.0, 310.0)
-    assert reschedule(first, 300.0, 200.0) == first
-    assert reschedule(first, 60.0, 200.0) == first
-    assert reschedule(first, 600.0, 200.0) == first
-    assert reschedule(first, 0.0, 200.0) == Eviction(200.0, 200.0)
-    assert reschedule(first, inf, 200.0) is None
 
 
 def test_the_first_toleration_of_a_taint_counts() -> None:
