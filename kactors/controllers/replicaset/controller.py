@@ -86,10 +86,11 @@ class ReplicaSetController(ObjectController):
             return None
         if self.own_writes.behind(key):
             raise StaleCache(key)
+        # This comes first, because the list lacks the pods that appear during an adoption.
+        satisfied = self.expectations.satisfied_expectations(key)
         pods = await self._claim_pods(key, replica_set)
         active = [facts for facts in pods if facts.active]
         terminating = sum(facts.leaving for facts in pods)
-        satisfied = self.expectations.satisfied_expectations(key)
         problem: ApiError | ClientError | None = None
         if satisfied and not is_being_deleted(replica_set):
             problem = await self._manage(key, replica_set, [facts.pod for facts in active])

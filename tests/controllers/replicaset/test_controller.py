@@ -148,3 +148,28 @@ def test_a_pod_that_has_ended_is_not_released() -> None:
         plane.set("pods", key, {}, "metadata", "labels")
         plane.settle()
         assert owner_of_controller(plane.objects("pods")[key]) is not None
+
+
+def test_an_expected_pod_that_appears_during_an_adoption_is_not_created_again() -> None:
+    class Expecting(ReplicaSetController):
+        def on_leading(self) -> None:
+            self.expectations.expect_creations("default/web", 1)
+
+    with ControlPlane() as plane:
+        owner = plane.create("replicasets", replica_set("web", replicas=2))
+        plane.create("pods", pod("orphan", labels={"app": "web"}))
+        created = []
+
+        def arrive(request: ApiRequest) -> None:
+            if (request.verb, request.resource) == ("get", "replicasets"):
+                late = pod("late", labels={"app": "web"}, owner=owner)
+                late = without(late, "metadata", "resourceVersion")
+                plane.store.write(("", "pods", "default", "late"), late)
+            elif (request.verb, request.resource) == ("create", "pods"):
+                created.append(request)
+
+        plane.all[0].before = arrive
+        plane.run(Expecting)
+        plane.settle()
+        assert not created
+        assert plane.names("pods") == ["late", "orphan"]
