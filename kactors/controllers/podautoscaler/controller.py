@@ -41,7 +41,7 @@ from kactors.controllers.podautoscaler.scaling_rules import (
 from kactors.controllers.pods import SECOND
 
 HISTORY_SECONDS = 3600
-"""The longest stabilization window or policy period."""
+"""The longest stabilization window."""
 _AT_ZERO = ("True", "ScaledToZero", "the HPA controller scaled the workload to zero")
 _NOT_AT_ZERO = ("False", "NotScaledToZero", "the HPA controller did not scale the workload to zero")
 
@@ -166,7 +166,7 @@ class HorizontalPodAutoscalerController(ObjectController):
             if self.has_feature("HPAScaleToZero"):
                 status.set("ScaledToZero", *(_NOT_AT_ZERO if desired else _AT_ZERO))
             if spec.get("behavior"):
-                history.note_scaling(current, desired, now_ns)
+                history.note_scaling(spec["behavior"], current, desired, now_ns)
             return {
                 **self._build_status(autoscaler, current, desired, metrics),
                 "lastScaleTime": status.now,
@@ -353,6 +353,7 @@ class HorizontalPodAutoscalerController(ObjectController):
             for key, selector in self._selectors.items()
             if key.rpartition("/")[0] == namespace
             and any(selector.matches(labels_of(pod)) for pod in pods)
+            and self.autoscalers.get_by_key(key) is not None
         ]
         return sorted(names) if len(names) > 1 else []
 

@@ -167,19 +167,23 @@ async def _propose_for_pods(metrics: Metrics, target: ScaleTarget, part: Object)
 
 async def _propose_for_object(metrics: Metrics, target: ScaleTarget, part: Object) -> MetricResult:
     metric, described = part["metric"], part["describedObject"]
+    # Only for this source does the type choose between the amounts.
+    amount = {"Value": "value", "AverageValue": "averageValue"}.get(part["target"]["type"], "")
+    if part["target"].get(amount) is None:
+        cause = "neither a value target nor an average value target was set"
+        raise MetricsError(f"invalid object metric source: {cause}")
     try:
         usage = await metrics.of_object(metric["name"], target.namespace, described)
     except MetricsError as problem:
-        average = part["target"].get("averageValue") is not None
         kind, name = described["kind"], described["name"]
         subject = f" on {kind} {target.namespace}/{name}: "
         if target.swaps_message:
             subject = f": {kind} on {target.namespace} {name}/"  # kubernetes/kubernetes#139029
         raise MetricsError(
             f"unable to get metric {metric['name']}{subject}{problem}",
-            f"failed to get {metric['name']} object metric: " if average else "",
+            f"failed to get {metric['name']} object metric: " if amount == "averageValue" else "",
         ) from problem
-    replicas, current = _shared(target, part["target"], usage)
+    replicas, current = _shared(target, {amount: part["target"][amount]}, usage)
     name = f"{described['kind']} metric {metric['name']}"
     if "averageValue" in current:
         name = _external_name(metric)

@@ -10,6 +10,7 @@ from typing import Final
 from kactors import classes
 from kactors.api.meta import get_condition, is_being_deleted, name_of
 from kactors.api.objects import Object, field
+from kactors.api.pods import total_quantities
 from kactors.api.quantity import milli_value
 from kactors.api.times import parse_time
 from kactors.controllers.errors import ControllerError
@@ -128,11 +129,11 @@ def requests_of(pods: Sequence[Object], container: str, resource: str) -> dict[s
 
 def _request_of(pod: Object, container: str, resource: str) -> int:
     spec: Object = pod["spec"]
-    whole = field(spec, "resources", "requests", default={})
-    if whole and not container:
+    if field(spec, "resources", "requests") and not container:
+        whole = total_quantities({"spec": spec}, "requests")
         if resource not in whole:
             raise MetricsError(f"missing pod-level request for {resource} in Pod {name_of(pod)}")
-        return milli_value(whole[resource])
+        return whole[resource].milli_value()
     sidecars = [
         container
         for container in spec.get("initContainers") or ()

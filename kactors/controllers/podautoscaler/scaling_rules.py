@@ -68,14 +68,18 @@ class ScalingHistory:
     removed: list[ScaleEvent] = attrs.field(factory=list)
 
     def forget_before(self, at_ns: int) -> None:
-        """Remove entries that are too old for all policies."""
-        for changes in (self.recommendations, self.added, self.removed):
-            changes[:] = [change for change in changes if change.at_ns >= at_ns]
+        """Remove recommendations that are too old for all windows."""
+        self.recommendations = [event for event in self.recommendations if event.at_ns >= at_ns]
 
-    def note_scaling(self, before: int, after: int, now_ns: int) -> None:
-        """Record that the target was scaled."""
-        changes = self.added if after > before else self.removed
-        changes.append(ScaleEvent(abs(after - before), now_ns))
+    def note_scaling(self, behavior: Object, before: int, after: int, now_ns: int) -> None:
+        """Record that the target was scaled; source: ``storeScaleEvent``."""
+        changes, rules = (self.added, "scaleUp") if after > before else (self.removed, "scaleDown")
+        policies = field(behavior, rules, "policies", default=())
+        since = now_ns - max((policy["periodSeconds"] for policy in policies), default=0) * SECOND
+        # An outdated entry is replaced, even if a policy of the other direction still counts it.
+        outdated = (index for index, change in enumerate(changes) if change.at_ns < since)
+        place = max(outdated, default=len(changes))
+        changes[place : place + 1] = [ScaleEvent(abs(after - before), now_ns)]
 
 
 @classes.frozen

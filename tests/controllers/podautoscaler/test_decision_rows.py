@@ -56,9 +56,9 @@ class Surroundings:
     find_in_any_version = resource
     names = None
 
-    def get_by_key(self, _: str) -> Object:
+    def get_by_key(self, key: str) -> Object | None:
         """Return the autoscaler."""
-        return self.autoscaler
+        return None if key == self.row.get("deleted") else self.autoscaler
 
     def event(self, *_: Any) -> None:
         """Forget an event."""
@@ -220,3 +220,31 @@ def test_an_autoscaler_tries_five_times_to_scale_a_target_that_changes(
     with ControlPlane() as plane:
         plane.call(lambda _: controller.reconcile("default/hpa"))
     assert autoscaler["status"]["conditions"][0]["reason"] == reason
+
+
+def object_metric(**target: str) -> Object:
+    """Return the part of a row for a metric of a Service."""
+    source = {"metric": {"name": "qps"}, "describedObject": {"kind": "Service", "name": "web"}}
+    return {"metrics": [{"type": "Object", "object": source | {"target": target}}]}
+
+
+@pytest.mark.parametrize(
+    ("more", "replicas", "reason"),
+    [
+        ({"rival": "name=test-pod"}, 2, "AmbiguousSelector"),
+        ({"rival": "name=test-pod", "deleted": "default/rival"}, 4, "ValidMetricFound"),
+        (object_metric(type="Value", value="10", averageValue="10"), 4, "ValidMetricFound"),
+        (object_metric(type="Value", averageValue="5"), 2, "FailedGetObjectMetric"),
+        (object_metric(type="AverageValue", value="5"), 2, "FailedGetObjectMetric"),
+    ],
+)
+def test_only_existing_rivals_and_the_named_type_of_target_count(
+    more: Object, replicas: int, reason: str
+) -> None:
+    row = {"limits": [1, 9], "replicas": [2, 2], "pods": 2, "levels": [20_000]}
+    row |= object_metric(type="Value", value="10") | more
+    autoscaler = autoscaler_of(row)
+    with pytest.raises(StopIteration):
+        Controller(row, autoscaler).reconcile("default/hpa").send(None)
+    status = autoscaler["status"]
+    assert (status["desiredReplicas"], status["conditions"][1]["reason"]) == (replicas, reason)

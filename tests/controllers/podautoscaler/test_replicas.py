@@ -146,6 +146,8 @@ def test_requests_are_those_of_all_containers_or_of_one() -> None:
     assert requests_of([found], "", "cpu") == {"a": 200}
     spec["resources"] = {"requests": {"cpu": 1}}
     assert requests_of([found], "", "cpu") == {"a": 1000}
+    spec |= {"resources": {"requests": {"memory": "1Gi"}}, "overhead": {"cpu": "50m"}}
+    assert requests_of([found], "", "cpu") == {"a": 250}
 
 
 def measured(**containers: str | None) -> Object:

@@ -109,3 +109,12 @@ def test_a_percentage_errs_as_upstreams() -> None:
     """1.1 is a little more than it says."""
     behavior = {"scaleUp": rules(Percent=(10, 60)), "scaleDown": rules()}
     assert limited_by_behavior(behavior, ScalingHistory(), 100, 300, 1, 500, NOW).replicas == 111
+
+
+def test_a_scaling_replaces_one_that_is_too_old_for_its_own_direction() -> None:
+    """The longer period of the other direction then begins at 8 replicas, and not at 4."""
+    behavior = {"scaleUp": rules(Pods=(4, 15)), "scaleDown": rules(Pods=(1, 600))}
+    history = ScalingHistory()
+    history.note_scaling(behavior, 4, 8, NOW - 60 * SECOND)
+    history.note_scaling(behavior, 8, 12, NOW - 30 * SECOND)
+    assert limited_by_behavior(behavior, history, 12, 1, 1, 50, NOW).replicas == 7
