@@ -6,7 +6,7 @@ Source: kubernetes pkg/controller/resourceclaim/controller.go.
 from collections.abc import Iterator
 from typing import ClassVar, Final
 
-from kactors.api.errors import NotFound
+from kactors.api.errors import ApiError, NotFound
 from kactors.api.meta import (
     annotations_of,
     finalizers_of,
@@ -19,6 +19,7 @@ from kactors.api.meta import (
     uid_of,
 )
 from kactors.api.objects import Object, deep_copy, field, replaced
+from kactors.client.errors import ClientError
 from kactors.client.events import WARNING
 from kactors.controllers.object_controller import ObjectController, OwnWrites
 from kactors.controllers.pods import is_terminal, node_of
@@ -50,19 +51,9 @@ def claim_of(pod: Object, name: str, template: Object) -> Object:
     }
 
 
-def still_reserved(claim: Object, pods: dict[str, Object]) -> list[Object]:
-    """Return the entries of ``status.reservedFor`` whose pods still need the claim.
-
-    Args:
-        pods: the existing pods by uid.
-    """
-    consumers = []
-    for consumer in field(claim, "status", "reservedFor", default=()):
-        pod = pods.get(consumer["uid"])
-        ended = pod is None or is_terminal(pod) or (is_being_deleted(pod) and not node_of(pod))
-        if consumer.get("resource") != "pods" or not ended:
-            consumers.append(consumer)
-    return consumers
+def _is_done(pod: Object) -> bool:
+    """Return whether a pod does not run, and never will."""
+    return is_terminal(pod) or (is_being_deleted(pod) and not node_of(pod))
 
 
 class ResourceClaimController(ObjectController):
@@ -104,7 +95,7 @@ class ResourceClaimController(ObjectController):
 
     async def _make(self, key: str, pod: Object) -> float | None:
         """Create missing claims, and write their names to the pod's status; source: ``syncPod``."""
-        generated = dict(claim_names(pod))
+        generated, names = dict(claim_names(pod)), []
         for pod_claim in pod["spec"].get("resourceClaims") or ():
             name, template_name = pod_claim["name"], pod_claim.get("resourceClaimTemplateName")
             if template_name is None or not self._is_missing(pod, generated.get(name)):
@@ -113,25 +104,30 @@ class ResourceClaimController(ObjectController):
             if claim is None:
                 template = self.templates.get(template_name, namespace_of(pod))
                 if template is None:
-                    message = (
-                        f'PodResourceClaim {name}: resource claim template "{template_name}": '
+                    cause = (
+                        f'resource claim template "{template_name}": '
                         f'resourceclaimtemplate.resource.k8s.io "{template_name}" not found'
                     )
-                    self.recorder.event(pod, WARNING, "FailedResourceClaimCreation", message)
+                    self._report_failure(pod, name, cause)
                     return 5.0
-                claim = await self.client.resource(CLAIMS).create(claim_of(pod, name, template))
+                try:
+                    claim = await self.client.resource(CLAIMS).create(claim_of(pod, name, template))
+                except (ApiError, ClientError) as problem:
+                    self._report_failure(pod, name, f"create ResourceClaim : {problem}")
+                    raise
                 self.own_writes.note(key, claim)
             generated[name] = name_of(claim)
-        names = [
-            {"name": name, "resourceClaimName": claim_name}
-            for name, claim_name in generated.items()
-        ]
-        if names and generated != dict(claim_names(pod)):
+            names.append({"name": name, "resourceClaimName": name_of(claim)})
+        if names:  # the patch merges them with the earlier ones
             patch = {"metadata": {"uid": uid_of(pod)}, "status": {"resourceClaimStatuses": names}}
             pods = self.client.resource("pods")
             await pods.patch(name_of(pod), patch, namespace_of(pod), subresource="status")
         await self._reserve(pod, generated)
         return None
+
+    def _report_failure(self, pod: Object, name: str, cause: str) -> None:
+        message = f"PodResourceClaim {name}: {cause}"
+        self.recorder.event(pod, WARNING, "FailedResourceClaimCreation", message)
 
     def _is_missing(self, pod: Object, name: str | None) -> bool:
         """Return whether a claim has to be created; an empty name means that none is needed."""
@@ -165,13 +161,9 @@ class ResourceClaimController(ObjectController):
 
         Source: ``syncClaim``.
         """
-        client = self.client.resource(CLAIMS)
-        pods = {uid_of(pod): pod for pod in self.pods.list(namespace_of(claim))}
+        client, namespace = self.client.resource(CLAIMS), namespace_of(claim)
         before = field(claim, "status", "reservedFor", default=())
-        for consumer in before:
-            if consumer["uid"] not in pods and consumer.get("resource") == "pods":
-                pods |= await self._not_in_cache(namespace_of(claim), consumer)
-        consumers = still_reserved(claim, pods)
+        consumers = [user for user in before if await self._needs_claim(namespace, user)]
         if len(consumers) != len(before):
             claim = await client.update_status(_reserved_for(claim, consumers))
         elif is_being_deleted(claim) and not consumers and field(claim, "status", "allocation"):
@@ -181,21 +173,27 @@ class ResourceClaimController(ObjectController):
             finalizers = [finalizer for finalizer in finalizers_of(claim) if finalizer != PROTECTED]
             claim = await client.update(replaced(claim, finalizers, "metadata", "finalizers"))
         owner = owner_of_controller(claim)
-        pod = pods.get(owner["uid"]) if owner is not None and owner["kind"] == "Pod" else None
-        if pod is not None and is_terminal(pod) and not is_being_deleted(claim):
+        if owner is None or owner["kind"] != "Pod" or consumers or is_being_deleted(claim):
+            return
+        pod = self.pods.get(owner["name"], namespace)
+        if pod is not None and uid_of(pod) == owner["uid"] and _is_done(pod):
             options = {"preconditions": {"uid": uid_of(claim)}}
             try:
                 await client.delete(name_of(claim), namespace_of(claim), options=options)
             except NotFound:
                 return
 
-    async def _not_in_cache(self, namespace: str, user: Object) -> dict[str, Object]:
-        """Return a pod that the cache lacks, because the scheduler may have seen it first."""
-        try:
-            pod = await self.client.resource("pods").get(user["name"], namespace)
-        except NotFound:
-            return {}
-        return {uid_of(pod): pod}
+    async def _needs_claim(self, namespace: str, user: Object) -> bool:
+        """Return whether an entry of ``status.reservedFor`` stays."""
+        if user.get("resource") != "pods":
+            return True
+        pod = self.pods.get(user["name"], namespace)
+        if pod is None or uid_of(pod) != user["uid"]:  # the scheduler may have seen it first
+            try:
+                pod = await self.client.resource("pods").get(user["name"], namespace)
+            except NotFound:
+                return False
+        return uid_of(pod) == user["uid"] and not _is_done(pod)
 
 
 def _reserved_for(claim: Object, users: list[Object]) -> Object:

@@ -2,6 +2,8 @@
 
 import pytest
 
+from kactors.api.errors import Forbidden
+from kactors.api.kinds.resource_claims import ResourceClaimStrategy
 from kactors.api.objects import Object, field
 from kactors.controllers.resourceclaim import PROTECTED, ResourceClaimController
 from tests.controllers.cluster import ControlPlane
@@ -83,9 +85,8 @@ def test_a_claim_that_nobody_uses_can_be_deleted() -> None:
 class Behind:
     """A cache that shows nothing yet."""
 
-    def list(self, namespace: str = "") -> list[Object]:
+    def get(self, name: str, namespace: str) -> None:
         """Return no pod."""
-        return []
 
     def get_by_key(self, key: str) -> None:
         """Return no pod."""
@@ -145,4 +146,45 @@ def test_claims_are_made_again_and_reserved_for_pods_on_nodes() -> None:
         assert again != own
         (found,) = plane.objects("pods").values()
         names = {status["resourceClaimName"] for status in found["status"]["resourceClaimStatuses"]}
-        assert names == {again, "pool"}
+        assert names == {again}
+
+
+def test_a_refused_claim_is_reported_on_its_pod() -> None:
+    refusal = Forbidden("resourceclaims", "", "exceeded quota")
+    with ControlPlane() as plane:
+        plane.all[0].before = lambda request: (
+            refusal if (request.verb, request.resource) == ("create", "resourceclaims") else None
+        )
+        template = make(GROUP, "ResourceClaimTemplate", "gpu", spec={"spec": {"devices": {}}})
+        plane.create("resourceclaimtemplates", template)
+        plane.create("pods", user())
+        plane.run(ResourceClaimController)
+        plane.settle()
+        messages = {obj["message"] for obj in plane.objects("events").values()}
+        assert messages == {f"PodResourceClaim own: create ResourceClaim : {refusal}"}
+
+
+@pytest.mark.parametrize(
+    ("owner", "is_shared"), [(pod("a", phase="Failed"), True), (pod("a", deleted=True), False)]
+)
+def test_a_claim_outlives_its_pod_only_for_other_users(owner: Object, is_shared: bool) -> None:
+    with ControlPlane() as plane:
+        other = plane.create("pods", pod("b"))
+        users = [{"resource": "pods", "name": "b", "uid": other["metadata"]["uid"]}]
+        status = {"allocation": {}, "reservedFor": users} if is_shared else {}
+        made = make(GROUP, "ResourceClaim", "own", owner=plane.create("pods", owner), status=status)
+        plane.create("resourceclaims", made)
+        plane.run(ResourceClaimController)
+        plane.settle()
+        assert bool(plane.objects("resourceclaims")) == is_shared
+
+
+def test_the_status_of_devices_goes_with_their_allocation() -> None:
+    """Otherwise the update with which the controller releases a claim would be invalid."""
+    devices = [{"driver": "gpu.example.com", "pool": "n1", "device": "gpu-0"}]
+    allocated = {"allocation": {"devices": {"results": devices}}, "devices": devices}
+    old = make(GROUP, "ResourceClaim", "own", spec={}, status=allocated)
+    new = old | {"status": {"devices": devices}}
+    ResourceClaimStrategy().prepare_for_status_update(new, old)
+    assert ResourceClaimStrategy().validate_status(new, old) == []
+    assert new["status"] == {}

@@ -4,7 +4,7 @@ Source: kubernetes pkg/registry/resource/*/strategy.go, pkg/apis/resource/v1/def
 """
 
 from kactors.api.defaults import fill, part
-from kactors.api.objects import Object
+from kactors.api.objects import Object, field
 from kactors.api.strategy import Rules, Strategy
 from kactors.api.validation.device_parts import validate_taint_rule, validate_taint_rule_status
 from kactors.api.validation.resource_claims import (
@@ -53,6 +53,12 @@ class ResourceClaimStrategy(Strategy):
     def default(self, obj: Object) -> None:
         """Set the defaults of the requests for devices."""
         _default_claim_spec(obj.get("spec") or {})
+
+    def prepare_for_status_update(self, new: Object, old: Object) -> None:
+        """Drop the status of released devices; source: ``dropDeallocatedStatusDevices``."""
+        super().prepare_for_status_update(new, old)
+        if field(old, "status", "allocation") and not field(new, "status", "allocation"):
+            (new.get("status") or {}).pop("devices", None)
 
 
 class ResourceClaimTemplateStrategy(Strategy):
