@@ -9,12 +9,15 @@ from typing import ClassVar, Final
 
 from kactors.api.meta import finalizers_of, is_being_deleted, key_of, name_of
 from kactors.api.objects import Object, field, replaced
-from kactors.api.times import format_time
+from kactors.api.times import format_time, parse_time
 from kactors.controllers.fields import set_condition
 from kactors.controllers.object_controller import MAX_RETRIES, ObjectController
+from kactors.controllers.pods import SECOND
 
 RANGES: Final = "servicecidrs"
 FINALIZER: Final = "networking.k8s.io/service-cidr-finalizer"
+#: The time in which all apiservers stop allocating from a deleted range.
+_GRACE_SECONDS: Final = 10
 _IN_USE: Final = (
     "There are still IPAddresses referencing the ServiceCIDR, please remove them or create a new "
     "ServiceCIDR"
@@ -48,6 +51,7 @@ class ServiceCIDRController(ObjectController):
     def setup(self) -> None:
         """Watch ServiceCIDRs and IPAddresses."""
         self.ranges = self.reconciles(RANGES).lister
+        self.observes(RANGES, self._keys_of_terminating)
         self.addresses = self.observes("ipaddresses", self._keys_of_terminating).lister
 
     def _keys_of_terminating(self, _: Object) -> list[str]:
@@ -76,6 +80,9 @@ class ServiceCIDRController(ObjectController):
         if used:
             await self._write_ready_condition(service_cidr, "False", "Terminating", _IN_USE)
         elif FINALIZER in finalizers:
+            age_ns = self.now_ns() - parse_time(service_cidr["metadata"]["deletionTimestamp"])
+            if (wait := _GRACE_SECONDS - age_ns / SECOND) > 0:
+                return wait
             finalizers.remove(FINALIZER)
             await client.update(replaced(service_cidr, finalizers, "metadata", "finalizers"))
         return None

@@ -29,7 +29,9 @@ def test_only_addresses_that_no_other_range_holds_keep_one() -> None:
     assert orphaned(going, [going, leaving], used) == ["10.1.0.7", "fd00::1"]
 
 
-def test_a_range_stays_until_its_addresses_are_free() -> None:
+@pytest.mark.parametrize("is_replaced", [False, True])
+def test_a_range_stays_until_no_address_needs_it(is_replaced: bool) -> None:
+    """It stays for ten seconds in any case."""
     with ControlPlane() as plane:
         plane.run(ServiceCIDRController)
         plane.create("servicecidrs", cidr("a", "10.1.0.0/24"))
@@ -41,9 +43,14 @@ def test_a_range_stays_until_its_addresses_are_free() -> None:
         found = plane.objects("servicecidrs")["a"]
         assert finalizers_of(found)
         assert found["status"]["conditions"][0]["reason"] == "Terminating"
-        plane.delete("ipaddresses", "10.1.0.7")
+        if is_replaced:
+            plane.create("servicecidrs", cidr("b", "10.1.0.0/16"))
+        else:
+            plane.delete("ipaddresses", "10.1.0.7")
         plane.settle()
-        assert plane.objects("servicecidrs") == {}
+        assert "a" in plane.objects("servicecidrs")
+        plane.settle(5.0)
+        assert "a" not in plane.objects("servicecidrs")
 
 
 @pytest.mark.parametrize(
