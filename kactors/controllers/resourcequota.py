@@ -171,7 +171,7 @@ class ResourceQuotaController(ObjectController):
         if len(ready) < len(counted):
             raise StaleCache("objects of some kinds that the quota counts are not listed yet")
         waits = [self._seconds_of(pod) for pod in objects.get(_PODS, ()) if is_being_deleted(pod)]
-        return min((wait for wait in waits if wait), default=RESYNC_SECONDS)
+        return min(wait for wait in (*waits, RESYNC_SECONDS) if wait)
 
     def _is_behind(
         self,

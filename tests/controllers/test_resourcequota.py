@@ -9,7 +9,7 @@ from kactors.api.requests import ApiRequest, ApiResponse
 from kactors.api.times import format_time
 from kactors.controllers.resourcequota import ResourceQuotaController, calculate_usage
 from tests.controllers.cluster import ControlPlane, LifecycleApiServer
-from tests.controllers.objects import at, make
+from tests.controllers.objects import at, make, pod
 
 
 def quota(**hard: str) -> Object:
@@ -217,3 +217,16 @@ def test_a_smaller_pod_gives_back_only_when_its_node_changes_a_report() -> None:
         assert used(plane) == {"cpu": "3"}
         report("1")
         assert used(plane) == {"cpu": "1"}
+
+
+def test_a_long_grace_period_does_not_delay_the_periodic_recount() -> None:
+    with ControlPlane() as plane:
+        plane.create("resourcequotas", quota(pods="5"))
+        plane.create("pods", pod("slow", node="n1"))
+        plane.delete("pods", "default/slow", gracePeriodSeconds=3600)
+        plane.run(ResourceQuotaController)
+        plane.settle()
+        charged = {"status": {"hard": {"pods": "5"}, "used": {"pods": "2"}}}
+        plane.update("resourcequotas", "default/q", lambda obj: obj | charged, status=True)
+        plane.settle(310.0)
+        assert plane.objects("resourcequotas")["default/q"]["status"]["used"] == {"pods": "1"}
