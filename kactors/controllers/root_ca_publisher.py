@@ -10,6 +10,7 @@ from typing import ClassVar
 
 from kactors.api.errors import AlreadyExists, ApiError, Conflict, NotFound
 from kactors.api.meta import (
+    annotations_of,
     is_being_deleted,
     name_of,
     namespace_of,
@@ -20,6 +21,7 @@ from kactors.controllers.object_controller import ObjectController
 CONFIG_MAP = "kube-root-ca.crt"
 SERVING_SIGNER = "kubernetes.io/kube-apiserver-serving"
 _BUNDLES = "clustertrustbundles"
+_ANNOTATION = "kubernetes.io/description"
 _DESCRIPTION = (
     "Contains a CA bundle that can be used to verify the kube-apiserver when using internal "
     "endpoints such as the internal service IP or kubernetes.default.svc. No other usage is "
@@ -55,8 +57,9 @@ class RootCACertPublisher(ObjectController):
         try:
             if config_map is None:
                 await client.create(_config_map(key, data))
-            elif config_map.get("data") != data:
-                await client.update(replaced(config_map, data, "data"))
+            elif config_map.get("data") != data or not annotations_of(config_map).get(_ANNOTATION):
+                noted = replaced(config_map, _DESCRIPTION, "metadata", "annotations", _ANNOTATION)
+                await client.update(replaced(noted, data, "data"))
         except (AlreadyExists, Conflict, NotFound):
             return None  # what was faster is seen soon
         except ApiError as problem:
@@ -72,7 +75,7 @@ def _config_map(namespace: str, data: Object) -> Object:
         "metadata": {
             "name": CONFIG_MAP,
             "namespace": namespace,
-            "annotations": {"kubernetes.io/description": _DESCRIPTION},
+            "annotations": {_ANNOTATION: _DESCRIPTION},
         },
         "data": data,
     }

@@ -63,16 +63,17 @@ class TokensController(ObjectController):
         if not name:
             return None
         account = self.accounts.get(name, namespace)
+        uid = annotations.get(ACCOUNT_UID, "")
         try:
-            if account is None:
+            if account is None or uid not in {"", uid_of(account)}:
                 # The cache may be behind: nothing is deleted without a read from the apiserver.
                 account = await self.client.resource("serviceaccounts").get(name, namespace)
         except NotFound:
             await self._delete_secret(secret)
             return None
-        if annotations.get(ACCOUNT_UID, uid_of(account)) != uid_of(account):
+        if uid not in {"", uid_of(account)}:
             await self._delete_secret(secret)
-        elif self._is_incomplete(secret) or ACCOUNT_UID not in annotations:
+        elif self._is_incomplete(secret):
             await self._populate_secret(secret, account)
         return None
 
@@ -101,13 +102,11 @@ class TokensController(ObjectController):
             "spec": {"boundObjectRef": reference, "expirationSeconds": YEAR_SECONDS},
         }
         accounts = self.client.resource("serviceaccounts")
-        answer = await accounts.create(request, name=name_of(account), subresource="token")
-        token: str = answer["status"]["token"]
-        data = {
-            **(secret.get("data") or {}),
-            "token": b64encode(token.encode()).decode(),
-            "namespace": b64encode(namespace.encode()).decode(),
-        }
+        data = dict(secret.get("data") or {})
+        if not data.get("token"):
+            answer = await accounts.create(request, name=name_of(account), subresource="token")
+            data["token"] = b64encode(answer["status"]["token"].encode()).decode()
+        data["namespace"] = data.get("namespace") or b64encode(namespace.encode()).decode()
         if self.root_ca:
             data["ca.crt"] = b64encode(self.root_ca.encode()).decode()
         filled = replaced(secret, data, "data")

@@ -52,3 +52,14 @@ def test_secrets_are_filled_or_go() -> None:
         plane.delete("serviceaccounts", "default/robot")
         plane.settle()
         assert plane.names("secrets") == ["opaque"]
+
+
+def test_a_secret_with_an_empty_uid_is_completed_and_keeps_its_token() -> None:
+    with ControlPlane(server=SigningApiServer) as plane:
+        plane.run(TokensController)
+        plane.create("serviceaccounts", make("v1", "ServiceAccount", "robot"))
+        given = secret("given", "robot", **{ACCOUNT_UID: ""}) | {"data": {"token": "bWluZQ=="}}
+        plane.create("secrets", given)
+        plane.settle()
+        data = plane.objects("secrets")["default/given"]["data"]
+        assert (b64decode(data["token"]), b64decode(data["namespace"])) == (b"mine", b"default")
