@@ -80,7 +80,7 @@ class DaemonSetController(ObjectController):
         nodes = self.observes("nodes", lambda _: ())
         self.nodes = nodes.lister
         # No handler for deleted nodes, as upstream: the deletion of their pods updates the counts.
-        self.listen(nodes, ResourceEventHandlerFuncs(add=self._on_new, update=self._if_moved))
+        self.listen(nodes, ResourceEventHandlerFuncs(add=self._on_node, update=self._if_moved))
         self.on_leading()
         self.listen(pods, PodExpectations(lambda: self.expectations, "DaemonSet"))
 
@@ -93,25 +93,19 @@ class DaemonSetController(ObjectController):
         )
         self._paused: dict[str, tuple[float, float]] = {}  # since when, and until when
 
-    def _on_new(self, node: Object) -> None:
-        """Return the DaemonSets that should run on a new node; source: ``addNode``.
-
-        The deletion of a node needs no reaction, because the deletion of its pods causes one.
-        """
-        for daemon_set in self.sets.list():
-            if fitness(daemon_set, node).should_run:
-                self.queue.add(key_of(daemon_set))
-
     def _if_moved(self, old: Object, new: Object) -> None:
-        """Return the DaemonSets affected by changed labels or taints of a node.
+        if labels_of(old) == labels_of(new) and field(old, "spec") == field(new, "spec"):
+            return
+        self._on_node(new)
+
+    def _on_node(self, node: Object) -> None:
+        """Queue the DaemonSets that gain or lose a pod on a new or changed node.
 
         So the counts in a status do not change if a taint only prevents new pods.
 
         Source: ``syncNodeUpdate``.
         """
-        if labels_of(old) == labels_of(new) and field(old, "spec") == field(new, "spec"):
-            return
-        pods = self.pods.indexer.by_index(BY_NODE, name_of(new))
+        pods = self.pods.indexer.by_index(BY_NODE, name_of(node))
         # Upstream goes by names, so the pod of a deleted namesake hides that one is missing.
         present = {
             f"{namespace_of(pod)}/{owner['name']}"
@@ -119,7 +113,7 @@ class DaemonSetController(ObjectController):
             if (owner := owner_of_controller(pod)) and owner["kind"] == "DaemonSet"
         }
         for daemon_set in self.sets.list():
-            fit, there = fitness(daemon_set, new), key_of(daemon_set) in present
+            fit, there = fitness(daemon_set, node), key_of(daemon_set) in present
             misplaced = field(daemon_set, "status", "numberMisscheduled", default=0)
             if (not there and fit.should_run) or (there and (not fit.may_stay or misplaced)):
                 self.queue.add(key_of(daemon_set))
@@ -137,12 +131,13 @@ class DaemonSetController(ObjectController):
             return None
         if is_being_deleted(daemon_set):
             return None
+        history = await self._history(daemon_set, selector)
+        # The pods are read last, so that they include every change that has met an expectation.
+        satisfied = self.expectations.satisfied_expectations(key)
         claimable = candidates(self.pods, daemon_set)
         pods = await self.claim("daemonsets", "pods", daemon_set, selector, claimable)
-        history = await self._history(daemon_set, selector)
         digest = revision_hash(history.update)
         nodes = {name_of(node): fitness(daemon_set, node) for node in self.nodes.list()}
-        satisfied = self.expectations.satisfied_expectations(key)
         problem, wait = None, None
         if satisfied:
             step = place(daemon_set, digest, nodes, pods, self.now_ns())

@@ -79,7 +79,7 @@ def fitness(daemon_set: Object, node: Object) -> Fitness:
     if not RequiredNodeAffinity.of_pod(template).matches(labels_of(node), name):
         return Fitness(should_run=False, may_stay=False)
     taints: Sequence[Object] = field(node, "spec", "taints", default=())
-    tolerations = _tolerations(spec)
+    tolerations = _tolerations(spec) if taints else []
     evicted = find_untolerated(
         taints, tolerations, include=lambda taint: bool(taint.get("effect") == NO_EXECUTE)
     )

@@ -7,10 +7,11 @@ import pytest
 from kactors.api.codec import decode_request
 from kactors.api.errors import Forbidden
 from kactors.api.meta import is_being_deleted
-from kactors.api.requests import ApiRequest
+from kactors.api.requests import ApiRequest, ApiResponse
 from kactors.controllers.daemonset.controller import DaemonSetController
 from kactors.controllers.daemonset.decisions import target_node
-from tests.controllers.cluster import ControlPlane
+from kactors.runtime import sleep
+from tests.controllers.cluster import ControlPlane, LifecycleApiServer
 from tests.controllers.daemonset.test_decisions import daemon_set
 from tests.controllers.objects import node, template
 
@@ -201,3 +202,43 @@ def test_the_pod_of_a_deleted_namesake_hides_that_a_node_has_become_suitable() -
         plane.create("nodes", node("b"))
         plane.settle()
         assert places(plane) == ["a", "a", "b"]
+
+
+def test_a_node_that_registers_again_with_a_taint_loses_its_daemon() -> None:
+    with ControlPlane() as plane:
+        plane.run(DaemonSetController)
+        plane.create("nodes", node("a"))
+        plane.create("daemonsets", daemon_set())
+        plane.settle()
+        bind(plane)
+        plane.settle()
+        plane.delete("nodes", "a")
+        plane.create("nodes", node("a", spec={"taints": [{"key": "own", "effect": "NoExecute"}]}))
+        plane.settle()
+        assert places(plane) == []
+
+
+class SlowRevisions(LifecycleApiServer):
+    """Takes a second to store a ControllerRevision."""
+
+    async def carry_out(self, request: ApiRequest) -> ApiResponse:
+        if (request.verb, request.resource) == ("create", "controllerrevisions"):
+            await sleep(1.0)
+        return await super().carry_out(request)
+
+
+def test_a_pod_that_goes_while_the_revision_is_stored_counts_as_unavailable() -> None:
+    for seed in range(3):
+        with ControlPlane(seed, SlowRevisions) as plane:
+            plane.run(DaemonSetController)
+            for name in "abc":
+                plane.create("nodes", node(name))
+            plane.create("daemonsets", daemon_set())
+            plane.settle()
+            bind(plane)
+            plane.settle()
+            plane.set("daemonsets", "default/agent", template("web:2"), "spec", "template")
+            plane.settle(0.5)
+            plane.delete("pods", next(iter(plane.objects("pods"))))
+            plane.settle()
+            assert len(places(plane)) == 2
