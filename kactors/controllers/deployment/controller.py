@@ -111,8 +111,9 @@ class DeploymentController(ObjectController):
         if step.create is not None:
             await self._create(key, deployment, step.create)
         for changed_set in step.update:
+            before = self.sets.get(name_of(changed_set), namespace_of(changed_set)) or {}
             self.own_writes.note(key, await sets.update(changed_set))
-            self._record_scaling_event(deployment, changed_set)
+            self._record_scaling_event(deployment, before, changed_set)
         for old_set in step.delete:
             options = {"preconditions": {"uid": uid_of(old_set)}}
             try:
@@ -123,8 +124,7 @@ class DeploymentController(ObjectController):
             written = await self.client.resource("deployments").update_status(step.deployment)
             self.status_writes.note(key, written)
 
-    def _record_scaling_event(self, deployment: Object, changed: Object) -> None:
-        before = self.sets.get(name_of(changed), namespace_of(changed)) or {}
+    def _record_scaling_event(self, deployment: Object, before: Object, changed: Object) -> None:
         old = field(before, "spec", "replicas", default=1)
         new = changed["spec"]["replicas"]
         if old != new:

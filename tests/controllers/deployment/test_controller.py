@@ -3,10 +3,12 @@
 from kactors.api.errors import Forbidden
 from kactors.api.meta import annotations_of, get_condition, is_being_deleted
 from kactors.api.objects import Object, replaced
+from kactors.api.requests import ApiRequest, ApiResponse
 from kactors.controllers.deployment.controller import DeploymentController
 from kactors.controllers.deployment.revisions import REVISION, ROLLBACK_TO
 from kactors.controllers.replicaset.controller import ReplicaSetController
-from tests.controllers.cluster import ControlPlane
+from kactors.runtime import sleep
+from tests.controllers.cluster import ControlPlane, LifecycleApiServer
 from tests.controllers.objects import deployment, template
 
 
@@ -113,3 +115,22 @@ def test_a_recreation_does_not_wait_for_a_pod_that_has_lost_its_labels() -> None
         plane.set("pods", leaving, "debug", "metadata", "labels", "app")
         plane.settle()
         assert len(plane.objects("pods")) == 2
+
+
+class LateResponses(LifecycleApiServer):
+    """Answers only after its watches have reported the change."""
+
+    async def carry_out(self, request: ApiRequest) -> ApiResponse:
+        response = await super().carry_out(request)
+        await sleep(0.1)
+        return response
+
+
+def test_scaling_is_reported_if_the_watch_is_faster_than_the_response() -> None:
+    with ControlPlane(server=LateResponses) as plane:
+        plane.run(DeploymentController)
+        plane.create("deployments", deployment("web", replicas=1))
+        plane.settle()
+        plane.set("deployments", "default/web", 2, "spec", "replicas")
+        plane.settle()
+        assert any("from 1 to 2" in event["message"] for event in plane.objects("events").values())
