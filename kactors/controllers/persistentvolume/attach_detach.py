@@ -2,13 +2,15 @@
 
 A volume is detached from a node when no pod there needs it and the node has unmounted it. A node
 that is not ready cannot report that: its volumes are detached after six minutes, or at once if it
-has the taint out-of-service. A healthy node keeps mounted volumes as long as necessary.
+has the taint out-of-service. A healthy node keeps mounted volumes as long as necessary. A deleted
+node counts as not ready, with the mounts that it last reported.
 
 Source: kubernetes pkg/controller/volume/attachdetach/reconciler/reconciler.go, util/util.go; the
 attacher of pkg/volume/csi; external-attacher.
 """
 
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import ClassVar, Final
 
 from kactors.api.errors import AlreadyExists, NotFound
@@ -24,7 +26,10 @@ from kactors.api.meta import (
 from kactors.api.objects import Object, field
 from kactors.api.volume_binding import attached_volume_name, attachment_name, class_of
 from kactors.client.events import NORMAL, WARNING
+from kactors.client.informer import ResourceEventHandlerFuncs
 from kactors.controllers.object_controller import ObjectController
+from kactors.controllers.persistentvolume.controller import key_of_claim
+from kactors.controllers.persistentvolume.protection import claims_of_pod
 from kactors.controllers.pod_garbage_collector import OUT_OF_SERVICE
 from kactors.controllers.pods import is_terminal, node_of
 from kactors.plain_text import parse_seconds
@@ -68,16 +73,18 @@ def needs_volumes(pod: Object) -> bool:
     """
     if not node_of(pod) or is_terminal(pod):
         return False
-    statuses = field(pod, "status", "containerStatuses", default=())
-    runs = any("running" in (status.get("state") or {}) for status in statuses)
-    return runs or not is_being_deleted(pod)
+    return not is_being_deleted(pod) or any(
+        "running" in (status.get("state") or {})
+        for key in ("containerStatuses", "initContainerStatuses", "ephemeralContainerStatuses")
+        for status in field(pod, "status", key, default=())
+    )
 
 
 def may_detach(node: Object | None, volume: str, seconds: float) -> bool:
     """Return whether a volume that no pod of a node uses may be detached.
 
     Args:
-        node: the node; ``None`` if it was deleted.
+        node: the node; ``None`` if nothing is known of it.
         volume: the name of the volume in ``status.volumesInUse``.
         seconds: the time since the last pod with the volume has ended there.
     """
@@ -99,13 +106,7 @@ def _claims_of(pod: Object) -> tuple[str, ...]:
     """Return the keys of the claims of a pod that has a node."""
     if not needs_volumes(pod):
         return ()
-    claim_names = []
-    for volume in field(pod, "spec", "volumes", default=()):
-        if "ephemeral" in volume:
-            claim_names.append(f"{name_of(pod)}-{volume['name']}")
-        elif name := field(volume, "persistentVolumeClaim", "claimName"):
-            claim_names.append(name)
-    return tuple([f"{namespace_of(pod)}/{name}" for name in claim_names])
+    return tuple([f"{namespace_of(pod)}/{name}" for name in claims_of_pod(pod)])
 
 
 def _is_attachment_of(volume_attachment: Object, volume: Object) -> bool:
@@ -133,11 +134,20 @@ class AttachDetachController(ObjectController):
         ).indexer
         attachments = self.observes(ATTACHMENTS, _volume_of, indexes={_BY_VOLUME: _volume_of})
         self.attachments = attachments.indexer
-        self.nodes = self.observes("nodes", lambda _: ()).lister
+        self._held: dict[str, dict[str, None]] = {}  # volumes that wait for a change of a node
+        self._deleted: dict[str, Object] = {}  # what is left of nodes that had mounts
+        self.follows("nodes", ResourceEventHandlerFuncs(delete=self._remember_mounts))
+        self.nodes = self.observes("nodes", lambda node: self._held.pop(name_of(node), ())).lister
         self.drivers = self.observes("csidrivers", self._volume_keys_of_driver).lister
         self._attached: dict[str, Object] = {}  # volumes with attachments, by name
         self._unused_since: dict[str, float] = {}
         self._refused: dict[str, set[str]] = {}  # nodes by the volume that they cannot have
+
+    def _remember_mounts(self, node: Object) -> None:
+        """Keep the mounts of a deleted node, but not its health; source: ``nodeDelete``."""
+        self._deleted.pop(name_of(node), None)
+        if mounts := field(node, "status", "volumesInUse"):
+            self._deleted[name_of(node)] = {"status": {"volumesInUse": mounts}}
 
     def _volume_keys_of_driver(self, driver: Object) -> list[str]:
         return [
@@ -218,7 +228,10 @@ class AttachDetachController(ObjectController):
         driver = self.drivers.get(field(volume or {}, "spec", "csi", "driver", default=""))
         if reference is None or field(driver or {}, "spec", "attachRequired") is False:
             return []
-        key = f"{reference['namespace']}/{reference['name']}"
+        key = key_of_claim(reference)
+        claim = self.claims.get_by_key(key)
+        if volume and claim and field(claim, "spec", "volumeName") != name_of(volume):
+            return []  # a retained volume still names its claim, which may have been created anew
         return sorted(self.pods.by_index(_BY_CLAIM, key), key=key_of)
 
     def _refuse(
@@ -249,25 +262,25 @@ class AttachDetachController(ObjectController):
         waits = []
         for volume_attachment in present:
             name, node = name_of(volume_attachment), volume_attachment["spec"]["nodeName"]
+            uid = uid_of(volume_attachment)
             if node in wanted:
-                self._unused_since.pop(name, None)
+                self._unused_since.pop(uid, None)
                 continue
-            since = self._unused_since.setdefault(name, current_time())
+            since = self._unused_since.setdefault(uid, current_time())
             waited = current_time() - since
+            if (known := self.nodes.get(node)) is not None:
+                self._held.setdefault(node, {}).update(dict.fromkeys(_volume_of(volume_attachment)))
             if not (
-                may_detach(self.nodes.get(node), in_use, waited)
+                may_detach(known or self._deleted.get(node), in_use, waited)
                 and may_detach(await self._read_node(node), in_use, waited)
             ):
                 waits.append(_BUSY_SECONDS)
                 continue
-            options = {"preconditions": {"uid": uid_of(volume_attachment)}}
+            options = {"preconditions": {"uid": uid}}
             leaving.append(volume_attachment)
-            try:
+            with suppress(NotFound):
                 await self.client.resource(ATTACHMENTS).delete(name, options=options)
-            except NotFound:
-                continue
-            finally:
-                self._unused_since.pop(name, None)
+            self._unused_since.pop(uid, None)
         return min(waits, default=None)
 
     async def _read_node(self, name: str) -> Object | None:

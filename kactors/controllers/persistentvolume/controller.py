@@ -31,6 +31,7 @@ from kactors.api.volume_binding import (
     mismatch,
     names_storage_class,
 )
+from kactors.client.errors import TerminalError
 from kactors.client.events import NORMAL, WARNING
 from kactors.client.informer import ResourceEventHandlerFuncs
 from kactors.controllers.object_controller import ObjectController, OwnWrites
@@ -90,7 +91,7 @@ class PersistentVolumeBinder(ObjectController):
         """Queue a volume, and its claim after a delay."""
         self.queue.add(name_of(volume))
         if reference := field(volume, "spec", "claimRef"):
-            self.queue.add_after(f"{reference['namespace']}/{reference['name']}", delay)
+            self.queue.add_after(key_of_claim(reference), delay)
 
     def _on_changed_volume(self, old: Object, new: Object) -> None:
         self._on_volume(new)
@@ -285,7 +286,9 @@ class PersistentVolumeBinder(ObjectController):
 
     async def _claim_of(self, reference: Object) -> Object | None:
         """Return the claim that a volume refers to, from the cache or else from the apiserver."""
-        name, namespace = reference["name"], reference["namespace"]
+        name, namespace = reference.get("name"), reference.get("namespace")
+        if not (name and namespace):
+            raise TerminalError("the claimRef has a uid, but lacks a name or a namespace")
         claim = self.claims.get(name, namespace)
         if claim is None or uid_of(claim) != reference["uid"]:
             try:
@@ -361,6 +364,11 @@ class PersistentVolumeBinder(ObjectController):
         if field(volume, "status", "phase") != "Failed":
             self.recorder.event(volume, WARNING, reason, message)
             await self._set_phase(volume, "Failed", message)
+
+
+def key_of_claim(reference: Object) -> str:
+    """Return the key of the claim in a ``claimRef``, all of whose fields are optional."""
+    return f"{reference.get('namespace', '')}/{reference.get('name', '')}"
 
 
 def _without_volume(claim: Object, phase: str) -> Object:

@@ -24,7 +24,7 @@ from kactors.controllers.pods import is_terminal, node_of
 CLAIM_FINALIZER: Final = "kubernetes.io/pvc-protection"
 VOLUME_FINALIZER: Final = "kubernetes.io/pv-protection"
 ATTRIBUTES_FINALIZER: Final = "kubernetes.io/vac-protection"
-_BY_CLAIM: Final = "claim in use"
+BY_CLAIM: Final = "claim in use"
 _USED: Final[Object] = {
     "type": "Unused", "status": "False", "reason": "PodUsingPVC",
     "message": "A pod is currently referencing this PVC",
@@ -44,7 +44,8 @@ def claims_of_pod(pod: Object) -> Iterator[str]:
             yield f"{name_of(pod)}-{volume['name']}"
 
 
-def _claim_keys(pod: Object) -> list[str]:
+def claim_keys(pod: Object) -> list[str]:
+    """Return the keys of the claims that a pod uses, for the index `BY_CLAIM`."""
     return [f"{namespace_of(pod)}/{name}" for name in claims_of_pod(pod)]
 
 
@@ -102,11 +103,11 @@ class ClaimProtectionController(_ProtectionController):
     def setup(self) -> None:
         """Watch claims, and the pods that use them."""
         self.claims = self.reconciles(self.resource).lister
-        self.pods = self.observes("pods", _claim_keys, indexes={_BY_CLAIM: _claim_keys}).indexer
+        self.pods = self.observes("pods", claim_keys, indexes={BY_CLAIM: claim_keys}).indexer
 
     def in_use(self, obj: Object) -> bool:
         """Return whether a pod on a node uses a claim, even if the pod has ended."""
-        return any(_uses(pod, obj) for pod in self.pods.by_index(_BY_CLAIM, key_of(obj)))
+        return any(_uses(pod, obj) for pod in self.pods.by_index(BY_CLAIM, key_of(obj)))
 
     async def certainly_unused(self, obj: Object) -> bool:
         """List the pods of the namespace, because the cache may lack new ones."""
@@ -126,7 +127,7 @@ class ClaimProtectionController(_ProtectionController):
         # Before the claim is bound, the write would conflict with those of the binder.
         if is_being_deleted(claim) or field(claim, "status", "phase") != "Bound":
             return claim
-        is_used = not all(map(is_terminal, self.pods.by_index(_BY_CLAIM, key_of(claim))))
+        is_used = not all(map(is_terminal, self.pods.by_index(BY_CLAIM, key_of(claim))))
         condition = {**(_USED if is_used else _UNUSED), "lastProbeTime": None}
         condition["lastTransitionTime"] = format_time(self.now_ns())
         conditions = with_condition(claim["status"].get("conditions") or (), condition)

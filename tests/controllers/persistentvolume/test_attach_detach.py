@@ -2,6 +2,7 @@
 
 import pytest
 
+from kactors.api.errors import Forbidden
 from kactors.api.objects import Object, field, replaced
 from kactors.controllers.persistentvolume.attach_detach import (
     UNMOUNT_SECONDS,
@@ -11,6 +12,7 @@ from kactors.controllers.persistentvolume.attach_detach import (
     may_detach,
     needs_volumes,
 )
+from kactors.controllers.persistentvolume.controller import PersistentVolumeBinder
 from kactors.controllers.persistentvolume.ephemeral import EphemeralVolumeController
 from kactors.controllers.persistentvolume.expander import (
     PersistentVolumeExpander,
@@ -146,7 +148,7 @@ def test_a_silent_node_keeps_its_volume_for_six_minutes(*, out_of_service: bool)
 def test_a_node_keeps_what_it_has_mounted(
     health: str | None, mounted: bool, spec: Object, seconds: float, free: bool
 ) -> None:
-    """For six minutes if it is not ready, for ever if it is; one that is gone has nothing.
+    """For six minutes if it is not ready, for ever if it is; an unknown one has nothing.
 
     Source: kubernetes reconciler_test.go (Test_Run_OneVolumeDetachOn*, Test_Run_Positive_*).
     """
@@ -165,11 +167,12 @@ def test_a_node_keeps_what_it_has_mounted(
         ("Running", True, ["terminated", "waiting"], False), ("Pending", True, [], False),
     ],
 )  # fmt: skip
+@pytest.mark.parametrize("kind", ["container", "initContainer", "ephemeralContainer"])
 def test_a_pod_needs_its_volumes_until_its_containers_have_ended(
-    phase: str, deleted: bool, states: list[str], needed: bool
+    kind: str, phase: str, deleted: bool, states: list[str], needed: bool
 ) -> None:
     """Source: kubernetes attachdetach/util (DetermineVolumeAction), volume/util."""
-    status = {"containerStatuses": [{"name": "a", "state": {state: {}}} for state in states]}
+    status = {f"{kind}Statuses": [{"name": "a", "state": {state: {}}} for state in states]}
     one = pod("a", phase=phase, node="n1", status=status, deleted=deleted)
     assert needs_volumes(one) is needed
     assert not needs_volumes(pod("a", phase=phase, status=status)), "it is on no node"
@@ -267,6 +270,14 @@ def test_a_pod_gets_the_claims_that_it_describes() -> None:
         assert (owner["kind"], owner["name"], owner["controller"]) == ("Pod", "a", True)
         assert claims["default/a-tmp"]["metadata"]["labels"] == {"a": "b"}
         assert "ownerReferences" not in claims["default/b-tmp"]["metadata"]
+        (event,) = plane.objects("events").values()
+        assert event["message"] == (
+            "ephemeral volume tmp: PVC default/b-tmp was not created for pod default/b "
+            "(pod is not owner)"
+        )
+        plane.delete("persistentvolumeclaims", "default/b-tmp")
+        plane.settle()
+        assert plane.names("persistentvolumeclaims") == ["a-tmp", "b-tmp"]
 
 
 def test_nothing_is_attached_while_the_driver_does_not_require_it() -> None:
@@ -283,3 +294,53 @@ def test_nothing_is_attached_while_the_driver_does_not_require_it() -> None:
         plane.delete("csidrivers", "disks")
         plane.settle()
         assert list(attached(plane)) == ["n1"]
+
+
+@pytest.mark.parametrize("mounted", [False, True])
+def test_a_deleted_node_keeps_what_it_had_mounted_for_six_minutes(*, mounted: bool) -> None:
+    """As with Kubernetes 1.34. A deletion that fails does not start that time again."""
+    with ControlPlane() as plane:
+        attach_to_the_first_of_two_nodes(plane)
+        use(plane, *[MOUNTED] * mounted)
+        plane.delete("nodes", "n1")
+        plane.delete("pods", "default/a", gracePeriodSeconds=0)
+        errors = iter([Forbidden("volumeattachments", "disk", "not now")])
+        plane.all[0].before = lambda asked: next(errors, None) if asked.verb == "delete" else None
+        plane.settle(UNMOUNT_SECONDS - 10.0)
+        assert bool(attached(plane)) is mounted
+        plane.settle(20.0)
+        assert not attached(plane)
+
+
+def test_a_volume_is_detached_as_soon_as_its_node_has_unmounted_it() -> None:
+    with ControlPlane() as plane:
+        attach_to_the_first_of_two_nodes(plane)
+        use(plane, MOUNTED)
+        plane.delete("pods", "default/a", gracePeriodSeconds=0)
+        plane.settle(1.0)
+        assert attached(plane)
+        use(plane)
+        plane.settle(0.2)
+        assert not attached(plane)
+
+
+def test_a_retained_volume_is_not_attached_for_a_new_claim_of_the_same_name() -> None:
+    with ControlPlane() as plane:
+        plane.create("persistentvolumes", volume())
+        plane.create("persistentvolumeclaims", replaced(claim(), "new", "spec", "volumeName"))
+        plane.create("pods", user("a", "n1"))
+        plane.run(AttachDetachController)
+        plane.settle()
+        assert not attached(plane)
+
+
+@pytest.mark.parametrize("reference", [{"name": "box"}, {"namespace": "default"}, {}])
+def test_a_volume_with_an_incomplete_claim_reference_is_available(reference: Object) -> None:
+    with ControlPlane() as plane:
+        plane.run(AttachDetachController, PersistentVolumeBinder)
+        plane.settle()
+        plane.all[0].requests.clear()
+        plane.create("persistentvolumes", replaced(volume(), reference, "spec", "claimRef"))
+        plane.settle()
+        assert field(plane.objects("persistentvolumes")["disk"], "status", "phase") == "Available"
+        assert "list" not in {asked.verb for asked in plane.all[0].requests}, "none has restarted"
