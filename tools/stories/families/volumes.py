@@ -39,6 +39,7 @@ def _volume(dice: Dice, number: int) -> Action:
         **dice.one({"local": {"path": "/data"}, **zonal}, csi | zonal, csi, nfs),
         **dice.some(persistentVolumeReclaimPolicy="Delete"),
         **dice.some(0.1, claimRef={"namespace": "$NS", "name": f"c{number}"}),
+        **dice.some(0.03, claimRef={"name": f"c{number}"}),
     }
     return create(_VOLUMES, f"$NS-v{number}", {"labels": {"tier": dice.one("a", "b")}}, spec=spec)
 
