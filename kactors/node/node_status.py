@@ -9,6 +9,7 @@ from typing import Any, Final
 from kactors import __version__
 from kactors.api.meta import get_condition
 from kactors.api.objects import Object, field
+from kactors.api.pods import is_native
 from kactors.api.quantity import Quantity, canonical, format_quantity, parse_quantity
 from kactors.api.releases import full_version
 from kactors.api.service_addresses import IPV6, family_of
@@ -37,7 +38,8 @@ def allocatable_of(config: KubeletConfig) -> dict[str, str]:
     allocatable = {}
     for name, text in config.capacity.items():
         left = parse_quantity(text) - parse_quantity(config.reserved.get(name, "0"))
-        if name == "memory" and (huge := huge_page_bytes(config)):
+        huge = huge_page_bytes(config) if name == "memory" else 0
+        if huge or left.nanos < 0:
             left = Quantity(max(0, left.nanos - huge * 10**9), left.format)
         allocatable[name] = format_quantity(left)
     return allocatable
@@ -111,10 +113,13 @@ def node_status(
     """
     now = format_time(now_ns)
     largest = sorted((images or {}).items(), key=lambda item: (-item[1], item[0]))[:_IMAGES_MAX]
+    # Others may add extended resources to the capacity, and remove them; None deletes in a patch.
+    known = before.get("capacity") or {}
+    removed = {name: None for name in before.get("allocatable") or () if not is_native(name)}
     status: Object = {
         # As the API server stores them: another spelling would be news in every period.
         "capacity": {name: canonical(text) for name, text in config.capacity.items()},
-        "allocatable": allocatable_of(config),
+        "allocatable": removed | known | allocatable_of(config),
         "nodeInfo": {
             "machineID": config.node,
             "systemUUID": config.node,
@@ -218,6 +223,9 @@ def is_news(before: Object, after: Object) -> bool:
                 old = get_condition({"status": before}, condition["type"])
                 if old is None or _without_timestamps(old) != _without_timestamps(condition):
                     return True
+        elif name == "capacity":  # it may also have resources that others have added
+            if not value.items() <= (before.get(name) or {}).items():
+                return True
         elif before.get(name) != value and not (value == [] and name not in before):
             return True
     return False

@@ -72,3 +72,17 @@ def test_the_largest_images_are_told_and_not_more_than_fifty() -> None:
 def test_the_spelling_of_a_capacity_is_no_news() -> None:
     stored = status(config=config(capacity={"cpu": "4"}))
     assert not is_news(stored, status(stored, config=config(capacity={"cpu": "4000m"})))
+
+
+def test_a_resource_that_was_added_to_the_capacity_is_allocatable_until_it_is_removed() -> None:
+    name, before = "example.com/dongle", status()
+    before["capacity"][name] = "4"
+    after = status(before) | {"capacity": before["capacity"]}
+    assert after["allocatable"][name] == "4"
+    assert not is_news(after, status(after))
+    del after["capacity"][name]
+    assert status(after)["allocatable"][name] is None
+
+
+def test_no_allocatable_amount_is_negative() -> None:
+    assert allocatable_of(config(capacity={"cpu": "1"}, reserved={"cpu": "2"})) == {"cpu": "0"}
