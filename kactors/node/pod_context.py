@@ -14,7 +14,7 @@ from kactors.node.errors import VolumeNotAttached, VolumeNotReady
 from kactors.node.pods.admission import Rejection
 from kactors.node.pods.backoff import BackOff
 from kactors.node.pods.resize import PendingResize
-from kactors.node.pods.volumes import needs_objects
+from kactors.node.pods.volumes import as_mounted, needs_objects
 from kactors.node.prober import StartSoon
 from kactors.node.runtime.cri import ContainerRuntime, VolumeDir
 from kactors.node.status_manager import StatusManager
@@ -93,22 +93,27 @@ class PodMounts:
 
     Attributes:
         volumes: the mounted directories, by volume.
+        is_stale: the pod has changed, which its files may have to show.
     """
 
     def __init__(self, node: PodContext) -> None:
         self.volumes: Mapping[str, VolumeDir] = {}
+        self.is_stale = False
         self._node = node
+        self._needs_objects = False
         self._mounted_at = -inf
         self._attach_since = inf
         self._back_off = 0.0
 
-    @property
-    def ready(self) -> bool:
-        """True if all volumes have been mounted."""
-        return self._mounted_at > -inf
+    def are_ready(self, pod: Object) -> bool:
+        """Return whether all volumes have been mounted; an ephemeral container may need more."""
+        more = as_mounted(pod)["spec"]["volumes"] if "ephemeralContainers" in pod["spec"] else ()
+        return self._mounted_at > -inf and all(volume["name"] in self.volumes for volume in more)
 
     async def mount(self, pod: Object) -> float:
         """Mount or update the volumes; return the seconds until a retry, or ``inf`` if done."""
+        pod = as_mounted(pod)
+        self.is_stale, self._needs_objects = False, needs_objects(pod)
         try:
             self.volumes = await self._node.volumes.mount(pod)
         except VolumeNotAttached:
@@ -127,7 +132,7 @@ class PodMounts:
         except VolumeNotReady as error:
             self._node.tell(pod, WARNING, "FailedMount", f"MountVolume.SetUp failed: {error}")
             return self.retry_in()
-        if self.volumes and not self.ready and not self._node.config.timing.quick:
+        if self.volumes and self._mounted_at == -inf and not self._node.config.timing.quick:
             await sleep(_POLL_SECONDS)
         self._mounted_at, self._back_off = current_time(), 0.0
         return inf
@@ -140,9 +145,8 @@ class PodMounts:
 
     async def keep_up(self, pod: Object) -> float:
         """Update the files in the volumes if it is time; return the seconds until the next time."""
-        if not needs_objects(pod):
-            return inf
-        every = self._node.config.sync_seconds
-        if current_time() >= self._mounted_at + every and (pause := await self.mount(pod)) < inf:
+        every = self._node.config.sync_seconds if self._needs_objects else inf
+        is_due = self.is_stale or current_time() >= self._mounted_at + every
+        if is_due and (pause := await self.mount(pod)) < inf:
             return pause
         return max(_RETRY_SECONDS, self._mounted_at + every - current_time())

@@ -41,11 +41,12 @@ class PodResizer:
         pending: why the requested resources are not allocated; ``None`` if they are.
     """
 
-    def __init__(self, node: PodContext, stop: Callable[[Kill], None]) -> None:
+    def __init__(self, node: PodContext, pod: Object, stop: Callable[[Kill], None]) -> None:
         self.pending: PendingResize | None = None
         self._node = node
         self._stop = stop
-        self._allocation: dict[str, Object] = {}
+        # An earlier life of this kubelet may have allocated other resources than the requested.
+        self._allocation = allocation_in(node.statuses.get(pod), resources_of(pod))
         # Containers that restart for other resources: the id of the start before, its resources.
         self._restarting: dict[str, tuple[str, Object]] = {}
 
@@ -56,8 +57,6 @@ class PodResizer:
     def advance(self, pod: Object, view: PodRuntime) -> None:
         """Allocate the requested resources if they fit, and apply them to the containers."""
         wanted = resources_of(pod)
-        if not self._allocation:  # it was just taken, or by an earlier life of this kubelet
-            self._allocation = allocation_in(self._node.statuses.get(pod), wanted)
         if wanted == self._allocation:
             self.pending = None
             self._follow(pod, view)
@@ -88,6 +87,10 @@ class PodResizer:
                 self._node.runtime.resize_container(status.id, container, pod)
         if not self._restarting:
             self._record_resize_event(pod, "Completed")
+
+    def give_up(self) -> None:
+        """Forget an unfinished resize, because the pod is terminating."""
+        self.pending, self._restarting = None, {}
 
     def _follow(self, pod: Object, view: PodRuntime) -> None:
         """Check whether containers that restart for a resize are running again."""

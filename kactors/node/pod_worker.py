@@ -50,6 +50,7 @@ from kactors.node.pods.containers import (
 from kactors.node.pods.probes import probe_of
 from kactors.node.pods.resize import RESIZE_CONDITIONS
 from kactors.node.pods.status import (
+    DEADLINE_EXCEEDED,
     STATUSES,
     PodFailure,
     generate_pod_status,
@@ -64,6 +65,8 @@ from kactors.runtime.clock import NANOSECONDS
 _QUICK_RETRY_SECONDS: Final = 2.0
 #: The pause while the node has no network. Source: ``backOffOnTransientErrorPeriod``.
 _NETWORK_RETRY_SECONDS: Final = 1.0
+#: Other pods may shrink, and a container may free memory, without waking this worker.
+_RESIZE_RETRY_SECONDS: Final = 10.0
 _GRACE_SECONDS: Final = 30
 _MOMENT: Final = 1e-6  # less might be no time at all: clocks count nanoseconds, sums do not
 _LONG: Final = 1e6
@@ -79,7 +82,7 @@ class PodWorker:
 
     Attributes:
         pod: see above; the latest.
-        admitted: the node has taken it.
+        admitted: the node has taken it; false again if only a stuck volume is left.
         finished: nothing of it is left here.
         past: the final containers of a pod that has ended and is not deleted yet.
     """
@@ -100,7 +103,7 @@ class PodWorker:
         self._stopper = ContainerStopper(node.runtime, self._begin_hook)
         self._grace_at_most = inf
         self._stopped_sandbox = ""
-        self._resizer = PodResizer(node, self._stop)
+        self._resizer = PodResizer(node, pod, self._stop)
         self._starter = ContainerStarter(node, self._stopper, self._stop_container)
         self._prober = Prober(
             node.runtime,
@@ -130,9 +133,9 @@ class PodWorker:
         if is_being_deleted(pod):
             self._drop_work()
         ended = is_terminal(pod.get("status") or {}) and self.runs_on
-        if ended or _mutable_parts(before) != _mutable_parts(
-            pod
-        ):  # and not only our own words that come back
+        # The kubelet's own statuses also come back, and are no reason for a turn.
+        if ended or _mutable_parts(before) != _mutable_parts(pod):
+            self._mounts.is_stale = True
             self.wake()
 
     def gone(self) -> None:
@@ -254,6 +257,8 @@ class PodWorker:
             if self._starter.waiting or not enabled("PLEGOnDemandRelist", self._node.config.minor):
                 self._await_relist()
         pause = min(pause, self._stopper.advance(view.running))
+        if self._resizer.pending is not None:
+            pause = min(pause, _RESIZE_RETRY_SECONDS)
         return max(0.0, min(pause, self._deadline() - self._wall_seconds()))
 
     def _runtime_state(self) -> PodRuntime:
@@ -297,9 +302,9 @@ class PodWorker:
             del self._redefined[killed_container.id]
             self._await_relist()
         pause = inf
-        if not self._mounts.ready or (actions.start and not self._mounts.volumes):
+        if not self._mounts.are_ready(pod):
             pause = await self._mounts.mount(self.pod)
-            if not self._mounts.ready:
+            if not self._mounts.are_ready(pod):
                 return pause
         old, names = self._previous_statuses(), [status.name for status in killed]
         for container in actions.start:
@@ -315,7 +320,7 @@ class PodWorker:
     async def _prepare(self, attempt: int, *, replaces: bool) -> float:
         """Mount the volumes, and create a sandbox, which ``replaces`` one that a reboot took."""
         pause = await self._mounts.mount(self.pod)
-        if not self._mounts.ready:
+        if not self._mounts.are_ready(self.pod):
             return pause
         self._prober.begin()
         if attempt or replaces:
@@ -380,16 +385,19 @@ class PodWorker:
             rejection = None
             known = self._node.runtime.sandboxes(self.uid)
             if not known and not is_terminal(self._node.statuses.get(self.pod)):
-                rejection = await self._node.admit(self.pod)
+                rejection = await self._node.admit(self.allocated)
             if rejection is not None:
                 self._node.tell(self.pod, WARNING, rejection.reason, rejection.message)
                 self._rejection = rejection
                 self._mark_ended()
                 return
             self.admitted = True
+            if self.allocated is not self.pod:  # a new kubelet admits all pods before any resize
+                await sleep(1.0)
         if self._wall_seconds() >= self._deadline():
             message = "Pod was active on the node longer than the specified deadline"
-            self._failure = PodFailure("DeadlineExceeded", message)
+            self._failure = PodFailure(DEADLINE_EXCEEDED, message)
+            self._node.tell(self.pod, NORMAL, DEADLINE_EXCEEDED, message)
             self._mark_ended()
 
     def _deadline(self) -> float:
@@ -403,6 +411,7 @@ class PodWorker:
     def _mark_ended(self) -> None:
         self._over_since = current_time()
         self._redefined.clear()
+        self._resizer.give_up()
         self._prober.end()
 
     def _grace(self) -> float:
@@ -420,7 +429,8 @@ class PodWorker:
         running = view.running
         if not running:
             if not self._node.volumes.unmount(self.uid):
-                self._report_status(view)
+                self.admitted = False  # the scheduler gives its resources to other pods
+                self._report_status(view, over=True)  # only the deletion waits for volumes
                 return self._mounts.retry_in()
             if view.sandbox is not None:
                 await self._node.runtime.stop_sandbox(view.sandbox)
@@ -456,6 +466,7 @@ class PodWorker:
 
     def _finish(self, view: PodRuntime) -> None:
         """Report the final status, and remove the remaining containers and volumes."""
+        self.finished = True
         if not self._gone:
             self._report_status(view, over=True)
             self.past = past_containers(self.pod, view, self._node.statuses.get(self.pod))
@@ -464,7 +475,6 @@ class PodWorker:
             self._node.runtime.remove_sandbox(sandbox.id)
         for backoff in (self._node.restarts, self._node.pulls):
             backoff.forget(f"{self.uid}/")
-        self.finished = True
         self._node.finished(self.uid)
 
     # -- the status ----------------------------------------------------------------------
@@ -521,7 +531,7 @@ class PodWorker:
         shown = status
         if sandbox_runs and is_terminal(status) and not is_terminal(old):
             shown = {**status, "phase": old.get("phase") or "Pending"}
-        self._node.statuses.set(self.pod, shown, over=over)
+        self._node.statuses.set(self.pod, shown, over=self.finished)
         return status
 
     def _record_unhealthy_event(self, container: str, kind: ProbeKind) -> None:

@@ -17,7 +17,7 @@ from kactors.api.registry import REGISTRY
 from kactors.cluster.cert_manager import GROUP
 from kactors.node.pods.containers import every_container
 from kactors.node.pods.environment import environment_references
-from kactors.node.pods.volumes import references_of
+from kactors.node.pods.volumes import as_mounted, references_of
 from kactors.operators.diagnosis import is_held_up, lasting_errors
 from kactors.operators.field_values import REFERENCE
 from kactors.operators.installation import Installation
@@ -123,7 +123,7 @@ class Needs:
         wanted = dict.fromkeys(self._complained_about(observed), False)
         for pod in observed.unready:
             is_own = f"{namespace_of(pod)}/{name_of(pod)}" == own_pod
-            references = [*references_of(pod)]
+            references = [*references_of(as_mounted(pod))]
             references += (
                 ref for one in every_container(pod) for ref in environment_references(one)
             )

@@ -12,6 +12,7 @@ from kactors.api.timing import Timing
 from tests.node.cluster import NodeCluster
 from tests.node.objects import container
 
+MOUNTING = container(volumeMounts=[{"name": "v", "mountPath": "/v"}])
 INSTANT = {"pull-seconds": "0", "up-seconds": "0", "stop-seconds": "0"}
 CRASHING = INSTANT | {"run-seconds": "2", "exit-code": "1"}
 PROBE = {"httpGet": {"port": 80}, "periodSeconds": 2}
@@ -41,7 +42,9 @@ def lives(cluster, count=20):
     for number in range(count):
         name = f"web-{number}"
         cluster.world.run_for(1.37)
-        cluster.run_pod(name, behaviour=INSTANT, volumes=[{"name": "v", "emptyDir": {}}])
+        cluster.run_pod(
+            name, behaviour=INSTANT, containers=[MOUNTING], volumes=[{"name": "v", "emptyDir": {}}]
+        )
         starts.append(cluster.until(lambda name=name: cluster.ready(name), 30))
         cluster.world.run_for(1 + number / count)
         cluster.delete_pod(name)
@@ -168,7 +171,11 @@ def test_a_mount_that_fails_is_retried_after_doubling_pauses():
 
         for server in cluster.all:
             server.before = note
-        cluster.run_pod(behaviour=INSTANT, volumes=[{"name": "v", "configMap": {"name": "none"}}])
+        cluster.run_pod(
+            behaviour=INSTANT,
+            containers=[MOUNTING],
+            volumes=[{"name": "v", "configMap": {"name": "none"}}],
+        )
         cluster.world.run_for(380)
     pauses = [later - earlier for earlier, later in pairwise(times)]
     assert pauses == pytest.approx([0.5, 1, 2, 4, 8, 16, 32, 64, 122, 122], abs=0.1)

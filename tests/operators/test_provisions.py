@@ -15,6 +15,8 @@ from tests.operators.test_spec_changes import perturbed
 
 pytestmark = pytest.mark.usefixtures("widgets")
 
+MOUNTING = {"name": "db", "image": "db:1", "volumeMounts": [{"name": "tls", "mountPath": "/tls"}]}
+
 
 def rewrite(**spec):
     """Give the sample further fields, and let its CRD have a ``pod`` with any fields."""
@@ -35,9 +37,9 @@ def remedies(installation, failure, **seen):
 
 def test_a_pending_pod_shows_which_nodes_and_secrets_are_missing():
     volume = {"name": "tls", "secret": {"secretName": "my-tls"}}
-    spec = {"nodeSelector": {"disk": "ssd"}, "volumes": [volume]}
+    spec = {"nodeSelector": {"disk": "ssd"}, "volumes": [volume], "containers": [MOUNTING]}
     rewrite(pod=spec)
-    pod = {"metadata": {"name": "w", "namespace": "default"}, "spec": {**spec, "containers": []}}
+    pod = {"metadata": {"name": "w", "namespace": "default"}, "spec": spec}
 
     found = remedies(Installation("./manager", ["widgets.yaml"]), "did not settle", unready=(pod,))
 
@@ -64,7 +66,7 @@ def test_an_ignored_sample_may_be_moved_and_a_failing_webhook_skipped(deploy):
 @pytest.mark.nightly
 def test_the_nodes_and_the_secret_that_a_sample_asks_for_are_supplied():
     volume = {"name": "tls", "secret": {"secretName": "my-tls"}}
-    rewrite(pod={"nodeSelector": {"disk": "ssd"}, "volumes": [volume]})
+    rewrite(pod={"nodeSelector": {"disk": "ssd"}, "volumes": [volume], "containers": [MOUNTING]})
     _, result = perturbed("pod", "--budget=0.001s")
 
     assert result["workloads"] == ["w-create"]

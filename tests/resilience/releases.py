@@ -55,6 +55,7 @@ class Web:
         claim = {"accessModes": [mode], "resources": {"requests": {"storage": "1Gi"}}}
         self.add("v1", "PersistentVolumeClaim", claim)
         self.pod["volumes"] = [{"name": "data", "persistentVolumeClaim": {"claimName": self.name}}]
+        self.container.setdefault("volumeMounts", [{"name": "data", "mountPath": "/data"}])
 
     def autoscale(self, least):
         del self.spec["replicas"]

@@ -44,6 +44,7 @@ spec:
         - name: web
           image: web:1
           env: [{name: PEERS, value: "{{ .Values.server.replicaCount }}"}]
+          volumeMounts: [{name: data, mountPath: /data}]
           lifecycle: {{ toJson .Values.server.lifecycleHooks }}
           {{- if .Values.server.readinessProbe.enabled }}
           readinessProbe: {httpGet: {port: 80, path: /own}}

@@ -100,8 +100,23 @@ def secret_under_another_name(web, right):
 @mistake("advice", "missing-object", "needs Secret web-tls")
 def secret_that_nothing_creates(web, right):
     web.pod["volumes"] = [{"name": "tls", "secret": {"secretName": "web-tls"}}]
+    web.container["volumeMounts"] = [{"name": "tls", "mountPath": "/tls"}]
     if right:
         web.add("cert-manager.io/v1", "Certificate", {"secretName": "web-tls"})
+
+
+@mistake("advice", "missing-object", "needs Secret web-tls")
+def missing_secret_that_a_container_mounts(web, right):
+    MISTAKES["secret_that_nothing_creates"][0](web, right=False)
+    if right:
+        del web.container["volumeMounts"]
+
+
+@mistake("advice", "multi-attach", "if that PVC, which the release lacks, is ReadWriteOnce")
+def existing_claim_that_a_container_mounts(web, right):
+    MISTAKES["rolling_update_with_an_existing_claim"][0](web, right=False)
+    if right:
+        del web.container["volumeMounts"]
 
 
 @mistake("broken", "missing-object", "needs ServiceAccount web-server")
@@ -277,6 +292,7 @@ def memory_in_thousandths_of_a_byte(web, right):
 @mistake("advice", "multi-attach", "if that PVC, which the release lacks, is ReadWriteOnce")
 def rolling_update_with_an_existing_claim(web, right):
     web.pod["volumes"] = [{"name": "data", "persistentVolumeClaim": {"claimName": "files"}}]
+    web.container["volumeMounts"] = [{"name": "data", "mountPath": "/data"}]
     web.spec["replicas"] = 2 if right else 1
 
 

@@ -71,6 +71,9 @@ def add_job(web, name, *args, pod=None, **annotations):
     container = {"name": "job", "image": "web:1", "args": list(args)}
     container["resources"] = {"limits": {"memory": "16Mi"}}  # less than a simulated one's default
     spec = {"restartPolicy": "Never", "containers": [container], **(pod or {})}
+    for volume in spec.get("volumes", ()):
+        mount = {"name": volume["name"], "mountPath": f"/{volume['name']}"}
+        container.setdefault("volumeMounts", []).append(mount)
     job = web.add("batch/v1", "Job", {"template": {"spec": spec}}, name)
     job["metadata"] = plain("Job", name, **annotations)["metadata"]
 
@@ -187,6 +190,7 @@ def test_a_version_in_a_selector_is_found_without_the_old_release(key, value, di
 def test_a_workload_cannot_wait_for_the_secret_of_a_post_install_hook(phase, diagnoses):
     web = Web()
     web.pod["volumes"] = [{"name": "tls", "secret": {"secretName": "web-tls"}}]
+    web.container["volumeMounts"] = [{"name": "tls", "mountPath": "/tls"}]
     add_job(web, "certificate", "--secret-name=web-tls", hook=f"{phase}-install")
     rules = [{"apiGroups": [""], "resources": ["secrets"], "verbs": ["create"]}]
     role = plain("Role", "hook") | {"apiVersion": "rbac.authorization.k8s.io/v1", "rules": rules}
@@ -209,7 +213,7 @@ def test_helm_waits_in_vain_for_a_completed_pod_and_for_an_unused_claim(
     web = Web()
     web.mount("ReadWriteMany")
     assert without_a_run(web.objects) == []
-    web.add("v1", "Pod", {"restartPolicy": "Never", "containers": [web.container]}, "setup")
+    web.add("v1", "Pod", {"restartPolicy": "Never", "containers": [Web().container]}, "setup")
     web.add("v1", "PersistentVolumeClaim", CLAIM, "backups")
     assert without_a_run(web.objects) == [f"{severity} never-ready", "advice never-ready"]
 
@@ -834,6 +838,7 @@ def test_an_upgrade_takes_over_the_stand_in_for_an_object_that_the_old_release_l
     old, new = Web(), Web()
     for web in (old, new):
         web.pod["volumes"] = [{"name": "key", "secret": {"secretName": "key"}}]
+        web.container["volumeMounts"] = [{"name": "key", "mountPath": "/key"}]
     new.objects.append(plain("Secret", "key") | {"type": "example.com/key"})
     assert found(check(new, "helm-upgrade", old=old)) == []
 

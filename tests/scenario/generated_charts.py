@@ -95,6 +95,7 @@ class Draft:
                 spec["serviceAccountName"] = name
             case Draft("PersistentVolumeClaim", name):
                 spec["volumes"] = [{"name": "data", "persistentVolumeClaim": {"claimName": name}}]
+                container["volumeMounts"] = [{"name": "data", "mountPath": "/data"}]
             case Draft(kind, name):
                 key = "secretRef" if kind == "Secret" else "configMapRef"
                 container["envFrom"] = [{key: {"name": name}}]

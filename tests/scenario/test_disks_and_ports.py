@@ -18,12 +18,15 @@ from kactors.scenario import (
 )
 
 
-def with_volume(step, *more, zones=("a",), mode="ReadWriteOnce"):
+def with_volume(step, *more, zones=("a",), mode="ReadWriteOnce", mounts=True):
     spec = {"accessModes": [mode], "resources": {"requests": {"storage": "1Gi"}}}
     claim = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "data"}}
     app = deployment("app", 1)
     pod = app["spec"]["template"]["spec"]
     pod["volumes"] = [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]
+    pod["containers"][0]["volumeMounts"] = (
+        [{"name": "data", "mountPath": "/data"}] if mounts else []
+    )
     term = {"labelSelector": app["spec"]["selector"], "topologyKey": "kubernetes.io/hostname"}
     on_n1 = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": ["n1"]}]}
     pod["affinity"] = {
@@ -51,6 +54,13 @@ def test_a_rollout_with_a_zonal_disk_hangs_and_names_multi_attach():
     outcome = with_volume(ROLLOUT, zonal_disks())
     assert "Multi-Attach error" in outcome.violations[0].text
     assert "strategy Recreate" in outcome.violations[0].text
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("more", [(), (zonal_disks(),)])
+def test_a_disk_that_no_container_mounts_does_not_hold_up_a_rollout(more):
+    outcome = with_volume(ROLLOUT, *more, mounts=False)
+    assert (outcome.verdict, outcome.warnings) == ("held", ())
 
 
 def test_a_volume_of_the_default_class_on_two_nodes_is_a_warning():

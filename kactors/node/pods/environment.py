@@ -49,15 +49,6 @@ def environment_references(container: Object) -> tuple[Reference, ...]:
     return tuple(dict.fromkeys(all_references()))
 
 
-def check_environment(container: Object, find: Find) -> None:
-    """Raise an error if an object or key is missing that a container's environment requires.
-
-    Raises:
-        ConfigMissing: an object or a key that is not optional is missing.
-    """
-    environment_of({"metadata": {}, "spec": {"containers": [container]}}, container, find)
-
-
 def environment_of(
     pod: Object,
     container: Object,

@@ -18,6 +18,7 @@ from kactors.api.objects import Object, field
 from kactors.api.pods import all_containers
 from kactors.api.quantity import milli_value, value
 from kactors.node.errors import VolumeNotReady
+from kactors.node.pods.containers import every_container
 
 Files = Mapping[str, bytes]
 
@@ -58,6 +59,21 @@ class TokenWanted:
 
 Find = Callable[[Reference], Object | None]
 FindToken = Callable[[TokenWanted], str]
+
+
+def as_mounted(pod: Object) -> Object:
+    """Return a pod without the volumes that no container uses, which a kubelet ignores.
+
+    Source: kubernetes pkg/kubelet/volumemanager/populator (processPodVolumes).
+    """
+    used = {
+        use.get("name")
+        for container in every_container(pod)
+        for kind in ("volumeMounts", "volumeDevices")
+        for use in container.get(kind) or ()
+    }
+    volumes = [volume for volume in pod["spec"].get("volumes") or () if volume.get("name") in used]
+    return {**pod, "spec": {**pod["spec"], "volumes": volumes}}
 
 
 def _sources(volume: Object) -> Iterator[Object]:

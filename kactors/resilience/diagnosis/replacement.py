@@ -9,6 +9,7 @@ from kactors.api.meta import name_of
 from kactors.api.objects import field
 from kactors.controllers.deployment.rolling import limits_of
 from kactors.node.claimed_volumes import claims_of
+from kactors.node.pods.volumes import as_mounted
 from kactors.resilience.inputs.release import HOSTNAME, REQUIRED, Release, Workload, is_stand_in
 from kactors.resilience.patches import patch_of
 from kactors.resilience.runs.installation import Installation, hook_seconds
@@ -41,7 +42,7 @@ def _needs_surge(workload: Workload) -> bool:
 
 def _unknown_volume(installation: Installation, workload: Workload) -> Iterator[Diagnosis]:
     release = installation.release
-    used = [claim for _, claim in claims_of({"metadata": {}, "spec": workload.spec})]
+    used = [claim for _, claim in claims_of(as_mounted({"metadata": {}, "spec": workload.spec}))]
     claims = filter(is_stand_in, release.of_kind("PersistentVolumeClaim", workload.namespace))
     # Whoever gives one volume to several replicas knows that it can be shared.
     names = [name for name in map(name_of, claims) if name in used and workload.replicas == 1]

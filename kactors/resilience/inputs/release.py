@@ -13,6 +13,7 @@ from kactors.api.labels import LabelSelector
 from kactors.api.meta import annotations_of, labels_of, name_of, namespace_of
 from kactors.api.objects import Object, field
 from kactors.node.claimed_volumes import claims_of
+from kactors.node.pods.volumes import as_mounted
 from kactors.node.runtime.addresses import ports_of
 from kactors.resilience.inputs.backends import Backend, backends_of
 from kactors.resilience.inputs.custom_resources import CustomResources
@@ -442,7 +443,7 @@ class Release:
 
     def disks_of(self, workload: Workload) -> list[Object]:
         """Return the PVCs that all pods of a workload use, and only one node at a time can."""
-        names = [claim for _, claim in claims_of({"metadata": {}, "spec": workload.spec})]
+        names = dict(claims_of(as_mounted({"metadata": {}, "spec": workload.spec}))).values()
         return [
             claim
             for claim in self.of_kind("PersistentVolumeClaim", workload.namespace)

@@ -6,6 +6,7 @@ from typing import Any, Final
 from kactors.api.meta import annotations_of, name_of, namespace_of
 from kactors.api.names import is_dns1123_subdomain
 from kactors.api.objects import Object, field
+from kactors.node.pods.volumes import as_mounted
 from kactors.plain_text import listed
 from kactors.resilience.inputs.custom_resources import CustomResources, title_of
 from kactors.resilience.inputs.release import STAND_IN, Identity, identity_of, template_of
@@ -116,7 +117,7 @@ def needs_of(obj: Object) -> Iterator[Object]:
 
 def references_in(spec: Object) -> Iterator[tuple[str, str, list[str]]]:
     """Yield the kind, the name and the keys of each ConfigMap and Secret that a pod spec needs."""
-    for path, source in leaves_of(spec):
+    for path, source in leaves_of(as_mounted({"spec": spec})["spec"]):
         kind = _REFERENCES.get(str(path[-1]))
         if kind and isinstance(source, dict) and not source.get("optional"):
             name = source.get("name") or source.get("secretName")

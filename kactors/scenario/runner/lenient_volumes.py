@@ -14,6 +14,7 @@ from kactors.api.objects import field
 from kactors.cluster.manifests import DEFAULT_STORAGE_CLASS
 from kactors.controllers.pods import is_terminal
 from kactors.node.claimed_volumes import claims_of
+from kactors.node.pods.volumes import as_mounted
 from kactors.scenario.runner.run_environment import RunEnvironment
 
 
@@ -23,6 +24,7 @@ class _Use(NamedTuple):
     begin_ns: float
     end_ns: float
     node: str
+    waits: bool = True  # a pod that does not mount the volume does not wait for its attachment
 
 
 def lenient_volumes(environment: RunEnvironment) -> Iterator[str]:
@@ -33,7 +35,7 @@ def lenient_volumes(environment: RunEnvironment) -> Iterator[str]:
     hosts = environment.world.hosts
     for claim, uses in _uses_of_claims(environment).items():
         pairs = list(pairwise(sorted(use for use in uses if use.node in hosts)))
-        if any(one.node != other.node and other.begin_ns < one.end_ns for one, other in pairs):
+        if any(a.node != b.node and b.waits and b.begin_ns < a.end_ns for a, b in pairs):
             shared.append(claim)
         elif any(
             hosts[one.node].machine.zone != hosts[other.node].machine.zone for one, other in pairs
@@ -66,16 +68,17 @@ def _uses_of_claims(environment: RunEnvironment) -> dict[str, list[_Use]]:
             uses[key] = []
     for namespace, name in records.names("pods") if uses else ():
         by_uid: dict[str, _Use] = {}
-        claims: dict[str, list[str]] = {}
+        claims: dict[str, dict[str, bool]] = {}
         for change in records.history("pods", namespace, name):
             pod = change.after or change.before or {}
             uid = uid_of(pod)
             if uid not in by_uid and field(pod, "status", "phase") == "Running":
                 by_uid[uid] = _Use(change.at_ns, inf, pod["spec"]["nodeName"])
-                claims[uid] = [claim for _, claim in claims_of(pod)]
+                mounted = dict(claims_of(as_mounted(pod))).values()
+                claims[uid] = {claim: claim in mounted for _, claim in claims_of(pod)}
             elif uid in by_uid and (change.after is None or is_terminal(pod)):
                 by_uid[uid] = by_uid[uid]._replace(end_ns=min(by_uid[uid].end_ns, change.at_ns))
         for uid, use in by_uid.items():
-            for claim in claims[uid]:
-                uses.get((namespace, claim), []).append(use)
+            for claim, waits in claims[uid].items():
+                uses.get((namespace, claim), []).append(use._replace(waits=waits))
     return {"/".join(key): claim_uses for key, claim_uses in uses.items()}

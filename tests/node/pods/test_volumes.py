@@ -6,7 +6,7 @@ import pytest
 
 from kactors.api.objects import Object
 from kactors.node.errors import ConfigMissing, VolumeNotReady
-from kactors.node.pods.environment import check_environment, environment_references
+from kactors.node.pods.environment import environment_of, environment_references
 from kactors.node.pods.volumes import (
     Reference,
     needs_objects,
@@ -97,11 +97,13 @@ def test_an_environment_needs_its_objects_and_keys() -> None:
     assert environment_references(good) == (
         Reference("secrets", "key"), Reference("configmaps", "conf"),
     )  # fmt: skip
-    check_environment(good, OBJECTS.get)
+    environment_of(pod(), good, OBJECTS.get)
     no_key = container(env=[{"valueFrom": {"secretKeyRef": {"name": "key", "key": "z"}}}])
     with pytest.raises(ConfigMissing, match="couldn't find key z in Secret"):
-        check_environment(no_key, OBJECTS.get)
+        environment_of(pod(), no_key, OBJECTS.get)
     with pytest.raises(ConfigMissing, match='configmap "gone" not found'):
-        check_environment(container(envFrom=[{"configMapRef": {"name": "gone"}}]), OBJECTS.get)
+        environment_of(pod(), container(envFrom=[{"configMapRef": {"name": "gone"}}]), OBJECTS.get)
     optional = {"name": "gone", "key": "z", "optional": True}
-    check_environment(container(env=[{"valueFrom": {"configMapKeyRef": optional}}]), OBJECTS.get)
+    environment_of(
+        pod(), container(env=[{"valueFrom": {"configMapKeyRef": optional}}]), OBJECTS.get
+    )

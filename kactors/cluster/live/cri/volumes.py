@@ -39,7 +39,7 @@ from kactors.node.pods.mounts import (
     part_of_volume,
     recursive_read_only,
 )
-from kactors.node.pods.volumes import is_written_by_cluster
+from kactors.node.pods.volumes import as_mounted, is_written_by_cluster
 from kactors.node.runtime.cri import VolumeDir
 
 _VOLUMES: Final = "volumes"
@@ -94,7 +94,10 @@ class PodVolumes:
         record = {"metadata": {"uid": uid}, "spec": pod["spec"]}
         (own / _POD).write_text(json.dumps(record), "utf-8")
         self._pods[uid] = pod
+        used = as_mounted(pod)["spec"]["volumes"]
         for volume in pod["spec"].get("volumes") or ():
+            if volume not in used and ("hostPath" in volume or _is_claimed(volume)):
+                continue  # other kinds cannot be missing, and an ephemeral container may want them
             try:
                 await self._create_volume(pod, volume)
             except (OSError, CommandFailed) as problem:
