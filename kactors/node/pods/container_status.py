@@ -227,6 +227,7 @@ def container_status(
         name in waiting
         and should_restart(pod, container, status.exit_code)
         and not is_being_deleted(pod)
+        and (status.exit_code != 0 or container not in (pod["spec"].get("initContainers") or ()))
     ):
         result["state"] = waiting[name].state()
         result["lastState"] = terminated_state(pod, status)

@@ -5,6 +5,7 @@ pkg/kubelet/status/status_manager.go (mergePodStatus, TerminatePod).
 """
 
 from collections.abc import Mapping, Sequence
+from operator import itemgetter
 
 from kactors import classes
 from kactors.api.features import MINOR
@@ -34,6 +35,7 @@ TERMINAL = ("Succeeded", "Failed")
 STATUSES = ("initContainerStatuses", "containerStatuses", "ephemeralContainerStatuses")
 """The lists of container statuses in a pod's."""
 
+DEADLINE_EXCEEDED = "DeadlineExceeded"
 DISRUPTION = "DisruptionTarget"
 TERMINATED_BY_KUBELET = "TerminationByKubelet"
 
@@ -167,7 +169,11 @@ def generate_pod_status(
     fails = failure is not None or phase in TERMINAL
     ending = fails and not is_terminal(old) and bool(runtime.running)
     if failure is not None and not (ending and failure.disruption):
-        phase = "Failed"
+        # Upstream lets the exit codes decide, except after a deadline. Those of simulated
+        # containers are only assumed, and must not turn an interrupted Job into a complete one.
+        is_real = all(container.is_real for container in runtime.latest.values())
+        if phase != "Succeeded" or not is_real or failure.reason == DEADLINE_EXCEEDED:
+            phase = "Failed"
     if is_terminal(old):
         phase = old["phase"]  # it never goes back
     status: Object = {
@@ -181,21 +187,16 @@ def generate_pod_status(
     if init:
         status["initContainerStatuses"] = init
     if ephemeral:
-        status["ephemeralContainerStatuses"] = ephemeral
+        status["ephemeralContainerStatuses"] = sorted(ephemeral, key=itemgetter("name"))
     if generation_of(pod):
         status["observedGeneration"] = generation_of(pod)
-    if runtime.sandbox is not None:
-        ips = runtime.sandbox.ips
-        status["podIP"], status["podIPs"] = ips[0], [{"ip": ip} for ip in ips]
-    # A finished pod keeps its last address in the status, as upstream's does, though the address
-    # may be reused.
-    elif is_terminal(status) and old.get("podIP"):
-        status["podIP"], status["podIPs"] = old["podIP"], old["podIPs"]
-    if failure is not None and not ending:
+    _add_addresses(status, pod, runtime, old)
+    if failure is not None and not ending and phase == "Failed":
         status["reason"], status["message"] = failure.reason, failure.message
     elif old.get("phase") == status["phase"]:
         status.update({name: old[name] for name in ("reason", "message") if name in old})
     status["conditions"] = pod_conditions(pod, status, runtime, old, format_time(now_ns), minor)
+    containers.sort(key=itemgetter("name"))  # only now: conditions name them in the spec's order
     # The phase stays until all containers have stopped. The scheduler would give their resources to
     # a pod that this node then rejects (https://github.com/kubernetes/kubernetes/issues/106884).
     if ending and is_terminal(status):
@@ -208,6 +209,18 @@ def generate_pod_status(
         condition = condition_of(DISRUPTION, True, why_gone, old, format_time(now_ns))
         status["conditions"] = [*conditions, observed(condition, pod)]
     return status
+
+
+def _add_addresses(status: Object, pod: Object, runtime: PodRuntime, old: Object) -> None:
+    if runtime.sandbox is not None:
+        ips = runtime.sandbox.ips
+        status["podIP"], status["podIPs"] = ips[0], [{"ip": ip} for ip in ips]
+    elif pod["spec"].get("hostNetwork"):
+        status["podIP"], status["podIPs"] = status["hostIP"], status["hostIPs"]
+    # A finished pod keeps its last address in the status, as upstream's does, though the address
+    # may be reused.
+    elif is_terminal(status) and old.get("podIP"):
+        status["podIP"], status["podIPs"] = old["podIP"], old["podIPs"]
 
 
 def _last_sidecar_started(pod: Object, old: Object) -> bool | None:

@@ -167,6 +167,7 @@ def _is_well(life: _PodHistory) -> bool:
     statuses = field(life.last, "status", "containerStatuses", default=())
     return (
         life.mark is None
+        and not is_true(life.last, "DisruptionTarget")
         and not any(status.get("restartCount") for status in statuses)
         and (is_true(life.last, "Ready") or field(life.last, "status", "phase") == "Succeeded")
     )
@@ -190,7 +191,12 @@ def _explained(records: Records, life: _PodHistory) -> Iterator[Explanation]:
     elif mark is not None:
         yield _deleted(records, life, mark)
     elif status.get("phase") == "Succeeded":
-        yield Explanation(life.called, f"pod {life.called} has completed", fine=True)
+        events = records.events("Pod", namespace_of(pod), name_of(pod))
+        since_s = records.seconds(life.changes[0].at_ns)
+        why = next((e.message for e in events if e.reason == "Evicted" and e.at_s >= since_s), "")
+        why = (get_condition(pod, "DisruptionTarget") or {}).get("message", why).strip()
+        text = f"exited with code 0 when it was stopped: {why}" if why else "has completed"
+        yield Explanation(life.called, f"pod {life.called} {text}", fine=not why)
     elif status.get("phase") != "Running" or not is_true(pod, "Ready"):
         yield _explain_not_ready(records, life)
     else:

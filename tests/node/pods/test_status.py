@@ -2,6 +2,7 @@
 
 from typing import Any
 
+import attrs
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -248,3 +249,33 @@ def test_a_pod_that_has_ended_never_comes_back(drawn: list[tuple[str, bool]], po
             assert what == "running"
         assert found["startTime"] == status(one, PodRuntime())["startTime"]
         old = found
+
+
+def test_containers_are_listed_by_name_and_init_containers_in_their_order() -> None:
+    main, init = ([container(name) for name in names] for names in ("ba", "dc"))
+    found = status(pod(containers=main, initContainers=init), PodRuntime())
+    listed = (*found["containerStatuses"], *found["initContainerStatuses"])
+    assert [entry["name"] for entry in listed] == ["a", "b", "d", "c"]
+
+
+def test_a_pod_on_the_host_network_has_its_address_before_its_sandbox() -> None:
+    assert status(pod(hostNetwork=True), PodRuntime())["podIP"] == "1.2.3.4"
+
+
+@pytest.mark.parametrize(("exit_code", "state"), [(0, "terminated"), (1, "waiting")])
+def test_a_sidecar_shows_its_back_off_only_after_a_failure(exit_code: int, state: str) -> None:
+    runtime, why = view(start("side", exit_code=exit_code)), {"side": Waiting("CrashLoopBackOff")}
+    found = status(pod(initContainers=INIT[1:]), runtime, waiting=why)
+    assert state in found["initContainerStatuses"][0]["state"]
+
+
+@pytest.mark.parametrize(
+    ("reason", "exit_code", "phase"),
+    [("Evicted", 0, "Succeeded"), ("Evicted", 143, "Failed"), ("DeadlineExceeded", 0, "Failed")],
+)
+def test_a_real_program_that_exits_cleanly_at_its_eviction_succeeds(
+    reason: str, exit_code: int, phase: str
+) -> None:
+    ended = attrs.evolve(start("main", exit_code=exit_code), runtime="containerd")
+    found = status(pod(), view(ended), failure=PodFailure(reason, "Why."), over=True)
+    assert (found["phase"], "reason" in found) == (phase, phase == "Failed")

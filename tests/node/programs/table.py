@@ -251,11 +251,20 @@ async def memory_limit(user):
 
 @expect("Evicted", 'Usage of EmptyDir volume "scratch" exceeds the limit "1Mi". ')
 async def size_limit(user):
-    script = f"dd if=/dev/zero of=/scratch/a bs=1M count=2; {IDLE}"
+    script = "dd if=/dev/zero of=/scratch/a bs=1M count=2; sleep 1000"
     volume = {"name": "scratch", "emptyDir": {"sizeLimit": "1Mi"}}
     await user.start(sh(script, volumeMounts=mounts(scratch="/scratch")), volumes=[volume])
     pod = await user.until(lambda pod: field(pod, "status", "reason"))
     return pod["status"]["reason"], pod["status"]["message"]
+
+
+@expect("Succeeded", "")
+async def clean_exit_at_an_eviction(user):
+    script = "trap 'exit 0' TERM; dd if=/dev/zero of=/scratch/a bs=1M count=2; sleep 1000 & wait"
+    volume = {"name": "scratch", "emptyDir": {"sizeLimit": "1Mi"}}
+    await user.start(sh(script, volumeMounts=mounts(scratch="/scratch")), volumes=[volume])
+    pod = await user.until(lambda pod: field(pod, "status", "phase") in {"Succeeded", "Failed"})
+    return pod["status"]["phase"], pod["status"].get("reason", "")
 
 
 @expect("256 4096", "No space left on device", "written")

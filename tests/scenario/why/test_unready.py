@@ -3,6 +3,7 @@
 import pytest
 
 from kactors.scenario.runner.ground_truth import Change
+from kactors.scenario.why.pods import explain
 from kactors.scenario.why.records import Records
 from kactors.scenario.why.unready import reason_of
 
@@ -99,3 +100,12 @@ def test_an_eviction_is_named_before_the_pod_has_failed(story):
     story.status(ready=True)
     story.event("Evicted", "The node was low on resource: memory. ")
     assert story.reason(story.status()) == "Evicted: The node was low on resource: memory"
+
+
+def test_a_pod_that_exits_cleanly_at_its_eviction_is_not_called_completed(story):
+    running = story.status(ready=True)
+    story.event("Evicted", "Too much. ")
+    ended = running | {"status": {"phase": "Succeeded"}}
+    story.records.changed(Change(0, story.now_ns, "pods", "default", "web", running, ended))
+    (explanation,) = explain(story.records, "web")
+    assert explanation.text == "pod web exited with code 0 when it was stopped: Too much."
