@@ -101,7 +101,8 @@ class ContainerStarter:
             if pause > 0:
                 return pause
         try:
-            environment = await self._environment(pod, container, view.sandbox, volumes)
+            await node.volumes.read_environment(pod, container, restarts=name in view.latest)
+            environment = self._environment(pod, container, view.sandbox, volumes)
         except (ConfigMissing, VolumeNotReady) as error:
             self.waiting[name] = Waiting("CreateContainerConfigError", str(error))
             node.tell(pod, WARNING, "Failed", f"Error: {error}")
@@ -224,16 +225,15 @@ class ContainerStarter:
         self._node.tell(pod, WARNING, "BackOff", text)
         return True
 
-    async def _environment(
+    def _environment(
         self,
         pod: Object,
         container: Object,
         sandbox: SandboxStatus,
         volumes: Mapping[str, VolumeDir],
     ) -> dict[str, str]:
-        """Return the environment of a container. Raises: `ConfigMissing`, `VolumeNotReady`."""
+        """Return the environment of a container. Raises: `ConfigMissing`."""
         node, namespace = self._node, namespace_of(pod)
-        await node.volumes.read_environment(pod, container)
         hosts, ips = ([{"ip": ip} for ip in ips] for ips in (node.config.node_ips, sandbox.ips))
         status = {"hostIP": hosts[0]["ip"], "hostIPs": hosts, "podIP": sandbox.ip, "podIPs": ips}
         return environment_of(

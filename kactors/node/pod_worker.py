@@ -124,6 +124,7 @@ class PodWorker:
         self._not_before = -inf
         self._resting: Waiter[None] | None = None
         self._busy: CancelScope | None = None
+        self._refresh: CancelScope | None = None
 
     # -- called by the kubelet -----------------------------------------------------------
 
@@ -180,6 +181,8 @@ class PodWorker:
     def wake(self) -> None:
         """Wake the worker for another turn."""
         self._news = True
+        if self._refresh is not None:
+            self._refresh.cancel()
         if self._resting is not None:
             self._resting.wake(None)
 
@@ -242,7 +245,7 @@ class PodWorker:
         # Cancelled when the pod has to end, so that a hanging pull or mount does not delay that.
         with cancel_scope() as self._busy:
             pause = await self._perform_actions(pod, view, actions, ended)
-        dropped, self._busy = self._busy.cancelled_caught, None
+        dropped, self._busy, self._refresh = self._busy.cancelled_caught, None, None
         if dropped or is_being_deleted(self.pod) or self._gone:
             return 0.0
         before, view = view, self._runtime_state()
@@ -315,7 +318,20 @@ class PodWorker:
         is_seen = sandbox_seen_at < current_time()
         if is_seen and not enabled("PLEGOnDemandRelist", self._node.config.minor):
             self._prober.note_pending_sync(self._runtime_state())
-        return min(pause, await self._mounts.keep_up(self.pod))
+        return await self._refresh_volumes(pause)
+
+    async def _refresh_volumes(self, pause: float) -> float:
+        """Update the files in volumes until other work is due; return the seconds left to rest.
+
+        Upstream does that in the background, so a silent API server must not delay a restart.
+        """
+        if pause <= 0 or self._news or self._stopper.busy:
+            return pause
+        until = current_time() + pause
+        with cancel_scope(deadline=until) as self._refresh:
+            return min(await self._mounts.keep_up(self.pod), until - current_time())
+        self._mounts.is_stale = True
+        return 0.0
 
     async def _prepare(self, attempt: int, *, replaces: bool) -> float:
         """Mount the volumes, and create a sandbox, which ``replaces`` one that a reboot took."""

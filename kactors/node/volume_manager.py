@@ -9,6 +9,7 @@ pkg/kubelet/token/token_manager.go.
 """
 
 from collections.abc import Callable, Mapping
+from math import inf
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Final
 
@@ -32,7 +33,7 @@ from kactors.node.pods.volumes import (
     volume_files,
 )
 from kactors.node.runtime.cri import VolumeDir
-from kactors.runtime import Clock, current_time
+from kactors.runtime import Clock, current_time, move_on_after
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.random import Random
 
@@ -183,10 +184,15 @@ class VolumeManager:
             )
         return str(runtime_class["handler"])
 
-    async def read_environment(self, pod: Object, container: Object) -> None:
-        """Read the objects for a container's environment, for `known`. Raises: `VolumeNotReady`."""
+    async def read_environment(self, pod: Object, container: Object, *, restarts: bool) -> None:
+        """Read the objects for a container's environment, for `known`. Raises: `VolumeNotReady`.
+
+        Upstream watches them, so a container that ``restarts`` waits only briefly for known ones.
+        """
+        namespace = namespace_of(pod)
         for reference in environment_references(container):
-            await self.read(namespace_of(pod), reference, again=True)
+            with move_on_after(1.0 if restarts and (namespace, reference) in self._cache else inf):
+                await self.read(namespace, reference, again=True)
 
     def known(self, namespace: str, reference: Reference) -> Object | None:
         """Return an object from the cache; ``None`` if it did not exist."""
