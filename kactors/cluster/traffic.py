@@ -34,6 +34,7 @@ from kactors.node.machine import Life, NodeMachine
 from kactors.node.proxy.dataplane import Attempt, Connection, DataPlane, Underlay
 from kactors.runtime import current_time, move_on_after, sleep
 from kactors.transport.streams import network_of
+from kactors.transport.streams.sim.network import SimStreamNetwork
 from kactors.wire import evolve
 
 
@@ -436,7 +437,7 @@ class TrafficClient(Actor):
             return await self._fetch(connection, target)
         astray = not kept and not self._traffic.behind(connection)
         if target.page and not astray:
-            dialer.attempt.problem = await self._get(connection, target)
+            dialer.attempt.problem = await self._get(connection, target, ip)
             if dialer.attempt.problem:
                 return CallOutcome.FAILED, connection
         return (CallOutcome.MISROUTED if astray else CallOutcome.SERVED), connection
@@ -468,7 +469,7 @@ class TrafficClient(Actor):
                 return connection
         return None
 
-    async def _get(self, connection: Connection, target: TrafficTarget) -> str:
+    async def _get(self, connection: Connection, target: TrafficTarget, ip: str) -> str:
         """Request the page from the pod that has answered; return the problem, if there is one."""
         from kactors.node.runtime.port_probes import probe_port  # it imports the HTTP client
 
@@ -480,6 +481,9 @@ class TrafficClient(Actor):
             "httpGet": {"port": connection.port, "path": target.page, "httpHeaders": headers}
         }
         network, seconds = network_of(self.host), target.timeout_seconds
+        if isinstance(network, SimStreamNetwork) and (pod := self._life.runtime.sandbox_at(ip)):
+            # NetworkPolicies have to see the calling pod, and not its node.
+            network = SimStreamNetwork(self._life.runtime.networks.target(pod))
         try:
             problem = await probe_port(network, connection.ip, (), request, seconds, body_max=inf)
         except ProbeErrored as error:

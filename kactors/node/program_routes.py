@@ -125,6 +125,9 @@ class NodeRouter:
             return packet.dropped(f"a NetworkPolicy forbids {packet.source.name} to connect")
         if packet.ip in self._plane.node_ips or life.runtime.sandbox_at(packet.ip):
             return self.accept(packet)
+        if destination.masquerade:
+            node_ip = self._plane.source_for(self._plane.node_ips[0], packet.ip)
+            packet = packet._replace(source_ip=node_ip)
         return _deliver(packet, self._plane.underlay)
 
     def accept(self, packet: _Packet) -> Route:
@@ -156,7 +159,7 @@ class NodeRouter:
 
     def _policy_permits(self, direction: str, packet: _Packet) -> bool:
         agent = self._life.policies
-        if agent is None or packet.source_ip == packet.ip:
+        if agent is None:
             return True
         ends = (packet.source_ip, packet.ip)
         own_ip, peer_ip = ends if direction == EGRESS else reversed(ends)

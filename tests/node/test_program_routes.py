@@ -9,9 +9,10 @@ import pytest
 
 from kactors.api.errors import ApiError
 from kactors.cluster import SimulatedCluster, Topology
+from kactors.cluster.traffic import TrafficTarget
 from kactors.forks.forked_process import in_copy
 from kactors.programs.network.datagrams import Datagrams
-from kactors.runtime import move_on_after
+from kactors.runtime import fail_after, move_on_after
 from kactors.scenario import deployment, service
 from kactors.transport.http.client import HttpClient
 from kactors.transport.streams import ConnectionRefused
@@ -84,6 +85,16 @@ class Network:
 
         return self.world.call(stack.host_name, main)
 
+    def calls(self, source, target, port=80, **more):
+        """Return the outcomes of a simulated client's calls from a pod."""
+        name, pods = self.address(target), f"default/{source}"
+        traffic = self.cluster.add_traffic(
+            TrafficTarget(name=name, port=port, from_pods=pods, **more)
+        )
+        self.world.run_for(8)
+        traffic.stop()
+        return {call.outcome.value for call in traffic.latest}
+
     def ask_dns(self, source, name, kind):
         """Return the sender and the bytes of the answer to a datagram for the DNS Service."""
         datagrams, stack, answers = Datagrams.of(self.world.network.tcp), self.stack(source), []
@@ -154,6 +165,68 @@ def test_policies_hold_for_both_ends_but_not_for_the_node(network):
         return [net.get(*pair) for pair in (*ends, ("web-b", "other"), ("other", "web-b"))]
 
     assert network(work) == ["no answer", "web-a", "no answer", "web-a", "no answer", "web-b"]
+
+
+FROM_CLIENT = {"from": [{"podSelector": {"matchLabels": {"app": "client"}}}]}
+
+
+@pytest.mark.parametrize("page", ["", "/"])
+@pytest.mark.parametrize(
+    ("source", "target", "port", "allowed"),
+    [
+        ("client", "web", 80, True),
+        ("other", "web", 80, False),
+        ("web-a", "web-a", 80, True),
+        ("client", "n3", 30080, False),  # it arrives with the address of n3
+        ("client", "n3", 30081, True),
+    ],
+)
+def test_policies_treat_programs_and_simulated_clients_alike(
+    network, source, target, port, allowed, page
+):
+    def work(net):
+        net.cluster.apply(*(policy(app, "Ingress", FROM_CLIENT) for app in ("web-a", "web-b")))
+        net.world.run_for(2)
+        return net.get(source, target, port) != "no answer", net.calls(
+            source, target, port, page=page
+        )
+
+    assert network(work) == (allowed, {"served" if allowed else "timed out"})
+
+
+def test_policies_do_not_mistake_a_pod_for_a_finished_one_with_its_address(network):
+    def work(net):
+        net.cluster.apply(pod("job", "n3", restartPolicy="Never"))
+        net.world.run_for(20)
+        net.world.crash("n3")
+        net.world.hosts["n3"].machine.restart()
+        net.world.run_for(30)
+        net.cluster.apply(pod("heir", "n3"))
+        net.world.run_for(10)
+        assert net.address("heir") == net.address("job")
+        net.cluster.apply(policy("heir", "Ingress"))
+        net.world.run_for(2)
+        before = net.get("web-a", "heir")
+        net.cluster.call(lambda api: api.resource("pods").delete("job", "default"))
+        net.world.run_for(2)
+        return before, net.get("web-a", "heir")
+
+    assert network(work) == ("no answer", "no answer")
+
+
+@pytest.mark.parametrize(("method", "body"), [(b"GET", b"web-a\n"), (b"HEAD", b"")])
+def test_a_simulated_container_closes_a_connection_that_is_not_kept_alive(network, method, body):
+    def work(net):
+        async def main(_):
+            stream = await SimStreamNetwork(net.stack("client")).connect(net.address("web-a"), 80)
+            await stream.send_all(method + b" / HTTP/1.0\r\n\r\n")
+            with fail_after(2):
+                answer = await stream.receive_some()
+                return answer.partition(b"\r\n\r\n")[2], await stream.receive_some()
+
+        return net.world.call("n3", main)
+
+    assert network(work) == (body, b"")
 
 
 def test_a_dropped_connection_opens_when_the_policy_is_gone(network):

@@ -292,7 +292,7 @@ class DataPlane:
             # Network plugins drop such packets, so the client times out instead of being refused.
             attempt.problem = "a NetworkPolicy forbids it"
             return await self._time_out(endpoint, attempt.problem, until)
-        end = await self._deliver(sent, attempt)
+        end = await self._deliver(sent, attempt, masquerade=destination.masquerade)
         if end is None or end.outcome == "timed out":
             attempt.problem = f"{join_endpoint(destination.ip, destination.port)} does not answer"
             return await self._time_out(endpoint, attempt.problem, until)
@@ -394,7 +394,9 @@ class DataPlane:
         counts = self._life.counts
         counts[outcome] = counts.get(outcome, 0) + 1
 
-    async def _deliver(self, sent: Connect, attempt: Attempt) -> Connected | None:
+    async def _deliver(
+        self, sent: Connect, attempt: Attempt, *, masquerade: bool
+    ) -> Connected | None:
         """Send a first packet to its destination; return ``None`` if there is no route."""
         if self._proxying is not None:
             proxied = self._proxying.proxied(sent.ip, sent.port, sent.protocol)
@@ -405,6 +407,8 @@ class DataPlane:
             host: str | None = self.node
         else:
             host = self.underlay.host_of(sent.ip)
+            if masquerade:
+                sent = evolve(sent, source_ip=self.source_for(self.node_ips[0], sent.ip))
         return None if host is None else await self._send_to(host, sent, attempt)
 
     async def _send_to(self, host: str, sent: Connect, attempt: Attempt) -> Connected:

@@ -1,7 +1,7 @@
 """NetworkPolicies: decide whether a connection from or to a pod is allowed.
 
 A pod that no policy selects may connect with all others. A selected pod may do what any of its
-policies allows. Connections between a node and its own pods are always allowed, for probes.
+policies allows. A pod can always reach itself, and so can its node, for probes.
 
 Source: https://kubernetes.io/docs/concepts/services-networking/network-policies/;
 kubernetes-sigs/kube-network-policies pkg/networkpolicy/engine.go.
@@ -87,22 +87,21 @@ def _port_matches(ports: Iterable[Object], port: tuple[int, str], target: Object
             continue
         first = entry.get("port")
         if isinstance(first, str):
-            first = _named_port(target, first, protocol)
-        if first is None and "port" in entry:
-            continue
-        if first is None or first <= number <= (entry.get("endPort") or first):
+            if _has_named_port(target, first, port):
+                return True
+        elif first is None or first <= number <= (entry.get("endPort") or first):
             return True
     return not listed
 
 
-def _named_port(pod: Object | None, name: str, protocol: str) -> int | None:
-    """Return the number of a pod's named port; ``None`` if it has none."""
-    for container in field(pod or {}, "spec", "containers", default=()) or ():
-        for port in container.get("ports") or ():
-            if port.get("name") == name and (port.get("protocol") or "TCP") == protocol:
-                number: int = port["containerPort"]
-                return number
-    return None
+def _has_named_port(pod: Object | None, name: str, port: tuple[int, str]) -> bool:
+    """Return whether a port of a pod has this name, which several containers may use."""
+    return any(
+        (declared["containerPort"], declared.get("protocol") or "TCP") == port
+        for container in field(pod or {}, "spec", "containers", default=()) or ()
+        for declared in container.get("ports") or ()
+        if declared.get("name") == name
+    )
 
 
 def _peer_matches(
@@ -146,7 +145,6 @@ class PolicyAgent:
         self._policies: SharedInformer | None = None
         self._pods: SharedInformer | None = None
         self._namespaces: SharedInformer | None = None
-        self._by_ip: dict[str, Object] = {}
 
     def begin(self) -> SharedInformer:
         """Start the informer of NetworkPolicies if necessary, and return it."""
@@ -163,12 +161,7 @@ class PolicyAgent:
         if self._pods is None:
             self._namespaces = self._informers.informer("namespaces")
             self._pods = self._informers.informer("pods")
-            handler = ResourceEventHandlerFuncs(
-                add=self._index_pod,
-                update=lambda _, new: self._index_pod(new),
-                delete=self._unindex_pod,
-            )
-            self._pods.add_handler(handler)
+            self._pods.indexer.add_index("ip", _own_ips)
         return self._pods
 
     async def allows(
@@ -195,10 +188,10 @@ class PolicyAgent:
 
     def permits(self, direction: str, own_ip: str, peer_ip: str, port: int, protocol: str) -> bool:
         """Return the same as `allows`, from the objects that are cached now."""
-        pod = self._by_ip.get(own_ip)
-        if pod is None or self._policies is None:
+        pod = self._pod_at(own_ip)
+        if pod is None or self._policies is None or own_ip == peer_ip:
             return True
-        peer = PolicyPeer(peer_ip, self._by_ip.get(peer_ip))
+        peer = PolicyPeer(peer_ip, self._pod_at(peer_ip))
         return allows(
             self._policies.lister.list(pod["metadata"]["namespace"]),
             direction,
@@ -213,18 +206,16 @@ class PolicyAgent:
         obj = None if self._namespaces is None else self._namespaces.lister.get(namespace)
         return {} if obj is None else labels_of(obj)
 
-    def _index_pod(self, pod: Object) -> None:
-        ips = _ips_of(pod)
-        if ips[:1] != [field(pod, "status", "hostIP")]:
-            for ip in ips:
-                if ip not in self._by_ip or not is_being_deleted(pod):
-                    self._by_ip[ip] = pod
-
-    def _unindex_pod(self, pod: Object) -> None:
-        for ip in _ips_of(pod):
-            if self._by_ip.get(ip, {}).get("metadata", {}).get("uid") == pod["metadata"]["uid"]:
-                del self._by_ip[ip]
+    def _pod_at(self, ip: str) -> Object | None:
+        """Return the pod with an address; of several, one that is not being deleted."""
+        if self._pods is None:
+            return None
+        return min(self._pods.indexer.by_index("ip", ip), key=is_being_deleted, default=None)
 
 
-def _ips_of(pod: Object) -> list[str]:
-    return [address["ip"] for address in field(pod, "status", "podIPs", default=())]
+def _own_ips(pod: Object) -> tuple[str, ...]:
+    """Return the addresses that identify a pod; a finished one may have passed its own on."""
+    status = pod.get("status") or {}
+    if status.get("phase") in {"Succeeded", "Failed"} or field(pod, "spec", "hostNetwork"):
+        return ()
+    return tuple([address["ip"] for address in status.get("podIPs") or ()])

@@ -99,6 +99,7 @@ class Destination:
         ip, port: the address and port of the destination; empty if the verdict is not to forward.
         service: ``namespace/name`` of the Service, if it was sent to one.
         endpoint: the chosen one.
+        masquerade: whether other nodes see this node's address in place of the client's.
     """
 
     verdict: Verdict
@@ -106,6 +107,7 @@ class Destination:
     port: int = 0
     service: str = ""
     endpoint: Endpoint | None = None
+    masquerade: bool = attrs.field(default=False, repr=False)
 
 
 def route(
@@ -162,7 +164,8 @@ def route(
         chosen = endpoints[random.below(len(endpoints))]
     if wanted.affinity_seconds:
         affinity.note(key, chosen, wanted.affinity_seconds, now)
-    return Destination(Verdict.ENDPOINT, chosen.ip, chosen.port, wanted.service, chosen)
+    masquerade = external and not wanted.external_local
+    return Destination(Verdict.ENDPOINT, chosen.ip, chosen.port, wanted.service, chosen, masquerade)
 
 
 def _is_in(ip: str, ranges: Iterable[str]) -> bool:

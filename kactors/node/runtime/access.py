@@ -238,14 +238,17 @@ class SimulatedAccess:
                     return  # it has exited, and no kubelet was there to notice
                 parser.feed(data)
                 while parser.requests:
-                    parser.requests.popleft()
-                    await terminal.write(_http_ok_response(body))
+                    request = parser.requests.popleft()
+                    head = _http_ok_head(body)
+                    await terminal.write(head if request.method == "HEAD" else head + body)
+                    if not request.keep_alive:
+                        return
         except MalformedMessage:
             return
 
 
-def _http_ok_response(body: bytes) -> bytes:
+def _http_ok_head(body: bytes) -> bytes:
     from kactors.transport.http.messages import head_of
 
     kind = (b"content-type", b"text/plain; charset=utf-8")
-    return head_of(200, (kind, (b"content-length", b"%d" % len(body)))) + body
+    return head_of(200, (kind, (b"content-length", b"%d" % len(body))))

@@ -10,7 +10,7 @@ from kactors.node.proxy.network_policy import EGRESS, INGRESS, PolicyPeer, allow
 NAMESPACES = {"default": {"team": "a"}, "other": {"team": "b"}}
 WEB = {
     "metadata": {"namespace": "default", "name": "web", "labels": {"app": "web"}},
-    "spec": {"containers": [{"ports": [{"name": "http", "containerPort": 8080}]}]},
+    "spec": {"containers": [{"ports": [{"name": "http", "containerPort": n}]} for n in (8080, 90)]},
 }
 CLIENT = {"metadata": {"namespace": "default", "name": "client", "labels": {"app": "client"}}}
 FOREIGN = {"metadata": {"namespace": "other", "name": "client", "labels": {"app": "client"}}}
@@ -47,6 +47,7 @@ def ingress(*rules: Object) -> Object:
         ([ingress({"ports": [{"port": 8080}]})], CLIENT, (8080, "TCP"), True),
         ([ingress({"ports": [{"port": 8080}]})], CLIENT, (8080, "UDP"), False),
         ([ingress({"ports": [{"port": "http"}]})], CLIENT, (8080, "TCP"), True),
+        ([ingress({"ports": [{"port": "http"}]})], CLIENT, (90, "TCP"), True),
         ([ingress({"ports": [{"port": "smtp"}]})], CLIENT, (8080, "TCP"), False),
         ([ingress({"ports": [{"port": 8000, "endPort": 8080}]})], CLIENT, (8080, "TCP"), True),
         ([ingress({"ports": [{"port": 8000, "endPort": 8079}]})], CLIENT, (8080, "TCP"), False),
