@@ -4,7 +4,7 @@ After a restart of the kubelet, running containers keep the readiness in their p
 probe has another result. So a restart does not take pods out of service. Up to 1.34 they are
 instead reported as ready until their probes begin, and then have the probes' initial results.
 
-Source: kubernetes pkg/kubelet/prober/prober_manager.go, worker.go.
+Source: kubernetes pkg/kubelet/prober/prober_manager.go, worker.go, prober.go.
 """
 
 from collections.abc import Callable
@@ -38,6 +38,9 @@ _FORGOTTEN_SECONDS: Final = 0.03
 
 #: The share of races for a third sync that it wins, as recorded; see `Prober.note_pending_sync`.
 _THIRD_SYNC_SHARE: Final = 0.6
+
+#: Source: ``maxProbeRetries``.
+_TRIES: Final = 3
 
 _ROUNDING: Final = 1e-9
 
@@ -310,13 +313,8 @@ class Prober:
         initial_at = current_time() if wait < tracker.period else None
         while self._trackers.get(key) is tracker:
             asked = current_time()
-            if kind is ProbeKind.STARTUP or is_started(container, container_id, self.results):
-                try:
-                    success = await self._runtime.probe(container_id, kind, tracker.spec)
-                except ProbeErrored as error:  # upstream discards such a result
-                    self._errored(kind, str(error))
-                    await sleep(tracker.period)
-                    continue
+            is_due = kind is ProbeKind.STARTUP or is_started(container, container_id, self.results)
+            if is_due and (success := await self._execute(container_id, tracker)) is not None:
                 if self._trackers.get(key) is not tracker:
                     return
                 count = self.counts.setdefault((container["name"], kind), ProbeCount())
@@ -343,6 +341,16 @@ class Prober:
                 interval = min(interval, seconds_to_retry(RESYNC_SECONDS, random))
             # The interval includes the time that the probe has taken.
             await sleep(max(0.0, interval - (current_time() - asked)))
+
+    async def _execute(self, container_id: str, tracker: ProbeTracker) -> bool | None:
+        """Return whether a probe succeeds; None if all tries have errored, which has no effect."""
+        for tries_left in reversed(range(_TRIES)):
+            try:
+                return await self._runtime.probe(container_id, tracker.kind, tracker.spec)
+            except ProbeErrored as error:
+                if not tries_left:
+                    self._errored(tracker.kind, str(error))
+        return None
 
     def _ask_readiness(self, container: Object, status: ContainerStatus) -> None:
         """Probe the readiness of a started container immediately."""

@@ -4,6 +4,7 @@ from typing import Any
 
 import pytest
 
+from kactors.node.errors import ProbeErrored
 from kactors.node.pods.containers import PodRuntime
 from kactors.node.pods.probes import ProbeResult
 from kactors.node.prober import Prober
@@ -224,3 +225,26 @@ def test_startup_probes_count_from_the_mounted_volumes(startup, started, ready):
             story.prober.stop()
 
     run(main)
+
+
+def test_an_errored_probe_has_three_tries_in_each_period(monkeypatch: pytest.MonkeyPatch) -> None:
+    times: list[int] = []
+
+    async def probe(*_: object) -> bool:
+        times.append(round(current_time()))
+        await sleep(1)
+        if len(times) < 5:
+            raise ProbeErrored("the body is broken")
+        return True
+
+    async def main() -> None:
+        async with open_nursery() as nursery:
+            story = Story(nursery, livenessProbe=EVERY_FIVE)
+            monkeypatch.setattr(story.runtime, "probe", probe)
+            await story.begin()
+            await sleep(12)
+            assert not story.unhealthy
+            story.prober.stop()
+
+    run(main)
+    assert [time - times[0] for time in times] == [0, 1, 2, 5, 6, 10]

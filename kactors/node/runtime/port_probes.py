@@ -5,7 +5,7 @@ pkg/probe/grpc/grpc.go, pkg/kubelet/lifecycle/handlers.go.
 """
 
 import ssl
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 from functools import cache
 from typing import Final
 from urllib.parse import quote, urljoin, urlsplit
@@ -14,7 +14,7 @@ from kactors.api.features import MINOR
 from kactors.api.objects import Object
 from kactors.node.errors import ProbeErrored
 from kactors.node.runtime.addresses import probed_port
-from kactors.runtime import TooSlowError, fail_after
+from kactors.runtime import Event, TooSlowError, fail_after
 from kactors.transport.endpoint import join_endpoint
 from kactors.transport.http.client import Answer, HttpClient
 from kactors.transport.http.messages import MalformedMessage
@@ -29,15 +29,13 @@ _STATUSES: Final = {b"\x08\x02": "NOT_SERVING", b"\x08\x03": "SERVICE_UNKNOWN"}
 _DEFAULT_HEADERS: Final = (
     (b"user-agent", b"kube-probe/1.%d" % MINOR), (b"accept", b"*/*"), (b"connection", b"close"),
 )  # fmt: skip
-_BAD_STATUS: Final = "HTTP probe failed with statuscode: "
-_BAD_BODY: Final = "the body cannot be read: "
 #: Characters of a probe's path that are sent as they are.
 _IN_TARGETS: Final = "/?&=%:@!$'()*+,;[]"
 
 
 async def probe_port(
     network: StreamNetwork, ip: str, ports: tuple[Object, ...], probe: Object, seconds: float,
-    *, body_max: float = 10 * 1024,
+    *, body_max: float = 10 * 1024, answered: Event | None = None,
 ) -> str:  # fmt: skip
     """Execute a probe; return its error, or an empty text if it succeeds.
 
@@ -48,9 +46,10 @@ async def probe_port(
         probe: a ``Probe`` that is not a command.
         seconds: the timeout.
         body_max: the number of bytes of an HTTP body that are read; by default the kubelet's.
+        answered: is set when the head of the final HTTP response has arrived.
 
     Raises:
-        ProbeErrored: the container has no port with the probe's name, or the body is broken.
+        ProbeErrored: no port has the probe's name, or the body is broken or late.
     """
     port = probed_port(probe, ports)
     if port is None:
@@ -58,10 +57,11 @@ async def probe_port(
     request = probe.get("httpGet")
     host = (request or probe.get("tcpSocket") or {}).get("host") or ip
     endpoint = join_endpoint(host, port)
+    answered = answered or Event()
     try:
         with fail_after(seconds):
             if request is not None:
-                return await _get(network, request, host, port, body_max)
+                return await _get(network, request, host, port, body_max, answered)
             if "grpc" in probe:
                 return await _grpc_health_check(
                     network, probe["grpc"].get("service") or "", host, port
@@ -70,12 +70,16 @@ async def probe_port(
             return ""
     except TooSlowError:
         problem = f"dial tcp {endpoint}: i/o timeout"
-        if request is not None:
+        if answered.is_set():
+            problem = "context deadline exceeded"
+        elif request is not None:
             problem = "context deadline exceeded (Client.Timeout exceeded while awaiting headers)"
     except ConnectionRefused:
         problem = f"dial tcp {endpoint}: connect: connection refused"
     except (StreamError, MalformedMessage) as error:
         problem = str(error)
+    if answered.is_set():
+        raise ProbeErrored(f"the body cannot be read: {problem}")
     return problem if request is None else f"{_request_text(request, endpoint)}: {problem}"
 
 
@@ -93,11 +97,12 @@ async def call_hook(
     if not any(header["name"].lower() == "user-agent" for header in headers):
         headers = [*headers, {"name": "User-Agent", "value": f"kube-lifecycle/1.{MINOR}"}]
     probe = {"httpGet": {**request, "httpHeaders": headers}}
+    answered = Event()
     try:
-        error = await probe_port(network, ip, ports, probe, seconds)
+        error = await probe_port(network, ip, ports, probe, seconds, answered=answered)
     except ProbeErrored as problem:
         error = str(problem)
-    return "" if error.startswith((_BAD_STATUS, _BAD_BODY)) else error
+    return "" if answered.is_set() else error
 
 
 async def _grpc_health_check(network: StreamNetwork, service: str, ip: str, port: int) -> str:
@@ -136,7 +141,7 @@ def _unverified_tls() -> ssl.SSLContext:
 
 
 async def _get(
-    network: StreamNetwork, request: Object, host: str, port: int, body_max: float
+    network: StreamNetwork, request: Object, host: str, port: int, body_max: float, answered: Event
 ) -> str:
     """Send an HTTP request, and follow redirects on the same host."""
     headers = [
@@ -153,12 +158,14 @@ async def _get(
         client = HttpClient(network, host, port, tls=tls)
         target = (url.path or "/") + (f"?{url.query}" if url.query else "")
         async with aclosing(client), client.open("GET", target, headers=headers) as answer:
-            problem = await _discard_body(answer, body_max)
-        location = dict(answer.headers).get(b"location", b"").decode("latin-1")
-        if answer.status not in _MOVED or not location:
-            if problem:
-                raise ProbeErrored(problem)
-            return "" if answer.status in _GOOD else f"{_BAD_STATUS}{answer.status}"
+            status = answer.status
+            location = dict(answer.headers).get(b"location", b"").decode("latin-1")
+            if status not in _MOVED or not location:
+                answered.set()
+                await _discard_body(answer, body_max)
+                return "" if status in _GOOD else f"HTTP probe failed with statuscode: {status}"
+            with suppress(StreamError, MalformedMessage):
+                await _discard_body(answer, body_max)
         try:
             url = urlsplit(urljoin(url.geturl(), quote(location, _IN_TARGETS)))
             port = url.port or (443 if url.scheme == "https" else 80)
@@ -171,14 +178,9 @@ async def _get(
     return f"{_request_text(request, endpoint)}: stopped after {_REDIRECTS_MAX} redirects"
 
 
-async def _discard_body(answer: Answer, bytes_left: float) -> str:
-    """Read a body up to a limit; return its error, or an empty text."""
-    try:
-        while bytes_left > 0 and (piece := await answer.read()):
-            bytes_left -= len(piece)
-    except (StreamError, MalformedMessage) as error:
-        return f"{_BAD_BODY}{error}"
-    return ""
+async def _discard_body(answer: Answer, bytes_left: float) -> None:
+    while bytes_left > 0 and (piece := await answer.read()):
+        bytes_left -= len(piece)
 
 
 def _request_text(request: Object, endpoint: str) -> str:

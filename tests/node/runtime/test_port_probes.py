@@ -32,6 +32,9 @@ async def answer_http(stream):
     path = request.partition(b" ")[2].partition(b" ")[0]
     if path == b"/slow":
         await sleep(5)
+    elif path == b"/stalls":
+        await stream.send_all(b"HTTP/1.1 200\r\ncontent-length: 1\r\n\r\n")
+        await sleep(5)
     elif path == b"/host":
         named = request.count(b"\nhost:") == 1 and b"host: shop\r" in request
         await stream.send_all(b"HTTP/1.1 %d\r\n\r\n" % (200 if named else 400))
@@ -77,6 +80,7 @@ def get(path, port="http", **more):
         (get("/host", httpHeaders=[{"name": "Host", "value": "shop"}]), ""),
         (get("/cut/10239"), "errored: the body cannot be read"),
         (get("/cut/10240"), ""),
+        (get("/stalls"), "errored: the body cannot be read: context deadline exceeded"),
         (get("/sick"), "HTTP probe failed with statuscode: 503"),
         (get("/moved"), "HTTP probe failed with statuscode: 503"),
         (get("/secure"), "HTTP probe failed with statuscode: 503"),
