@@ -1,11 +1,15 @@
 """The logs of pods that have ended, or have not begun."""
 
+from math import inf
+
 import pytest
 
 from kactors.api.kubelet_requests import ContainerLogs, Execute, Output
 from kactors.api.times import parse_time
+from kactors.node.runtime.log import ContainerLog
 from kactors.runtime import sleep
 from tests.node.cluster import NodeCluster
+from tests.node.objects import pod
 
 QUICK = {"pull-seconds": "1", "up-seconds": "0.1", "run-seconds": "2", "log": "done"}
 
@@ -111,3 +115,9 @@ def test_a_jump_of_the_clock_moves_the_end_of_a_container_and_changes_no_line(ju
         assert lived_ns == (11 + jump_s) * 10**9
         cluster.world.run_for(2)
         assert log_of(cluster) == "done\n" * 3
+
+
+def test_the_time_of_the_next_line_is_exact() -> None:
+    start_ns = 1_800_000_000_000_000_001
+    log = ContainerLog.of(pod(behaviour={"log-seconds": "0.25"}), "main", start_ns, inf)
+    assert log.next_ns(start_ns) == start_ns + 250_000_000

@@ -58,7 +58,8 @@ class ContainerLog:
         """Return the log of a container, as its pod's annotations define it."""
         text = text_of(pod, container, "log")
         seconds = parse_seconds(text_of(pod, container, "log-seconds")) or inf
-        every = seconds * NANOSECONDS if seconds >= 1e-3 else inf
+        # An integer: as a float, the next time may round to the present, and followers would spin.
+        every = round(seconds * NANOSECONDS) if 1e-3 <= seconds < inf else inf
         lines = tuple(text.rstrip("\n").split("\n")) if text else ()
         return cls(lines, every, start_ns, end_ns)
 
