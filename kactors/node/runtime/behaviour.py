@@ -201,10 +201,11 @@ def behaviour_of(pod: Object, container: str, *, init: bool = False) -> Behaviou
             continue
         if key not in KEYS:
             raise MalformedBehaviour(f"{name}: {unknown_pod_key(key)}")
-        if only == container:
-            settings[key] = text
-        elif not only:
-            settings.setdefault(key, text)
+        never = text.strip() == "never"
+        if never and not key.endswith(("-seconds", "-failure")):
+            raise MalformedBehaviour(f"{name}: only a time or a probability can be never")
+        if only == container or (not only and key not in settings):
+            settings[key] = "0" if never and key.endswith("-failure") else text
     if init:
         settings.setdefault("run-seconds", "1")
     elif _exits_by_itself(pod, container):
@@ -298,6 +299,6 @@ def memory_limit_of(pod: Object, container: Object) -> int | None:
     """Return a container's memory limit in bytes, or that of its pod; ``None`` without any."""
     for owner in (container, pod["spec"]):
         limits = (owner.get("resources") or {}).get("limits") or {}
-        if "memory" in limits:
-            return value(limits["memory"])
+        if limit := value(limits.get("memory", "0")):  # zero is no limit
+            return limit
     return None

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kactors.node.errors import MalformedBehaviour
-from kactors.node.runtime.behaviour import behaviour_of, draw_fate
+from kactors.node.runtime.behaviour import behaviour_of, draw_fate, memory_limit_of
 from kactors.runtime.random import stream
 from tests.node.objects import pod
 
@@ -65,3 +65,19 @@ def test_one_stream_gives_one_fate(seed: int) -> None:
     assert one == other
     assert (one.reason == "Completed") == (one.exit_code == 0)
     assert one.ready >= one.up
+
+
+@pytest.mark.parametrize(("of_pod", "limit"), [({}, None), ({"memory": "1Ki"}, 1024)])
+def test_a_memory_limit_of_zero_is_no_limit(of_pod: dict[str, str], limit: int | None) -> None:
+    container = {"resources": {"limits": {"memory": "0"}}}
+    assert memory_limit_of(pod(resources={"limits": of_pod}), container) == limit
+
+
+@pytest.mark.parametrize("key", ["exit-code", "memory-bytes"])
+def test_a_code_or_a_size_cannot_be_never(key: str) -> None:
+    with pytest.raises(MalformedBehaviour, match=f"{key}: only a time"):
+        behaviour_of(pod(behaviour={key: "never"}), "main")
+
+
+def test_a_probability_of_never_is_zero() -> None:
+    assert str(behaviour_of(pod(behaviour={"pull-failure": "never"}), "main").pull_failure) == "0"
