@@ -50,6 +50,8 @@ def execute(cluster: SimulatedCluster, *command: str) -> tuple[int | None, str]:
     [
         ("curl -s -m 3 http://shop/", 0, "open all day\n"),
         ("wget -qO- shop.default.svc.cluster.local", 0, "open all day\n"),
+        ("curl --max-time 2 shop", 0, "open all day\n"),
+        ("curl --retry-delay 2 http://shop", 0, "open all day\n"),
         ("curl nowhere", 6, "curl: (6) Could not resolve host: nowhere\n"),
         ("wget -O - http://nowhere", 1, "wget: bad address 'nowhere'\n"),
         ("curl https://shop", 1, "curl: simulated containers speak http alone, not https\n"),

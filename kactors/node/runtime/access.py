@@ -180,8 +180,9 @@ class SimulatedAccess:
         from kactors.node.runtime.shell import CommandNotFound
 
         shell = self._new_shell("", container, _Nowhere())
+        shell.is_hook = True
         try:
-            return await shell.run(command) in {0, _NOT_FOUND}
+            return await shell.run(command) == 0 or shell.is_unsure
         except CommandNotFound:
             return True
 
@@ -189,6 +190,7 @@ class SimulatedAccess:
         self, pod: Object, container: ContainerStatus, command: Sequence[str], terminal: "Terminal"
     ) -> int:
         """See `ContainerAccess.execute`."""
+        shell = self._new_shell(name_of(pod), container, terminal)  # while the container exists
         await sleep(_EXEC_S)
         executor = self.executors.get(container.id)
         status = await executor(command, terminal) if executor else None
@@ -196,7 +198,7 @@ class SimulatedAccess:
             return status
         status = _NOT_FOUND
         try:
-            status = await self._new_shell(name_of(pod), container, terminal).run(command)
+            status = await shell.run(command)
         finally:
             if status == _NOT_FOUND:
                 self._note_call(pod, container.name, 0, " ".join(command))

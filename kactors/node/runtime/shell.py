@@ -11,6 +11,7 @@ import tarfile
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from io import BytesIO
+from itertools import pairwise
 from posixpath import join, normpath
 from typing import Final, Protocol, runtime_checkable
 
@@ -22,10 +23,17 @@ from kactors.node.runtime.files import ContainerFiles
 from kactors.node.runtime.web_commands import WEB_COMMANDS, Web, run_web_command
 from kactors.runtime import sleep
 
-_VARIABLE: Final = re.compile(r"\$(?:\{(\w+)\}|(\w+))")
+_VARIABLE: Final = re.compile(r"\$(?:\{(\w+)(?::-([^}]*))?\}|(\w+))")
+#: The group has an operator or a word, and is empty for a comment or a redirection of errors.
+_TOKEN: Final = re.compile(
+    r"""\#.* | 2>[>&]?\s*[^\s;&|]+ | 1?>&2 | [1&](?=>)
+    | (&& | \|\| | >> | [;&|<>()\n] | (?:'[^']*' | "(?:\\.|[^"\\])*" | \\. | [^\s;&|<>()])+)""",
+    re.VERBOSE,
+)
 _SHELLS: Final = ("sh", "bash", "ash")
 _NOT_FOUND: Final = 127
 _SECONDS_MAX: Final = 1e9
+_UNITS: Final = {"s": 1, "m": 60, "h": 3600, "d": 86400}
 
 
 class CommandNotFound(LookupError):
@@ -72,6 +80,8 @@ class Shell:
         hostname: the pod's name.
         wall_ns: reads the clock.
         web: the cluster's network; None disables commands that require it.
+        is_hook: whether the commands were written for the programs and files of the real image.
+        is_unsure: whether a hook has missed one of these, after which all its commands run.
     """
 
     files: ContainerFiles
@@ -80,6 +90,8 @@ class Shell:
     wall_ns: Callable[[], int]
     terminal: Terminal
     web: Web | None = None
+    is_hook: bool = False
+    is_unsure: bool = False
     _exited: int | None = None
 
     async def run(self, command: Sequence[str]) -> int:
@@ -99,12 +111,16 @@ class Shell:
             self, f"_do_{name}", None
         )
         if builtin is None:
+            self.is_unsure = self.is_hook
             more = WEB_COMMANDS if self.web is not None else ()
             raise CommandNotFound(command[0], (*_COMMANDS, *more))
         try:
-            return await builtin(command[1:])
+            status = await builtin(list(command[1:]))
         except VolumeFailed as problem:
             return await self._print_error(f"{name}: {problem}")
+        if status and name != "false":
+            self.is_unsure = self.is_hook
+        return status
 
     async def _print_line(self, text: str) -> int:
         await self.terminal.write(text.encode())
@@ -117,8 +133,9 @@ class Shell:
     # -- the shell itself ------------------------------------------------------------------
 
     async def _run_shell(self, arguments: Sequence[str]) -> int:
-        if "-c" in arguments[:-1]:
-            return await self._script(arguments[arguments.index("-c") + 1])
+        for option, script in pairwise(word for word in arguments if word != "--"):
+            if re.fullmatch("-[a-z]*c[a-z]*", option):
+                return await self._script(script)
         status, rest = 0, b""
         while self._exited is None and (data := await self.terminal.read()):
             *lines, rest = (rest + data.replace(b"\r", b"\n")).split(b"\n")
@@ -131,27 +148,34 @@ class Shell:
 
     async def _script(self, text: str) -> int:
         """Run commands that are separated by ``;``, ``&&``, ``||`` and newlines."""
-        lexer = shlex.shlex(text.replace("\n", " ; "), posix=True, punctuation_chars=True)
-        lexer.whitespace_split = True
+        tokens = [*filter(None, _TOKEN.findall(text.replace("\\\n", ""))), ";"]
         try:
-            words = list(lexer)
+            words = [self._expand(token) for token in tokens]
         except ValueError as problem:
+            self.is_unsure = self.is_hook
             return await self._print_error(f"sh: syntax error: {problem}", 2)
         status, wanted, command = 0, True, list[str]()
-        for word in (*words, ";"):
-            if word not in {";", "&&", "||"}:
+        for token, word in zip(tokens, words, strict=True):
+            if token not in {";", "\n", "&", "&&", "||"}:
                 command.append(word)
-                continue
-            if command and wanted and self._exited is None:
-                status = await self._run_command([self._expand_variables(word) for word in command])
-            wanted = word == ";" or (status == 0) is (word == "&&")
-            command = []
+            elif command:
+                if self.is_unsure or (wanted and self._exited is None):
+                    status = await self._run_command(command)
+                wanted = token != ("&&" if status else "||")
+                command = []
         return status if self._exited is None else self._exited
 
-    def _expand_variables(self, word: str) -> str:
-        return _VARIABLE.sub(lambda m: self.environment.get(m[1] or m[2], ""), word)
+    def _expand(self, token: str) -> str:
+        word = "".join(shlex.split(token))
+        if re.fullmatch("'[^']*'", token):
+            return word
+        return _VARIABLE.sub(lambda m: self.environment.get(m[1] or m[3]) or m[2] or "", word)
 
     async def _run_command(self, command: list[str]) -> int:
+        if not command:
+            return 0
+        if command[0] == "exec" or (self.is_hook and command[0] in {"then", "do"}):
+            return await self._run_command(command[1:])
         if command[0] == "exit":
             digits = "".join(command[1:2])
             self._exited = int(digits) & 255 if digits.isdecimal() else 0
@@ -219,13 +243,14 @@ class Shell:
         return 1 if value is None else await self._print_line(f"{value}\n")
 
     async def _do_sleep(self, arguments: Sequence[str]) -> int:
+        text = "".join(arguments[:1])
         try:
-            seconds = float("".join(arguments[:1]).removesuffix("s"))
+            seconds = float(text[:-1]) * _UNITS[text[-1]] if text[-1:] in _UNITS else float(text)
         except ValueError:
             seconds = -1.0
-        if not 0 <= seconds <= _SECONDS_MAX:
+        if not seconds >= 0:
             return await self._print_error(f"sleep: invalid number '{' '.join(arguments)}'")
-        await sleep(seconds)
+        await sleep(min(seconds, _SECONDS_MAX))
         return 0
 
     async def _do_cat(self, arguments: Sequence[str]) -> int:
@@ -269,7 +294,7 @@ class Shell:
         return 2
 
     async def _do_rm(self, arguments: Sequence[str]) -> int:
-        status = 0
+        status, forced = 0, any(re.match("-.*f", argument) for argument in arguments)
         for path in (argument for argument in arguments if not argument.startswith("-")):
             paths = list(self.files.below(path)) or [normpath(path)]
             for file_path in paths:
@@ -277,7 +302,7 @@ class Shell:
                     self.files.remove(file_path)
                 except FileNotFoundError:
                     problem = f"rm: can't remove '{path}': No such file or directory"
-                    status = await self._print_error(problem)
+                    status = 0 if forced else await self._print_error(problem)
         return status
 
     async def _do_mkdir(self, _: Sequence[str]) -> int:

@@ -5,14 +5,18 @@ statuses are those of curl and of BusyBox.
 """
 
 from collections.abc import Sequence
+from itertools import pairwise
 from typing import Final, Protocol
 from urllib.parse import urlsplit
 
 from kactors.node.errors import ConnectionRefused, ConnectionTimedOut, LookupFailed
 
 WEB_COMMANDS: Final = ("curl", "nslookup", "wget")
-#: Short options of curl and wget whose value is the next word.
-_WITH_VALUE: Final = ("-H", "-m", "-X", "-d", "-o", "-O", "-T", "-w", "-A", "-u", "-Y")
+#: Options of curl and wget whose value is the next word.
+_WITH_VALUE: Final = (
+    "-H", "-m", "-X", "-d", "-o", "-O", "-T", "-w", "-A", "-u", "-Y", "-t", "--connect-timeout",
+    "--data", "--header", "--max-time", "--output", "--request", "--retry", "--timeout", "--tries",
+)  # fmt: skip
 
 
 class Web(Protocol):
@@ -77,10 +81,7 @@ async def _run_nslookup(name: str, web: Web) -> tuple[int, str, str]:
 
 
 def _operand(arguments: Sequence[str]) -> str:
-    """Return the first argument that is neither an option nor the value of one."""
-    before = ""
-    for word in arguments:
-        if not word.startswith("-") and before not in _WITH_VALUE:
-            return word
-        before = word
-    return ""
+    """Return the first URL, or else word, that is neither an option nor the value of one."""
+    pairs = pairwise(("", *arguments))
+    words = [word for before, word in pairs if word[:1] != "-" and before not in _WITH_VALUE]
+    return max(words, key=lambda word: "://" in word, default="")
