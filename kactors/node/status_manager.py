@@ -49,6 +49,8 @@ class _StatusEntry:
     retry_at: float = 0.0
     pending_until: float = 0.0
     delete_at: float = 0.0
+    written: Object | None = None  # the status of the latest write, which the watch may lack
+    is_in_doubt: bool = False  # that write has not been confirmed
 
 
 def covers(known: Object, status: Object) -> bool:
@@ -76,8 +78,8 @@ def _finished_resize_conditions(known: Object, status: Object) -> list[str]:
     ]
 
 
-def said_of(known: Object, status: Object) -> Object:
-    """Return the patch that changes a pod's ``known`` status to ``status``.
+def said_of(known: Object, status: Object, written: Object | None = None) -> Object:
+    """Return the patch that changes a pod's ``known`` or last ``written`` status to ``status``.
 
     It has only conditions that the kubelet owns. Addresses of an earlier life of the node, and
     outdated reasons, are removed. Source: upstream makes its patch from
@@ -93,8 +95,9 @@ def said_of(known: Object, status: Object) -> Object:
     for condition in status["conditions"]:
         own = condition["type"] in (*OWN_CONDITIONS, *RESIZE_CONDITIONS)
         old = get_condition({"status": known}, condition["type"]) or {}
+        newer = get_condition({"status": written or {}}, condition["type"]) or {}
         if own or condition.get("reason") == TERMINATED_BY_KUBELET:
-            gone = {key: None for key in _EXPLANATIONS if key in old}
+            gone = {key: None for key in _EXPLANATIONS if key in old or key in newer}
             merged["conditions"].append({**gone, **condition})
     return merged
 
@@ -233,7 +236,7 @@ class StatusManager:
         entry = self._entries.get(uid)
         if entry is None:
             return
-        version, over = entry.version, entry.over
+        version, over, pod = entry.version, entry.over, entry.pod
         self._next_pass = self._passes.after(current_time())
         try:
             if entry.sent < version:
@@ -257,6 +260,8 @@ class StatusManager:
             self._next_pass = inf
         if entry.version == version:
             self._dirty.pop(uid, None)
+            if entry.pod is not pod and not over:  # `refresh` compares nothing during a write
+                self.refresh(self._current(uid) or entry.pod, uid)
 
     async def _send(self, uid: str, entry: _StatusEntry) -> bool:
         """Write a status if it has changed; return False if the pod does not exist."""
@@ -265,12 +270,15 @@ class StatusManager:
             annotations = annotations_of(known)
             if SOURCE in annotations and MIRROR not in annotations:
                 return False  # a static pod whose mirror pod is not there yet
-            if covers(known.get("status") or {}, entry.status):
+            trusts_watch = entry.written in (None, entry.status) and not entry.is_in_doubt
+            if trusts_watch and covers(known.get("status") or {}, entry.status):
                 return True
         pod = entry.pod
-        new_status = said_of((known or pod).get("status") or {}, entry.status)
+        new_status = said_of((known or pod).get("status") or {}, entry.status, entry.written)
         patch = {"metadata": {"uid": uid_of(known or pod)}, "status": new_status}
+        entry.written, entry.is_in_doubt = entry.status, True
         await self._pods.patch(name_of(pod), patch, namespace_of(pod), subresource="status")
+        entry.is_in_doubt = False
         return True
 
     async def _delete(self, pod: Object) -> None:

@@ -31,13 +31,13 @@ def test_a_status_is_covered_by_one_that_says_the_same_and_more() -> None:
     assert not covers({"phase": "Running"}, status("Running"))
 
 
-def with_manager(cluster: NodeCluster, story: Any) -> None:
+def with_manager(cluster: NodeCluster, story: Any, cached: Object | None = None) -> None:
     """Run a story with a status manager on the clients' host."""
     config = cluster.client_config
 
     async def main(system: System) -> None:
         client = Client.connect(HostRequester(system), config)
-        manager = StatusManager(client, lambda _: cluster.get("Pod", "web"))
+        manager = StatusManager(client, lambda _: cached or cluster.get("Pod", "web"))
         async with open_nursery() as nursery:
             nursery.start_soon(manager.run)
             await story(manager)
@@ -164,5 +164,42 @@ def test_a_pod_is_deleted_when_nothing_is_left_of_it_and_not_before() -> None:
             await sleep(1)
             assert cluster.get("Pod", "web") is not None
             assert manager.unsent == 0
+
+        with_manager(cluster, story)
+
+
+READY = status("Running", conditions=[{"type": "Ready", "status": "True"}])
+UNREADY = status("Running", conditions=[{"type": "Ready", "status": "False", "reason": "Probe"}])
+
+
+def test_a_pod_becomes_ready_again_while_the_watch_lags() -> None:
+    with NodeCluster() as cluster:
+        one = pod(nodeName="elsewhere", status=READY)
+        cluster.put(one)
+
+        async def story(manager: StatusManager) -> None:
+            for new in (READY, UNREADY, READY):
+                manager.set(one, new)
+                await sleep(1)
+                assert cluster.status() == new
+            assert patches(cluster) == 2
+
+        with_manager(cluster, story, cached=one)
+
+
+def test_a_change_that_overtakes_the_response_to_a_write_is_put_right() -> None:
+    with NodeCluster() as cluster:
+        one = pod(nodeName="elsewhere")
+        cluster.put(one)
+
+        async def story(manager: StatusManager) -> None:
+            manager.set(one, READY)
+            while not cluster.ready():
+                await sleep(1e-5)
+            assert manager.unsent == 1
+            cluster.change("Pod", "web", UNREADY, "status")
+            manager.refresh({**one, "status": UNREADY})
+            await sleep(11)
+            assert cluster.ready()
 
         with_manager(cluster, story)
