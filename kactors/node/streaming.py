@@ -25,7 +25,7 @@ from kactors.api.kubelet_requests import (
 from kactors.api.meta import uid_of
 from kactors.api.objects import Object
 from kactors.node.errors import ConnectionRefused
-from kactors.node.pods.containers import why_no_log
+from kactors.node.pods.containers import state_of, why_no_log
 from kactors.node.runtime.access import takes_input
 from kactors.node.runtime.cri import ContainerStatus
 from kactors.node.runtime.log import ContainerLog, Line
@@ -153,13 +153,16 @@ class ContainerStreams:
     def _container(
         self, uid: str, name: str, *, previous: bool = False
     ) -> tuple[Object, ContainerStatus] | None:
-        """Return a pod and its container's latest instance, or the one before."""
+        """Return a pod and its container's latest instance, or that of its ``lastState``."""
         pod = self._pod_of(uid)
         own = uid if pod is None else uid_of(pod)
         known = self._runtime.containers(own) or self._past_of(uid)
         attempts = [status for status in known if status.name == name]
         attempts.sort(key=lambda status: status.attempt)
-        position = 2 if previous else 1
+        # A container that waits for its restart shows its latest instance as the last state.
+        waits = pod is not None and "waiting" in (state_of(pod, name) or {})
+        runs = any(status.running for status in attempts)
+        position = 2 if previous and (runs or not waits) else 1
         return None if pod is None or len(attempts) < position else (pod, attempts[-position])
 
     # -- logs ----------------------------------------------------------------------------

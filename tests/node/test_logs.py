@@ -121,3 +121,12 @@ def test_the_time_of_the_next_line_is_exact() -> None:
     start_ns = 1_800_000_000_000_000_001
     log = ContainerLog.of(pod(behaviour={"log-seconds": "0.25"}), "main", start_ns, inf)
     assert log.next_ns(start_ns) == start_ns + 250_000_000
+
+
+def test_the_previous_log_in_a_back_off_is_that_of_the_latest_crash() -> None:
+    with NodeCluster() as cluster:
+        cluster.run_pod(behaviour=QUICK | {"exit-code": "1"})
+        cluster.until(lambda: "CrashLoopBackOff" in str(cluster.status()), 400)
+        cluster.world.run_for(0.05)
+        crash = cluster.status()["containerStatuses"][0]["lastState"]["terminated"]
+        assert log_of(cluster, previous=True, timestamps=True).startswith(crash["startedAt"][:-1])

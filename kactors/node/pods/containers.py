@@ -185,13 +185,18 @@ def _reported(pod: Object, status: Object) -> Iterator[ContainerStatus]:
             )
 
 
+def state_of(pod: Object, name: str) -> Object | None:
+    """Return the state of a container in its pod's status; ``None`` if it is not listed."""
+    entries = _container_statuses(pod.get("status") or {})
+    return next((entry.get("state") or {} for entry in entries if entry["name"] == name), None)
+
+
 def why_no_log(pod: Object, name: str, *, previous: bool) -> str:
     """Return why a container of a pod has no log, in upstream's words."""
     subject = f'container "{name}" in pod "{name_of(pod)}"'
     if previous:
         return f"previous terminated {subject} not found"
-    statuses = _container_statuses(pod.get("status") or {})
-    state = next((entry.get("state") or {} for entry in statuses if entry["name"] == name), None)
+    state = state_of(pod, name)
     if state is None:
         return f"{subject} is not available"
     if "waiting" not in state:
