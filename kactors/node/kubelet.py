@@ -249,10 +249,8 @@ class Kubelet(Actor):
 
     def _reported_pods(self) -> list[Object]:
         """Return the pods of the node with their latest status."""
-        known = [
-            (self._in_api(uid) or worker.pod, worker.pod) for uid, worker in self.workers.items()
-        ]
-        return [{**shown, "status": self._statuses.get(pod)} for shown, pod in known]
+        pods = (worker.pod for worker in self.workers.values())
+        return [{**pod, "status": self._statuses.get(pod)} for pod in pods]
 
     @serves
     def on_get_usage(self, _: GetUsage) -> Usage:

@@ -11,9 +11,10 @@ from hashlib import sha256
 from typing import Final, NoReturn
 
 from kactors.api.codec import encode
-from kactors.api.errors import AlreadyExists, ApiError, NotFound
+from kactors.api.defaults import default_pod
+from kactors.api.errors import ApiError, NotFound
 from kactors.api.meta import annotations_of, is_being_deleted, name_of, namespace_of, uid_of
-from kactors.api.objects import Object
+from kactors.api.objects import Object, deep_copy
 from kactors.api.placement import NO_EXECUTE
 from kactors.client.errors import ClientError
 from kactors.client.rest import Client
@@ -29,7 +30,8 @@ def static_pod(manifest: Object, node: str) -> Object:
     """Return the static pod for a manifest, with a uid derived from manifest and node."""
     metadata: Object = manifest.get("metadata") or {}
     uid = sha256(encode(manifest) + node.encode()).hexdigest()[:32]
-    spec: Object = manifest["spec"]
+    spec: Object = deep_copy(manifest["spec"])
+    default_pod({"spec": spec})
     bears = {"operator": "Exists", "effect": NO_EXECUTE}
     annotations = {**(metadata.get("annotations") or {}), HASH: uid, SOURCE: "file"}
     return {
@@ -121,8 +123,8 @@ class StaticPods:
             if own not in self.mirrors and node is not None:
                 try:
                     self.mirrors[own] = await self._resource.create(_mirror_pod_of(pod, node))
-                except AlreadyExists:
-                    continue  # the one before is on its way out
+                except ApiError:
+                    continue  # it is refused, or the one before is on its way out
 
 
 def _mirror_pod_of(pod: Object, node: Object) -> Object:

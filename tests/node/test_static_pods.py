@@ -1,12 +1,13 @@
 """Static pods: they run without an apiserver, and show in the API when there is one."""
 
-from kactors.api.errors import ServiceUnavailable
+from kactors.api.errors import NotFound, ServiceUnavailable
 from kactors.api.meta import annotations_of, uid_of
 from kactors.api.objects import Object
 from kactors.node.runtime.behaviour import PREFIX
-from kactors.node.static_pods import MIRROR
+from kactors.node.static_pods import MIRROR, static_pod
 from tests.node.cluster import NodeCluster
 from tests.node.objects import container
+from tests.node.test_server import get
 
 MANIFEST: Object = {
     "metadata": {
@@ -48,3 +49,27 @@ def test_a_deleted_mirror_pod_comes_back_and_the_container_goes_on() -> None:
 
         cluster.until(back, 60)
         assert cluster.containers() == runs
+
+
+def test_a_static_pod_requests_its_limits() -> None:
+    limited = container(resources={"limits": {"cpu": "1"}})
+    pod = static_pod({**MANIFEST, "spec": {"containers": [limited]}}, "n1")
+    assert pod["spec"]["containers"][0]["resources"]["requests"] == {"cpu": "1"}
+    assert "requests" not in limited["resources"]
+
+
+def test_a_refused_mirror_pod_does_not_hold_up_the_others() -> None:
+    refused = {**MANIFEST, "metadata": {"name": "first", "namespace": "missing"}}
+    with NodeCluster(static_pods=(refused, MANIFEST)) as cluster:
+        cluster.world.run_for(1e-6)
+        error = NotFound("namespaces", "missing")
+        for server in cluster.all:
+            server.before = lambda request: error if request.namespace == "missing" else None
+        cluster.until_ready("proxy-n1")
+
+
+def test_a_static_pod_is_on_the_pages_of_its_kubelet() -> None:
+    with NodeCluster(static_pods=(MANIFEST,)) as cluster:
+        cluster.until_ready("proxy-n1")
+        for path in ("stats/summary", "metrics/resource", "metrics/cadvisor", "logs/pods"):
+            assert b"proxy-n1" in get(cluster, path).body
