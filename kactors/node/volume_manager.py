@@ -42,6 +42,7 @@ if TYPE_CHECKING:
 
 
 _CACHE_MAX: Final = 4096
+_DAY_NS: Final = 86_400 * NANOSECONDS
 #: Nearly every pod mounts this ConfigMap, so reading it again would cost a request for each.
 _ROOT_CA: Final = "kube-root-ca.crt"
 
@@ -59,8 +60,8 @@ class _Token:
     until_ns: int
 
     def fresh(self, now_ns: int) -> bool:
-        """Return whether the token needs no renewal yet, in the first 80 % of its lifetime."""
-        return now_ns < self.until_ns - (self.until_ns - self.made_ns) // 5
+        """Return whether the token is younger than both a day and 80 % of its lifetime."""
+        return now_ns - self.made_ns < min((self.until_ns - self.made_ns) * 4 // 5, _DAY_NS)
 
 
 class VolumeManager:
@@ -114,28 +115,30 @@ class VolumeManager:
             )
         claimed = {} if self._claimed is None else await self._claimed.mount(pod)
         # From here on nothing waits: all volumes change at one instant.
-        volumes = pod["spec"].get("volumes") or ()
-        written = {volume["name"] for volume in volumes if is_written_by_cluster(volume)}
-        contents = {
-            volume["name"]: volume_files(
-                pod,
-                volume,
-                lambda reference: self.known(namespace, reference),
-                lambda wanted: self._tokens[uid, wanted].text,
-                self._allocatable,
-            )
-            for volume in volumes
-        }
-        for name, added in certificates.items():
-            contents[name] = {**contents[name], **added}
-        mounted = self._volumes.setdefault(uid, {})
-        for name, files in contents.items():
+        mounted, problems = self._volumes.get(uid, {}), []
+        for volume in pod["spec"].get("volumes") or ():
+            try:
+                files = volume_files(
+                    pod,
+                    volume,
+                    lambda reference: self.known(namespace, reference),
+                    lambda wanted: self._tokens[uid, wanted].text,
+                    self._allocatable,
+                )
+            except VolumeNotReady as problem:
+                problems.append(problem)  # the other volumes are still updated
+                continue
+            name = volume["name"]
+            files = {**files, **certificates.get(name, {})}
             if name in claimed:
                 mounted[name] = claimed[name]
             elif name not in mounted:
                 mounted[name] = VolumeDir(files)
-            elif name in written:
+            elif is_written_by_cluster(volume):
                 mounted[name].files = files
+        if problems:
+            raise problems[0]
+        self._volumes[uid] = mounted
         return mounted
 
     async def _certificate_files(
