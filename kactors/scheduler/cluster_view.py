@@ -96,6 +96,8 @@ class ClusterView:
             assumed = self._assumed.get((kind, namespace, name))
             if assumed is not None and _is_newer(obj, assumed):
                 del self._assumed[kind, namespace, name]
+                if kind == "ResourceClaim" and _awaits_allocation(before, obj, assumed):
+                    self._assumed[kind, namespace, name] = {**assumed, "metadata": metadata}
         if kind == "PersistentVolume":
             if before is not None:
                 self._sort_volume(before, there=False)
@@ -285,6 +287,14 @@ def _is_newer(obj: Object, assumed: Object) -> bool:
     versions = (version["metadata"].get("resourceVersion") for version in (obj, assumed))
     first, second = (int(version) if str(version or "").isdigit() else None for version in versions)
     return first is None or second is None or first > second
+
+
+def _awaits_allocation(before: Object | None, claim: Object, assumed: Object) -> bool:
+    """Return whether a claim has just got its finalizer, which is written before its devices."""
+    if (claim.get("status") or {}).get("allocation") is not None:
+        return False
+    had = None if before is None else before["metadata"].get("finalizers")
+    return bool(had != claim["metadata"].get("finalizers") == assumed["metadata"].get("finalizers"))
 
 
 def _controller_of(pod: Object) -> str:

@@ -6,17 +6,17 @@ from typing import Final, Self
 
 from kactors.api.errors import ApiError, Conflict, NotFound
 from kactors.api.features import MINOR, enabled
-from kactors.api.meta import annotations_of, get_condition, key_of, resource_version_of
+from kactors.api.meta import annotations_of, get_condition, key_of, name_of, resource_version_of
 from kactors.api.objects import Object, field, replaced
 from kactors.api.times import format_time
 from kactors.api.volume_binding import SELECTED_NODE, is_fully_bound
 from kactors.client.errors import ClientError, ShutDown, WriteOutcomeUnknown
 from kactors.client.events import EventRecorder
 from kactors.client.indexer import Lister
-from kactors.client.rest import Client
+from kactors.client.rest import Client, retry_on_conflict
 from kactors.runtime import Event, Semaphore, current_host, current_time_ns, sleep
 from kactors.runtime.probes import declare, sometimes
-from kactors.scheduler.devices.claims import binding_state, deallocated
+from kactors.scheduler.devices.claims import binding_state, deallocated, is_reserved_for, reserved
 from kactors.scheduler.effects import (
     AskExtender,
     AwaitDevices,
@@ -149,11 +149,23 @@ class EffectRunner:
         key = (effect.kind, key_of(obj))
         if key in versions:
             obj = replaced(obj, versions[key], "metadata", "resourceVersion")
-        if resource_version_of(obj):
+        if effect.subresource and len(field(obj, "status", "reservedFor") or ()) > 1:
+            written = await retry_on_conflict(lambda: self._join_claim(obj))
+        elif resource_version_of(obj):
             written = await resource.update(obj, subresource=effect.subresource)
         else:
             written = await resource.create(obj)
         versions[key] = resource_version_of(written)
+
+    async def _join_claim(self, claim: Object) -> Object:
+        """Add the newest user to a shared claim, whose allocation only the first user writes."""
+        claims, user = self._client.resource("resourceclaims"), claim["status"]["reservedFor"][-1]
+        latest = await claims.get(name_of(claim), claim["metadata"]["namespace"])
+        if field(latest, "status", "allocation") != claim["status"]["allocation"]:
+            raise Conflict("resourceclaims", name_of(claim), "it lacks the expected devices")
+        if is_reserved_for(latest, user):
+            return latest
+        return await claims.update(reserved(latest, user), subresource="status")
 
     async def _await_volumes(self, effect: AwaitVolumes) -> None:
         """Wait until the controllers have bound all claims.

@@ -2,6 +2,7 @@
 
 import pytest
 
+from kactors.api.objects import replaced, without
 from kactors.scheduler.config import Profile, SchedulerConfig
 from kactors.scheduler.core import SchedulerCore
 from kactors.scheduler.effects import WriteObject
@@ -144,3 +145,52 @@ def test_both_forms_follow_devices_in_their_scores_while_they_are_taken(plugin):
 
     assert placements(vector=True, scored=True) == placements(vector=False, scored=True)
     assert placements(vector=True, scored=True) != placements(vector=True, scored=False)
+
+
+def with_one_device():
+    """Return a scheduler with one device, for which the claims c and d ask."""
+    core = SchedulerCore()
+    core.node_changed(None, node("a"), 0)
+    device_class = {"metadata": {"name": "gpu"}, "spec": {"extendedResourceName": "a.io/gpu"}}
+    core.object_changed("DeviceClass", None, device_class)
+    core.object_changed("ResourceSlice", None, offer("a", device("0")))
+    for name in "cd":
+        core.object_changed("ResourceClaim", None, at_version(wish(name), "1"))
+    return core
+
+
+def at_version(claim, version):
+    return replaced(claim, version, "metadata", "resourceVersion")
+
+
+def schedule(core, name, claim):
+    """Return the binding of a new pod with a claim, or else with an extended resource."""
+    uses = {"resourceClaims": [{"name": "c", "resourceClaimName": claim}]}
+    core.pod_changed(None, pod(name, **(uses if claim else {"requests": {"a.io/gpu": "1"}})), 0)
+    return core.schedule_one(0).binding
+
+
+@pytest.mark.parametrize("claim", ["c", None])
+def test_a_device_stays_taken_between_the_two_writes_of_its_claim(claim):
+    core = with_one_device()
+    effects = schedule(core, "first", claim).effects
+    write = next(effect for effect in effects if isinstance(effect, WriteObject))
+    unallocated = without(write.obj, "status")
+
+    for _ in ("watched", "listed again"):
+        core.object_changed("ResourceClaim", None, at_version(unallocated, "2"))
+    assert schedule(core, "second", "d") is None
+
+    core.object_changed("ResourceClaim", None, at_version(unallocated, "4"))
+    assert schedule(core, "third", "d") is not None
+
+
+def test_a_device_stays_taken_if_the_second_user_of_its_claim_is_not_bound():
+    core = with_one_device()
+    schedule(core, "first", "c")
+
+    core.cycles.take_back(schedule(core, "second", "c"))
+
+    assert schedule(core, "other", "d") is None
+    users = status_of(schedule(core, "third", "c"))["reservedFor"]
+    assert [user["name"] for user in users] == ["first", "third"]

@@ -159,3 +159,23 @@ def test_a_pod_is_nominated_while_a_permit_plugin_delays_it():
 
     assert [effect.nominated_node for effect in core.schedule_one(0).effects] == ["n1"]
     assert core.cycles.expire(10)[0].effects[-1].nominated_node == ""
+
+
+@pytest.mark.slow
+def test_pods_that_share_a_claim_are_bound_without_a_backoff(cluster):
+    objects = {
+        "DeviceClass": {"metadata": {"name": "gpu"}, "spec": {}},
+        "ResourceSlice": offer("n1", {"name": "gpu-0"}),
+        "ResourceClaim": {**wish(), "metadata": {"name": "c", "namespace": "default"}},
+    }
+    uses = [{"name": "c", "resourceClaimName": "c"}]
+    cluster.apply(*(pod(name, resourceClaims=uses) for name in "pqr"))
+    cluster.world.run_for(2)
+
+    for kind, obj in objects.items():
+        cluster.apply({"apiVersion": "resource.k8s.io/v1", "kind": kind, **obj})
+    cluster.world.run_for(0.9)
+
+    assert [place_of(cluster, name)[0] for name in "pqr"] == ["n1"] * 3
+    assert len(stored_claim(cluster)["status"]["reservedFor"]) == 3
+    assert stored_claim(cluster)["metadata"]["finalizers"]

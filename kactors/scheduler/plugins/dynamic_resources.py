@@ -12,7 +12,7 @@ import msgpack
 from kactors import classes
 from kactors.api.features import enabled
 from kactors.api.meta import is_being_deleted, name_of, namespace_of
-from kactors.api.objects import Object, field
+from kactors.api.objects import Object, field, replaced
 from kactors.api.placement import NodeSelector
 from kactors.api.times import duration_or_none
 from kactors.scheduler.devices.claims import (
@@ -222,7 +222,8 @@ class DynamicResources(
             ):
                 name = alternative.get("deviceClassName")
                 if name and self.class_of(name) is None:
-                    return f"request {request['name']}: device class {name} does not exist"
+                    path = "/".join(filter(None, (request["name"], alternative.get("name"))))
+                    return f"request {path}: device class {name} does not exist"
         return ""
 
     # -- nodes -----------------------------------------------------------------------------
@@ -392,8 +393,19 @@ class DynamicResources(
     def unreserve(self, state: CycleState, _pod: PodInfo, _node: str, /) -> None:
         """Release the devices that were reserved for the pod."""
         device_claims = state.find(self.name, DeviceClaims)
-        for write in () if device_claims is None else device_claims.writes:
-            self._handle.view.restore(_KIND, namespace_of(write.obj), name_of(write.obj))
+        if device_claims is None:
+            return
+        view, shared = self._handle.view, [name_of(claim) for claim in device_claims.ready]
+        for write in device_claims.writes:
+            namespace, name = namespace_of(write.obj), name_of(write.obj)
+            if name not in shared:
+                view.restore(_KIND, namespace, name)
+            elif claim := view.get(_KIND, namespace, name):
+                # Only this user leaves, since another pod may have yet to write the allocation.
+                users = field(claim, "status", "reservedFor", default=())
+                others = [user for user in users if user != write.obj["status"]["reservedFor"][-1]]
+                if len(others) < len(users):
+                    view.assume(_KIND, replaced(claim, others, "status", "reservedFor"))
 
     def pre_bind(self, state: CycleState, pod: PodInfo, _node: str, /) -> Sequence[Effect]:
         """Write the allocated claims, and wait for their binding conditions."""
@@ -416,8 +428,9 @@ class DynamicResources(
         changed = Action.ADD | Action.UPDATE
         nodes = Action.ADD | Action.UPDATE_NODE_LABEL | Action.UPDATE_NODE_ALLOCATABLE
         pods = ClusterEvent(EventResource.POD, Action.UPDATE_POD_GENERATED_RESOURCE_CLAIM)
+        claims = ClusterEvent(EventResource.RESOURCE_CLAIM, changed | Action.DELETE)
         return (
-            PluginEvent(ClusterEvent(EventResource.RESOURCE_CLAIM, changed), self._after_claim),
+            PluginEvent(claims, self._after_claim),
             PluginEvent(ClusterEvent(EventResource.RESOURCE_SLICE, changed)),
             PluginEvent(ClusterEvent(EventResource.DEVICE_CLASS, changed)),
             PluginEvent(
@@ -429,10 +442,12 @@ class DynamicResources(
 
     def _after_claim(self, pod: PodInfo, old: object, new: object) -> Hint:
         """Queue the pod if one of its claims has changed, or another claim has released devices."""
-        if not isinstance(new, dict) or isinstance(self._claims_of(pod), Status):
-            return Hint.SKIP  # while one of its claims is missing nothing helps
         before = old if isinstance(old, dict) else None
         had = before is not None and field(before, "status", "allocation") is not None
+        if not isinstance(new, dict):  # A new list can skip the deallocation before a deletion.
+            return Hint.QUEUE if had else Hint.SKIP
+        if isinstance(self._claims_of(pod), Status):
+            return Hint.SKIP  # while one of its claims is missing nothing helps
         if had and field(new, "status", "allocation") is None:
             return Hint.QUEUE
         is_own_claim = new["metadata"].get("namespace", "") == pod.namespace and any(

@@ -316,7 +316,7 @@ class PodTopologySpread(PreFilterPlugin, FilterPlugin, PreScorePlugin, ScorePlug
         rules = self.rules(pod, hard=True)
         if was is None or is_now is None:
             known_pod = was or is_now
-            counted = known_pod is not None and all(
+            counted = known_pod is not None and any(
                 rule.selector.matches(known_pod.labels) for rule in rules
             )
             return Hint.QUEUE if counted else Hint.SKIP

@@ -192,6 +192,11 @@ ROWS: list[tuple[str, list[Object], Any]] = [
         "request r: device class x does not exist",
     ),
     (
+        "an unknown class in an alternative",
+        [wish("c", first({}, {"deviceClassName": "x"}))],
+        "request r/s1: device class x does not exist",
+    ),
+    (
         "equal attributes",
         [
             wish("c", request(count=2), **SAME),

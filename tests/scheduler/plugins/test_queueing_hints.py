@@ -390,7 +390,7 @@ def test_nodes_that_change_domains_of_spreading() -> None:
 
 
 def test_pods_that_are_counted_for_spreading() -> None:
-    """A pod counts if all selectors match one that comes or goes, or one changes its mind."""
+    """A pod counts if any selector matches one that comes or goes, or changes its mind."""
     one = pod(labels="foo=", topologySpreadConstraints=spread("zone/foo"))
     two = pod(labels="foo=", topologySpreadConstraints=spread("zone/foo", "node/bar"))
     foo, bar, loose = other("foo="), other("bar="), pod("other", "foo=")
@@ -412,6 +412,8 @@ def test_pods_that_are_counted_for_spreading() -> None:
         (other("foo=foo1"), other("foo=foo2"), one, SKIP),
         (foo, other("foo= bar=bar2"), two, QUEUE),
         (foo, other("foo= baz="), two, SKIP),
+        (None, foo, two, QUEUE),
+        (bar, None, two, QUEUE),
     ]
     check("PodTopologySpread", (R.ASSIGNED_POD, A.UPDATE_POD_LABEL), rows, LISTED)
     tolerates = {"tolerations": [{"key": "foo", "operator": "Exists"}]}
@@ -620,6 +622,8 @@ def test_places_for_volumes_on_nodes() -> None:
         ("status", QUEUE),
         ("deallocated elsewhere", QUEUE),
         ("another is missing", SKIP),
+        ("deleted with devices", QUEUE),
+        ("deleted without", SKIP),
     ],
 )
 def test_claims_of_devices(change: str, wanted: Hint) -> None:
@@ -634,10 +638,12 @@ def test_claims_of_devices(change: str, wanted: Hint) -> None:
         "status": (mine, {**mine, "status": {"allocation": {}}}),
         "deallocated elsewhere": (taken, named("x", here)),
         "another is missing": (None, mine),
+        "deleted with devices": (taken, None),
+        "deleted without": (named("x", here), None),
     }[change]
     claims = [{"name": "a", "resourceClaimName": "claim"}]
     if change == "another is missing":
         claims.append({"name": "b", "resourceClaimName": "missing"})
     row: Row = (old, new, pod(resourceClaims=claims), wanted)
-    event = (R.RESOURCE_CLAIM, A.UPDATE)
+    event = (R.RESOURCE_CLAIM, A.UPDATE if new else A.DELETE)
     check("DynamicResources", event, [row], None, ("ResourceClaim", mine))
