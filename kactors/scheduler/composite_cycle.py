@@ -49,9 +49,10 @@ class CompositeCycle:
             for cycle, trial in placed.items():
                 yield from cycle.preempt(trial, preemption, victims, now_ns)
         text = f"the composite pod group {self._tree.name} has no room for enough of its groups"
-        for cycle in cycles:
-            if not placed or cycle not in placed:
-                yield from cycle.refuse_with_parent(text, now_ns)
+        refused = [cycle for cycle in cycles if not placed or cycle not in placed]
+        keeps_nodes = any(cycle.awaits_victims() for cycle in refused)
+        for cycle in refused:
+            yield from cycle.refuse(text, keeps_nodes, now_ns)
 
     def _place(
         self, tree: GroupTree, within: Mapping[str, str], preemption: DefaultPreemption | None

@@ -80,6 +80,7 @@ class GroupCycle:
         self._queued = queued
         self.pods = [member.pod for member in queued]
         self._best = Trial()  # of the trials that have failed, for their reasons
+        self._rejected_by: set[str] = set()  # in any domain, since each may get room
         self._handle = handle = framework.handle
         pod = queued[0].pod
         self._members = handle.groups.members(pod.namespace, group_of(pod))
@@ -105,7 +106,16 @@ class GroupCycle:
         text = f"the pod group needs {self._minimum} pods at once, and {fitting} of them fit"
         if self._key:
             text = f"no value of the node label {self._key} has room for the pod group"
-        return list(self._refuse(self._best, f"{text}: none is scheduled", now_ns))
+        return list(self.refuse(f"{text}: none is scheduled", self.awaits_victims(), now_ns))
+
+    def awaits_victims(self) -> bool:
+        """Return whether a less important pod is terminating on a nominated node."""
+        return any(
+            other.terminating and other.priority < pod.priority
+            for pod, name in self._nominations
+            if (node := self._handle.snapshot.get(name)) is not None
+            for other in node.pods.values()
+        )
 
     def place(
         self,
@@ -159,6 +169,8 @@ class GroupCycle:
                 trial.bindings.append(choice)
                 continue
             trial.refused[pod.uid] = choice
+            if domain and isinstance(choice, FitError):
+                self._rejected_by |= choice.rejected_by
             # The only trial without a domain goes on, so that each pod learns its own reason.
             if (domain or preemption) and len(self._queued) - len(trial.refused) < wanted:
                 break
@@ -233,14 +245,16 @@ class GroupCycle:
             preemption.preemptions.begin(pod.uid, victims)
             yield self._cycles.refuse(member, status, now_ns, nodes.get(pod.uid), effects)
 
-    def refuse_with_parent(self, text: str, now_ns: int) -> "Iterator[SchedulingAttempt]":
-        """Refuse all pods for a reason of a composite group, unless they have their own."""
-        return self._refuse(self._best, text, now_ns)
-
-    def _refuse(self, trial: Trial, text: str, now_ns: int) -> "Iterator[SchedulingAttempt]":
+    def refuse(self, text: str, keeps_nodes: bool, now_ns: int) -> "Iterator[SchedulingAttempt]":
+        """Refuse all pods for a reason of the group, unless they have their own."""
+        refused = self._best.refused
         status = Status(Code.UNSCHEDULABLE, (text,), GangScheduling.name)
-        for member in sorted(self._queued, key=lambda member: member.pod.uid not in trial.refused):
-            yield self._cycles.refuse(member, trial.refused.get(member.pod.uid, status), now_ns)
+        nominated = None if keeps_nodes or not self._nominations else ""
+        for member in sorted(self._queued, key=lambda member: member.pod.uid not in refused):
+            why = refused.get(member.pod.uid, status)
+            if self._rejected_by and isinstance(why, FitError):
+                why.rejected_by |= self._rejected_by
+            yield self._cycles.refuse(member, why, now_ns, nominated)
 
 
 def preemption_for(framework: Framework, pods: Sequence[PodInfo]) -> DefaultPreemption | None:

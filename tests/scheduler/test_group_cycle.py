@@ -120,3 +120,32 @@ def test_a_group_takes_the_fullest_domain_that_has_room(vector):
     add_group(scheduler, 2, key="rack")
 
     assert nodes(all_attempts(scheduler)) == ["b2", "b3"]
+
+
+def test_room_in_any_domain_wakes_a_group(vector):
+    scheduler = racks(vector, "b1")
+    scheduler.node_changed(None, node("a1", labels={"rack": "a"}, unschedulable=True), 0)
+    scheduler.pod_changed(None, old := pod("old", cpu="1", node_name="b1"), 0)
+    add_group(scheduler, 1, key="rack")
+    assert nodes(all_attempts(scheduler)) == []
+
+    scheduler.pod_changed(old, None, 0)
+
+    assert nodes(all_attempts(scheduler, 20 * SECOND)) == ["b1"]
+
+
+def test_a_group_that_no_longer_fits_keeps_its_nodes_only_while_victims_terminate(vector):
+    scheduler, old = full(vector, 1, 1)
+    add_group(scheduler, 2, priority=10)
+    all_attempts(scheduler)
+    going = replaced(old["old0"], "2026-01-01T00:00:00Z", "metadata", "deletionTimestamp")
+    scheduler.pod_changed(old["old0"], going, 0)
+    scheduler.pod_changed(old["old1"], None, 0)
+    scheduler.node_changed(node("n1"), None, 0)
+    assert all_attempts(scheduler, 20 * SECOND)
+    assert scheduler.nominator.pods_of("n0")
+
+    scheduler.pod_changed(going, None, 20 * SECOND)
+    scheduler.pod_changed(None, pod("small", cpu="1"), 20 * SECOND)
+
+    assert nodes(all_attempts(scheduler, 40 * SECOND)) == ["n0"]
