@@ -59,6 +59,7 @@ def _with_resize(spec: Object, status: Object) -> Object:
 
 _DISKS: Final = (
     "awsElasticBlockStore", "azureDisk", "cinder", "gcePersistentDisk", "iscsi", "rbd",
+    "portworxVolume",
 )  # fmt: skip
 
 
@@ -97,7 +98,7 @@ def volumes_of(spec: Object, name: str) -> PodVolumes | None:
             claims.append(ClaimUse(claim.get("claimName") or ""))
         elif volume.get("ephemeral") is not None:
             claims.append(ClaimUse(f"{name}-{volume['name']}", ephemeral=True))
-        elif any(volume.get(kind) is not None for kind in _DISKS):
+        elif any(kind in _DISKS and volume[kind] is not None for kind in volume):
             disks.append(volume)
     return PodVolumes(tuple(claims), tuple(disks)) if claims or disks else None
 

@@ -7,7 +7,6 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
-from kactors.api.meta import annotations_of
 from kactors.api.objects import Object, field
 from kactors.api.volume_binding import class_of
 from kactors.scheduler.cluster_view import ClusterView
@@ -38,6 +37,7 @@ _BUILT_IN: Final = {
     "azureDisk": ("kubernetes.io/azure-disk", "disk.csi.azure.com", "diskURI"),
     "cinder": ("kubernetes.io/cinder", "cinder.csi.openstack.org", "volumeID"),
     "gcePersistentDisk": ("kubernetes.io/gce-pd", "pd.csi.storage.gke.io", "pdName"),
+    "portworxVolume": ("kubernetes.io/portworx-volume", "pxd.portworx.com", "volumeID"),
 }
 _BY_PROVISIONER: Final = {name: driver for name, driver, _ in _BUILT_IN.values()}
 
@@ -73,18 +73,17 @@ def requires_driver(view: ClusterView, driver: str) -> bool:
     )
 
 
-def attached(pod: PodInfo, view: ClusterView, node: Object | None) -> Iterator[tuple[str, str]]:
+def attached(pod: PodInfo, view: ClusterView, migrated: bool = True) -> Iterator[tuple[str, str]]:
     """Yield the driver and handle of each attachable volume of a pod.
 
     Args:
         view: provides claims, volumes and classes.
-        node: the pod's CSINode, which lists the in-tree types that were migrated to CSI.
+        migrated: whether in-tree disks count, as they do on every node that has a CSINode.
     """
     if pod.volumes is None:
         return
-    migrated = _migrated_plugins(node)
-    for disk in pod.volumes.disks:
-        yield from _migrated_csi_volumes(disk, migrated)
+    for disk in pod.volumes.disks if migrated else ():
+        yield from _migrated_csi_volumes(disk)
     for use in pod.volumes.claims:
         claim = view.get("PersistentVolumeClaim", pod.namespace, use.name)
         if claim is None:
@@ -96,7 +95,7 @@ def attached(pod: PodInfo, view: ClusterView, node: Object | None) -> Iterator[t
             continue
         source = volume["spec"].get("csi")
         if source is None:
-            yield from _migrated_csi_volumes(volume["spec"], migrated)
+            yield from _migrated_csi_volumes(volume["spec"]) if migrated else ()
         elif source.get("driver") and source.get("volumeHandle"):
             yield source["driver"], source["volumeHandle"]
 
@@ -115,26 +114,19 @@ def still_attached(view: ClusterView, node: str) -> Iterator[tuple[str, str]]:
             yield driver, source.get("volumeHandle") or ""
 
 
-def _migrated_plugins(node: Object | None) -> frozenset[str]:
-    text = "" if node is None else annotations_of(node).get(MIGRATED, "")
-    return frozenset(text.split(","))
-
-
-def _migrated_csi_volumes(source: Object, migrated: frozenset[str]) -> Iterator[tuple[str, str]]:
-    for kind, (plugin, driver, handle) in _BUILT_IN.items():
+def _migrated_csi_volumes(source: Object) -> Iterator[tuple[str, str]]:
+    for kind, (_, driver, handle) in _BUILT_IN.items():
         disk = source.get(kind)
-        if disk is not None and plugin in migrated and disk.get(handle):
+        if disk is not None and disk.get(handle):
             yield driver, disk[handle]
 
 
-def _to_come(
-    claim: Object, view: ClusterView, migrated: frozenset[str]
-) -> Iterator[tuple[str, str]]:
+def _to_come(claim: Object, view: ClusterView, migrated: bool) -> Iterator[tuple[str, str]]:
     """Yield a unique placeholder for the volume that will be provisioned for a claim."""
     storage_class = view.get("StorageClass", "", class_of(claim)) if class_of(claim) else None
     provisioner = "" if storage_class is None else storage_class.get("provisioner") or ""
     if provisioner in _BY_PROVISIONER:
-        if provisioner not in migrated:
+        if not migrated:
             return
         provisioner = _BY_PROVISIONER[provisioner]
     if provisioner:
@@ -168,7 +160,7 @@ class NodeVolumeLimits(PreFilterPlugin, FilterPlugin):
         objection = self._objection(pod)
         if objection is not None:
             return objection
-        new = dict.fromkeys(attached(pod, view, storage))
+        new = dict.fromkeys(attached(pod, view, storage is not None))
         for driver, _ in new:
             if requires_driver(view, driver) and driver not in _drivers_of(storage):
                 reason = f"{driver} CSI driver is not installed on the node"
@@ -178,7 +170,7 @@ class NodeVolumeLimits(PreFilterPlugin, FilterPlugin):
             return None
         there: dict[tuple[str, str], None] = {}
         for other in node.pods_with_volumes.values():
-            there.update(dict.fromkeys(attached(other, view, storage)))
+            there.update(dict.fromkeys(attached(other, view)))
         counts = Counter(
             driver for driver, _ in {**there, **dict.fromkeys(still_attached(view, node.name))}
         )

@@ -320,7 +320,7 @@ def _lacks_vector_form(
 ) -> bool:
     """Return whether free storage is scored for a pod, or it needs drivers on the node."""
     if isinstance(plugin, NodeVolumeLimits):
-        return any(requires_driver(view, driver) for driver, _ in attached(pod, view, None))
+        return any(requires_driver(view, driver) for driver, _ in attached(pod, view))
     return isinstance(plugin, VolumeBinding) and plugin.has_scores(state)
 
 

@@ -2,7 +2,7 @@
 
 from collections import Counter
 from collections.abc import Sequence
-from typing import Any, Final
+from typing import Final
 
 import numpy as np
 from numpy.typing import NDArray
@@ -15,12 +15,7 @@ from kactors.api.volume_binding import SELECTED_NODE, class_of
 from kactors.scheduler.cache import Cache
 from kactors.scheduler.cluster_view import ClusterView
 from kactors.scheduler.node_info import NodeInfo
-from kactors.scheduler.plugins.node_volume_limits import (
-    MIGRATED,
-    attached,
-    limits_of,
-    still_attached,
-)
+from kactors.scheduler.plugins.node_volume_limits import attached, limits_of, still_attached
 from kactors.scheduler.plugins.volume_binding import (
     PodClaims,
     affinity_of,
@@ -121,7 +116,6 @@ class Attachments:
         self._holders: dict[Volume, dict[int, None]] = {}
         self._room: dict[str, NDArray[np.int64]] = {}
         self._limits: list[dict[str, int]] = [{} for _ in nodes]
-        self._migrated: dict[str, dict[int, None]] = {}
         self._dirty: dict[int, None] = {}
         for row, node in enumerate(nodes):
             self._read_limits(row)
@@ -140,16 +134,14 @@ class Attachments:
         """Return the nodes to which a pod's volumes can be attached."""
         self._apply_changes()
         fits = np.ones(len(self._nodes), np.int8)
-        for rows in self._migrated.values():  # what a disk counts for depends on the node
-            storage = self._view.get("CSINode", "", self._nodes[next(iter(rows))].name)
-            new = dict.fromkeys(attached(pod, self._view, storage))
-            alike: Any = [*rows] if len(self._migrated) > 1 else slice(None)
+        if self._room:
+            new = dict.fromkeys(attached(pod, self._view))
             for driver, count in Counter(driver for driver, _ in new).items():
                 if driver in self._room:
-                    fits[alike] &= self._room[driver][alike] >= count
+                    fits &= self._room[driver] >= count
             for volume in new:
                 for row in self._holders.get(volume, ()):
-                    if row in rows:
+                    if self._limits[row]:
                         fits[row] = UNKNOWN  # it is there already, and does not count again
         return RowAnswers(fits, np.zeros(len(self._nodes), np.int64))
 
@@ -198,13 +190,6 @@ class Attachments:
 
     def _read_limits(self, row: int) -> None:
         storage = self._view.get("CSINode", "", self._nodes[row].name)
-        for plugins in [driver for driver, rows in self._migrated.items() if row in rows]:
-            del self._migrated[plugins][row]
-            if not self._migrated[plugins]:
-                del self._migrated[plugins]
-        if limits_of(storage):
-            plugins = annotations_of(storage or {}).get(MIGRATED, "")
-            self._migrated.setdefault(plugins, {})[row] = None
         for driver in self._limits[row]:
             self._room[driver][row] = _NO_LIMIT
         self._limits[row] = dict(limits_of(storage))
@@ -219,7 +204,7 @@ class Attachments:
         storage = self._view.get("CSINode", "", node.name)
         there: dict[Volume, None] = {}
         for pod in node.pods_with_volumes.values():
-            there.update(dict.fromkeys(attached(pod, self._view, storage)))
+            there.update(dict.fromkeys(attached(pod, self._view, storage is not None)))
         before = self._there[row]
         for volume in before:
             if volume not in there:

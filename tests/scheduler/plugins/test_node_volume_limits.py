@@ -16,7 +16,7 @@ MIGRATED = {"storage.alpha.kubernetes.io/migrated-plugins": "kubernetes.io/aws-e
 
 def storage(notes: Object | None = None, **limits: int | None) -> Object:
     """Return the CSINode of ``n`` with these limits; the names stand for drivers."""
-    names = {"disk": DRIVER, "slow": OTHER, "ebs": EBS}
+    names = {"disk": DRIVER, "slow": OTHER, "ebs": EBS, "px": "pxd.portworx.com"}
     drivers = [
         {"name": names[name], **({} if count is None else {"allocatable": {"count": count}})}
         for name, count in limits.items()
@@ -91,7 +91,7 @@ def test_volumes_of_drivers(there: list[str], wanted: str, limits: Object, fits:
 KINDS: list[tuple[str, str, Object, bool]] = [
     ("a", "twin", storage(disk=1), True),
     ("twin", "b", storage(disk=1), False),
-    ("a", "e", storage(ebs=0), True),
+    ("a", "e", storage(ebs=0), False),
     ("a", "e", storage(MIGRATED, ebs=0), False),
     ("a", "e", storage(MIGRATED, ebs=1), True),
     ("e", "e", storage(MIGRATED, ebs=1), True),
@@ -101,7 +101,7 @@ KINDS: list[tuple[str, str, Object, bool]] = [
     ("new", "new", storage(disk=1), True),
     ("a", "lost", storage(disk=1), False),
     ("a", "plain", storage(disk=1), True),
-    ("a", "in-tree", storage(disk=1, ebs=0), True),
+    ("a", "in-tree", storage(disk=1, ebs=0), False),
     ("a", "in-tree", storage(MIGRATED, disk=1, ebs=0), False),
     ("in-tree", "e", storage(MIGRATED, ebs=1), False),
 ]
@@ -127,7 +127,8 @@ PODS: list[tuple[PodInfo, Object | None, Any]] = [
     (info(), storage(disk=0), "skip"),
     (info(volumes=[{"name": "v", "emptyDir": {}}]), storage(disk=0), "skip"),
     (uses("a"), None, {"n": ""}),
-    (info(volumes=disk("x")), storage(ebs=0), {"n": ""}),
+    (info(volumes=disk("x")), storage(ebs=0), {"n": NO}),
+    (info(volumes=[{"name": "v", "portworxVolume": {"volumeID": "x"}}]), storage(px=0), {"n": NO}),
     (info(volumes=disk("x")), storage(MIGRATED, ebs=0), {"n": NO}),
     (info(volumes=disk("x")), storage(MIGRATED, ebs=1), {"n": ""}),
     (
