@@ -58,12 +58,11 @@ class NodeFacts:
 
         Source: kubernetes component-helpers node/topology (``GetZoneKey``).
         """
-        region = self.labels.get("topology.kubernetes.io/region") or self.labels.get(
-            "failure-domain.beta.kubernetes.io/region", ""
-        )
-        zone = self.labels.get("topology.kubernetes.io/zone") or self.labels.get(
-            "failure-domain.beta.kubernetes.io/zone", ""
-        )
+        get = self.labels.get
+        region = get("topology.kubernetes.io/region", "")
+        zone = get("topology.kubernetes.io/zone", "")
+        region = get("failure-domain.beta.kubernetes.io/region", region)
+        zone = get("failure-domain.beta.kubernetes.io/zone", zone)
         return f"{region}:\0:{zone}" if region or zone else ""
 
 

@@ -177,3 +177,9 @@ def test_a_node_that_comes_back_has_another_version() -> None:
     cache.add_node(facts("a", cpu="1"))
 
     assert known(cache, "a").version > before
+
+
+def test_the_beta_label_decides_the_zone_of_a_node() -> None:
+    both = node("a", zone="new", labels={"failure-domain.beta.kubernetes.io/zone": "old"})
+
+    assert NodeFacts.of(both).zone == NodeFacts.of(node("b", zone="old")).zone

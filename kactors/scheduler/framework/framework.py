@@ -134,6 +134,8 @@ class PermitDecision:
 
 
 _PERMITTED = PermitDecision()
+#: The longest time for which a Permit plugin can delay a pod.
+_WAIT_NS_MAX = 15 * 60 * 10**9
 
 
 class Framework:
@@ -267,6 +269,8 @@ class Framework:
                 if answer.nominated_node or answer.effects:
                     return answer
                 nominated = answer.nominated_node if nominated is None else nominated
+            elif answer.code is Code.UNSCHEDULABLE_AND_UNRESOLVABLE:
+                return PostFilterResult(None, message=answer.message)
             elif not answer.rejected:
                 raise CycleError(f"PostFilter {plugin.name} of {pod.key}: {answer.message}")
             if answer.message:
@@ -334,7 +338,7 @@ class Framework:
         for plugin in self.plugins.permit:
             answer = plugin.permit(state, pod, node)
             if isinstance(answer, Wait):
-                waits.append((plugin.name, answer.timeout_ns))
+                waits.append((plugin.name, min(answer.timeout_ns, _WAIT_NS_MAX)))
             elif answer is not None:
                 return PermitDecision(rejected=answer.named(plugin.name))
         return PermitDecision(waits=tuple(waits))
@@ -380,7 +384,7 @@ def _nowhere(limiting: Sequence[str]) -> Status:
     if len(limiting) == 1:
         reason = f"node(s) didn't satisfy plugin {limiting[0]}"
     else:
-        reason = f"node(s) didn't satisfy plugin(s) {sorted(limiting)} simultaneously"
+        reason = f"node(s) didn't satisfy plugin(s) [{' '.join(sorted(limiting))}] simultaneously"
     return Status(Code.UNSCHEDULABLE_AND_UNRESOLVABLE, (reason,), limiting[-1])
 
 

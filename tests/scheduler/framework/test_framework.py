@@ -23,6 +23,7 @@ from kactors.scheduler.framework.plugin import (
     NodeStatuses,
     PermitPlugin,
     Plugin,
+    PostFilterPlugin,
     PreBindPlugin,
     PreFilterPlugin,
     ReservePlugin,
@@ -132,7 +133,7 @@ def test_restrictions_are_intersected() -> None:
     none = framework(Told(pre_filter=ab), Other(pre_filter=NodeRestriction(frozenset("c"))))
     status = none.run_pre_filter(CycleState(), info(), ())
     assert isinstance(status, Status)
-    assert "simultaneously" in status.message
+    assert "[Other Told] simultaneously" in status.message
 
 
 def test_a_skipped_filter_is_not_asked() -> None:
@@ -303,3 +304,24 @@ def test_events_match() -> None:
     assert not wants(EventResource.NODE)
     assert not wants(EventResource.POD, Action.ADD)
     assert not wants(EventResource.UNSCHEDULABLE_POD)
+
+
+def test_a_pod_waits_for_permission_for_at_most_15_minutes() -> None:
+    decision = framework(Told(permit=Wait(10**13))).run_permit(CycleState(), info(), "n")
+
+    assert decision.waits == (("Told", 900 * 10**9),)
+
+
+def test_no_post_filter_runs_after_an_unresolvable_status() -> None:
+    class Veto(PostFilterPlugin):
+        name = "Veto"
+
+        def post_filter(self, *_: object) -> Status:
+            return Status(Code.UNSCHEDULABLE_AND_UNRESOLVABLE, (self.name,))
+
+    class Later(Veto):
+        name = "Later"
+
+    result = framework(Veto(), Later()).run_post_filters(CycleState(), info(), NodeStatuses())
+
+    assert result.message == "Veto"
