@@ -55,6 +55,8 @@ def _demanding_pod(dice: Dice, name: str) -> Action:
         {"whenUnsatisfiable": "ScheduleAnyway"},
         {"whenUnsatisfiable": "DoNotSchedule", **dice.some(minDomains=3)},
     )
+    second = spread | term() | {"topologyKey": HOST if spread["topologyKey"] == ZONE else ZONE}
+    spreads = dice.one([spread], [spread, second])
     requests = {
         "cpu": dice.one("300m", "700m", "1100m", "1800m", "2500m"),
         "memory": dice.one("300Mi", "1Gi", "2Gi"),
@@ -69,7 +71,7 @@ def _demanding_pod(dice: Dice, name: str) -> Action:
             nodeAffinity=node_affinity,
         ),
         **dice.some(0.6, priorityClassName=dice.one("low", "high", "polite")),
-        **dice.some(tolerations=tolerations(dice), topologySpreadConstraints=[spread]),
+        **dice.some(tolerations=tolerations(dice), topologySpreadConstraints=spreads),
     )
     return create("pods", name, {"labels": labels()}, spec=spec)
 
