@@ -13,7 +13,7 @@ from typing import Any, Final, Protocol
 from kactors import classes
 from kactors.runtime.random import Random
 from kactors.scheduler.errors import SchedulerError
-from kactors.scheduler.extenders import ExtenderRequest, Extenders
+from kactors.scheduler.extenders import EXTENDER, ExtenderRequest, Extenders
 from kactors.scheduler.framework.cycle_state import CycleState
 from kactors.scheduler.framework.framework import Framework
 from kactors.scheduler.framework.plugin import (
@@ -156,6 +156,7 @@ class ScalarAlgorithm:
 
     Attributes:
         next_start: the row at which the next scan begins.
+        extenders_choose: whether extenders filter or score the nodes that are found.
     """
 
     def __init__(self, percentage_of_nodes_to_score: int = 0, chance: Random | None = None) -> None:
@@ -166,6 +167,7 @@ class ScalarAlgorithm:
             chance: chooses among equally good nodes; without it, the first one is taken.
         """
         self.next_start = 0
+        self.extenders_choose = False
         self.percentage = percentage_of_nodes_to_score
         self._chance = chance
         self._wanted: dict[tuple[int, int], int] = {}
@@ -212,6 +214,8 @@ class ScalarAlgorithm:
         pod: PodInfo,
         snapshot: ClusterSnapshot,
         statuses: NodeStatuses,
+        *,
+        nominated_first: bool = True,
     ) -> list[NodeInfo]:
         """Return feasible nodes, and record why others are not.
 
@@ -233,7 +237,7 @@ class ScalarAlgorithm:
                 pre_filter_message=answer.message,
             )
         nominated = framework.handle.nominator.node_of(pod.uid) or pod.nominated_node_name
-        if nominated:
+        if nominated and nominated_first:
             node = snapshot.get(nominated)
             if node is not None and (answer is None or nominated in answer.names):
                 status = framework.run_filters_with_nominated_pods(state, pod, node)
@@ -280,8 +284,8 @@ class ScalarAlgorithm:
         return feasible
 
     def wanted(self, framework: Framework, nodes: int) -> int:
-        """Return the number of feasible nodes to find; 1 if no plugin scores them."""
-        if not framework.plugins.score:
+        """Return the number of feasible nodes to find; 1 if nothing chooses among them."""
+        if not framework.plugins.score and not self.extenders_choose:
             return 1
         own = framework.percentage_of_nodes_to_score
         key = (nodes, self.percentage if own is None else own)
@@ -320,12 +324,18 @@ class ExtendedCycle:
             CycleError: a plugin or an extender answered with an error.
         """
         statuses = NodeStatuses()
-        algorithm = self._algorithm
-        feasible = algorithm.find_feasible(framework, state, pod, snapshot, statuses)
-        evaluated = len(feasible) + len(statuses)
-        nodes = yield from self.extenders.filter(pod, feasible, statuses)
+        nominated = framework.handle.nominator.node_of(pod.uid) or pod.nominated_node_name
+        for first in (True, False):  # again if extenders reject the nominated node
+            feasible = self._algorithm.find_feasible(
+                framework, state, pod, snapshot, statuses, nominated_first=first
+            )
+            evaluated = len(feasible) + len(statuses)
+            nodes = yield from self.extenders.filter(pod, feasible, statuses)
+            if nodes or [node.name for node in feasible] != [nominated]:
+                break
         if not nodes:
-            plugins = (statuses.absent.plugin, *(status.plugin for _, status in statuses))
+            plugins = [statuses.absent.plugin, *(status.plugin for _, status in statuses)]
+            plugins += [EXTENDER] if feasible else []  # they need not give reasons
             raise FitError(pod, len(snapshot), statuses, rejected_by=frozenset(plugins) - {""})
         if len(nodes) == 1:
             return Suggestion(nodes[0].name, evaluated, 1)

@@ -13,8 +13,13 @@ from kactors.scheduler.cache import Cache
 from kactors.scheduler.cluster_view import ClusterView
 from kactors.scheduler.config import Profile, SchedulerConfig
 from kactors.scheduler.errors import ConfigurationError
-from kactors.scheduler.extenders import ExtenderFailed, ExtenderRequest, Extenders
-from kactors.scheduler.framework.cluster_event import EventResource
+from kactors.scheduler.extenders import EXTENDER, ExtenderFailed, ExtenderRequest, Extenders
+from kactors.scheduler.framework.cluster_event import (
+    Action,
+    ClusterEvent,
+    EventResource,
+    PluginEvent,
+)
 from kactors.scheduler.framework.cycle_state import Handle
 from kactors.scheduler.framework.framework import Framework, Registry, build_framework
 from kactors.scheduler.growing import GrowingAlgorithm
@@ -113,6 +118,10 @@ class SchedulerCore:
         self.extended: ExtendedCycle | None = None
         if self.config.extenders:
             plain = ScalarAlgorithm(percentage, ties)
+            plain.extenders_choose = any(
+                extender.filter_verb or extender.prioritize_verb
+                for extender in self.config.extenders
+            )
             self.extended = ExtendedCycle(Extenders(self.config.extenders), plain, ties)
         self.cycles = ScheduleOne(
             cache=self.cache,
@@ -135,21 +144,23 @@ class SchedulerCore:
             raise ConfigurationError(
                 f"profiles sort the queue by {names}: they share it, use one plugin"
             )
+        events = {
+            name: [
+                (plugin.name, event)
+                for plugin in framework.plugins
+                for event in plugin.events_to_register()
+            ]
+            for name, framework in self.frameworks.items()
+        }
+        if self.config.extenders:  # they give no hints, so any event may change their answer
+            anything = PluginEvent(ClusterEvent(EventResource.WILDCARD, ~Action(0)))
+            events = {name: [*own, (EXTENDER, anything)] for name, own in events.items()}
         return SchedulingQueue(
             sort=sorts[0],
             pre_enqueue={
                 name: framework.plugins.pre_enqueue for name, framework in self.frameworks.items()
             },
-            hints=Hints(
-                {
-                    name: [
-                        (plugin.name, event)
-                        for plugin in framework.plugins
-                        for event in plugin.events_to_register()
-                    ]
-                    for name, framework in self.frameworks.items()
-                }
-            ),
+            hints=Hints(events),
             nominator=self.nominator,
             config=self.config,
         )
@@ -225,14 +236,14 @@ class SchedulerCore:
         """Remove a deleted pod from the queue and the cache."""
         self.groups.forget(pod.uid)
         nominated = self.nominator.node_of(pod.uid)
+        # A binding that is under way will fail, and then release what the plugins have reserved.
+        is_binding = self.cache.is_assumed(pod.uid) and pod.uid in self.queue
         self.queue.delete(pod.uid)
         if pod.uid in self.cycles.waiting:
             return self.cycles.reject(pod.uid, "", "the pod was deleted", now_ns)
-        if self.cache.is_assumed(pod.uid):
-            return None  # Its binding is under way, will fail, and then be taken back.
         known = self.cache.remove_pod(pod.uid)
         if known is not None:
-            for framework in self.frameworks.values():
+            for framework in () if is_binding else self.frameworks.values():
                 for plugin in framework.plugins.reserve:
                     plugin.pod_left(known, known.node_name)
             self.queue.move_all(Happening(ASSIGNED_POD_DELETE, known), now_ns)

@@ -6,7 +6,7 @@ from typing import Final, Self
 
 from kactors.api.errors import ApiError, Conflict, NotFound
 from kactors.api.features import MINOR, enabled
-from kactors.api.meta import annotations_of, get_condition, key_of, name_of, resource_version_of
+from kactors.api.meta import annotations_of, get_condition, key_of, labels_of, name_of, revision_of
 from kactors.api.objects import Object, field, replaced
 from kactors.api.times import format_time
 from kactors.api.volume_binding import SELECTED_NODE, is_fully_bound
@@ -30,7 +30,8 @@ from kactors.scheduler.effects import (
     WriteObject,
 )
 from kactors.scheduler.errors import NotReady, VolumesNotBound
-from kactors.scheduler.extenders import ExtenderClient, ExtenderFailed, ExtenderRequest
+from kactors.scheduler.extenders import ExtenderClient, ExtenderFailed, fields_of
+from kactors.scheduler.plugins.volume_binding import affinity_of
 
 #: Attempts without a pause for a binding of unknown outcome; each has its own timeout.
 _TRIES_AT_ONCE: Final = 3
@@ -39,7 +40,8 @@ _DEVICE_POLL_SECONDS: Final = 5.0
 #: The pauses before a binding is repeated that failed with 500: client-go's ``DefaultBackoff``.
 _RETRY_SECONDS: Final = (0.01, 0.05, 0.25)
 _INTERNAL_ERROR: Final = 500
-
+#: The revisions of the objects that a binding has written, by kind and key.
+_Versions = dict[tuple[str, str], int]
 
 _FOUND_OUT = "scheduler: a binding of unknown outcome had happened"
 declare(_FOUND_OUT)
@@ -54,6 +56,7 @@ class EffectRunner:
         storage: the known claims and volumes, by kind; may be added later.
         extenders: the client for extenders that bind pods.
         minor: the second number of the cluster's release.
+        nodes: the known nodes, for pods that wait for volumes.
     """
 
     def __init__(
@@ -64,7 +67,9 @@ class EffectRunner:
         storage: Mapping[str, Lister] | None = None,
         extenders: ExtenderClient | None = None,
         minor: int = MINOR,
+        nodes: Lister | None = None,
     ) -> None:
+        self._nodes = nodes
         self._retry_seconds = _RETRY_SECONDS if enabled("BindingRetries", minor) else ()
         self._skips_terminating = enabled("SkipTerminatingVictims", minor)
         self._extenders = extenders
@@ -84,10 +89,10 @@ class EffectRunner:
             ApiError, ClientError: the pod was not bound, or the outcome is unknown.
             NotReady: the volumes of the pod are not bound, or its devices are not prepared.
         """
-        versions: dict[tuple[str, str], str] = {}
+        versions: _Versions = {}
         for effect in effects:
             if isinstance(effect, AwaitDevices | AwaitVolumes):
-                await self._run(effect)
+                await self._run(effect, versions)
                 continue
             async with slots or Semaphore(1):
                 if isinstance(effect, WriteObject):
@@ -118,44 +123,46 @@ class EffectRunner:
                 failed.append(effect)
         return failed
 
-    async def _run(self, effect: Effect) -> None:
+    async def _run(self, effect: Effect, versions: _Versions | None = None) -> None:
         """Perform one effect through the API."""
         match effect:
             case BindPod():
                 await self._bind(effect)
             case PatchPodStatus():
                 await self._patch(effect)
-            case AskExtender(question):
-                await self._bind_by_extender(question)
+            case AskExtender():
+                await self._bind_by_extender(effect)
             case WriteObject():
                 await self._write(effect, {})
             case AwaitVolumes():
-                await self._await_volumes(effect)
+                await self._await_volumes(effect, versions or {})
             case AwaitDevices():
                 await self._await_devices(effect)
             case RecordEvent(pod, kind, reason, _, text):
                 self._recorder.event(_pod_reference(pod), kind, reason, text)
 
-    async def _bind_by_extender(self, question: ExtenderRequest) -> None:
+    async def _bind_by_extender(self, effect: AskExtender) -> None:
         assert self._extenders is not None, "an extender binds, and there is no client for it"
-        answer = await self._extenders.ask(question)
-        error = answer.get("Error") or answer.get("error") if isinstance(answer, dict) else ""
-        if error:
-            raise ExtenderFailed(str(error))
+        try:
+            fields_of(effect.question.extender, await self._extenders.ask(effect.question))
+        except ExtenderFailed:
+            if not effect.otherwise:
+                raise
+            await self.bind(effect.otherwise)
 
-    async def _write(self, effect: WriteObject, versions: dict[tuple[str, str], str]) -> None:
+    async def _write(self, effect: WriteObject, versions: _Versions) -> None:
         """Write an object; ``versions`` contains the versions of objects written just before."""
         obj, resource = effect.obj, self._client.resource(effect.resource)
         key = (effect.kind, key_of(obj))
         if key in versions:
-            obj = replaced(obj, versions[key], "metadata", "resourceVersion")
+            obj = replaced(obj, str(versions[key]), "metadata", "resourceVersion")
         if effect.subresource and len(field(obj, "status", "reservedFor") or ()) > 1:
             written = await retry_on_conflict(lambda: self._join_claim(obj))
-        elif resource_version_of(obj):
+        elif revision_of(obj):
             written = await resource.update(obj, subresource=effect.subresource)
         else:
             written = await resource.create(obj)
-        versions[key] = resource_version_of(written)
+        versions[key] = revision_of(written)
 
     async def _join_claim(self, claim: Object) -> Object:
         """Add the newest user to a shared claim, whose allocation only the first user writes."""
@@ -167,20 +174,15 @@ class EffectRunner:
             return latest
         return await claims.update(reserved(latest, user), subresource="status")
 
-    async def _await_volumes(self, effect: AwaitVolumes) -> None:
+    async def _await_volumes(self, effect: AwaitVolumes, versions: _Versions) -> None:
         """Wait until the controllers have bound all claims.
 
         Source: kubernetes pkg/scheduler/framework/plugins/volumebinding/binder.go
         (``checkBindings``), which looks once a second.
         """
         until_ns, pause = current_time_ns() + effect.timeout_ns, 0.05
-        left = dict.fromkeys(effect.claims)
-        while True:
-            for name in tuple(left):
-                if self._is_claim_bound(effect, name):
-                    del left[name]
-            if not left:
-                return
+        left = list(effect.claims)
+        while left := [name for name in left if not self._is_claim_bound(effect, name, versions)]:
             if current_time_ns() >= until_ns:
                 names = ", ".join(left)
                 raise VolumesNotBound(f"binding volumes: timed out waiting for the claims {names}")
@@ -215,17 +217,27 @@ class EffectRunner:
                 await claims.update(shared if others else deallocated(claim), subresource="status")
         raise NotReady("device binding failed" if cause == "failed" else "device binding timeout")
 
-    def _is_claim_bound(self, effect: AwaitVolumes, name: str) -> bool:
+    def _is_claim_bound(self, effect: AwaitVolumes, name: str, versions: _Versions) -> bool:
         pod = effect.pod
         if self._known.get(pod.name, pod.namespace) is None:
             raise VolumesNotBound(f"pod does not exist any more: {pod.namespace}/{pod.name}")
+        if self._nodes is None or (node := self._nodes.get(effect.node)) is None:
+            raise VolumesNotBound(f'failed to get node "{effect.node}"')
         claims = self._storage.get("PersistentVolumeClaim")
         claim = None if claims is None else claims.get(name, pod.namespace)
         if claim is None:
             raise VolumesNotBound(f"the claim {pod.namespace}/{name} is gone")
-        selected = annotations_of(claim).get(SELECTED_NODE, effect.node)
-        if selected != effect.node:
+        # A provisioner asks for another node by removing the annotation that was written here.
+        written = versions.get(("PersistentVolumeClaim", key_of(claim)), 0)
+        selected = annotations_of(claim).get(SELECTED_NODE)
+        if 0 < written <= revision_of(claim) and selected != effect.node:
             raise VolumesNotBound(f'provisioning failed for PVC "{name}"')
+        bound_to = claim["spec"].get("volumeName") or ""
+        if (volume := self._storage["PersistentVolume"].get(bound_to)) is None:
+            return False
+        if (affinity := affinity_of(volume)) and not affinity.matches(labels_of(node), effect.node):
+            text = f'pv "{bound_to}" node affinity doesn\'t match node "{effect.node}"'
+            raise VolumesNotBound(text)
         return is_fully_bound(claim)
 
     async def _bind(self, effect: BindPod) -> None:

@@ -36,9 +36,11 @@ class AskExtender:
 
     Attributes:
         question: a question about the pod and its node.
+        otherwise: the effects that bind the pod if an ignorable extender fails.
     """
 
     question: "ExtenderRequest"
+    otherwise: "tuple[Effect, ...]" = ()
 
 
 @record

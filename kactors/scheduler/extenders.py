@@ -30,6 +30,8 @@ if TYPE_CHECKING:
 
 #: An extender scores from 0 to 10, a plugin to 100.
 _SCALE: Final = 10
+#: The name of all extenders among the plugins that have rejected a pod.
+EXTENDER: Final = "Extender"
 
 
 @classes.frozen
@@ -55,13 +57,10 @@ Questions = Generator[ExtenderRequest, Answer | ExtenderFailed, Answer]
 
 
 class Extenders:
-    """All extenders, in the order of the configuration."""
+    """All extenders, in the order of the configuration, but the ignorable ones last."""
 
     def __init__(self, extenders: Iterable[Extender]) -> None:
-        self._all = tuple(extenders)
-
-    def __bool__(self) -> bool:
-        return bool(self._all)
+        self._all = sorted(extenders, key=lambda extender: extender.ignorable)
 
     def filter(
         self, pod: PodInfo, nodes: Sequence[NodeInfo], statuses: NodeStatuses
@@ -74,17 +73,19 @@ class Extenders:
             answer = yield ExtenderRequest(
                 extender, extender.filter_verb, {"Pod": pod.pod, **_encode_nodes(extender, left)}
             )
-            answer = _checked(extender, answer)
-            if answer is None:
-                continue
-            fields = _lower(answer)
+            try:
+                fields = fields_of(extender, answer)
+                left = _accepted_nodes(extender, fields, left)
+            except ExtenderFailed:
+                if extender.ignorable:
+                    continue
+                raise
             for field, code in (
                 ("failednodes", Code.UNSCHEDULABLE),
                 ("failedandunresolvablenodes", Code.UNSCHEDULABLE_AND_UNRESOLVABLE),
             ):
                 for name, reason in (fields.get(field) or {}).items():
-                    statuses.set(name, Status(code, (reason,), extender.url_prefix))
-            left = _accepted_nodes(extender, fields, left)
+                    statuses.set(name, Status(code, (reason,), EXTENDER))
         return left
 
     def prioritize(
@@ -115,12 +116,13 @@ class Extenders:
             if not left or not extender.preempt_verb or not extender.concerns(pod):
                 continue
             body = {"Pod": pod.pod, **_encode_victims(extender, left.values())}
-            answer = _checked(
-                extender, (yield ExtenderRequest(extender, extender.preempt_verb, body))
-            )
-            if answer is None:
-                continue
-            wanted = _lower(answer).get("nodenametometavictims") or {}
+            answer = yield ExtenderRequest(extender, extender.preempt_verb, body)
+            try:
+                wanted = fields_of(extender, answer).get("nodenametometavictims") or {}
+            except ExtenderFailed:
+                if extender.ignorable:
+                    continue
+                raise
             left = {
                 name: _with_chosen_victims(left[name], _lower(victims))
                 for name, victims in wanted.items()
@@ -136,20 +138,16 @@ class Extenders:
         )
 
 
-def _checked(extender: Extender, answer: Answer | ExtenderFailed) -> Answer | None:
-    """Return an extender's answer; None if it has failed and is ignorable.
-
-    Raises:
-        ExtenderFailed: the extender has failed, and cannot be ignored.
-    """
-    failure = answer if isinstance(answer, ExtenderFailed) else None
-    if failure is None and isinstance(answer, dict) and (text := _lower(answer).get("error")):
-        failure = ExtenderFailed(f"extender {extender.url_prefix}: {text}")
-    if failure is None:
-        return answer
-    if extender.ignorable:
-        return None
-    raise failure
+def fields_of(extender: Extender, answer: Answer | ExtenderFailed) -> Object:
+    """Return an extender's answer with lower-case keys; raise `ExtenderFailed` for an error."""
+    if isinstance(answer, ExtenderFailed):
+        raise answer
+    if not isinstance(answer, dict | None):
+        raise ExtenderFailed(f"extender {extender.url_prefix}: the answer is no JSON object")
+    fields = _lower(answer or {})
+    if text := fields.get("error"):
+        raise ExtenderFailed(f"extender {extender.url_prefix}: {text}")
+    return fields
 
 
 def _lower(fields: Mapping[str, Any]) -> dict[str, Any]:

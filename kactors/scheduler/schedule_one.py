@@ -293,7 +293,8 @@ class ScheduleOne:
         else:
             body = {"PodName": pod.name, "PodNamespace": pod.namespace, "PodUID": pod.uid}
             question = ExtenderRequest(binder, binder.bind_verb, {**body, "Node": pod.node_name})
-            bind = (AskExtender(question),)
+            own = framework.run_bind(state, pod, pod.node_name) if binder.ignorable else ()
+            bind = (AskExtender(question, () if isinstance(own, Status) else own),)
         if isinstance(bind, Status):
             return bind
         if before:

@@ -256,12 +256,12 @@ class Scheduler(Actor):
         self.core = self._new_core()
         self._add_informer_handlers(informers)
         self._storage: dict[str, Lister] = {}
-        pods = self._informers["pods"].lister
+        pods, nodes = self._informers["pods"].lister, self._informers["nodes"].lister
         self._extenders = None
         if context.scheduler.extenders:
             self._extenders = ExtenderClient(network_of(self.host))
         self._runner = EffectRunner(
-            client, recorder, pods, self._storage, self._extenders, self._context.scheduler.minor
+            client, recorder, pods, self._storage, self._extenders, context.scheduler.minor, nodes
         )
         self.start_soon(recorder.run, name="events")
         self.start_soon(self._run, name="scheduler")

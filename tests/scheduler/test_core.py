@@ -319,7 +319,7 @@ def test_a_deleted_pod_whose_binding_is_under_way() -> None:
     assert binding is not None
 
     scheduler.pod_changed(pod("p"), None, 0)
-    assert scheduler.cache.pod_count == 1
+    assert scheduler.cache.pod_count == 0
     effects = scheduler.cycles.binding_failed(binding, "not found", 0)
 
     (event,) = effects
@@ -327,6 +327,20 @@ def test_a_deleted_pod_whose_binding_is_under_way() -> None:
     assert event.reason == "FailedScheduling"
     assert scheduler.cache.pod_count == 0
     assert len(scheduler.queue) == 0
+
+
+def test_a_deleted_pod_frees_its_room_even_if_the_watch_never_showed_its_binding() -> None:
+    scheduler = core(node("n", cpu="1"))
+    for name in "pq":
+        scheduler.pod_changed(None, pod(name, cpu="1"), 0)
+    binding = attempted(scheduler).binding
+    assert binding is not None
+    scheduler.cycles.bound(binding)
+    assert attempted(scheduler).binding is None
+
+    scheduler.pod_changed(pod("p", cpu="1"), None, 0)
+
+    assert attempted(scheduler, 20 * SECOND).binding is not None
 
 
 def test_pods_of_others_and_ended_pods() -> None:

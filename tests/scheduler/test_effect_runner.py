@@ -24,6 +24,7 @@ from kactors.scheduler.effects import (
     RecordEvent,
 )
 from tests.scheduler.making import pod
+from tests.scheduler.test_extenders import attempt, extender
 
 POD = PodName("default", "p", "default-p")
 UNKNOWN, TAKEN = WriteOutcomeUnknown("no answer"), Conflict("pods", "p")
@@ -242,5 +243,19 @@ def test_the_release_decides_whether_a_terminating_victim_is_marked(
     pods.pod["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z"
 
     sim.run(runner_of(pods, minor).attempt, (EvictPod(POD, "preempting", "other"),))
+
+    assert pods.calls == calls
+
+
+@pytest.mark.parametrize(("error", "calls"), [("", []), ("out of order", ["bind p a"])])
+def test_the_scheduler_binds_a_pod_itself_if_an_ignorable_extender_fails(error, calls):
+    class Binder:
+        async def ask(self, _question):
+            return {"Error": error}
+
+    found, _ = attempt([extender("bind", ignorable=True)], lambda _: None, nodes="a")
+    pods = FakePods(None)
+
+    sim.run(EffectRunner(pods, pods, FakeLister(pods), None, Binder()).bind, found.binding.effects)
 
     assert pods.calls == calls

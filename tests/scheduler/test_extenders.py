@@ -103,6 +103,8 @@ FILTERS: list[tuple[Object, Answer, Object, str]] = [
         "b",
     ),
     ({}, fails, {}, "connection refused"),
+    ({}, lambda _: ["a"], {}, "the answer is no JSON object"),
+    ({}, lambda _: None, {}, "0/3 nodes are available"),
     ({"ignorable": True}, fails, on("c"), "c"),
     (MANAGED, accepts(), on("c"), "c"),
     ({**MANAGED, **BY_NAME}, accepts("b"), {"requests": GPU}, "b"),
@@ -289,3 +291,65 @@ def test_preemption(settings: Object, leaves: Callable[[Object], Object], gone: 
     assert found is not None
     evicted = [effect.pod.name for effect in found.effects if isinstance(effect, EvictPod)]
     assert evicted == gone
+
+
+def core_with(settings: Object, answer: Answer, **config: Any) -> SchedulerCore:
+    """Return a scheduler with one extender and three nodes."""
+    parsed = SchedulerConfig.from_object({**VERSION, "extenders": [settings], **config})
+    core = SchedulerCore(parsed, ask=answer)
+    for name in "abc":
+        core.node_changed(None, node(name), 0)
+    return core
+
+
+@pytest.mark.parametrize("failed", [{}, dict.fromkeys("abc", "no")])
+def test_any_event_wakes_a_pod_that_an_extender_has_rejected(failed):
+    core = core_with(extender(), accepts("d", FailedNodes=failed))
+    core.pod_changed(None, pod("p"), 0)
+    assert core.schedule_one(0).binding is None
+    assert core.schedule_one(20 * 10**9) is None
+
+    core.node_changed(None, node("d"), 20 * 10**9)
+
+    assert said(core.schedule_one(20 * 10**9)) == "d"
+
+
+@pytest.mark.parametrize(("verb", "answer"), [("filter", accepts("c")), ("sort", scores(c=1))])
+def test_extenders_see_all_nodes_without_score_plugins(verb, answer):
+    profile = {"plugins": {"score": {"disabled": [{"name": "*"}]}}}
+    core = core_with(extender(verb), answer, profiles=[profile])
+    core.pod_changed(None, pod("p"), 0)
+
+    assert said(core.schedule_one(0)) == "c"
+
+
+def test_other_nodes_are_tried_if_an_extender_rejects_the_nominated_one():
+    core = core_with(extender(), accepts("c"))
+    core.pod_changed(None, {**pod("p"), "status": {"nominatedNodeName": "a"}}, 0)
+
+    assert said(core.schedule_one(0)) == "c"
+
+
+def test_an_ignorable_extender_is_asked_last_and_may_name_unknown_nodes():
+    both = [extender(ignorable=True, **BY_NAME), extender(**BY_NAME)]
+
+    found, asked = attempt(
+        both, lambda ask: {"NodeNames": ["x" if ask.extender.ignorable else "b"]}
+    )
+
+    assert ([ask.extender.ignorable for ask in asked], said(found)) == ([False, True], "b")
+
+
+@pytest.mark.parametrize(
+    ("scheme", "settings", "tls"),
+    [
+        ("http", {"enableHTTPS": True}, None),
+        ("https", {}, {}),
+        ("https", {"enableHTTPS": True}, {"insecure": True}),
+        ("https", {"enableHTTPS": True, "tlsConfig": {"caFile": "ca"}}, {"caFile": "ca"}),
+    ],
+)
+def test_enable_https_only_turns_off_verification_without_a_ca(scheme, settings, tls):
+    core = core_with(extender(urlPrefix=f"{scheme}://x", **settings), fails)
+
+    assert core.config.extenders[0].tls == tls

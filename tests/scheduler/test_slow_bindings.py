@@ -3,6 +3,7 @@
 import pytest
 
 from kactors.api.objects import field, replaced
+from kactors.api.volume_binding import SELECTED_NODE
 from kactors.cluster.simulated import SimulatedCluster
 from kactors.cluster.topology import Topology
 from kactors.scheduler.config import DEFAULT_PLUGINS, PluginChoice, Profile, SchedulerConfig
@@ -68,6 +69,49 @@ def test_a_victim_in_pre_bind_returns_to_the_queue_at_once(cluster, waits_for):
     assert (place_of(cluster, "vital"), place_of(cluster, "p")) == (("n1", None), (None, None))
     messages = [event["message"] for event in cluster.observer.objects("events", "default")]
     assert "preempted by DefaultPreemption" in messages
+
+
+async def delete_node(client):
+    await client.resource("nodes").delete("n1")
+
+
+async def refuse_node(client):
+    patch = {"metadata": {"annotations": {SELECTED_NODE: None}}}
+    await client.resource("persistentvolumeclaims").patch("data", patch, "default")
+
+
+async def provision_elsewhere(client):
+    term = {"matchExpressions": [{"key": "elsewhere", "operator": "Exists"}]}
+    spec = {
+        "capacity": {"storage": "1Gi"},
+        "accessModes": ["ReadWriteOnce"],
+        "storageClassName": "slow",
+        "local": {"path": "/disk"},
+        "claimRef": {"namespace": "default", "name": "data"},
+        "nodeAffinity": {"required": {"nodeSelectorTerms": [term]}},
+    }
+    volume = {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "far"}}
+    await client.resource("persistentvolumes").create({**volume, "spec": spec})
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("change", "message"),
+    [
+        (delete_node, 'failed to get node "n1"'),
+        (refuse_node, 'provisioning failed for PVC "data"'),
+        (provision_elsewhere, "node affinity doesn't match node"),
+    ],
+)
+def test_the_wait_for_a_volume_ends_when_the_node_cannot_get_it(cluster, change, message):
+    wait_for_volume(cluster, "db")
+
+    cluster.call(change)
+    cluster.world.run_for(20)
+
+    assert any(
+        message in event["message"] for event in cluster.observer.objects("events", "default")
+    )
 
 
 def stored_claim(cluster):
