@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping
 from typing import ClassVar, Final
 
 from kactors.api.labels import NOTHING, LabelSelector
+from kactors.api.meta import creation_time_of
 from kactors.api.objects import Object
 from kactors.api.volume_binding import class_of
 from kactors.scheduler.pod_info import PodInfo
@@ -78,10 +79,9 @@ class ClusterView:
         self._objects: dict[tuple[str, str], dict[str, Object]] = {}
         self._assumed: dict[tuple[str, str, str], Object] = {}
         self._selectors: dict[tuple[str, tuple[tuple[str, str], ...], str], LabelSelector] = {}
-        self._by_class: dict[str, dict[str, None]] = {}  # names of volumes
-        self._free: dict[str, dict[str, None]] = {}  # those that no claim has
+        self._free: dict[str, dict[str, None]] = {}  # names of volumes without a claim, by class
         self._meant_for: dict[tuple[str, str], dict[str, None]] = {}  # by claim
-        self._classes: dict[str, dict[str, None]] = {}
+        self._classes: dict[str, dict[str, tuple[int, str]]] = {}  # the newest sorts first
         self._attachments: dict[str, dict[str, Object]] = {}  # by node
         self._attached: dict[str, dict[str, None]] = {}  # nodes by the volume that they have
 
@@ -106,7 +106,7 @@ class ClusterView:
             if before is not None:
                 self._classes.get(_extended_resource_of(before), {}).pop(name, None)
             if resource := _extended_resource_of(obj):
-                self._classes.setdefault(resource, {})[name] = None
+                self._classes.setdefault(resource, {})[name] = (-creation_time_of(obj), name)
         elif kind == "VolumeAttachment":
             node, volume = _attached_to(obj)
             self._attachments.setdefault(node, {})[name] = obj
@@ -178,7 +178,7 @@ class ClusterView:
     def _sort_volume(self, volume: Object, *, there: bool) -> None:
         """Update the indices of volumes by class and claim."""
         name, claim = volume["metadata"]["name"], volume["spec"].get("claimRef")
-        places = [self._by_class.setdefault(class_of(volume), {})]
+        places = []
         if (volume.get("status") or {}).get("phase") == "Available":
             places.append(self._free.setdefault(class_of(volume), {}))
         if claim:
@@ -195,7 +195,7 @@ class ClusterView:
         if name.startswith(IMPLICIT_CLASS):
             class_name = name.removeprefix(IMPLICIT_CLASS)
             return class_name if self.get("DeviceClass", "", class_name) is not None else ""
-        return next(iter(sorted(self._classes.get(name, ()))), "")
+        return min(classes.values())[1] if (classes := self._classes.get(name)) else ""
 
     # -- lists -----------------------------------------------------------------------------
 

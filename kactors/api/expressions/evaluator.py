@@ -156,8 +156,8 @@ def _compile_selection(node: Select) -> Step:
             if not value.present or not isinstance(value.value, dict):
                 return NONE
             return Optional(value.value[name]) if name in value.value else NONE
-        if isinstance(value, Computed | Made) and name in value:
-            return value[name]
+        if isinstance(value, dict) and (name in value or not isinstance(value, Computed | Made)):
+            return index(value, name)  # such a map may have a default
         raise ExpressionError("no such overload")
 
     return evaluate_selection
@@ -173,7 +173,7 @@ def _compile_presence_test(node: Select) -> Step:
             value = value.value if value.present else {}
         if isinstance(value, Computed | Made):
             return name in value
-        if value.__class__ is not dict:
+        if not isinstance(value, dict):
             raise ExpressionError("no such overload")
         return value.get(name, nothing) is not nothing
 

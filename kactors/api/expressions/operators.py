@@ -168,9 +168,10 @@ def index(value: Any, key: Any) -> Any:
     if isinstance(value, Optional):
         return _optional_index(value, key)
     if isinstance(value, dict):
-        if not isinstance(key, dict | list) and key in value:
+        try:
             return value[key]
-        raise ExpressionError(f"no such key: {_as_text(key)}")
+        except (KeyError, TypeError):  # lists and maps cannot be keys
+            raise ExpressionError(f"no such key: {_as_text(key)}") from None
     if not isinstance(value, list):
         raise no_overload()
     if isinstance(key, float) and key.is_integer():

@@ -9,6 +9,7 @@ Source: kubernetes staging/src/k8s.io/dynamic-resource-allocation/structured/int
 """
 
 from collections.abc import Callable, Sequence
+from operator import attrgetter
 from typing import Any, Final
 
 from kactors.api.meta import key_of
@@ -24,6 +25,8 @@ from kactors.scheduler.record import record
 DEVICES_MAX: Final = 32
 #: Maximum devices tried before the search is abandoned.
 STEPS_MAX: Final = 200_000
+#: Devices that are ready at once come before those with binding conditions.
+_POOL_ORDER: Final = attrgetter("has_binding_conditions", "driver", "name")
 
 
 class AllocationError(SchedulerError):
@@ -102,8 +105,8 @@ class Allocator:
         in_use = self._inventory.in_use
         self._devices = [
             (pool, device)
-            # Devices that are ready at once come before those with binding conditions.
-            for pool in sorted(self._pools, key=lambda pool: pool.has_binding_conditions)
+            for pool in sorted(self._pools, key=_POOL_ORDER)
+            if pool.complete
             for device in pool.devices
             if (every or device.capacity is not None or not in_use(device.id))
             and self._reaches(device)

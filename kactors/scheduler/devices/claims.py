@@ -24,6 +24,8 @@ if TYPE_CHECKING:
 #: Maximum pods that use one claim.
 RESERVED_MAX: Final = 256
 _FINALIZER: Final = "resource.kubernetes.io/delete-protection"
+_OPERATORS: Final = {"in": "In", "notin": "NotIn", "exists": "Exists", "!": "DoesNotExist",
+                     "gt": "Gt", "lt": "Lt"}  # fmt: skip
 
 
 def claim_names(pod: PodInfo) -> list[tuple[str, str | None]]:
@@ -178,24 +180,21 @@ def _config(
 
 def _node_selector(chosen: "Sequence[Chosen]", node: str) -> Object | None:
     """Return the selector of the nodes that can access all devices; None for all nodes."""
-    expressions: dict[tuple[str, str, tuple[str, ...]], None] = {}
+    merged: dict[str, list[Object]] = {}
     for choice in chosen:
         location: DeviceLocation = choice.device.place
         if only := location.node or (choice.device.obj.get("bindsToNode") and node):
             names = {"key": "metadata.name", "operator": "In", "values": [only]}
             return {"nodeSelectorTerms": [{"matchFields": [names]}]}
         if location.selector is not None and location.selector.terms:
-            for requirement in location.selector.terms[0].expressions:
-                expressions[requirement.key, requirement.operator, requirement.values] = None
-    if not expressions:
-        return None
-    words = {"in": "In", "notin": "NotIn", "exists": "Exists", "!": "DoesNotExist", "gt": "Gt",
-             "lt": "Lt"}  # fmt: skip
-    terms = [
-        {"key": key, "operator": words[operator], **({"values": list(values)} if values else {})}
-        for key, operator, values in expressions
-    ]
-    return {"nodeSelectorTerms": [{"matchExpressions": terms}]}
+            term = location.selector.terms[0]
+            for key, rules in (("matchExpressions", term.expressions), ("matchFields", term.names)):
+                for rule in rules:
+                    values = {"values": list(rule.values)} if rule.values else {}
+                    entry = {"key": rule.key, "operator": _OPERATORS[rule.operator], **values}
+                    if entry not in merged.setdefault(key, []):
+                        merged[key].append(entry)
+    return {"nodeSelectorTerms": [merged]} if merged else None
 
 
 # -- extended resources that are devices ---------------------------------------------------

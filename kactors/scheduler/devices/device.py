@@ -243,11 +243,17 @@ def derived_values(device: Device, name: str, expression: str) -> AttributeValue
     )
 
 
+class _ByDomain(dict[str, dict[str, Any]]):
+    """Attributes or capacities by domain; an unknown domain has none, which is no error."""
+
+    def __missing__(self, _domain: str) -> dict[str, Any]:
+        return {}
+
+
 def _variable(device: Device) -> dict[str, Any]:
     """Return the variable ``device`` for expressions; names without a domain get the driver's."""
     driver = device.id[0]
-    attributes: dict[str, dict[str, Any]] = {driver: {}}
-    capacity: dict[str, dict[str, Any]] = {driver: {}}
+    attributes, capacity = _ByDomain(), _ByDomain()
     for name, value in (device.obj.get("attributes") or {}).items():
         domain, slash, own = name.rpartition("/")
         for kind, content in value.items():  # one, or none if the API server has dropped it

@@ -5,6 +5,7 @@ from typing import Any
 import pytest
 
 from kactors.api.objects import Object
+from kactors.scheduler.core import SchedulerCore
 from kactors.scheduler.devices.allocator import Chosen
 from kactors.scheduler.devices.claims import allocated, extended_claim, extended_requests
 from kactors.scheduler.devices.device import Device, DeviceLocation
@@ -165,7 +166,16 @@ ROWS: list[tuple[str, list[Object], Any]] = [
         [wish("c", ALL_OF), offer("a", ONE, count=2), offer("b", ONE)],
         INCOMPLETE,
     ),
-    ("one of a pool that is incomplete", [wish(), offer("a", ONE, count=2)], ON_A),
+    ("one of a pool that is incomplete", [wish(), offer("a", ONE, count=2)], NEITHER),
+    *(
+        (expression, [wish("c", request("r", expression)), offer("a", device("0"))], ON_A)
+        for expression in (
+            '!has(device.attributes["other.example.com"].size)',
+            'device.capacity["other.example.com"].size() == 0',
+            "device.attributes.other.size() == 0",
+            f'!("{DRIVER}" in device.attributes)',
+        )
+    ),
     (
         "a selector",
         [wish("c", request(expression=f"{SIZE} > 1")), offer("a", ONE), offer("b", TWO)],
@@ -472,3 +482,38 @@ def test_the_configuration_of_a_class_names_its_requests_unless_it_is_for_all() 
     assert config(request("r"), request("s", deviceClassName="nic")) == [
         {"source": "FromClass", "requests": ["r"], **opaque}
     ]
+
+
+def allocation_among(*slices):
+    """Return the allocation of one device on the node a."""
+    core = SchedulerCore()
+    core.node_changed(None, node("a", zone="za"), 0)
+    core.object_changed("DeviceClass", None, {"metadata": {"name": "gpu"}, "spec": {}})
+    core.object_changed("ResourceClaim", None, wish())
+    for obj in slices:
+        core.object_changed("ResourceSlice", None, obj)
+    core.pod_changed(None, needs("c").pod, 0)
+    core.schedule_one(0)
+    return core.view.get("ResourceClaim", "default", "c")["status"]["allocation"]
+
+
+def test_pools_are_tried_in_the_order_of_their_names():
+    last = offer("a", ONE, pool={"name": "zz"})
+
+    assert allocation_among(last, offer("za", ONE))["devices"]["results"][0]["pool"] == "za"
+
+
+def test_an_allocation_keeps_the_match_fields_of_its_slice():
+    names = {"key": "metadata.name", "operator": "NotIn", "values": ["b"]}
+    selector = {"nodeSelectorTerms": [{"matchFields": [names]}]}
+
+    assert allocation_among(offer("za", ONE, nodeSelector=selector))["nodeSelector"] == selector
+
+
+def test_the_newest_class_provides_an_extended_resource():
+    view = world().view
+    for name, year in (("c", 2026), ("b", 2026), ("a", 2025)):
+        metadata = {"name": name, "creationTimestamp": f"{year}-01-01T00:00:00Z"}
+        view.put("DeviceClass", {"metadata": metadata, "spec": {"extendedResourceName": "x.io/y"}})
+
+    assert view.class_of_resource("x.io/y") == "b"
