@@ -284,9 +284,9 @@ def _extended_resource_of(device_class: Object) -> str:
 
 def _is_newer(obj: Object, assumed: Object) -> bool:
     """Return whether an object is newer than the assumed one; True if that is unknown."""
-    versions = (version["metadata"].get("resourceVersion") for version in (obj, assumed))
-    first, second = (int(version) if str(version or "").isdigit() else None for version in versions)
-    return first is None or second is None or first > second
+    first = str(obj["metadata"].get("resourceVersion") or "")
+    second = str(assumed["metadata"].get("resourceVersion") or "")
+    return not (first.isdigit() and second.isdigit()) or int(first) > int(second)
 
 
 def _awaits_allocation(before: Object | None, claim: Object, assumed: Object) -> bool:
