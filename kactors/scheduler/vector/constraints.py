@@ -162,15 +162,17 @@ class Constraints:
             domain, counts = domains_of(apart.domains, rows)
             yield (domain == 0) | (counts + more(apart.table) <= 0)
 
-    def unsure(self, more: More) -> Mask:
+    def unsure(self, rows: Rows, more: More) -> Mask:
         """Return the rows where nominated pods have effects that are not covered here.
 
         They may satisfy the incoming pod's affinity, so that the result depends on whether they
         come, or may exclude it by terms that no pod on a node has.
         """
+        if not (self.near or self.apart):
+            return np.zeros(len(rows), bool)
         amounts = self.kinds.amounts("pods" if self.near else "anti-affinity")
         mask: Mask = more(amounts) > 0
-        return mask if self.near or self.apart else np.zeros_like(mask)
+        return mask
 
     @staticmethod
     def _near_enough(near: Near, rows: Rows, more: NDArray[np.int64]) -> Mask:

@@ -97,6 +97,7 @@ class Demands:
         cache: the scheduler's cache.
 
     Attributes:
+        attachments: the volumes on nodes; None until NodeVolumeLimits has checked a pod.
         kept_scores: the results of `scores` by row; NaN where they are unknown.
     """
 
@@ -106,7 +107,7 @@ class Demands:
     def __init__(self, cache: Cache) -> None:
         self._cache = cache
         self._nodes: Sequence[NodeInfo] = ()
-        self._attachments: Attachments | None = None
+        self.attachments: Attachments | None = None
         self._alike: dict[DynamicResources, _Likeness] = {}
         self._devices: dict[tuple[DynamicResources, bytes, tuple[str, ...]], RowAnswers] = {}
         self._counts: dict[tuple[DynamicResources, str], Floats] = {}  # see `device_counts`
@@ -115,7 +116,7 @@ class Demands:
     def begin(self, nodes: Sequence[NodeInfo]) -> None:
         """Replace the list of nodes, and discard all results."""
         self._nodes = nodes
-        self._attachments = None
+        self.attachments = None
         self._alike = {}
         self._devices = {}
         self._counts = {}
@@ -126,7 +127,7 @@ class Demands:
         self._nodes = change.nodes
         self._counts = {}
         self.kept_scores = {}
-        self._attachments = None
+        self.attachments = None
         for plugin, alike in self._alike.items():
             numbers = alike.numbers[change.take]
             numbers[[*change.fresh]] = UNKNOWN
@@ -136,8 +137,8 @@ class Demands:
 
     def touch(self, row: int) -> None:
         """Record that a pod with volumes was added to or removed from a row."""
-        if self._attachments is not None:
-            self._attachments.touch(row)
+        if self.attachments is not None:
+            self.attachments.touch(row)
 
     def forget(self, row: int) -> None:
         """Record that a node has changed."""
@@ -202,10 +203,10 @@ class Demands:
             case VolumeRestrictions():
                 return _disks(plugin.is_in_use(state), pod, self._nodes)
             case NodeVolumeLimits():
-                known = self._attachments
+                known = self.attachments
                 if known is None or not known.is_for(self._nodes):
                     view = framework.handle.view
-                    known = self._attachments = Attachments(self._cache, view, self._nodes)
+                    known = self.attachments = Attachments(self._cache, view, self._nodes)
                 return known.answers(pod)
             case DynamicResources():
                 devices = state.read(plugin.name, DeviceClaims)

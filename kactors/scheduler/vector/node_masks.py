@@ -5,7 +5,7 @@ Label conditions are evaluated on the columns of `TopologyColumn`, tolerations o
 """
 
 from collections.abc import Callable, Iterable, Sequence
-from typing import Final, Protocol, runtime_checkable
+from typing import Final
 
 import numpy as np
 from numpy.typing import NDArray
@@ -134,31 +134,18 @@ Mask = NDArray[np.bool_]
 Columns = Callable[[str], TopologyColumn]
 
 
-@runtime_checkable
-class Labelled(Protocol):
-    """Nodes with label columns, such as a `Topology`."""
-
-    nodes: Sequence[NodeInfo]
-
-    def column(self, key: str) -> TopologyColumn:
-        """Return the column of a label."""
-
-
 class SelectorMasks:
     """Masks of the nodes that selectors match; valid as long as the label columns."""
 
     KEPT_MAX: Final = 256
 
-    def __init__(self, nodes: Sequence[NodeInfo] | Labelled, column: Columns | None = None) -> None:
+    def __init__(self, nodes: Sequence[NodeInfo], column: Columns) -> None:
         """Create an empty cache of masks.
 
         Args:
-            nodes: the nodes by row, or an object with nodes and columns.
+            nodes: the nodes by row.
             column: returns the values of a label.
         """
-        if isinstance(nodes, Labelled):
-            column, nodes = nodes.column, nodes.nodes
-        assert column is not None
         self._nodes = nodes
         self._column = column
         self._known: dict[NodeSelector, Mask] = {}
@@ -256,7 +243,8 @@ class NodeMasks:
         if tolerates_cordon(pod):
             return None
         if self._open is None:
-            self._open = cordon_mask(pod, self._nodes)
+            is_open = [node.facts is None or not node.facts.unschedulable for node in self._nodes]
+            self._open = np.array(is_open, bool)
         return self._open
 
     def featured(self, pod: PodInfo) -> Mask | None:
@@ -311,15 +299,3 @@ class NodeMasks:
         for weight, term in (*pod.needs.preferred_nodes.terms, *plugin.added_preferences.terms):
             total += weight * self.selectors.term(term)
         return total
-
-
-def cordon_mask(pod: PodInfo, nodes: Sequence[NodeInfo]) -> Mask:
-    """Return for each node whether NodeUnschedulable accepts it."""
-    if tolerates_cordon(pod):
-        return np.ones(len(nodes), bool)
-    return np.array([node.facts is None or not node.facts.unschedulable for node in nodes], bool)
-
-
-def masks_of(nodes: Sequence[NodeInfo]) -> NodeMasks:
-    """Return new masks for a list of nodes."""
-    return NodeMasks(nodes, lambda key: TopologyColumn(key, nodes))

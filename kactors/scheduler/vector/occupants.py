@@ -183,7 +183,9 @@ class Occupants:
         self._versions = [self._versions[row] for row in take]
         self.numbers, self.started = self.numbers[change.take], self.started[change.take]
         self._dirty = {row: None for row, before in enumerate(take) if before in dirty}
-        self._dirty.update(change.fresh)
+        for row in change.fresh:
+            self._dirty[row] = None
+            self._versions[row] = -1  # `recheck` must not trust the version of another node
 
     def refresh(self) -> None:
         """Update the changed rows."""
@@ -227,7 +229,11 @@ _NOWHERE: Final = -1
 
 
 class Nominations:
-    """The nominated pods as arrays, kept up to date with a `Nominator`."""
+    """The nominated pods as arrays, kept up to date with a `Nominator`.
+
+    Attributes:
+        most_volumes: no nominated pod has more volumes than this.
+    """
 
     _FIRST: Final = 64
 
@@ -241,6 +247,7 @@ class Nominations:
         nominator = self.nominator
         self._forgotten, self._position = nominator.forgotten, len(nominator.changes)
         self._places: dict[str, int] = {}
+        self.most_volumes = 0
         self._free: list[int] = []
         self._nodes: list[str] = []
         self._table: Numbers = np.full((3, self._FIRST), _NOWHERE, np.int64)
@@ -290,6 +297,8 @@ class Nominations:
                 more = np.full_like(self._table, _NOWHERE)
                 self._table = np.concatenate((self._table, more), axis=1)
         self._places[pod.uid] = slot
+        if pod.volumes is not None:
+            self.most_volumes = max(self.most_volumes, volume_count(pod))
         self._table[1:, slot] = self._kinds.of(pod), pod.priority
 
     def _update_row_of(self, slot: int, snapshot: ClusterSnapshot) -> None:
@@ -301,6 +310,11 @@ class Nominations:
         if slot is not None:
             self._table[0, slot] = _NOWHERE
             self._free.append(slot)
+
+
+def volume_count(pod: PodInfo) -> int:
+    """Return the most attachments that a pod can need."""
+    return 0 if pod.volumes is None else len(pod.volumes.claims) + len(pod.volumes.disks)
 
 
 def more_beside(beside: tuple[Numbers, Numbers], rows: Numbers, count: int) -> More:

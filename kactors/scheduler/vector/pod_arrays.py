@@ -185,6 +185,11 @@ class PodArrays:
             self._nominations = Nominations(nominator, self.kinds)
         return self._nominations.beside(pod, snapshot)
 
+    @property
+    def most_volumes(self) -> int:
+        """An upper bound for the volumes of each pod that `beside` has returned."""
+        return 0 if self._nominations is None else self._nominations.most_volumes
+
     def budgets(self, view: ClusterView) -> BudgetTable | None:
         """Return the current disruption budgets; None if there are none."""
         if self._budgets is None:

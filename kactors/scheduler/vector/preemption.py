@@ -175,4 +175,9 @@ class VictimSearch:
 
     def unsure(self, rows: Rows) -> Mask:
         """Return the rows where nominated pods have effects that `Constraints` do not cover."""
-        return self._constraints.unsure(more_beside(self._beside, rows, len(self._occupants.nodes)))
+        more = more_beside(self._beside, rows, len(self._occupants.nodes))
+        return self._constraints.unsure(rows, more)
+
+    def nominated(self, rows: Rows) -> Numbers:
+        """Return the number of nominated pods on each row that this one must not displace."""
+        return np.bincount(self._beside[0], minlength=len(self._occupants.nodes))[rows]

@@ -57,6 +57,8 @@ class VectorProfile:
         late: filters that look at more, in their order.
         ordered: whether all of the former come first; the first objection is then found in parts.
             Users' filters must be the last for that.
+        reordered: whether the filters for ports and resources have left their default place among
+            those that read only the node object.
         users: the plugins that are not built in; None without any.
     """
 
@@ -83,6 +85,7 @@ class VectorProfile:
     alone: tuple[FilterPlugin, ...] = ()
     late: tuple[FilterPlugin, ...] = ()
     ordered: bool = True
+    reordered: bool = False
     users: UserPlugins | None = None
 
     @property
@@ -150,6 +153,7 @@ class VectorProfile:
                 if isinstance(plugin, (*_LATE, NodeDeclaredFeatures))
             ),
             ordered=_is_ordered(built_in) and list(table.filter[: len(built_in)]) == built_in,
+            reordered=_is_reordered(built_in),
             users=UserPlugins.of(table, _is_users) if any(map(_is_users, involved)) else None,
         )
 
@@ -164,6 +168,12 @@ def _is_partial(table: PluginTable) -> bool:
     return any(
         kind.name in {*names["filter"]} - {*names["preFilter"]} for kind in DEMANDING
     ) or NodeResourcesBalancedAllocation.name in {*names["score"]} - {*names["preScore"]}
+
+
+def _is_reordered(filters: Sequence[FilterPlugin]) -> bool:
+    stages = {NodePorts.name: 1, NodeResourcesFit.name: 1, NodeDeclaredFeatures.name: 2}
+    order = [stages.get(plugin.name, 0) for plugin in filters if not isinstance(plugin, _LATE)]
+    return order != sorted(order)
 
 
 def _is_ordered(filters: Sequence[FilterPlugin]) -> bool:

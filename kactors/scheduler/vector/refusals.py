@@ -150,7 +150,8 @@ def _see_nominated(
     about = np.array(
         [refusal.plugin in _ABOUT_PODS or refusal.plugin in late for refusal in table.known]
     )
-    wanted = wanted[about[rows[wanted]] | (rows[wanted] < 0)] if len(about) else wanted
+    if len(about) and not shortcut.profile.reordered:
+        wanted = wanted[about[rows[wanted]] | (rows[wanted] < 0)]
     if not len(wanted):
         return
     constraints = shortcut.constraints(pod)
@@ -162,6 +163,8 @@ def _see_nominated(
     ]
     if constraints.ports is not None:
         facts += [more(constraints.ports) > 0, rows[wanted] == table.number(NodePorts.REFUSED)]
+    if shortcut.profile.reordered:  # any of the present rejections may still come first
+        facts += [rows[wanted] == number for number in range(len(table.known))]
     kinds = kinds_of(len(wanted), facts)
     # Where there is room nevertheless, the other plugins have to be asked about each node.
     lacks = np.logical_or.reduce(short) if short else np.zeros(len(wanted), bool)

@@ -23,7 +23,7 @@ from kactors.scheduler.vector.columns import UNKNOWN, RowAnswers, RowStatuses, k
 from kactors.scheduler.vector.constraints import Constraints, Rows
 from kactors.scheduler.vector.demands import Demand, passes
 from kactors.scheduler.vector.engine import Engine
-from kactors.scheduler.vector.occupants import NOT_STARTED, more_beside
+from kactors.scheduler.vector.occupants import NOT_STARTED, more_beside, volume_count
 from kactors.scheduler.vector.preemption import Tried, VictimSearch
 from kactors.scheduler.vector.profile import VectorProfile
 from kactors.scheduler.vector.rejections import Rejections
@@ -113,7 +113,7 @@ class RowShortcut:
         good = np.logical_and.reduce([*room, *constraints.others(rows, more), feasible[rows]])
         result = feasible.copy()
         result[rows[~good]] = False
-        unsure = constraints.unsure(more)
+        unsure = constraints.unsure(rows, more)
         if any(isinstance(plugin, _ABOUT_PODS) for plugin, _ in self.demands):
             unsure[:] = True
         unsure &= np.logical_and.reduce(room) if room else True
@@ -215,7 +215,18 @@ class RowShortcut:
         """
         unsure = tried.helps & ~tried.victims.any(axis=1)
         unsure |= tried.has_any & search.unsure(tried.rows)
+        if pod.needs.features or self.profile.reordered:
+            # A lack of room may have hidden a later rejection, which no eviction removes.
+            unsure |= tried.has_any & ~self.engine.signature(pod, self.profile).static[tried.rows]
+        attachments = self.engine.demands.attachments
         for plugin, answers in self.demands:
+            # The answers leave out the volumes of nominated pods, and those shared with victims.
+            if type(plugin) is VolumeRestrictions and self.engine.pods.most_volumes:
+                unsure |= tried.has_any & (search.nominated(tried.rows) > 0)
+            elif type(plugin) is NodeVolumeLimits and attachments and attachments.room:
+                coming = search.nominated(tried.rows) * self.engine.pods.most_volumes
+                for room in attachments.room.values():
+                    unsure |= tried.has_any & (room[tried.rows] < coming + volume_count(pod))
             if answers.open:
                 chosen = tried.rows[tried.has_any]
                 answers.ask(chosen, partial(passes, plugin, state, pod, self.snapshot.nodes))
@@ -225,6 +236,9 @@ class RowShortcut:
                 else:
                     tried.helps[refused] = False
                     tried.facts.append(refused)
+                    if answers.reasons is not None and volume_count(pod) > 1:
+                        reasons = answers.reasons[tried.rows]
+                        tried.facts.extend(reasons == kind for kind in np.unique(reasons[refused]))
         return unsure
 
 

@@ -12,8 +12,6 @@ from numpy.typing import NDArray
 
 from kactors.scheduler.cache import CacheChange
 from kactors.scheduler.framework.cycle_state import CycleState
-from kactors.scheduler.framework.framework import Framework
-from kactors.scheduler.framework.plugin import NodeStatuses
 from kactors.scheduler.node_info import NodeInfo
 from kactors.scheduler.plugins.image_locality import LARGEST, SMALLEST
 from kactors.scheduler.plugins.taint_toleration import intolerable_count, soft_tolerations
@@ -26,7 +24,7 @@ from kactors.scheduler.vector.columns import (
     StatusTable,
     kinds_of,
 )
-from kactors.scheduler.vector.node_masks import NodeMasks, masks_of
+from kactors.scheduler.vector.node_masks import NodeMasks
 from kactors.scheduler.vector.profile import VectorProfile
 from kactors.scheduler.vector.resource_columns import (
     balance_scores,
@@ -46,7 +44,8 @@ class Signature:
 
     Attributes:
         feasible: rows that pass every filter that looks at the node alone.
-        local: for these rows the weighted sum of the scores that need no normalisation.
+        static: rows that pass the filters which read only the node object, and not its pods.
+        local: for the feasible rows the weighted sum of the scores that need no normalisation.
         taints: raw scores of TaintToleration; None while they are 0 everywhere.
         preferences: raw scores of NodeAffinity; None without preferences.
         closed: the number of rows that are not feasible.
@@ -68,9 +67,8 @@ class Signature:
         nodes: Sequence[NodeInfo],
         columns: Columns,
         image_version: int,
-        masks: NodeMasks | None = None,
+        masks: NodeMasks,
     ) -> None:
-        masks = masks or masks_of(nodes)
         self._pod = pod
         self._profile = profile
         self._nodes = nodes
@@ -87,7 +85,7 @@ class Signature:
         # up with pods of few sizes, so most results are found here.
         self._states: dict[tuple[int, ...], tuple[bool, int]] = {}
         self._extended = tuple(pod.needs.requests.scalars)
-        self._static = self._static_mask(masks)
+        self.static = self._static_mask(masks)
         self.taints: Ints | None = None
         if profile.taint_score:
             taints = masks.soft_taints(pod)
@@ -105,26 +103,14 @@ class Signature:
         self._outdated: dict[NodeInfo, None] = {}
         self._compute_rows(slice(None))
 
-    def refusals(
-        self, framework: Framework, state: CycleState, masks: NodeMasks | None = None
-    ) -> NodeStatuses:
-        """Return the rejection of each infeasible node by name; see `objections`."""
-        del framework, state  # the filters that are asked need neither
-        rows, table = self.objections(masks)
-        statuses = NodeStatuses()
-        for node, number in zip(self._nodes, rows.tolist(), strict=True):
-            if number >= 0:
-                statuses.set(node.name, table.known[number])
-        return statuses
-
-    def objections(self, masks: NodeMasks | None = None) -> tuple[Numbers, StatusTable]:
+    def objections(self, masks: NodeMasks) -> tuple[Numbers, StatusTable]:
         """Return the number of each row's rejection, and the statuses; -1 for feasible rows.
 
         Only nodes that have changed since the last call are evaluated again.
         """
         numbers = self._status_numbers
         if numbers is None:
-            numbers = self._status_numbers = self._first_refusals(masks or masks_of(self._nodes))
+            numbers = self._status_numbers = self._first_refusals(masks)
         else:
             for node in self._outdated:
                 row = node.row
@@ -199,7 +185,7 @@ class Signature:
         """Move the results to the new rows of their nodes, and compute those of new nodes."""
         self._nodes, self._columns = change.nodes, columns
         take = change.take
-        self._static = self._static[take]
+        self.static = self.static[take]
         self.feasible = self.feasible[take]
         self.local = self.local[take]
         self._count_closed()
@@ -218,7 +204,7 @@ class Signature:
     def update_node(self, row: int) -> None:
         """Update a row after its node object has changed."""
         pod, profile, node = self._pod, self._profile, self._nodes[row]
-        self._static[row] = all(
+        self.static[row] = all(
             plugin is None or plugin.filter(_NO_STATE, pod, node) is None
             for plugin in (
                 profile.cordon_filter,
@@ -255,7 +241,7 @@ class Signature:
         pod, profile, columns = self._pod, self._profile, self._columns
         needs = pod.needs
         columns.refresh()
-        mask = self._static[rows].copy()
+        mask = self.static[rows].copy()
         if profile.fit_filter:
             mask &= fit_mask(profile.fit_filter, needs, columns, rows)
         if self._ports is not None:
@@ -284,7 +270,7 @@ class Signature:
         fits, total = self._resources(node)
         would_do = (
             fits
-            and bool(self._static[row])
+            and bool(self.static[row])
             and (self._ports is None or self._ports.filter(_NO_STATE, self._pod, node) is None)
         )
         if would_do != self.feasible[row]:

@@ -75,19 +75,15 @@ class SpreadTopology:
         other.masks.taints = self.masks.taints.changed(node) if self.masks.taints else None
         return other
 
-    def rebuilt(self, change: Rearrangement | None) -> "SpreadTopology":
+    def rebuilt(self, change: Rearrangement) -> "SpreadTopology":
         """Return a topology with the same counts after nodes were added, removed or changed."""
-        other = SpreadTopology(self.nodes if change is None else change.nodes, self._cache)
-        other._matches = self._matches
-        other._selectors = self._selectors
-        if change is not None:
-            other._columns = {
-                key: column.rearranged(change) for key, column in self._columns.items()
-            }
-            if self.masks.taints is not None:
-                other.masks.taints = self.masks.taints.rearranged(change)
-            for matches in self._matches.values():
-                matches.rearrange(change, matches.count)
+        other = SpreadTopology(change.nodes, self._cache)
+        other._matches, other._selectors = self._matches, self._selectors
+        other._columns = {key: column.rearranged(change) for key, column in self._columns.items()}
+        if self.masks.taints is not None:
+            other.masks.taints = self.masks.taints.rearranged(change)
+        for matches in self._matches.values():
+            matches.rearrange(change, matches.count)
         return other
 
     def change(self, pod: PodInfo, row: int, sign: int) -> None:
@@ -223,6 +219,9 @@ class SpreadCounts:
                 flags[seen] = True
                 size = int(np.count_nonzero(flags))
                 counts = domains.counts[domain]
+                if blank := domains.column.blank:  # nodes without the label belong to it too
+                    size -= bool(flags[0] and flags[blank])
+                    counts[domain == blank] += domains.counts[0]
             score = np.multiply(counts, topology_weight(size), dtype=np.float64)
             score += constraint.max_skew - 1
             if not domains.column.complete:

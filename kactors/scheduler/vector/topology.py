@@ -24,6 +24,7 @@ class TopologyColumn:
         domain: the domain of each row; 0 for rows without the label.
         size: the number of domains, 0 included.
         complete: whether every row has the label.
+        blank: the domain of the empty value; 0 if there is none.
     """
 
     def __init__(self, key: str, nodes: Sequence[NodeInfo]) -> None:
@@ -98,6 +99,7 @@ class TopologyColumn:
         self.domain = domain
         self.size = len(self._known) + 1
         self.complete = bool(domain.all())
+        self.blank = self._known.get("", 0)
 
 
 class RowCounts:
@@ -180,7 +182,7 @@ class DomainCounts:
     """The number of matching pods in each domain, without excluded rows.
 
     Attributes:
-        counts: the number of pods in each domain; that of domain 0 has no meaning.
+        counts: the number of pods in each domain; domain 0 has those on rows without the label.
         real: whether at least one row of a domain counts.
     """
 

@@ -103,6 +103,9 @@ class Attachments:
         cache: the scheduler's cache, with the pods that use volumes.
         view: provides claims, volumes and CSINodes.
         nodes: the node of each row.
+
+    Attributes:
+        room: for each driver with limits, the free attachments of each row.
     """
 
     def __init__(self, cache: Cache, view: ClusterView, nodes: Sequence[NodeInfo]) -> None:
@@ -114,7 +117,7 @@ class Attachments:
         self._there: list[dict[Volume, None]] = [{} for _ in nodes]
         self._counts: list[Counter[str]] = [Counter() for _ in nodes]
         self._holders: dict[Volume, dict[int, None]] = {}
-        self._room: dict[str, NDArray[np.int64]] = {}
+        self.room: dict[str, NDArray[np.int64]] = {}
         self._limits: list[dict[str, int]] = [{} for _ in nodes]
         self._dirty: dict[int, None] = {}
         for row, node in enumerate(nodes):
@@ -134,11 +137,11 @@ class Attachments:
         """Return the nodes to which a pod's volumes can be attached."""
         self._apply_changes()
         fits = np.ones(len(self._nodes), np.int8)
-        if self._room:
+        if self.room:
             new = dict.fromkeys(attached(pod, self._view))
             for driver, count in Counter(driver for driver, _ in new).items():
-                if driver in self._room:
-                    fits &= self._room[driver] >= count
+                if driver in self.room:
+                    fits &= self.room[driver] >= count
             for volume in new:
                 for row in self._holders.get(volume, ()):
                     if self._limits[row]:
@@ -191,12 +194,12 @@ class Attachments:
     def _read_limits(self, row: int) -> None:
         storage = self._view.get("CSINode", "", self._nodes[row].name)
         for driver in self._limits[row]:
-            self._room[driver][row] = _NO_LIMIT
+            self.room[driver][row] = _NO_LIMIT
         self._limits[row] = dict(limits_of(storage))
         for driver, limit in self._limits[row].items():
-            if driver not in self._room:
-                self._room[driver] = np.full(len(self._nodes), _NO_LIMIT, np.int64)
-            self._room[driver][row] = limit - self._counts[row][driver]
+            if driver not in self.room:
+                self.room[driver] = np.full(len(self._nodes), _NO_LIMIT, np.int64)
+            self.room[driver][row] = limit - self._counts[row][driver]
 
     def _read_row(self, row: int) -> None:
         """Count the volumes of one node again."""
@@ -218,4 +221,4 @@ class Attachments:
         leftover = dict.fromkeys(still_attached(self._view, node.name))
         counts = self._counts[row] = Counter(driver for driver, _ in {**there, **leftover})
         for driver, limit in self._limits[row].items():
-            self._room[driver][row] = limit - counts[driver]
+            self.room[driver][row] = limit - counts[driver]
