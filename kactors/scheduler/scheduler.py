@@ -48,7 +48,6 @@ from kactors.scheduler.effects import Effect, EvictPod
 from kactors.scheduler.errors import NotReady
 from kactors.scheduler.extenders import ExtenderClient, ExtenderFailed
 from kactors.scheduler.pod_info import volumes_of
-from kactors.scheduler.resources import is_extended
 from kactors.scheduler.schedule_one import SchedulingAttempt
 from kactors.transport.streams import network_of
 from kactors.wire import message
@@ -197,8 +196,8 @@ def _needs_storage(pod: Object) -> bool:
     if volumes_of(spec, "") is not None:
         return True
     return any(
-        is_extended(name)
-        for container in spec.get("containers") or ()
+        "/" in name  # also the implicit resource of a device class, which is in kubernetes.io
+        for container in (*(spec.get("containers") or ()), *(spec.get("initContainers") or ()))
         for name in (container.get("resources") or {}).get("requests") or ()
     )
 
@@ -284,12 +283,7 @@ class Scheduler(Actor):
         self._informers = {"pods": pods, "nodes": nodes}
         for kind, resource in VIEWED.items():
             self._informers[kind] = informers.informer(resource)
-        profiles = self._context.scheduler.profiles
-        if any(
-            plugin.name == "GangScheduling"
-            for profile in profiles
-            for plugin in profile.multi_point
-        ):
+        if any(framework.gangs is not None for framework in self.core.frameworks.values()):
             self._informers["PodGroup"] = informers.informer(POD_GROUPS)
         for kind, informer in self._informers.items():
             informer.add_handler(_Handler(kind, self._changed))

@@ -14,7 +14,13 @@ from kactors.cluster.topology import NodePool, Topology
 from kactors.faults import At, For, StopActor
 from kactors.runtime import current_time, sleep, stream
 from kactors.scheduler.cluster_view import ClusterView
-from kactors.scheduler.config import DEFAULT_PLUGINS, PluginChoice, Profile, SchedulerConfig
+from kactors.scheduler.config import (
+    DEFAULT_PLUGINS,
+    PluginChoice,
+    PointChoice,
+    Profile,
+    SchedulerConfig,
+)
 from kactors.scheduler.scheduler import (
     STORAGE,
     VIEWED,
@@ -214,8 +220,14 @@ def test_the_other_replica_takes_over() -> None:
         cluster.run(story)
 
 
-def test_a_scheduler_knows_the_pod_groups_in_its_second_term() -> None:
-    gangs = Profile(multi_point=(*DEFAULT_PLUGINS, PluginChoice("GangScheduling")))
+@pytest.mark.parametrize(
+    "gangs",
+    [
+        Profile(multi_point=(*DEFAULT_PLUGINS, PluginChoice("GangScheduling"))),
+        Profile(points={"preEnqueue": PointChoice(enabled=(PluginChoice("GangScheduling"),))}),
+    ],
+)
+def test_a_scheduler_knows_the_pod_groups_in_its_second_term(gangs: Profile) -> None:
     knobs = {"timing.quick": True, "scheduler.profiles": (gangs,)}
     schema = {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
     version = {"name": "v1alpha1", "served": True, "storage": True}
