@@ -1,4 +1,4 @@
-"""VolumeRestrictions and VolumeZone: volumes for exclusive use, and zones of volumes."""
+"""VolumeRestrictions: volumes for exclusive use."""
 
 from collections.abc import Sequence
 from typing import Final
@@ -58,7 +58,7 @@ class VolumeRestrictions(PreFilterPlugin, FilterPlugin):
         volumes = pod.volumes
         if volumes is None:
             return _SKIP
-        once: list[str] = []
+        once: dict[str, None] = {}
         for use in volumes.claims:
             claim = self._handle.view.get("PersistentVolumeClaim", pod.namespace, use.name)
             if claim is None:
@@ -67,7 +67,7 @@ class VolumeRestrictions(PreFilterPlugin, FilterPlugin):
                 text = f'persistentvolumeclaim "{use.name}" not found'
                 return Status(Code.UNSCHEDULABLE_AND_UNRESOLVABLE, (text,), self.name)
             if "ReadWriteOncePod" in (claim["spec"].get("accessModes") or ()):
-                once.append(f"{pod.namespace}/{use.name}")
+                once[f"{pod.namespace}/{use.name}"] = None
         restricted = any(_restricted_volume_kind(volume) for volume in volumes.disks)
         if not once and not restricted:
             return _SKIP
@@ -88,9 +88,8 @@ class VolumeRestrictions(PreFilterPlugin, FilterPlugin):
     def _update_counts(self, state: CycleState, pod: PodInfo, other: PodInfo, sign: int) -> None:
         counted = state.read(self.name, _ClaimUses)
         if other.volumes is not None and other.namespace == pod.namespace:
-            counted.uses += sign * sum(
-                f"{other.namespace}/{use.name}" in counted.claims for use in other.volumes.claims
-            )
+            used = {f"{other.namespace}/{use.name}" for use in other.volumes.claims}
+            counted.uses += sign * len(used & counted.claims)
 
     def is_in_use(self, state: CycleState) -> bool:
         """Return whether another pod uses one of the ReadWriteOncePod claims."""

@@ -63,12 +63,12 @@ class VolumeZone(PreFilterPlugin, FilterPlugin):
     def pre_filter(
         self, state: CycleState, pod: PodInfo, _nodes: Sequence[NodeInfo], /
     ) -> Status | None:
-        """Read the topology labels of the volumes; return Skip if there are none."""
+        """Read the topology labels of named claims' volumes; return Skip if there are none."""
         if pod.volumes is None:
             return _SKIP
         pairs: dict[tuple[str, frozenset[str]], None] = {}
         for use in pod.volumes.claims:
-            volume = self._volume(pod, use.name)
+            volume = None if use.ephemeral else self._volume(pod, use.name)
             if isinstance(volume, Status):
                 return volume
             labels = {} if volume is None else labels_of(volume)

@@ -5,8 +5,9 @@ from typing import Any
 import pytest
 
 from kactors.api.objects import Object
+from kactors.scheduler.core import SchedulerCore
 from tests.scheduler.making import Surroundings, info, node
-from tests.scheduler.plugins.storage import answers, bound, uses
+from tests.scheduler.plugins.storage import answers, bound, uses, volume
 
 DISK = "node(s) had no available disk"
 IN_USE = (
@@ -128,3 +129,20 @@ def test_volumes_of_a_pod(volumes: list[Object], expected: Any) -> None:
     around.place("n", info("other", volumes=[{"name": "v", **gce("a")}]))
 
     assert answers("VolumeRestrictions", around, info(volumes=volumes)) == expected
+
+
+@pytest.mark.parametrize("vector", [False, True])
+@pytest.mark.parametrize(("mine", "theirs"), [("cc", "c"), ("c", "cc")])
+def test_a_claim_in_two_volumes_does_not_prevent_preemption(
+    mine: str, theirs: str, vector: bool
+) -> None:
+    core = SchedulerCore(vector=vector)
+    core.node_changed(None, node("n"), 0)
+    core.object_changed("PersistentVolume", None, volume("pv"))
+    core.object_changed("PersistentVolumeClaim", None, bound("c", "pv", modes=ONCE))
+    core.pod_changed(None, uses(*theirs, name="low", node_name="n").pod, 0)
+    core.pod_changed(None, uses(*mine, name="high", priority=10).pod, 0)
+
+    core.schedule_one(0)
+
+    assert core.nominator.node_of("default-high") == "n"

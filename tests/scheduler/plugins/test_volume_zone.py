@@ -149,3 +149,12 @@ def test_a_pod_without_volumes() -> None:
     around.add_nodes(node("n", zone="a"))
 
     assert answers("VolumeZone", around, info()) == "skip"
+
+
+def test_the_zone_of_an_ephemeral_volume_is_ignored() -> None:
+    around = Surroundings()
+    around.add_nodes(node("n", zone="a"))
+    around.view.put("PersistentVolume", volume("pv", labels={ZONE: "b"}))
+    around.view.put("PersistentVolumeClaim", bound("pod-c", "pv"))
+
+    assert answers("VolumeZone", around, uses("c", ephemeral=True)) == "skip"
