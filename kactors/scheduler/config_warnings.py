@@ -49,6 +49,8 @@ def configuration_warnings(config: Object) -> Iterator[str]:
                 f"kube-scheduler would fail to schedule pods of {parsed.scheduler_name}: "
                 f"enable {name} at {point} too, as kactors has done"
             )
+        if config.get("extenders") and "GangScheduling" in names_at("preEnqueue", parsed):
+            yield "with extenders, a PodGroup's pods are placed one by one, so it may start in part"
         binders = names_at("bind", parsed)
         for choice in parsed.points.get("bind", PointChoice()).enabled:
             if "DefaultBinder" in binders[: binders.index(choice.name)]:

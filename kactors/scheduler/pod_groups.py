@@ -112,10 +112,13 @@ class PodGroups:
         )
 
     def see(self, pod: PodInfo) -> None:
-        """Add a pod, or replace its state."""
-        name = group_of(pod)
+        """Add a pod, or replace its state; a pending pod that is being deleted is in no group."""
+        leaves = pod.terminating and not pod.node_name
+        name = "" if leaves else group_named_by(pod.counted, pod.labels)
+        key = (pod.namespace, name)
+        if pod.uid in self._of_pod and self._of_pod[pod.uid] != key:
+            self.forget(pod.uid)
         if name:
-            key = (pod.namespace, name)
             self._pods.setdefault(key, {})[pod.uid] = pod
             self._of_pod[pod.uid] = key
 

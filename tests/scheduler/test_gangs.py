@@ -6,6 +6,7 @@ import pytest
 
 from kactors.api.objects import Object
 from kactors.scheduler.config import DEFAULT_PLUGINS, PluginChoice, Profile, SchedulerConfig
+from kactors.scheduler.config_warnings import configuration_warnings
 from kactors.scheduler.core import SchedulerCore
 from kactors.scheduler.effects import PatchPodStatus
 from kactors.scheduler.schedule_one import SchedulingAttempt
@@ -178,3 +179,41 @@ def test_pods_without_a_group() -> None:
     (attempt,) = all_attempts(scheduler)
 
     assert attempt.binding is not None
+
+
+@pytest.mark.parametrize("labels", [{}, {"scheduling.x-k8s.io/pod-group": "h"}])
+def test_a_relabelled_pod_no_longer_counts_for_its_former_group(labels: dict[str, str]) -> None:
+    scheduler = core(node("n"))
+    scheduler.object_changed("PodGroup", None, group("g", 2))
+    before = pod("a", node_name="n", labels={"scheduling.x-k8s.io/pod-group": "g"})
+    scheduler.pod_changed(None, before, 0)
+
+    scheduler.pod_changed(before, pod("a", node_name="n", labels=labels), 0)
+    scheduler.pod_changed(None, member("b"), 0)
+
+    assert all_attempts(scheduler) == []
+
+
+def test_a_pending_pod_that_is_being_deleted_does_not_complete_a_gang() -> None:
+    scheduler = core(node("n"))
+    scheduler.object_changed("PodGroup", None, group("g", 2))
+    for name in "ab":
+        scheduler.pod_changed(None, member(name), 0)
+    going = member("a", metadata={"deletionTimestamp": "2026-01-01T00:00:00Z"})
+
+    scheduler.pod_changed(member("a"), going, 0)
+
+    assert not any(attempt.binding for attempt in all_attempts(scheduler))
+
+
+def test_gangs_beside_extenders_give_a_warning() -> None:
+    config = {
+        "apiVersion": "kubescheduler.config.k8s.io/v1",
+        "kind": "KubeSchedulerConfiguration",
+        "profiles": [{"plugins": {"multiPoint": {"enabled": [{"name": "GangScheduling"}]}}}],
+    }
+    assert not list(configuration_warnings(config))
+
+    (warning,) = configuration_warnings({**config, "extenders": [{"urlPrefix": "http://extender"}]})
+
+    assert "placed one by one" in warning
