@@ -277,7 +277,7 @@ class ScheduleOne:
             objection = self._prepare(binding)
         if objection is None:
             return SchedulingAttempt(binding.queued.pod, binding)
-        self._undo(binding, now_ns)
+        self.take_back(binding)
         effects = self._fail(binding.queued, _failure_of(objection), now_ns)
         return SchedulingAttempt(binding.queued.pod, effects=effects)
 
@@ -286,7 +286,7 @@ class ScheduleOne:
         framework, state, pod = binding.framework, binding.state, binding.pod
         before = framework.run_pre_bind(state, pod, pod.node_name)
         if isinstance(before, Status):
-            return before
+            return attrs.evolve(before, plugin="")  # The pod backs off, and waits for no event.
         binder = None if self._extended is None else self._extended.extenders.binder(pod)
         if binder is None:
             bind = framework.run_bind(state, pod, pod.node_name)
@@ -296,7 +296,7 @@ class ScheduleOne:
             own = framework.run_bind(state, pod, pod.node_name) if binder.ignorable else ()
             bind = (AskExtender(question, () if isinstance(own, Status) else own),)
         if isinstance(bind, Status):
-            return bind
+            return attrs.evolve(bind, plugin="")
         if before:
             before = (*_nominate(binding), *before)
             binding.pre_bind_count = len(before)
@@ -485,7 +485,7 @@ def _failure_of(status: Status) -> _Failure:
     if not status.rejected:
         return _Failure(reason="SchedulerError", message=status.message)
     pending = status.code is Code.PENDING
-    plugins = frozenset((status.plugin,))
+    plugins = frozenset((status.plugin,)) - {""}
     return _Failure(
         reason="Unschedulable",
         message=status.message,

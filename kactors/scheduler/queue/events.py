@@ -106,6 +106,8 @@ def changes_of_node(old: NodeFacts, new: NodeFacts) -> list[ClusterEvent]:
         actions.append(Action.UPDATE_NODE_LABEL)
     if old.images != new.images or _conditions(old) != _conditions(new):
         actions.append(Action.UPDATE_NODE_CONDITION)
+    if old.node["metadata"].get("annotations") != new.node["metadata"].get("annotations"):
+        actions.append(Action.UPDATE_NODE_ANNOTATION)
     if old.features != new.features:
         actions.append(Action.UPDATE_NODE_DECLARED_FEATURE)
     return [ClusterEvent(EventResource.NODE, action, f"Node{action.name}") for action in actions]

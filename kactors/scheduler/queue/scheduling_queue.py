@@ -236,7 +236,7 @@ class SchedulingQueue:
     # -- time ------------------------------------------------------------------------------
 
     def flush(self, now_ns: int) -> None:
-        """Move pods whose backoff has ended, or that were unschedulable for five minutes."""
+        """Move pods whose backoff has ended, or that have waited for an event for five minutes."""
         if self._backoff.names:
             while (queued := self._backoff.pop_ready(now_ns)) is not None:
                 self._move_to_active(queued)
@@ -244,9 +244,14 @@ class SchedulingQueue:
             self._next_flush_ns = now_ns + self.FLUSH_INTERVAL_NS
         if now_ns < self._next_flush_ns:
             return
+        elapsed_ns = now_ns - self._next_flush_ns + self.FLUSH_INTERVAL_NS
         self._next_flush_ns = now_ns + self.FLUSH_INTERVAL_NS
         for queued in self._waiting:
-            if not queued.gated_by and now_ns - queued.timestamp_ns > self._flush_ns:
+            overdue_ns = now_ns - queued.timestamp_ns - self._flush_ns
+            # A pod that stays gated keeps its timestamp, so it is due once in each further period.
+            if overdue_ns > 0 and (
+                not queued.gated_by or (overdue_ns - 1) % (self._flush_ns or 1) < elapsed_ns
+            ):
                 self._waiting.remove(queued.pod.uid)
                 self._requeue(queued, Strategy.AFTER_BACKOFF, now_ns)
 
