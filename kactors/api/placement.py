@@ -297,12 +297,13 @@ def _term_with_label_keys(term: Object, labels: Mapping[str, str], *, new: bool)
     if not keys or selector is None:
         return term
     before = selector.get("matchExpressions") or []
-    wanted = [
+    # A key that was merged keeps its value, even if the pod's label has changed since.
+    merged = [] if new else [(other.get("key"), other.get("operator")) for other in before]
+    added = [
         {"key": key, "operator": operator, "values": [labels[key]]}
         for key, operator in keys
-        if key in labels
+        if key in labels and (key, operator) not in merged
     ]
-    added = [expression for expression in wanted if new or expression not in before]
     if not added:
         return term
     return {**term, "labelSelector": {**selector, "matchExpressions": [*before, *added]}}

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from kactors.api.objects import Object
-from kactors.scheduler.pod_info import PodInfo
+from kactors.scheduler.pod_info import PodInfo, counted_spec
 from tests.scheduler.making import info, pod
 
 
@@ -105,3 +105,12 @@ def test_pods_of_one_template_share_merged_requirements() -> None:
 
     assert one.needs is other.needs
     assert one.needs is not later.needs
+
+
+def test_a_relabelled_pod_keeps_the_selector_that_was_merged_at_its_creation() -> None:
+    selector = {"matchExpressions": [{"key": "v", "operator": "In", "values": ["1"]}]}
+    term = {"topologyKey": "zone", "labelSelector": selector, "matchLabelKeys": ["v"]}
+    apart = {"requiredDuringSchedulingIgnoredDuringExecution": [term]}
+    spec = {"affinity": {"podAntiAffinity": apart}}
+
+    assert counted_spec({"metadata": {"labels": {"v": "2"}}, "spec": spec}) == spec
