@@ -134,9 +134,12 @@ def _shortages(
     """Return for each insufficient resource the requested, used and total amounts.
 
     Resources that the node has never reported are ignored, because they may be managed elsewhere.
+    So are those for which the scheduler has allocated devices through a ResourceClaim.
     """
     requests = pod_requests(pod)
-    further = [name for name in requests if name not in _FIRST]
+    mappings = field(pod, "status", "extendedResourceClaimStatus", "requestMappings", default=())
+    claimed = {mapping.get("resourceName") for mapping in mappings}
+    further = [name for name in requests if name not in _FIRST and name not in claimed]
     asked = {name: requests.get(name, 0) for name in (*_FIRST, *sorted(further))
              if is_native(name) or name in allocatable}  # fmt: skip
     asked["pods"] = 1

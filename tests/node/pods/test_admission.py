@@ -23,6 +23,15 @@ def asking(cpu: str, **spec: Any) -> Object:
     return pod(containers=[asked], tolerations=TOLERATES, **spec)
 
 
+@pytest.mark.parametrize("name", ["example.com/gpu", "deviceclass.resource.kubernetes.io/gpu"])
+def test_a_resource_that_a_claim_provides_needs_no_capacity(name: str) -> None:
+    one = pod(containers=[container(resources={"requests": {name: "1"}})], tolerations=TOLERATES)
+    status = {"extendedResourceClaimStatus": {"requestMappings": [{"resourceName": name}]}}
+
+    assert admit(one, NODE, [], ALLOCATABLE) is not None
+    assert admit({**one, "status": status}, NODE, [], ALLOCATABLE) is None
+
+
 @pytest.mark.parametrize(
     ("one", "reason"),
     [
