@@ -25,8 +25,7 @@ from kactors.scheduler.record import record
 DEVICES_MAX: Final = 32
 #: Maximum devices tried before the search is abandoned.
 STEPS_MAX: Final = 200_000
-#: Devices that are ready at once come before those with binding conditions.
-_POOL_ORDER: Final = attrgetter("has_binding_conditions", "driver", "name")
+_POOL_ORDER: Final = attrgetter("rank")
 
 
 class AllocationError(SchedulerError):

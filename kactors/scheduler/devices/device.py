@@ -160,6 +160,11 @@ class Pool:
         return packed
 
     @cached_property
+    def rank(self) -> str:
+        """The key in the search: by name, and ready devices first. Text sorts fastest."""
+        return f"{self.has_binding_conditions:d} {self.driver} {self.name}"
+
+    @cached_property
     def has_groups(self) -> bool:
         """Whether any device names compatibility groups."""
         uses = (use for device in self.devices for use in device.obj.get("consumesCounters") or ())
