@@ -274,3 +274,9 @@ def test_leases_do_end() -> None:
 def test_each_rule_is_needed(broken: str) -> None:
     """A driver that does not keep one of them ends some lease early."""
     assert any(lateness(seed, broken) < 0 for seed in range(100))
+
+
+def test_the_remaining_time_leaves_out_the_allowance_for_drift() -> None:
+    _, expiry = counting(86_400, config=ExpiryConfig())
+
+    assert expiry.remaining_ns(1, 0) == 86_400 * S

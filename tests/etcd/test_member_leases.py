@@ -7,6 +7,7 @@ import pytest
 from kactors.etcd.client import EtcdClient
 from kactors.etcd.client_errors import ClusterUnavailable, OutcomeUnknown
 from kactors.etcd.errors import LeaseNotFound
+from kactors.etcd.lease.keeper import ExpiryConfig
 from kactors.faults import At, Bounce, ClockDrift, ClockJump, For, Isolate, Pause
 from kactors.runtime import current_time, sleep
 from tests.etcd.cluster import Cluster
@@ -130,3 +131,44 @@ def test_without_a_quorum_nothing_is_kept_alive() -> None:
     with Cluster(3, seed=7) as cluster:
         cluster.wait_for_leader()
         cluster.run(keep)
+
+
+def delay_entries_about_leases(cluster: Cluster) -> None:
+    """Let the checkpoints and expiries of the member take half a second to be applied."""
+    keeper = cluster.member(cluster.wait_for_leader()).parts.leases
+    write = keeper._write
+
+    async def slowly(command: Any) -> object:
+        await sleep(0.5)
+        return await write(command)
+
+    keeper._write = slowly
+
+
+def test_a_checkpoint_on_its_way_does_not_outlive_a_keep_alive() -> None:
+    """The next leader would count from the remainder, and end the lease early."""
+
+    async def story(client: EtcdClient) -> None:
+        await client.grant(12, 1)
+        await sleep(10.3)
+        await client.keep_alive_once(1)
+        await sleep(1)
+
+    with Cluster(1, expiry=ExpiryConfig(checkpoint_interval_ns=10 * 10**9)) as cluster:
+        delay_entries_about_leases(cluster)
+        cluster.run(story)
+        assert [lease.remaining_ttl for lease in cluster.member("m1").store.lessor] == [0]
+
+
+def test_a_keep_alive_reports_the_end_of_a_lease_only_after_its_keys_are_gone() -> None:
+    async def story(client: EtcdClient) -> None:
+        await client.grant(3, 1)
+        await client.put(b"key", b"", lease=1)
+        await sleep(3.2)
+        with pytest.raises(LeaseNotFound):
+            await client.keep_alive_once(1)
+        assert await client.get(b"key") is None
+
+    with Cluster(1) as cluster:
+        delay_entries_about_leases(cluster)
+        cluster.run(story)

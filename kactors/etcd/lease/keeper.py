@@ -82,6 +82,7 @@ class Expiry:
     4. *Checkpoints.* A checkpointed remainder is wrong as soon as the lease is kept alive. So
        `renew` refuses while there is one, and returns a checkpoint with remainder 0. The driver
        commits and applies that, and calls `renew` again. Only then is the client answered.
+       It does not call `renew` while a checkpoint of the lease is proposed and not yet applied.
     5. *Terms.* An expiry is proposed as `LeaseExpire` with the term in which it was noticed. The
        store drops it if the entry has another term, so an old leader's late proposals are harmless.
 
@@ -155,7 +156,8 @@ class Expiry:
     def remaining_ns(self, lease: int, now_ns: int) -> int | None:
         """Return the remaining time of a lease, 0 if expired; None if inactive or unknown."""
         end = self._ends.get(lease)
-        return None if end is None else max(0, end - now_ns)
+        stretch = _MILLION + self._config.drift_ppm_max  # which is not promised to the client
+        return None if end is None else max(0, end - now_ns) * _MILLION // stretch
 
     def expired(self, now_ns: int, *, most: int) -> tuple[int, ...]:
         """Return expired leases, for a `LeaseExpire`.
@@ -266,6 +268,7 @@ class LeaseKeeper:
         self._extend_ns = round(extend_seconds * NANOSECONDS)
         self._promoted_term = 0
         self._ticks = Wakeup()
+        self._being_checkpointed: set[int] = set()
 
     def follow(self) -> None:
         """Update the schedule after entries were applied or the leader has changed."""
@@ -295,14 +298,16 @@ class LeaseKeeper:
             if not (self._expiry.primary and self._is_due(now)):
                 continue
             expired = self._expiry.expired(now, most=EXPIRED_PER_ENTRY)
-            checkpoints = self._expiry.checkpoints(now)
             try:
                 if expired:
                     await self._write(LeaseExpire(expired, self._driver.raft.term))
-                if checkpoints:
+                if checkpoints := self._expiry.checkpoints(current_time_ns()):
+                    self._being_checkpointed.update(checkpoint.id for checkpoint in checkpoints)
                     await self._write(LeaseCheckpoint(checkpoints))
             except EtcdError:
                 continue  # another member leads; what is due there comes up again here if need be
+            finally:
+                self._being_checkpointed.clear()
 
     # Requests ---------------------------------------------------------------------------------
 
@@ -314,10 +319,14 @@ class LeaseKeeper:
         """
         while True:
             await self._confirm()
-            renewed = self._expiry.renew(request.id, current_time_ns())
+            waits = request.id in self._being_checkpointed
+            renewed = None if waits else self._expiry.renew(request.id, current_time_ns())
             match renewed:
                 case Renewed():
                     return self._keep_alive_response(request.id, renewed.ttl)
+                case None if request.id in self._store.lessor:
+                    # An expiry is final only when it is applied: a new leader would count anew.
+                    await sleep(self._driver.tick_seconds)
                 case None:
                     return self._keep_alive_response(request.id, 0)
                 case ClearFirst():
