@@ -10,7 +10,8 @@ leader, the watch resumes after the last complete revision, unless the client wa
 did not request fragments.
 
 A client requests the progress of all its watches together. Each watch, or its hub, reports the
-revision up to which all events were sent; the response contains the lowest of these.
+revision up to which all events were sent; the response contains the lowest of these. If later
+events were sent meanwhile, all are asked again, because clients resume after the reported revision.
 
 Source: ``server/etcdserver/api/v3rpc/watch.go`` of etcd.
 """
@@ -20,15 +21,11 @@ from typing import Final
 
 from kactors.actors.stream_reader import StreamReader
 from kactors.errors import KactorsError
-from kactors.etcd.errors import (
-    Code,
-    DuplicateWatchId,
-    EtcdError,
-    NoLeader,
-)
+from kactors.etcd.auth.errors import UserEmpty
+from kactors.etcd.errors import Code, DuplicateWatchId, EtcdError, NoLeader
 from kactors.etcd.grpc.backend import Backend
-from kactors.etcd.grpc.messages import MESSAGES, Message, grpc_error, header_of, kv_of, parse
-from kactors.etcd.grpc.watch_hub import HubWatch, WatchHub
+from kactors.etcd.grpc.messages import MESSAGES, Message, grpc_error, header_of, parse
+from kactors.etcd.grpc.watch_hub import HubWatch, WatchHub, of_event
 from kactors.etcd.key_range import FROM_KEY, KeyRange
 from kactors.etcd.messages.kv import Header
 from kactors.etcd.messages.maintenance import Status
@@ -37,11 +34,13 @@ from kactors.etcd.mvcc.event_buffer import WatchSpec
 from kactors.runtime import (
     CancelScope,
     EndOfChannel,
+    Nursery,
     TaskStatus,
     cancel_scope,
     checkpoint,
     open_nursery,
     sleep,
+    sleep_forever,
 )
 from kactors.transport.grpc import Call, Method, Streaming
 from kactors.wire import evolve
@@ -57,7 +56,6 @@ _NAMES_OF_CODES: Final = {
 
 _WatchRequest: Final = MESSAGES["WatchRequest"]
 _WatchResponse: Final = MESSAGES["WatchResponse"]
-_Event: Final = MESSAGES["Event"]
 
 
 def watch_from(message: Message) -> Watch:
@@ -85,35 +83,28 @@ def of_watch(response: WatchResponse, watch_id: int) -> Message:
         compact_revision=response.compact_revision,
         cancel_reason=response.cancel_reason,
         fragment=response.fragment,
-        events=[_encode_event(event) for event in response.events],
+        events=map(of_event, response.events),
     )
 
 
 def encode_events(events: Iterable[Event]) -> bytes:
     """Encode events as a part of a response, which can be combined with other parts."""
-    data: bytes = _WatchResponse(
-        events=[_encode_event(event) for event in events]
-    ).SerializeToString()
+    data: bytes = _WatchResponse(events=map(of_event, events)).SerializeToString()
     return data
-
-
-def _encode_event(event: Event) -> Message:
-    if event.prev_kv is None:
-        return _Event(type=event.type, kv=kv_of(event.kv))
-    return _Event(type=event.type, kv=kv_of(event.kv), prev_kv=kv_of(event.prev_kv))
 
 
 class _Watches:
     """The watches on one client's stream."""
 
-    def __init__(self, backend: Backend, call: Call) -> None:
+    def __init__(self, backend: Backend, call: Call, nursery: Nursery) -> None:
+        self._nursery = nursery
         self._backend = backend
         self._call = call
         self._scopes: dict[int, CancelScope] = {}
         self._next_id = 0
         self._header = Header()
         #: The watches that a hub serves.
-        self._joined: dict[int, WatchHub] = {}
+        self._joined: dict[int, HubWatch] = {}
         #: Watches, and hubs, that still have to report their progress.
         self._owed: dict[int | WatchHub, None] = {}
         self._reported: Header | None = None  # the lowest revision so far
@@ -125,24 +116,24 @@ class _Watches:
         if self.wants_leader and not status.leader:
             raise grpc_error(NoLeader())
         self._call.begin()
-        async with open_nursery() as nursery:
-            while (data := await self._call.receive()) is not None:
-                request = parse(_WatchRequest, data)
-                match request.WhichOneof("request_union"):
-                    case "create_request":
-                        create = request.create_request
-                        watch_id = self._choose_id(create.watch_id)
-                        if watch_id is None:
-                            await self._refuse_watch(DuplicateWatchId())
-                            continue
-                        scope = self._scopes[watch_id] = cancel_scope()
-                        await nursery.start(self._watch, create, watch_id, scope, name="watch")
-                    case "cancel_request":
-                        await self._cancel_watch(request.cancel_request.watch_id)
-                    case "progress_request":
-                        if not self._owed:
-                            await self.ask_progress()
-            nursery.cancel_scope.cancel("the client watches no more")
+        while (data := await self._call.receive()) is not None:
+            request = parse(_WatchRequest, data)
+            match request.WhichOneof("request_union"):
+                case "create_request":
+                    create = request.create_request
+                    watch_id = self._choose_id(create.watch_id)
+                    if watch_id is None:
+                        await self._refuse_watch(DuplicateWatchId())
+                        continue
+                    scope = self._scopes[watch_id] = cancel_scope()
+                    if self._owed:
+                        self._owed[watch_id] = None
+                    await self._nursery.start(self._watch, create, watch_id, scope, name="watch")
+                case "cancel_request":
+                    await self._cancel_watch(request.cancel_request.watch_id)
+                case "progress_request":
+                    await self.ask_progress()
+        await sleep_forever()  # a client that has no more requests still reads its events
 
     def _choose_id(self, wanted: int) -> int | None:
         """Return the ID of a new watch; None if the requested one is in use."""
@@ -153,18 +144,21 @@ class _Watches:
         self._next_id += 1
         return self._next_id - 1
 
-    async def _refuse_watch(self, error: EtcdError) -> None:
+    async def _refuse_watch(self, error: EtcdError, watch_id: int = _NO_WATCH_ID) -> None:
         reason = str(error)
-        if error.code in _NAMES_OF_CODES:
-            reason = f"rpc error: code = {_NAMES_OF_CODES[error.code]} desc = {reason}"  # sic
-        response = WatchResponse(self._header, created=True, canceled=True, cancel_reason=reason)
-        await self._say(response, _NO_WATCH_ID)
+        code = "InvalidArgument" if type(error) is UserEmpty else _NAMES_OF_CODES.get(error.code)
+        if code:
+            reason = f"rpc error: code = {code} desc = {reason}"  # sic
+        is_new = watch_id == _NO_WATCH_ID
+        response = WatchResponse(self._header, created=is_new, canceled=True, cancel_reason=reason)
+        await self._say(response, watch_id)
 
     async def _cancel_watch(self, watch_id: int) -> None:
         scope = self._scopes.pop(watch_id, None)
         if scope is not None:
             scope.cancel("the client has cancelled the watch")
-            hubs = [hub.header for hub in self._joined.values() if hub.header is not None]
+            used = [self._backend.hubs[watch.spec.prev_kv] for watch in self._joined.values()]
+            hubs = [hub.header for hub in used if hub.header is not None]
             header = max((self._header, *hubs), key=lambda candidate: candidate.revision)
             await self._say(WatchResponse(header, canceled=True), watch_id)
             self.settle(watch_id, None)
@@ -173,7 +167,8 @@ class _Watches:
         self, response: WatchResponse, watch_id: int, earlier: Sequence[bytes] = ()
     ) -> None:
         """Send a response; ``earlier`` contains encoded events that precede its own."""
-        self._header = response.header
+        if response.created or response.header.revision >= self._header.revision:
+            self._header = response.header
         data = of_watch(response, watch_id).SerializeToString()
         if earlier:
             await self._call.send_pieces((*earlier, data))
@@ -188,16 +183,16 @@ class _Watches:
         with scope:
             try:
                 await watch.run()
-            except NoLeader as error:
-                status = grpc_error(error)
-                self._call.refuse(status.code, status.text)
-            except EtcdError as error:
-                await self._refuse_watch(error)
-            except KactorsError as error:  # the member is gone
-                status = grpc_error(error)
-                self._call.refuse(status.code, status.text)
+            except KactorsError as error:
+                if isinstance(error, EtcdError) and not isinstance(error, NoLeader):
+                    await self._refuse_watch(error, watch_id if watch.is_created else _NO_WATCH_ID)
+                else:  # the member is gone, or its leader
+                    status = grpc_error(error)
+                    self._call.refuse(status.code, status.text)
+                    self._nursery.cancel_scope.cancel("the call has ended")
         if self._scopes.get(watch_id) is scope:
             del self._scopes[watch_id]
+            self.settle(watch_id, None)
         watch.started()
 
     async def deliver(
@@ -211,7 +206,8 @@ class _Watches:
 
     async def ask_progress(self) -> None:
         """Request the progress of all watches from their streams and hubs."""
-        places = [self._joined.get(watch_id, watch_id) for watch_id in self._scopes]
+        hubs, joined = self._backend.hubs, self._joined
+        places = [hubs[joined[id_].spec.prev_kv] if id_ in joined else id_ for id_ in self._scopes]
         self._owed = dict.fromkeys(places)
         self._reported = None
         for hub in [debt for debt in self._owed if isinstance(debt, WatchHub)]:
@@ -236,7 +232,12 @@ class _Watches:
         known = self._reported
         if header is not None and (known is None or header.revision < known.revision):
             self._reported = known = header
-        if known is not None and not self._owed:
+        if known is None or self._owed:
+            return
+        sent = [self._header.revision, *(watch.revision for watch in self._joined.values())]
+        if known.revision < max(sent):
+            self._nursery.start_soon(self.ask_progress, name="progress")
+        else:
             self._call.push(of_watch(WatchResponse(known), _NO_WATCH_ID).SerializeToString())
 
     def join(
@@ -249,12 +250,14 @@ class _Watches:
         watch = HubWatch(self._call, watch_id, spec, request.start_revision - 1, notify)
         if not hub.join(watch, caught_up=caught_up):
             return None
-        self._joined[watch_id] = hub
+        self._joined[watch_id] = watch
+        if watch_id in self._owed:  # its own stream ends without an answer
+            self._nursery.start_soon(self.ask_progress, name="progress")
         return watch
 
     async def follow_hub(self, watch: HubWatch) -> int:
         """Wait until a watch leaves its hub; return the revision that it has reached."""
-        hub = self._joined[watch.number]
+        hub = self._backend.hubs[watch.spec.prev_kv]
         try:
             await watch.left.wait()
         finally:
@@ -289,6 +292,11 @@ class _OneWatch:
         self._earlier: list[bytes] = []  # events of a response that is not complete
         self._in_hub: HubWatch | None = None
 
+    @property
+    def is_created(self) -> bool:
+        """True if the client was told the ID of the watch."""
+        return self._status is None
+
     def started(self) -> None:
         """Signal that the watch is created, so that the client's next request can be handled."""
         status, self._status = self._status, None
@@ -306,7 +314,7 @@ class _OneWatch:
             except EndOfChannel:
                 return
             except NoLeader:
-                if self._watches.wants_leader or self._status is not None:
+                if self._watches.wants_leader or not self.is_created:
                     raise
                 self._earlier.clear()
                 await sleep(_PAUSE_SECONDS)
@@ -319,7 +327,7 @@ class _OneWatch:
     async def _take(self, response: WatchResponse) -> bool:
         """Deliver one response; return whether more can follow."""
         if response.created:
-            if self._status is None:
+            if self.is_created:
                 return True  # it goes on
             if not self._request.start_revision:
                 self._resume_after(response.header.revision)
@@ -350,6 +358,7 @@ def methods(backend: Backend) -> Iterable[tuple[str, Method]]:
     """Return the methods of the service by their paths."""
 
     async def watch(call: Call) -> None:
-        await _Watches(backend, call).serve()
+        async with open_nursery() as nursery:
+            await _Watches(backend, call, nursery).serve()
 
     yield "/etcdserverpb.Watch/Watch", Streaming(watch)

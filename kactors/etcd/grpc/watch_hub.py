@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Final, Protocol
 import attrs
 
 from kactors.errors import KactorsError
-from kactors.etcd.grpc.messages import MESSAGES, encode_header, kv_of
+from kactors.etcd.grpc.messages import MESSAGES, Message, encode_header, kv_of
 from kactors.etcd.key_range import FROM_KEY
 from kactors.etcd.messages.watch import Event, Watch, WatchProgress, WatchResponse
 from kactors.etcd.mvcc.range_index import RangeIndex
@@ -45,14 +45,16 @@ _WatchResponse: Final = MESSAGES["WatchResponse"]
 _Event: Final = MESSAGES["Event"]
 
 
+def of_event(event: Event) -> Message:
+    """Convert an event."""
+    if event.prev_kv is None:
+        return _Event(type=event.type, kv=kv_of(event.kv))
+    return _Event(type=event.type, kv=kv_of(event.kv), prev_kv=kv_of(event.prev_kv))
+
+
 def encode_event(event: Event) -> bytes:
     """Encode an event as a part of a response; such parts can be concatenated."""
-    before = event.prev_kv
-    if before is None:
-        message = _Event(type=event.type, kv=kv_of(event.kv))
-    else:
-        message = _Event(type=event.type, kv=kv_of(event.kv), prev_kv=kv_of(before))
-    data: bytes = _WatchResponse(events=(message,)).SerializeToString()
+    data: bytes = _WatchResponse(events=(of_event(event),)).SerializeToString()
     return data
 
 
@@ -146,7 +148,7 @@ class WatchHub:
             self._runs = True
             self._revision = watch.revision
             self._actor.start_soon(self._run, watch.revision + 1, name="watch hub")
-        elif watch.revision < self._revision:
+        elif watch.revision < self._revision or self._is_partial:
             return False  # it would miss what the hub has sent
         group = self._groups.get(watch.spec)
         if group is None:

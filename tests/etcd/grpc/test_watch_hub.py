@@ -4,8 +4,9 @@ import pytest
 
 from kactors.errors import KactorsError
 from kactors.etcd.grpc.client import GrpcEtcdClient, WatchStream
-from kactors.etcd.grpc.messages import MESSAGES
+from kactors.etcd.grpc.messages import MESSAGES, Message
 from kactors.etcd.grpc.watch_hub import WatchHub
+from kactors.etcd.messages import Header, WatchResponse
 from kactors.runtime import move_on_after, open_nursery, sleep
 from kactors.runtime.random import Random, stream
 from tests.etcd.grpc.store import Store
@@ -196,3 +197,114 @@ def test_a_hub_that_ends_lets_its_watches_go_on(monkeypatch: pytest.MonkeyPatch)
     with Store() as store:
         assert store.ask(story) == list(range(2, 62))
     assert count > 7
+
+
+async def responses_of(watch: WatchStream) -> list[Message]:
+    """Return the responses of the next second."""
+    responses = []
+    with move_on_after(1.0):
+        while True:
+            responses.append(await anext(watch))
+    return responses
+
+
+def test_watches_go_on_after_the_last_request_of_their_client() -> None:
+    async def story(client: GrpcEtcdClient) -> None:
+        async with client.open("Watch", "Watch") as call:
+            watch = WatchStream(call)
+            await watch.create(b"a")
+            call.end()
+            await anext(watch)
+            await client.put(b"a", b"")
+            assert (await anext(watch)).events
+
+    with Store() as store:
+        store.ask(story)
+
+
+@pytest.mark.parametrize("key", [b"a", b"b"])
+def test_an_unanswered_request_for_progress_does_not_block_later_ones(key: bytes) -> None:
+    """A watch has no progress to report before its start revision."""
+
+    async def story(client: GrpcEtcdClient) -> None:
+        async with client.watch(b"a", start_revision=4) as watch:
+            await watch.ask_for_progress()
+            await responses_of(watch)
+            for _ in range(3):
+                await client.put(key, b"")
+            await watch.ask_for_progress()
+            last = (await responses_of(watch))[-1]
+            assert (last.watch_id, last.header.revision) == (-1, 4)
+
+    with Store() as store:
+        store.ask(story)
+
+
+@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("asks_first", [True, False])
+def test_progress_is_in_order_with_the_events_of_a_watch_that_catches_up(
+    asks_first: bool, seed: int
+) -> None:
+    """Clients resume all watches after the reported revision: they would miss or repeat events."""
+
+    async def story(client: GrpcEtcdClient) -> list[Message]:
+        for _ in range(8):
+            await client.put(b"old", bytes(600_000))
+        async with client.watch(b"new") as watch:
+            await responses_of(watch)
+            if asks_first:
+                await watch.create(b"old", start_revision=6)
+                await watch.ask_for_progress()
+            await watch.create(b"old", start_revision=1)
+            if not asks_first:
+                await watch.ask_for_progress()
+            for _ in range(3):
+                await client.put(b"new", b"")
+            return await responses_of(watch)
+
+    with Store(seed=seed) as store:
+        responses = store.ask(story)
+    sent = complete = 0
+    for response in responses:
+        if response.created:
+            complete = 0
+        elif response.watch_id == -1:
+            complete = response.header.revision
+            assert complete >= sent
+        for event in response.events:
+            assert event.kv.mod_revision > complete
+            sent = max(sent, event.kv.mod_revision)
+    assert any(response.watch_id == -1 for response in responses)
+
+
+def test_no_watch_joins_a_hub_between_the_fragments_of_a_revision(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """It would miss its events in the earlier fragments."""
+    hubs: list[WatchHub] = []
+    take = WatchHub._take
+    monkeypatch.setattr(WatchHub, "_take", lambda hub, _: hubs.append(hub))
+
+    async def story(client: GrpcEtcdClient) -> None:
+        async with client.watch(b"a") as watch:
+            await responses_of(watch)
+            take(hubs[0], WatchResponse(Header(revision=2), fragment=True))
+            await watch.create(b"b")
+            await responses_of(watch)
+            assert len(hubs[0]) == 1
+
+    with Store() as store:
+        store.ask(story)
+
+
+def test_a_pending_request_for_progress_waits_for_a_new_watch() -> None:
+    async def story(client: GrpcEtcdClient) -> None:
+        async with client.watch(b"a") as watch:
+            await watch.create(b"b", start_revision=9, watch_id=5)
+            await watch.ask_for_progress()
+            await watch.create(b"c", start_revision=9)
+            await watch.cancel(5)
+            assert all(response.watch_id != -1 for response in await responses_of(watch))
+
+    with Store() as store:
+        store.ask(story)
