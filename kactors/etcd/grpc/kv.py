@@ -75,11 +75,11 @@ async def answer_in_pages(
         if not pieces:
             head = _RangeResponse(header=header_of(page.header), count=page.count)
             pieces.append(head.SerializeToString())
-        more = bool(request.limit) and page.more
-        pieces.append(_RangeResponse(kvs=map(kv_of, page.kvs), more=more).SerializeToString())
+        pieces.append(_RangeResponse(kvs=map(kv_of, page.kvs)).SerializeToString())
         size += len(pieces[-1])
         if size > ANSWER_BYTES_MAX:
             raise AnswerTooLargeError(str(backend.member), size, ANSWER_BYTES_MAX)
+    pieces.append(_RangeResponse(more=page.more).SerializeToString())
     await call.send_pieces(pieces)
     call.finish()
 
@@ -221,15 +221,17 @@ def txn_from(message: Message) -> Txn:
     )
 
 
+#: The field with the operand, by `CompareTarget`; etcd ignores an operand in another field.
+_OPERANDS: Final = ("version", "create_revision", "mod_revision", "value", "lease")
+
+
 def _compare_from(message: Message) -> Compare:
-    choice = message.WhichOneof("target_union")
     try:
         target, result = CompareTarget(message.target), CompareResult(message.result)
     except ValueError as problem:
         text = f"etcdserver: invalid comparison: {problem}"
         raise GrpcError(StatusCode.INVALID_ARGUMENT, text) from problem
-    nothing: bytes | int = b"" if target is CompareTarget.VALUE else 0
-    operand = nothing if choice is None else getattr(message, choice)
+    operand = getattr(message, _OPERANDS[target])
     return Compare(message.key, target, result, operand, message.range_end)
 
 

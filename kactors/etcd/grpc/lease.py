@@ -3,9 +3,11 @@
 from collections.abc import Iterable
 from typing import Final
 
+from kactors.actors.errors import RequestError
+from kactors.etcd.errors import RequestTimedOut
 from kactors.etcd.grpc.backend import Backend
 from kactors.etcd.grpc.kv import unary
-from kactors.etcd.grpc.messages import MESSAGES, Message, header_of, parse
+from kactors.etcd.grpc.messages import MESSAGES, Message, grpc_error, header_of, parse
 from kactors.etcd.messages.lease import (
     LeaseGrant,
     LeaseGrantResponse,
@@ -18,8 +20,10 @@ from kactors.etcd.messages.lease import (
     LeaseTimeToLive,
     LeaseTimeToLiveResponse,
 )
-from kactors.transport.grpc import Call, Method, Streaming
+from kactors.runtime import move_on_after, sleep
+from kactors.transport.grpc import Call, GrpcError, Method, Streaming
 
+_FIRST_ATTEMPT_SECONDS: Final = 0.5
 _KeepAliveRequest: Final = MESSAGES["LeaseKeepAliveRequest"]
 
 
@@ -56,6 +60,22 @@ def _encode_leases(answer: LeaseLeasesResponse) -> Message:
     )
 
 
+async def _renew(backend: Backend, call: Call, lease: int) -> LeaseKeepAliveResponse:
+    """Renew a lease; ask again while the leader is silent, before its successor ends the lease."""
+    seconds = _FIRST_ATTEMPT_SECONDS
+    with move_on_after(backend.seconds):
+        while True:
+            with move_on_after(seconds):
+                try:
+                    return await backend.request(call, LeaseKeepAlive(lease), is_write=False)
+                except GrpcError as error:
+                    if not isinstance(error.__cause__, RequestError):
+                        raise
+                await sleep(seconds)
+            seconds *= 2
+    raise grpc_error(RequestTimedOut())
+
+
 def methods(backend: Backend) -> Iterable[tuple[str, Method]]:
     """Return the methods of the service by their paths."""
 
@@ -63,7 +83,7 @@ def methods(backend: Backend) -> Iterable[tuple[str, Method]]:
         """Renew leases, one for each request on the stream."""
         while (data := await call.receive()) is not None:
             lease = parse(_KeepAliveRequest, data).ID
-            answer = await backend.request(call, LeaseKeepAlive(lease), is_write=False)
+            answer = await _renew(backend, call, lease)
             await call.send(_encode_keep_alive(answer).SerializeToString())
 
     service = "/etcdserverpb.Lease"

@@ -4,9 +4,10 @@ from collections.abc import Iterable
 from hashlib import sha256
 from typing import Final
 
+from kactors.errors import KactorsError
 from kactors.etcd.grpc.backend import Backend
 from kactors.etcd.grpc.kv import unary
-from kactors.etcd.grpc.messages import MESSAGES, Message, header_of
+from kactors.etcd.grpc.messages import MESSAGES, Message, grpc_error, header_of
 from kactors.etcd.messages.maintenance import (
     Alarm,
     AlarmAction,
@@ -44,7 +45,7 @@ def _encode_status(answer: StatusResponse) -> Message:
         dbSizeInUse=answer.db_size_in_use,
         dbSizeQuota=answer.db_size_quota,
         leader=answer.leader,
-        raftIndex=answer.raft_index,
+        raftIndex=answer.raft_committed_index,
         raftTerm=answer.raft_term,
         raftAppliedIndex=answer.raft_applied_index,
         errors=answer.errors,
@@ -96,12 +97,17 @@ def methods(backend: Backend) -> Iterable[tuple[str, Method]]:
         """Send the member's store as an etcd database file, followed by its checksum."""
         answer = MESSAGES["SnapshotResponse"]
         digest = sha256()
-        async with backend.open_stream(call, Snapshot(for_etcd=True)) as stream:
-            async for part in stream:
-                digest.update(part.blob)
-                header = header_of(part.header)
-                piece = answer(header=header, remaining_bytes=part.remaining_bytes, blob=part.blob)
-                await call.send(piece.SerializeToString())
+        try:
+            async with backend.open_stream(call, Snapshot(for_etcd=True)) as stream:
+                async for part in stream:
+                    digest.update(part.blob)
+                    header = header_of(part.header)
+                    piece = answer(
+                        header=header, remaining_bytes=part.remaining_bytes, blob=part.blob
+                    )
+                    await call.send(piece.SerializeToString())
+        except KactorsError as error:
+            raise grpc_error(error) from error
         await call.send(answer(header=header, blob=digest.digest()).SerializeToString())
 
     service = "/etcdserverpb.Maintenance"

@@ -173,12 +173,12 @@ class Turns:
         try:
             while (response := await self.ask(before)).kvs:
                 await self._deleted(response.kvs[0].key, response.header.revision)
+            still = await self.ask(Range(key))
             waits = False
         finally:
             if waits:
                 with move_on_after(_REMOVAL_SECONDS, shield=True):
                     await self.resign(key, revision)
-        still = await self.ask(Range(key))
         if not still.kvs:
             raise refusal("mutex: session is expired")
         return still.header
