@@ -158,6 +158,14 @@ class ModelStore:
         ):
             if bound:
                 found = [kv for kv in found if sign * getattr(kv, field) >= sign * bound]
+        bounds = (
+            request.min_mod_revision,
+            request.max_mod_revision,
+            request.min_create_revision,
+            request.max_create_revision,
+        )
+        if request.sort_order is SortOrder.NONE and request.limit > 0 and not any(bounds):
+            found = found[: request.limit + 1]
         found = sorted(
             found,
             key=SORTS[request.sort_target],

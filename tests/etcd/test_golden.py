@@ -35,7 +35,6 @@ from kactors.etcd.messages import (
     TxnResponse,
     Watch,
 )
-from kactors.etcd.mvcc.watch_stream import WatchStream
 from kactors.etcd.server.store import Answer, Command, Store
 from kactors.etcd.server.validation import validate
 
@@ -102,8 +101,7 @@ def test_deleting_nothing_adds_nothing(session: Session) -> None:
 
 
 def test_the_operations_of_a_transaction_share_one_revision(session: Session) -> None:
-    watch = WatchStream(session.store.watchers)
-    watch.create(Watch(b"\0", b"\0"))
+    watch = session.store.watchers.create(Watch(b"\0", b"\0"))
 
     session.txn(Txn(success=(Put(b"b"), Put(b"a"), Put(b"c"))))
 
@@ -340,14 +338,21 @@ def test_a_watch_at_the_compact_revision_sees_a_deletion_there(session: Session)
     session.do(DeleteRange(b"a"))
     session.do(Compact(3))
     session.store.mvcc.scrub(100)
-    watch = WatchStream(session.store.watchers)
 
-    watch.create(Watch(b"a", start_revision=3))
+    watch = session.store.watchers.create(Watch(b"a", start_revision=3))
 
     response = watch.poll()
     assert response is not None
     (event,) = response.events
     assert (event.type, event.kv) == (EventType.DELETE, KeyValue(b"a", 0, 3))
+
+
+def test_a_sort_without_an_order_sees_only_one_key_beyond_the_limit(session: Session) -> None:
+    session.puts(b"d", b"c", b"b", b"a")
+
+    answer = session.store.range(Range(b"a", b"z", limit=1, sort_target=SortTarget.MOD))
+
+    assert [kv.key for kv in answer.kvs] == [b"b"]
 
 
 # Watch --------------------------------------------------------------------------------------
@@ -357,23 +362,21 @@ def test_a_compacted_start_is_created_then_canceled(session: Session) -> None:
     """The second response says from where on one can watch."""
     session.puts(b"a", b"b", b"c")
     session.do(Compact(3))
-    watch = WatchStream(session.store.watchers)
 
-    created = watch.create(Watch(b"a", start_revision=2))
+    watch = session.store.watchers.create(Watch(b"a", start_revision=2))
+    assert not watch.canceled
     canceled = watch.poll()
 
-    assert (created.created, created.canceled) == (True, False)
     assert canceled is not None
     assert (canceled.canceled, canceled.compact_revision) == (True, 3)
     assert canceled.cancel_reason == "etcdserver: mvcc: required revision has been compacted"
-    assert watch.watches == {}
+    assert len(session.store.watchers) == 0
 
 
 def test_a_deletion_tells_only_key_and_revision(session: Session) -> None:
     session.puts(b"a")
-    bare, full = WatchStream(session.store.watchers), WatchStream(session.store.watchers)
-    bare.create(Watch(b"a"))
-    full.create(Watch(b"a", prev_kv=True))
+    bare = session.store.watchers.create(Watch(b"a"))
+    full = session.store.watchers.create(Watch(b"a", prev_kv=True))
 
     session.do(DeleteRange(b"a"))
 

@@ -6,7 +6,7 @@ import attrs
 import pytest
 
 from kactors.checking import watch as checking
-from kactors.etcd.errors import EmptyWatchRange
+from kactors.etcd.errors import Compacted, EmptyWatchRange
 from kactors.etcd.key_range import KeyRange
 from kactors.etcd.messages import (
     Compact,
@@ -476,3 +476,31 @@ def test_thousands_of_watches_do_not_slow_writes(kind: Callable[[int], Watch]) -
     few, many = (work_of_writes([kind(n) for n in range(count)]) for count in (10, 2000))
 
     assert many < 3 * few
+
+
+@pytest.mark.parametrize("pending", [0, 1])
+def test_an_idle_watch_survives_a_compaction_and_more_events_than_its_buffer_holds(
+    pending: int,
+) -> None:
+    store = Store(watch_limits=WatchLimits(feed_events_max=2))
+    apply(store, Put(b"a1"), Put(b"a2"), Put(b"a3"))
+    watcher = store.watchers.create(Watch(b"a", b"b"))
+
+    apply(store, Put(b"z"), Put(b"z"), *[Put(b"a1")] * pending, Compact(6), DeleteRange(b"a", b"b"))
+
+    assert [len(response.events) for response in drain(watcher)] == [3 + pending]
+
+
+def test_a_watch_from_a_compacted_revision_is_canceled_beside_an_equal_watch() -> None:
+    store = Store()
+    store.watchers.create(Watch(b"a"))
+    apply(store, Put(b"a"), Put(b"a"), Compact(3))
+
+    (response,) = drain(store.watchers.create(Watch(b"a", start_revision=2)))
+
+    assert (response.canceled, response.compact_revision) == (True, 3)
+
+
+def test_a_negative_start_counts_as_compacted() -> None:
+    with pytest.raises(Compacted):
+        Store().watchers.create(Watch(b"a", start_revision=-1))

@@ -131,7 +131,9 @@ def read_range(mvcc: Mvcc, request: Range, header: Header) -> RangeResponse:
     count = mvcc.count(keys, revision=revision)
     if request.count_only:
         return RangeResponse(header, (), more=False, count=count)
-    is_whole = _has_revision_bounds(request) or not _by_key(request)
+    # As in etcd, a sort target without an order sorts only the keys that were read for the limit.
+    is_sorted = request.sort_order is not SortOrder.NONE and not _by_key(request)
+    is_whole = is_sorted or _has_revision_bounds(request)
     limit = 0 if is_whole or request.limit <= 0 else request.limit + 1
     kvs = mvcc.range(keys, revision=revision, limit=limit)
     if _has_revision_bounds(request):

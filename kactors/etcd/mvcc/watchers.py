@@ -69,6 +69,7 @@ class Watcher:
         self.id = watch_id
         self.buffer = buffer
         self.next_revision = start
+        self._quiet_until = 0
         self.canceled = False
 
     @property
@@ -94,10 +95,8 @@ class Watcher:
             batches, upto = self.buffer.after(self.next_revision), mvcc.revision
         # The compact revision itself can still be watched, and must show a deletion that happened
         # at it (https://github.com/etcd-io/etcd/issues/18089).
-        elif self.next_revision >= mvcc.compacted:
-            batches, upto = _from_log(
-                mvcc, self.buffer.spec, self.next_revision, self._watchers.limits.scan_max
-            )
+        elif (start := max(self.next_revision, self._quiet_until)) >= mvcc.compacted:
+            batches, upto = _from_log(mvcc, self.buffer.spec, start, self._watchers.limits.scan_max)
         else:
             return self._compacted(mvcc.compacted)
         if 0 < last_revision < upto:
@@ -113,6 +112,16 @@ class Watcher:
         return _make_response(
             header, self.id, False, False, 0, "", False, _concatenate_events(taken)
         )
+
+    def note_compaction(self) -> None:
+        """Remember up to which revision there is nothing to deliver.
+
+        An idle watch is not polled, so ``next_revision`` grows old. If its buffer then overflows,
+        the log can no longer show that the watch has missed nothing.
+        """
+        if self.next_revision >= self.buffer.since:
+            pending = self.buffer.after(self.next_revision)
+            self._quiet_until = pending[0].revision if pending else self._watchers.mvcc.revision + 1
 
     def progress(self) -> WatchResponse | None:
         """Return a progress response; None if the watch is behind, or has not reached its start."""
@@ -195,6 +204,8 @@ class Watchers:
             buffer = self._add_buffer(spec)
         buffer.watching += 1
         start = request.start_revision if request.start_revision > 0 else self.mvcc.revision + 1
+        if start < self.mvcc.compacted:
+            start = 1  # before every buffer: that of an equal watch may still have the events
         watcher = Watcher(self, buffer, watch_id, start)
         self._watchers[watcher] = None
         return watcher
@@ -251,6 +262,11 @@ class Watchers:
             buffer.add(batch_of(self.mvcc.revision, wanted))
             self._touched[buffer] = None
 
+    def note_compaction(self) -> None:
+        """Tell all watches that the store was compacted."""
+        for watcher in self._watchers:
+            watcher.note_compaction()
+
     def take_touched(self) -> tuple[EventBuffer, ...]:
         """Return the buffers that have received events since the last call.
 
@@ -263,8 +279,7 @@ class Watchers:
     def replace(self, mvcc: Mvcc) -> None:
         """Continue with another store, which was loaded from a newer snapshot.
 
-        A watch that had delivered all events continues after the new store's revision. A watch that
-        was behind reads the missing events from the new store's log, unless they were compacted.
+        Each watch reads the missing events from the new store's log, unless they were compacted.
         """
         for watcher in self._watchers:
             if watcher.synced:

@@ -214,6 +214,7 @@ class Store:
 
     def _apply_compact(self, command: Compact) -> CompactResponse:
         self.mvcc.compact(command.revision)
+        self.watchers.note_compaction()
         return CompactResponse(self.header(self.mvcc.revision))
 
     def _apply_lease_grant(self, command: LeaseGrant) -> LeaseGrantResponse:
