@@ -124,3 +124,7 @@ def test_alarms_are_raised_listed_and_disarmed() -> None:
     assert alarms(store, Alarm(AlarmAction.DEACTIVATE, 0, AlarmType.CORRUPT)) == (corrupt,)
     assert alarms(store, Alarm(AlarmAction.DEACTIVATE)) == (nospace,)
     assert not isinstance(apply(store, PUT), EtcdError)
+
+
+def test_an_alarm_without_a_type_is_not_raised() -> None:
+    assert store_with(Alarm(AlarmAction.ACTIVATE, 1, AlarmType.NONE)).alarms.active == ()

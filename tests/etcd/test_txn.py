@@ -13,7 +13,7 @@ from kactors.etcd.messages import (
     TxnResponse,
 )
 from kactors.etcd.server.store import Store
-from kactors.etcd.server.txn import holds, is_read_only
+from kactors.etcd.server.txn import holds, is_read_only, is_serializable
 
 
 @pytest.mark.parametrize(
@@ -70,3 +70,8 @@ def test_a_later_operation_sees_what_an_earlier_one_did() -> None:
     assert isinstance(gone, type(rest))
     assert [getattr(one, "count", None) for one in (gone, rest)] == [0, 1]
     assert {response.header.revision for response in answer.responses} == {3}
+
+
+def test_a_nested_transaction_is_never_serializable() -> None:
+    assert is_serializable(Txn(success=(Range(b"a", serializable=True),)))
+    assert not is_serializable(Txn(success=(Txn(),)))

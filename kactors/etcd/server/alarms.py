@@ -36,6 +36,8 @@ class Alarms:
     def handle(self, request: Alarm) -> tuple[ActiveAlarm, ...]:
         """Execute an `Alarm` request; return the listed, activated or deactivated alarms."""
         if request.action is AlarmAction.ACTIVATE:
+            if request.alarm is AlarmType.NONE:
+                return ()
             raised = ActiveAlarm(request.member_id, request.alarm)
             self._active[raised] = None
             return (raised,)

@@ -244,6 +244,6 @@ def is_serializable(request: Range | Txn) -> bool:
     if isinstance(request, Range):
         return request.serializable
     return all(
-        isinstance(part, Range | Txn) and is_serializable(part)
+        isinstance(part, Range) and part.serializable
         for part in (*request.success, *request.failure)
     )
