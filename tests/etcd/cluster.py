@@ -26,6 +26,7 @@ class Cluster:
         world: where they are.
         names: the members' hosts.
         log: what members told people, as (host, line).
+        learned: what members entered into their address books, as (host, URL).
     """
 
     def __init__(
@@ -38,6 +39,7 @@ class Cluster:
     ) -> None:
         self.world = World(seed, disk_latency=disk_latency)
         self.log: list[tuple[str, str]] = []
+        self.learned: list[tuple[str, str]] = []
         self.names = [f"m{number}" for number in range(1, count + 1)]
         self._knobs = knobs
         self._initial = tuple((name, f"actor://{name}/etcd") for name in self.names)
@@ -57,7 +59,11 @@ class Cluster:
         config = MemberConfig(name=name, initial=initial, joining=joining, **self._knobs)
 
         def factory() -> EtcdMember:
-            member = EtcdMember(config, log=lambda line: self.log.append((name, line)))
+            member = EtcdMember(
+                config,
+                learn=lambda url: self.learned.append((name, str(url))),
+                log=lambda line: self.log.append((name, line)),
+            )
             self._members[name] = member
             return member
 

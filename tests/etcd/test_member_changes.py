@@ -15,10 +15,12 @@ from kactors.etcd.errors import (
     MemberNotFound,
     MemberNotLearner,
     NoSpace,
+    NotEnoughStarted,
     PeerUrlExists,
     RequestTooLarge,
     TooManyLearners,
 )
+from kactors.etcd.grpc.cluster import own_url
 from kactors.etcd.messages import (
     Alarm,
     AlarmAction,
@@ -27,6 +29,7 @@ from kactors.etcd.messages import (
     Defragment,
     Hash,
     HashKV,
+    LeaseGrant,
     Range,
     Txn,
 )
@@ -88,9 +91,10 @@ def test_a_member_is_added_and_promoted() -> None:
             assert member in status.configuration.voters
 
 
-def test_a_removed_member_ends() -> None:
+@pytest.mark.parametrize("count", [2, 3])
+def test_a_removed_member_ends(count: int) -> None:
     """A member that is removed ends for good, and says why; also if it is the leader."""
-    with Cluster(3, seed=3) as cluster:
+    with Cluster(count, seed=3) as cluster:
         leader = cluster.wait_for_leader()
         cluster.world.run_for(1)
 
@@ -272,3 +276,83 @@ def test_a_member_can_be_defragmented_while_it_writes_a_snapshot() -> None:
         assert (await client.status(Address("m1", "etcd"))).db_size
 
     run(story, 1)
+
+
+def test_a_member_that_has_just_crashed_does_not_count_for_a_removal() -> None:
+    with Cluster(3, seed=1) as cluster:
+        leader = cluster.wait_for_leader()
+        crashed, healthy = (name for name in cluster.names if name != leader)
+        cluster.world.run_for(1)
+        cluster.world.crash(crashed)
+        cluster.names = [leader]  # the client loses no time at the others
+
+        with pytest.raises(NotEnoughStarted):
+            cluster.run(EtcdClient.member_remove, cluster.member(healthy).store.member_id)
+        cluster.run(EtcdClient.member_remove, cluster.member(crashed).store.member_id)
+        cluster.run(EtcdClient.put, b"k", b"v")
+
+
+def test_a_member_can_be_removed_while_hashes_are_compared() -> None:
+    with Cluster(5, seed=1, corruption_seconds=0.1) as cluster:
+        leader = cluster.wait_for_leader()
+        cluster.world.run_for(1)
+        members = cluster.member(leader).store.membership.members
+        first, *_, last = (member for member in members if member.name != leader)
+        cluster.world.hosts[first.name].machine.pause()
+        cluster.world.run_for(0.5)
+        cluster.names = [leader]
+
+        cluster.run(EtcdClient.member_remove, last.id)
+        cluster.world.run_for(5)
+
+        assert cluster.leader() == leader
+
+
+@pytest.mark.parametrize("url", ["tcp://m2@127.0.0.1:3", "tcp://m3@127.0.0.1:2"])
+def test_two_members_share_neither_a_name_nor_an_endpoint(url: str) -> None:
+    async def story(client: EtcdClient) -> None:
+        (first,) = await client.members()
+        await client.member_add("tcp://m2@127.0.0.1:2")
+        with pytest.raises(PeerUrlExists):
+            await client.member_add(url)
+        with pytest.raises(PeerUrlExists):
+            await client.member_update(first.id, url)
+
+    run(story, learners_max=2)
+
+
+def test_an_update_with_only_an_address_keeps_the_name() -> None:
+    async def story(client: EtcdClient) -> None:
+        (before,) = await client.members()
+        (after,) = (await client.member_update(before.id, own_url("http://127.0.0.1:2"))).members
+        assert (after.name, after.peer_urls) == ("m1", ("tcp://m1@127.0.0.1:2",))
+
+    run(story)
+
+
+@pytest.mark.parametrize(("election_ticks", "ttl"), [(10, 2), (20, 3), (50, 8)])
+def test_the_shortest_lease_follows_the_election_timeout(election_ticks: int, ttl: int) -> None:
+    async def story(client: EtcdClient) -> None:
+        assert (await client.session.write(LeaseGrant(1))).ttl == ttl
+
+    run(story, election_ticks=election_ticks)
+
+
+def test_a_member_that_joins_ignores_the_addresses_in_an_older_snapshot() -> None:
+    old, new = "tcp://m1@127.0.0.1:1", "tcp://m1@127.0.0.1:2"
+
+    async def move(client: EtcdClient) -> None:
+        (first,) = await client.members()
+        await client.member_update(first.id, old)
+        await client.session.ask_one(Address("m1", "etcd"), Defragment())
+        await client.member_update(first.id, new)
+        await client.member_add("actor://m2/etcd")
+
+    with Cluster(1) as cluster:
+        cluster.world.run_for(5)
+        cluster.run(move)
+        cluster.add("m2")
+        cluster.await_agreement()
+
+        assert ("m2", old) not in cluster.learned
+        assert ("m2", new) in cluster.learned

@@ -291,3 +291,14 @@ def test_followers_name_the_leader() -> None:
         refusal = cluster.member(follower).parts.driver.not_leader()
         assert isinstance(refusal, NotLeader)
         assert refusal.leader_hint == cluster.member(leader).store.member_id
+
+
+def test_the_status_of_a_member_that_lost_its_disk_says_how_to_restore_its_vote() -> None:
+    with Cluster(3, seed=8, **SMALL) as cluster:
+        cluster.world.run_for(5)
+        cluster.inject(LoseDisk("m1", start=At(0), end=For(1)))
+        cluster.world.run_for(10)
+
+        (error,) = cluster.run(EtcdClient.status, *cluster.endpoints("m1")).errors
+
+        assert error.endswith("remove, add and promote it")

@@ -1,5 +1,7 @@
 """The lease service of a member."""
 
+from math import ceil
+
 from kactors.actors.handlers import serves
 from kactors.etcd.errors import LeaseNotFound
 from kactors.etcd.messages.lease import (
@@ -29,6 +31,10 @@ class LeaseService(MemberBase):
         """Grant a lease; its ID must fit into a signed 64-bit integer."""
         if not _LEASE_MIN <= request.id <= _LEASE_MAX:
             raise LeaseNotFound
+        # As in etcd, a lease lasts for at least one and a half election timeouts.
+        ttl_min = ceil(round(1.5 * self.config.election_seconds, 3))
+        if request.ttl < ttl_min:
+            request = evolve(request, ttl=ttl_min)
         if not request.id:
             request = evolve(request, id=self._free_lease())
         answer = await self.write(request)

@@ -110,7 +110,7 @@ class MaintenanceService(MemberBase):
         if raft.leader is None:
             errors.append("etcdserver: no leader")
         if raft.recovering:
-            errors.append("this member lost its disk and has no vote: demote and promote it")
+            errors.append("this member lost its disk and has no vote: remove, add and promote it")
         return tuple(errors)
 
     @serves

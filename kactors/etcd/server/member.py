@@ -23,7 +23,7 @@ from kactors.api import costs
 from kactors.etcd.auth.service import AuthService
 from kactors.etcd.client_errors import MemberRemoved
 from kactors.etcd.driver.driver import Driver, MemberStorage
-from kactors.etcd.errors import EtcdError
+from kactors.etcd.errors import EtcdError, MemberNotFound
 from kactors.etcd.lease.keeper import LeaseKeeper
 from kactors.etcd.lease.service import LeaseService
 from kactors.etcd.member_url import MemberUrl
@@ -60,6 +60,7 @@ _APPLYING_BYTES_MAX: Final = 1 << 20
 #: Entries on their way to one member that it has not acknowledged.
 _INFLIGHT_BYTES_MAX: Final = 8 << 20
 _PUBLISH_SECONDS: Final = 2.0
+_REMOVED_SECONDS: Final = 1.0
 _make_mail: Final = maker(PeerMessages)
 
 
@@ -237,15 +238,27 @@ class EtcdMember(KvService, AuthService, LeaseService, MaintenanceService):
         parts = self.parts
         parts.driver.applier.members_changed = False
         membership = parts.store.membership
-        self._record_member_addresses(membership.members)
         me = parts.driver.raft.member
+        # A state from before this member was added may have an old address of the leader, which
+        # would then get no answers, and so never send the new one.
+        if membership.get(me) is not None:
+            self._record_member_addresses(membership.members)
         for member in membership.removed:
             self._addresses.pop(member, None)
         if me in membership.removed:
-            self._log("the cluster has removed this member: it ends")
-            raise MemberRemoved(
-                f"member {me:x} was removed from the cluster: empty its disk and add it anew"
-            )
+            self.start_soon(self._end_as_removed, me, name="removed")
+
+    async def _end_as_removed(self, me: int) -> None:
+        """End after a delay, as in etcd.
+
+        A leader must still tell the others that its removal is committed. Otherwise the last member
+        of two would wait for its vote for ever.
+        """
+        self._log("the cluster has removed this member: it ends")
+        await sleep(_REMOVED_SECONDS)
+        raise MemberRemoved(
+            f"member {me:x} was removed from the cluster: empty its disk and add it anew"
+        )
 
     def _is_member(self, host: str) -> bool:
         return any(address.host == host for address in self._addresses.values())
@@ -343,4 +356,6 @@ class EtcdMember(KvService, AuthService, LeaseService, MaintenanceService):
                 self._log(f"member {peer:x} holds other data: alarm CORRUPT")
 
     async def _ask_hash(self, peer: int, request: HashKV) -> HashKVResponse:
+        if peer not in self._addresses:  # removed while the others were asked
+            raise MemberNotFound
         return await self.request(self._addresses[peer], request, timeout=_PUBLISH_SECONDS)

@@ -16,6 +16,7 @@ from kactors.etcd.errors import (
     EtcdError,
     LearnerNotReady,
     NotEnoughStarted,
+    PeerUrlExists,
     TooManyRequests,
     UnhealthyCluster,
 )
@@ -36,6 +37,7 @@ from kactors.raft.configuration import Action, ConfChange
 from kactors.raft.configuration import MemberChange as RaftChange
 from kactors.raft.errors import ConfChangeRefused, ConfRefusal
 from kactors.replication.membership import has_caught_up, keeps_majority
+from kactors.runtime import sleep
 from kactors.wire import encode
 
 Enter = Callable[[MemberUpdated], Awaitable[EntryResult]]
@@ -66,16 +68,26 @@ class Reconfiguration:
         number = member_id(self._token, request.peer_urls[0], *salt)
         name = MemberUrl.parse(request.peer_urls[0]).host
         member = Member(number, name, request.peer_urls, is_learner=True)
+        self._check_place_is_free(member)
         self._membership.check_add(member, learners_max=self._learners_max)
         answer = await self._propose_conf_change(Action.ADD_LEARNER, MemberAction.ADD, member)
         return MemberAddResponse(answer.header, member, answer.members)
 
     async def remove(self, request: MemberRemove) -> MembersResponse:
-        """Remove a member permanently."""
-        self._check_leads()
-        self._membership.check_remove(request.id)
-        if not keeps_majority(self._driver.raft, request.id):
-            raise NotEnoughStarted
+        """Remove a member permanently, unless the others could not continue without it."""
+        raft = self._driver.raft
+        # Only answers from now on count: a member that has just crashed still looks active.
+        term, since = raft.term, raft.now + 1
+        while True:
+            self._check_leads()
+            if raft.term != term:  # a new leader takes every member for active at first
+                raise UnhealthyCluster
+            self._membership.check_remove(request.id)
+            if keeps_majority(raft, request.id, since):
+                break
+            if not keeps_majority(raft, request.id):
+                raise NotEnoughStarted
+            await sleep(self._driver.tick_seconds / 2)
         member = self._require_member(request.id)
         return await self._propose_conf_change(Action.REMOVE, MemberAction.REMOVE, member)
 
@@ -94,8 +106,15 @@ class Reconfiguration:
         self._membership.check_update(request.id, request.peer_urls)
         _check_urls(request.peer_urls)
         before = self._require_member(request.id)
-        name = MemberUrl.parse(request.peer_urls[0]).host
-        updated = Member(before.id, name, request.peer_urls, before.client_urls, before.is_learner)
+        urls = request.peer_urls
+        url = MemberUrl.parse(urls[0])
+        if url.host == url.endpoint:  # etcd's clients give only an address
+            known = MemberUrl.parse(before.peer_urls[0])
+            if known.host != known.endpoint:
+                url = MemberUrl(known.host, known.actor, url.endpoint)
+                urls = (str(url), *urls[1:])
+        updated = Member(before.id, url.host, urls, before.client_urls, before.is_learner)
+        self._check_place_is_free(updated)
         answer = await self._enter(MemberUpdated(updated))
         assert isinstance(answer, MembersResponse), f"{answer} answers an update"
         return answer
@@ -108,6 +127,16 @@ class Reconfiguration:
         member = self._membership.get(number)
         assert member is not None, f"member {number} was checked to be there"
         return member
+
+    def _check_place_is_free(self, member: Member) -> None:
+        """Raise `PeerUrlExists` if another member's messages go to the same actor or endpoint."""
+        url = MemberUrl.parse(member.peer_urls[0])
+        for other in self._membership.members:
+            taken = MemberUrl.parse(other.peer_urls[0])
+            same_endpoint = url.endpoint is not None and url.endpoint == taken.endpoint
+            clashes = url.actor == taken.actor if url.host == taken.host else same_endpoint
+            if clashes and other.id != member.id:
+                raise PeerUrlExists
 
     def _check_leads(self) -> None:
         if not self._driver.leads():
