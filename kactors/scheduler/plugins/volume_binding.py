@@ -14,7 +14,7 @@ from kactors.api.features import enabled
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import annotations_of, is_being_deleted, labels_of, name_of, namespace_of
 from kactors.api.objects import Object, field, replaced
-from kactors.api.placement import NodeSelector
+from kactors.api.placement import NodeSelector, NodeSelectorTerm
 from kactors.api.quantity import value
 from kactors.api.volume_binding import (
     SELECTED_NODE,
@@ -190,7 +190,16 @@ class VolumeBinder:
 def affinity_of(volume: Object) -> NodeSelector | None:
     """Return the selector of the nodes from which a volume is accessible; None for all."""
     required = field(volume, "spec", "nodeAffinity", "required")
-    return None if required is None else NodeSelector.from_object(required)
+    if required is None:
+        return None
+    # Upstream matches against a node without a name, for which ``matchFields`` always hold.
+    terms = []
+    for written in required.get("nodeSelectorTerms") or ():
+        term = NodeSelectorTerm.from_object(written)
+        if term.names and not term.expressions:
+            return None
+        terms.append(NodeSelectorTerm(term.expressions) if term.names else term)
+    return NodeSelector(tuple(terms))
 
 
 def _is_reachable_from(volume: Object, node: NodeFacts) -> bool:

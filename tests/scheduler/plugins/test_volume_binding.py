@@ -55,6 +55,13 @@ def reserved_for(name: str, uid: str = "") -> Object:
     return {"claimRef": {"namespace": "default", "name": name, "uid": uid}}
 
 
+def by_name(*expressions: Object) -> Object:
+    """Return the field of a volume whose node affinity names the node ``a``."""
+    fields = [{"key": "metadata.name", "operator": "In", "values": ["a"]}]
+    term = {"matchFields": fields, "matchExpressions": list(expressions)}
+    return {"nodeAffinity": {"required": {"nodeSelectorTerms": [term]}}}
+
+
 #: What the case is, its objects, and what is said about the nodes.
 ROWS: list[tuple[str, list[tuple[str, Object]], Any]] = [
     ("no claim", [], 'persistentvolumeclaim "c" not found'),
@@ -115,6 +122,12 @@ ROWS: list[tuple[str, list[tuple[str, Object]], Any]] = [
     ("one is there", [static(), disk()], ALL),
     ("one is on a", [static(), disk(on=("a",))], {"a": "", "b": NO_VOLUME}),
     ("one is on each", [static(), disk(on=("a",)), disk("w", on=("b",))], ALL),
+    ("matchFields are ignored", [static(), disk(**by_name())], ALL),
+    (
+        "expressions beside matchFields count",
+        [static(), disk(**by_name({"key": ZONE, "operator": "In", "values": ["zb"]}))],
+        {"a": NO_VOLUME, "b": ""},
+    ),
     ("too small", [static(size="2Gi"), disk()], {"a": NO_VOLUME, "b": NO_VOLUME}),
     ("larger", [static(size="500Mi"), disk()], ALL),
     ("of another class", [static(), ("v", volume("v"))], {"a": NO_VOLUME, "b": NO_VOLUME}),
