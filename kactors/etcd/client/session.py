@@ -20,6 +20,8 @@ Writes, and all other requests that only the leader serves, go to the last known
 leader that a responding member names. Reads go to the members in turn. A member that has not
 responded is *suspect* until it responds, and is tried last. From time to time a small status
 request, sent beside a request to another member, probes a suspect; no request waits for the probe.
+If the suspects are so many that they may be the quorum, a request that another member has not
+executed goes to one of them next.
 """
 
 from collections.abc import Callable, Sequence
@@ -208,10 +210,12 @@ class Session:
         end = current_time() + self.timeout
         pause = _PAUSE_SECONDS
         problem: Exception | None = None
+        detour: Address | None = None
         while (left := end - current_time()) > _MOMENT_SECONDS:
             if self._leader is not None and self.is_off(self._leader):
                 self._leader = None
-            address = self._leader if leader and self._leader is not None else self.endpoint()
+            address = (self._leader if leader else None) or detour or self.endpoint()
+            detour = None
             patience = min(left, self._attempt_timeout)
             try:
                 if leader and address != self._leader:
@@ -228,6 +232,8 @@ class Session:
                     raised.leader_hint, address
                 ):
                     continue
+                if isinstance(raised, NoLeader | NoSuchActorError | NotRunningError):
+                    detour = self._suspect_instead_of(address)
             except (RequestError, *_UNKNOWN) as raised:
                 problem = raised
                 self._note_doubt(raised, address, message, repeatable=repeatable)
@@ -244,6 +250,19 @@ class Session:
         raise ClusterUnavailable(
             f"nobody could serve {message!r:.200} within {self.timeout} s; the last said: {problem}"
         ) from problem
+
+    def _suspect_instead_of(self, refuser: Address) -> Address | None:
+        """Return the suspect to try next, if the suspects may have a quorum without ``refuser``."""
+        others = [
+            one
+            for one in self._endpoints
+            if one in self._suspects and one != refuser and not self.is_off(one)
+        ]
+        if 2 * len(others) < len(self._endpoints):
+            return None
+        suspect = min(others, key=self._suspects.__getitem__)
+        self._suspects[suspect] = current_time() + _SUSPICION_SECONDS  # they take turns
+        return suspect
 
     def _note_doubt(
         self, error: Exception, address: Address, message: object, *, repeatable: bool
