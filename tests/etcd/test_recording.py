@@ -14,6 +14,9 @@ def test_only_single_keys_are_recorded() -> None:
     assert action_of(messages.DeleteRange(b"k")) == DeleteKey(b"k")
     assert action_of(messages.Range(b"k", b"l")) is None
     assert action_of(messages.Range(b"k", revision=3)) is None
+    assert action_of(messages.Range(b"k", keys_only=True)) is None
+    assert action_of(messages.Range(b"k", count_only=True)) is None
+    assert action_of(messages.Range(b"k", min_mod_revision=3)) is None
     assert action_of(messages.Compact(3)) is None
 
 

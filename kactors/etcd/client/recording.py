@@ -76,8 +76,16 @@ def action_of(request: object) -> Action | None:
     match request:
         case Put(key=key, value=value, ignore_value=False):
             return PutAction(key, value)
-        case Range(key=key, range_end=b"", revision=revision) if revision <= 0:
-            return Get(key)
+        case Range(
+            range_end=b"",
+            keys_only=False,
+            count_only=False,
+            min_mod_revision=0,
+            max_mod_revision=0,
+            min_create_revision=0,
+            max_create_revision=0,
+        ) if request.revision <= 0:
+            return Get(request.key)
         case DeleteRange(key=key, range_end=b""):
             return DeleteKey(key)
         case _:
