@@ -121,7 +121,8 @@ class BoltFile:
         page = _Page(self._next_id, below[0].first, 0, _PAGE_HEAD.size)
         for child in below:
             size = _ELEMENT_BYTES + len(child.first)
-            if page.count and page.size + size > PAGE_BYTES:
+            # bbolt panics at a branch with one child, so the page overflows instead.
+            if page.count > 1 and child is not below[-1] and page.size + size > PAGE_BYTES:
                 self._append_page(page, pages)
                 page = _Page(self._next_id, child.first, 0, _PAGE_HEAD.size)
             page.count += 1

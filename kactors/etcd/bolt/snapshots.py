@@ -48,10 +48,10 @@ def etcd_file(store: Store) -> BoltFile:
 
     def leased() -> Iterable[Item]:
         """Return the items of the lease bucket."""
-        return [
+        return sorted(
             (_I64.pack(name), _encode_varint_fields((1, name), (2, ttl), (3, remaining)))
-            for name, ttl, remaining in sorted(leases)
-        ]
+            for name, ttl, remaining in leases
+        )
 
     return BoltFile({b"key": versions, b"meta": meta, b"lease": leased})
 

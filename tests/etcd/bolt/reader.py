@@ -25,6 +25,7 @@ def _items(data: bytes, page: int, seen: list[int]) -> Iterator[tuple[bytes, byt
     start = page * 4096
     number, kind, count, more = struct.unpack_from("<QHHI", data, start)
     assert number == page
+    assert kind != 1 or count > 1, "bbolt panics when it rebalances an only child"
     seen += range(page, page + more + 1)
     for place in range(start + 16, start + 16 + 16 * count, 16):
         if kind == 1:

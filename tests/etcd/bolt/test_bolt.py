@@ -79,3 +79,17 @@ def test_versions_are_written_as_protobuf_writes_them(kv: KeyValue) -> None:
     from kactors.etcd.bolt.snapshots import _encode_key_value
 
     assert MESSAGES["KeyValue"].FromString(_encode_key_value(kv)) == kv_of(kv)
+
+
+@pytest.mark.parametrize(("key_bytes", "leaves"), [(17, 123), (17, 124), (17, 125), (3000, 5)])
+def test_no_branch_has_a_single_child(key_bytes: int, leaves: int) -> None:
+    """A page has room for 123 revisions; the reader checks the number of children."""
+    items = [(number.to_bytes(key_bytes, "big"), bytes(3000)) for number in range(leaves)]
+    assert buckets(written(BoltFile({b"a": lambda: items}))) == {b"a": dict(items)}
+
+
+def test_leases_are_sorted_by_the_bytes_of_their_ids() -> None:
+    store = Store()
+    store.apply(1, 1, LeaseGrant(60, -7))
+    store.apply(2, 1, LeaseGrant(60, 7))
+    assert len(buckets(written(etcd_file(store)))[b"lease"]) == 2
