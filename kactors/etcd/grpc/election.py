@@ -23,7 +23,7 @@ class _Observer:
     def __init__(self, turns: Turns, call: Call) -> None:
         self._turns = turns
         self._call = call
-        self._sent = 0  # the revision of the latest value
+        self._sent: KeyValue | None = None
 
     async def run(self) -> None:
         """Follow one leader after the other until cancelled."""
@@ -57,8 +57,10 @@ class _Observer:
                     )
 
     async def _send_if_newer(self, header: Header, kv: KeyValue) -> None:
-        if kv.mod_revision > self._sent:
-            self._sent = kv.mod_revision
+        # The value of a new leader may be older than the last value of the previous one.
+        sent = self._sent
+        if sent is None or kv.key != sent.key or kv.mod_revision > sent.mod_revision:
+            self._sent = kv
             answer = _LeaderResponse(header=header_of(header), kv=kv_of(kv))
             await self._call.send(answer.SerializeToString())
 

@@ -120,3 +120,19 @@ def test_refusals_have_no_code_but_the_words_of_etcd(
 
     with Store() as store:
         store.ask(story)
+
+
+def test_an_observer_sees_a_leader_that_campaigned_before_the_last_proclamation() -> None:
+    async def story(client: GrpcEtcdClient) -> None:
+        first = (await client.ask("Election", "Campaign", name=b"e", value=b"a")).leader
+        await client.put(b"e/next", b"c")
+        await client.ask("Election", "Proclaim", leader=first, value=b"b")
+        async with client.open("Election", "Observe") as call:
+            await call.send(MESSAGES["LeaderRequest"](name=b"e").SerializeToString())
+            assert LeaderResponse.FromString(await call.receive() or b"").kv.value == b"b"
+            await client.ask("Election", "Resign", leader=first)
+            with fail_after(10.0):
+                assert LeaderResponse.FromString(await call.receive() or b"").kv.value == b"c"
+
+    with Store() as store:
+        store.ask(story)
