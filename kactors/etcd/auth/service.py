@@ -59,7 +59,7 @@ from kactors.etcd.messages.auth import (
 from kactors.etcd.messages.cluster import MemberList
 from kactors.etcd.messages.kv import DeleteRange, Header, Put, Range, Txn
 from kactors.etcd.messages.lease import LeaseLeases
-from kactors.etcd.messages.maintenance import Defragment, Hash, HashKV, Snapshot
+from kactors.etcd.messages.maintenance import Alarm, AlarmAction, Defragment, Hash, HashKV, Snapshot
 from kactors.etcd.messages.watch import Watch
 from kactors.etcd.server.member_base import MemberBase
 from kactors.etcd.server.store import Command
@@ -197,7 +197,11 @@ class AuthService(MemberBase):
     @serves
     async def user_password(self, request: UserAdd | UserChangePassword) -> AuthChanged:
         """Add a user or change a password; only its hash is written to the log."""
-        without = isinstance(request, UserAdd) and request.no_password
+        if isinstance(request, UserAdd):
+            without = request.no_password
+        else:
+            user = self.store.auth.users.get(request.name)
+            without = user is not None and not user.hashed
         hashed = "" if without else hash_password(request.password, self._drawn(SALT_BYTES))
         return await self._propose_auth_change(evolve(request, password="", hashed=hashed))
 
@@ -263,6 +267,8 @@ def _is_served_at_once(request: object) -> bool:
     match request:
         case Range() | Txn():
             return is_serializable(request)
+        case Alarm():
+            return request.action is AlarmAction.GET
         case Watch() | Defragment() | Hash() | HashKV() | Snapshot() | MemberList() | LeaseLeases():
             return True
         case _:

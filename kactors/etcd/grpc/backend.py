@@ -109,11 +109,12 @@ class Backend:
 
     def source(self, call: Call) -> Address:
         """Return the sender name for a client's requests; see `kactors.etcd.auth.service`."""
-        token = call.metadata.get("token")
+        token = call.metadata.get("token") or call.metadata.get("authorization")
         if token is None and not call.user:
             return self._anonymous
         host, front = self.actor.address
-        return Address(host, asker_name(front, user=call.user, token=(token or "")[:_TOKEN_MAX]))
+        token = (token or "").removeprefix("Bearer ")[:_TOKEN_MAX]
+        return Address(host, asker_name(front, user=call.user, token=token))
 
     async def request(
         self,

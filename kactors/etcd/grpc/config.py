@@ -49,8 +49,8 @@ class FrontConfig:
 
     Attributes:
         urls: the URLs to listen on; ``https`` requires ``tls``.
-        tls: the server's TLS context. If clients have certificates, their common names are user
-            names.
+        tls: the server's TLS context.
+        users_by_certificate: whether the common names in clients' certificates are user names.
         member: the name of the member's actor on the same host.
         request_seconds: the timeout of a request.
         clients_max: the maximum number of concurrent connections.
@@ -60,6 +60,7 @@ class FrontConfig:
 
     urls: tuple[ClientUrl, ...] = (ClientUrl("http", "127.0.0.1", DEFAULT_PORT),)
     tls: ssl.SSLContext | None = None
+    users_by_certificate: bool = True
     member: str = "etcd"
     request_seconds: float = REQUEST_SECONDS
     clients_max: int = 10_000

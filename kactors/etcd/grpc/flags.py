@@ -37,9 +37,10 @@ def front_of(
         raise BadFlags("--cert-file and --key-file must be given together")
     tls = None
     if cert is not None and key is not None:
-        tls = _server_tls_context(cert, key, ca_file, client_cert_auth=client_cert_auth)
+        tls = _server_tls_context(cert, key, ca_file)
     try:
-        return FrontConfig(urls=tuple(map(ClientUrl.parse, listen.split(","))), tls=tls)
+        urls = tuple(map(ClientUrl.parse, listen.split(",")))
+        return FrontConfig(urls=urls, tls=tls, users_by_certificate=client_cert_auth)
     except KactorsError as problem:
         raise BadFlags(str(problem)) from problem
 
@@ -64,9 +65,7 @@ def advertised(front: FrontConfig | None, urls: str | None) -> tuple[str, ...]:
         raise BadFlags(str(problem)) from problem
 
 
-def _server_tls_context(
-    cert: Path, key: Path, ca_file: Path | None, *, client_cert_auth: bool
-) -> ssl.SSLContext:
+def _server_tls_context(cert: Path, key: Path, ca_file: Path | None) -> ssl.SSLContext:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.set_alpn_protocols(["h2"])
     try:
@@ -75,8 +74,6 @@ def _server_tls_context(
             context.load_verify_locations(ca_file)
     except (ssl.SSLError, OSError) as problem:
         raise BadFlags(f"cannot load {cert}, {key} or {ca_file}: {problem}") from problem
-    if client_cert_auth:
-        context.verify_mode = ssl.CERT_REQUIRED
-    elif ca_file is not None:
-        context.verify_mode = ssl.CERT_OPTIONAL
+    if ca_file is not None:
+        context.verify_mode = ssl.CERT_REQUIRED  # as in etcd, also without --client-cert-auth
     return context

@@ -93,7 +93,7 @@ class EtcdFront(Actor):
         """Serve one client connection, by HTTP/2 or HTTP/1.1."""
         try:
             await stream.do_handshake()
-            user = _name_in(stream.certificate)
+            user = _name_in(stream.certificate) if self.config.users_by_certificate else ""
             first = await stream.receive_some()
             while first and len(first) < _TELLING_BYTES:
                 first += (more := await stream.receive_some())

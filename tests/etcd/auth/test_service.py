@@ -156,3 +156,38 @@ def test_rights_outlive_snapshots_and_restarts() -> None:
         store.await_agreement()
         for name in store.names:
             store.ask(check, name)
+
+
+def test_a_user_without_a_password_does_not_get_one_by_a_change() -> None:
+    async def story(client: GrpcEtcdClient) -> None:
+        await client.ask("Auth", "UserAdd", name="bob", options={"no_password": True})
+        await client.ask("Auth", "UserChangePassword", name="bob", password="t")
+        await set_up(client)
+        with pytest.raises(GrpcError, match="no password user"):
+            await client.log_in("bob", "t")
+
+    with Store() as store:
+        store.ask(story)
+
+
+@pytest.mark.parametrize("scheme", ["", "Bearer "])
+def test_a_token_may_come_in_the_authorization_header(scheme: str) -> None:
+    async def story(client: GrpcEtcdClient) -> None:
+        await set_up(client)
+        answer = await client.ask("Auth", "Authenticate", name="alice", password="s")
+        client._metadata = (("authorization", scheme + answer.token),)
+        await client.put(b"a1", b"1")
+
+    with Store() as store:
+        store.ask(story)
+
+
+def test_every_member_lists_alarms_only_after_a_login() -> None:
+    async def story(client: GrpcEtcdClient) -> None:
+        assert await refused(client, "Maintenance", "Alarm") == (3, str(UserEmpty()))
+
+    with Store(3) as store:
+        store.ask(set_up)
+        store.await_agreement()
+        for name in store.names:
+            store.ask(story, name)
