@@ -260,6 +260,10 @@ class CloudState:
         instance = None if instance_id is None else self.instances.get(instance_id)
         return instance.name if instance is not None and instance.running else None
 
+    def balances(self, ip: str) -> bool:
+        """See `Proxying.balances`."""
+        return ip in self._balancer_of
+
     def proxied(self, ip: str, port: int, protocol: str) -> tuple[str, int] | None:
         """See `Proxying.proxied`; only load balancers in the mode ``Proxy`` forward connections."""
         balancer = self.load_balancers.get(self._balancer_of.get(ip, ""))

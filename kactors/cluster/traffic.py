@@ -31,6 +31,7 @@ from kactors.node.errors import (
 )
 from kactors.node.ingress.controller import Fetch
 from kactors.node.machine import Life, NodeMachine
+from kactors.node.program_routes import NodeRouter
 from kactors.node.proxy.dataplane import Attempt, Connection, DataPlane, Underlay
 from kactors.runtime import current_time, move_on_after, sleep
 from kactors.transport.streams import network_of
@@ -481,9 +482,14 @@ class TrafficClient(Actor):
             "httpGet": {"port": connection.port, "path": target.page, "httpHeaders": headers}
         }
         network, seconds = network_of(self.host), target.timeout_seconds
-        if isinstance(network, SimStreamNetwork) and (pod := self._life.runtime.sandbox_at(ip)):
+        if isinstance(network, SimStreamNetwork):
             # NetworkPolicies have to see the calling pod, and not its node.
-            network = SimStreamNetwork(self._life.runtime.networks.target(pod))
+            pod, networks = self._life.runtime.sandbox_at(ip), self._life.runtime.networks
+            network = SimStreamNetwork(networks.target(pod) if pod else network.stack)
+            # A load balancer or a node port would choose another pod for a second connection.
+            router = network.stack.network.stack(connection.end.node).router
+            if isinstance(router, NodeRouter) and (route := router.route_to(connection.end)):
+                network.routes[connection.ip, connection.port] = route
         try:
             problem = await probe_port(network, connection.ip, (), request, seconds, body_max=inf)
         except ProbeErrored as error:

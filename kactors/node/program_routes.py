@@ -13,7 +13,7 @@ from kactors.api.objects import Object
 from kactors.api.service_addresses import canonical_ip, family_of
 from kactors.node.dns.records import NameServer
 from kactors.node.machine import Life
-from kactors.node.proxy.dataplane import DataPlane, Proxying, Underlay
+from kactors.node.proxy.dataplane import Connected, DataPlane, Proxying, Underlay
 from kactors.node.proxy.network_policy import EGRESS, INGRESS
 from kactors.node.proxy.routing import Verdict, route
 from kactors.node.proxy.table import ANY_ADDRESS
@@ -157,6 +157,12 @@ class NodeRouter:
             self._build_name_servers.listen(sandbox)
         return Route(networks.target(sandbox), packet.port, packet.service)
 
+    def route_to(self, end: Connected) -> Route | None:
+        """Return the route to the pod here that has accepted a connection; None if it is gone."""
+        runtime = self._life.runtime
+        sandboxes = runtime.sandboxes(end.pod_uid)
+        return Route(runtime.networks.target(sandboxes[-1]), end.port) if sandboxes else None
+
     def _policy_permits(self, direction: str, packet: _Packet) -> bool:
         agent = self._life.policies
         if agent is None:
@@ -235,7 +241,9 @@ class Gateway:
         ip = address if source.network.knows(address) else canonical_ip(address)
         packet = _Packet(source, source.network.names.address(source.name), ip, port, protocol)
         direct = _deliver(packet, self._underlay)
-        if direct.target is None and self._underlay.host_of(ip) is None:
+        if direct.target or (isinstance(self._underlay, Proxying) and self._underlay.balances(ip)):
+            return direct
+        if self._underlay.host_of(ip) is None:
             for node in self._nodes():
                 if node.router is not None and _is_reachable(source, node):
                     return node.router.route(source, ip, port, protocol)

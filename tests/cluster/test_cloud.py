@@ -164,3 +164,28 @@ def test_only_instances_can_be_switched_off() -> None:
         pytest.raises(ClusterError, match=r"give Topology\(cloud=True\)"),
     ):
         cluster.stop_instance("n1")
+
+
+@pytest.mark.own_copy
+@pytest.mark.parametrize("ranges", [[], ["192.0.2.0/24"]])
+def test_a_call_for_a_page_passes_a_load_balancer_once(small, ranges):
+    spec = {"externalTrafficPolicy": "Local", "loadBalancerSourceRanges": ranges}
+    small.apply(service("web", type="LoadBalancer", **spec))
+    small.world.run_for(10)
+    traffic = small.add_traffic(TrafficTarget(name="web", page="/"), [ADMIN_HOST])
+    small.world.run_for(8)
+
+    assert {call.node for call in traffic.latest} == {"n1", "n2"}
+    assert not traffic.failures
+
+
+@pytest.mark.own_copy
+def test_a_load_balancer_without_healthy_nodes_lets_no_program_in(small):
+    small.apply(service("web", type="LoadBalancer"))
+    small.world.run_for(10)
+    outside = small.world.network.tcp.stack(ADMIN_HOST)
+    assert outside.route(ingress(small), 80).target is not None
+
+    small.cloud.unhealthy |= {name: {"n1", "n2"} for name in small.cloud.load_balancers}
+
+    assert outside.route(ingress(small), 80).target is None

@@ -229,6 +229,22 @@ def test_a_simulated_container_closes_a_connection_that_is_not_kept_alive(networ
     assert network(work) == (body, b"")
 
 
+def test_a_call_fails_if_the_body_of_its_page_is_cut_short(network):
+    def work(net):
+        async def serve():
+            listener = await SimStreamNetwork(net.stack("web-a")).listen(80)
+            while True:
+                stream = await listener.accept()
+                await stream.receive_some()
+                await stream.send_all(b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nhalf")
+                await stream.aclose()
+
+        net.world.hosts["n1"].machine.spawn(serve)
+        return net.calls("client", "web-a", page="/")
+
+    assert network(work) == {"failed"}
+
+
 def test_a_dropped_connection_opens_when_the_policy_is_gone(network):
     def work(net):
         net.cluster.apply(policy("web-a", "Ingress"))

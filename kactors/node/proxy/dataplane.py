@@ -40,6 +40,10 @@ class Underlay(Protocol):
 class Proxying(Protocol):
     """An underlay with proxying load balancers."""
 
+    def balances(self, ip: str) -> bool:
+        """Return whether an address is that of a load balancer, in any mode."""
+        ...
+
     def proxied(self, ip: str, port: int, protocol: str) -> tuple[str, int] | None:
         """Return the address and port to which a load balancer forwards; ``None`` for others."""
         ...

@@ -48,13 +48,13 @@ class Router(Protocol):
         ...
 
 
-def dial(source: TcpStack, address: str, port: int) -> Endpoint:
-    """Open a connection to an address or a name; return the client's endpoint.
+def dial(source: TcpStack, address: str, port: int, route: Route | None = None) -> Endpoint:
+    """Open a connection to an address or a name, by ``route`` if given; return the client's end.
 
     Raises:
         HostNotFound: the name is unknown.
     """
-    route = source.route(address, port)
+    route = route or source.route(address, port)
     if source.node.router is not None:
         source.node.router.count(source, route)
     if route.target is not None:
