@@ -193,7 +193,7 @@ class Blueprint:
             InvalidTopology: a knob belongs to no component.
         """
         for name, _ in self.topology.knobs:
-            if name.partition(".")[0] not in COMPONENTS:
+            if "." not in name or name.partition(".")[0] not in COMPONENTS:
                 raise InvalidTopology(
                     f"the knob {name!r} belongs to no component: begin it with one of "
                     f"{', '.join(COMPONENTS)}, and a dot"

@@ -13,6 +13,7 @@ from urllib.parse import parse_qsl, quote
 import attrs
 
 from kactors import classes
+from kactors.api.errors import MalformedSelector
 from kactors.api.fields import FieldSelector
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import annotations_of, labels_of, name_of, namespace_of, owner_of_controller
@@ -77,21 +78,27 @@ class PodQuery:
         """Return the query in a text, without its number.
 
         Raises:
-            MalformedSelector: a selector in it is malformed.
+            MalformedSelector: a selector or a condition in it is malformed.
         """
         namespaces, _, rest = text.partition("/")
         pods, _, conditions = rest.partition("?")
         fields: dict[str, Any] = {"namespaces": _split_at_commas(namespaces) or ("default",)}
         for name, value in parse_qsl(conditions, keep_blank_values=True):
+            if name not in _CONDITIONS:
+                raise MalformedSelector(f"{name!r} is no condition: use {', '.join(_CONDITIONS)}")
+            if name in {"count", "percent", "percent_floor"} and not value.isdecimal():
+                raise MalformedSelector(f"{name} is {value!r}: give a whole number")
             if name == "annotations":
                 fields[name] = (*fields.get(name, ()), value)
-            elif name in _CONDITIONS:
+            else:
                 fields[name] = _split_at_commas(value) if name in _LISTS else value
         if any(sign in pods for sign in _SIGNS):
             fields["labels"] = pods
         elif pods:
             fields["names"] = _split_at_commas(pods)
         LabelSelector.parse(fields.get("labels", ""))
+        LabelSelector.parse(fields.get("node_labels", ""))
+        FieldSelector.parse(fields.get("fields", ""))
         return cls(**fields)
 
     def __str__(self) -> str:

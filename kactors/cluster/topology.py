@@ -7,7 +7,7 @@ hosts before the cluster exists.
 
 from collections.abc import Iterable, Iterator, Mapping
 from math import inf
-from typing import Any, Final
+from typing import Any, Final, cast
 
 import attrs
 
@@ -251,6 +251,8 @@ class Topology:
                 f"masters is {self.masters!r}: give 1 to {ETCD_MEMBERS_MAX}, preferably an odd "
                 "number"
             )
+        if isinstance(cast("object", self.zones), str):
+            raise InvalidTopology(f"zones is {self.zones!r}: give a tuple of names")
         if not self.zones or len(set(self.zones)) < len(self.zones):
             raise InvalidTopology(f"zones is {self.zones!r}: give at least one, each once")
         names = [pool.name for pool in self.pools]

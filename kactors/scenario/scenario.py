@@ -414,7 +414,10 @@ class Scenario:
                     "fail: use a network fault, such as Isolate",
                     literal=ADMIN_HOST,
                 )
-            for query in filter(None, (getattr(fault, "pods", ""), *getattr(fault, "peers", ()))):
+            queries = [getattr(fault, "pods", ""), *getattr(fault, "peers", ())]
+            of_pods = (name.removeprefix(POD) for name in fault.hosts() if name.startswith(POD))
+            queries += [name.partition("#")[0] for name in of_pods]
+            for query in filter(None, queries):
                 try:
                     PodQuery.parse(query)
                 except MalformedSelector as problem:

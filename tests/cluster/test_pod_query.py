@@ -5,6 +5,9 @@ from typing import Any
 import pytest
 
 from kactors.cluster.pod_query import PodQuery
+from kactors.faults import At, Crash, DeletePods, FaultPlan
+from kactors.scenario import Scenario
+from kactors.scenario.errors import InvalidScenario
 
 
 def pod(name: str, node: str, phase: str = "Running", **metadata: Any) -> dict[str, Any]:
@@ -68,3 +71,20 @@ def test_a_query_names_the_nodes_of_pods(text: str, nodes: list[str]) -> None:
     assert query.nodes_of(OBJECTS.__getitem__) == nodes
     assert PodQuery.parse(str(query)) == query
     assert str(query) == text
+
+
+@pytest.mark.parametrize(
+    ("condition", "said"),
+    [
+        ("phase=Running", "'phase' is no condition"),
+        ("count=-1", "give a whole number"),
+        ("percent=50%", "give a whole number"),
+        ("fields=x", "invalid selector"),
+        ("node_labels=((", "expected"),
+    ],
+)
+def test_a_scenario_refuses_a_malformed_condition(condition: str, said: str) -> None:
+    query = f"shop/?{condition}"
+    for fault in (DeletePods(query, start=At(1)), Crash(f"@pod:{query}#1", start=At(1))):
+        with pytest.raises(InvalidScenario, match=said):
+            Scenario(name="typo", faults=FaultPlan((fault,)))

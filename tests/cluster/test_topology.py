@@ -5,6 +5,7 @@ from typing import Any
 import pytest
 
 from kactors.cluster.errors import InvalidTopology
+from kactors.cluster.simulated import SimulatedCluster
 from kactors.cluster.topology import CloudOptions, NodePool, Topology
 
 
@@ -59,6 +60,7 @@ def test_topologies_are_values() -> None:
     [
         ({"masters": 0}, "masters is 0: give 1 to 7"),
         ({"masters": 8}, "masters is 8: give 1 to 7"),
+        ({"zones": "eu"}, "give a tuple"),
         ({"zones": ()}, "give at least one"),
         ({"zones": ("a", "a")}, "each once"),
         ({"nodes": 50_001}, "give at most 50000"),
@@ -90,3 +92,8 @@ def test_pools_need_names_of_their_own() -> None:
     """Nodes carry the name of their pool as a label."""
     with pytest.raises(InvalidTopology, match="a name of its own"):
         Topology(pools=(NodePool(), NodePool()))
+
+
+def test_a_knob_that_names_only_a_component_is_refused() -> None:
+    with pytest.raises(InvalidTopology, match="and a dot"):
+        SimulatedCluster(Topology.of(knobs={"etcd": 1}))
