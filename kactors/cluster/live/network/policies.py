@@ -105,6 +105,8 @@ Labels = Callable[[str], Mapping[str, str]]
 
 def _ips_of(pod: Object, family: str) -> list[str]:
     """Return a pod's own addresses of one IP family; empty in the host network."""
+    if field(pod, "status", "phase") in {"Succeeded", "Failed"}:
+        return []  # another pod may have them by now
     hosts = {address["ip"] for address in field(pod, "status", "hostIPs", default=())}
     hosts.add(field(pod, "status", "hostIP", default=""))
     own = [address["ip"] for address in field(pod, "status", "podIPs", default=())]
@@ -129,16 +131,17 @@ class _PolicyRuleWriter:
         for policy in policies:
             for rule in field(policy, "spec", direction.lower(), default=()) or ():
                 peers, ports = rule.get(_PEERS[direction]) or (), rule.get("ports") or ()
-                named = any(isinstance(port.get("port"), str) for port in ports)
+                places = self._peer_matches(direction, policy, peers)
+                named = [port for port in ports if isinstance(port.get("port"), str)]
                 if direction == EGRESS and named:  # each pod has its own meaning of a name
                     candidates = self._peers(policy, peers) if peers else iter(self.pods)
                     for peer in candidates:
                         yield from self._rules_for_ports(
-                            self._address_set_match(direction, [peer]), ports, peer
+                            self._address_set_match(direction, [peer]), named, peer
                         )
-                    continue
-                for address_match in self._peer_matches(direction, policy, peers):
-                    yield from self._rules_for_ports([address_match], ports, pod)
+                    if not (ports := [port for port in ports if port not in named]):
+                        continue
+                yield from self._rules_for_ports(places, ports, pod)
 
     def _rules_for_ports(
         self, places: Iterable[str], ports: Sequence[Object], pod: Object

@@ -11,6 +11,7 @@ from kactors.api.objects import Object
 from kactors.cluster.live.cri.images import credentials_for
 from kactors.cluster.live.cri.log import CriLog, tail
 from kactors.cluster.live.cri.security import container_security, namespaces_of
+from kactors.cluster.live.network.policies import policy_rules
 from kactors.cluster.live.network.service_rules import NodeView, service_rules
 from kactors.node.dns.pod_files import dns_config, resolver_settings
 from kactors.node.dns.records import DnsAnswer, DnsRecord
@@ -228,6 +229,23 @@ def test_a_malformed_pull_secret_counts_as_none(text: str) -> None:
 
 
 # -- rules -------------------------------------------------------------------------------
+
+
+def egress_rules(phase: str, *rules: Object) -> str:
+    """Return the rules of a node with one pod, which a policy with these rules selects."""
+    selected = {**pod(nodeName="n1"), "status": {"phase": phase, "podIPs": [{"ip": "10.0.0.2"}]}}
+    policy = {"metadata": {"namespace": "b"}, "spec": {"egress": list(rules)}}
+    return policy_rules([policy], [selected], "n1", "IPv4", lambda _: {})
+
+
+@pytest.mark.parametrize("phase", ["Running", "Succeeded", "Failed"])
+def test_policies_forget_the_address_of_a_finished_pod(phase: str) -> None:
+    assert ("10.0.0.2" in egress_rules(phase)) == (phase == "Running")
+
+
+def test_a_numbered_port_beside_a_named_one_is_open_towards_a_block() -> None:
+    rule = {"to": [{"ipBlock": {"cidr": "192.0.2.0/24"}}], "ports": [{"port": "a"}, {"port": 443}]}
+    assert "ip daddr 192.0.2.0/24 tcp dport 443 return" in egress_rules("Running", rule)
 
 
 def test_chains_keep_their_names_and_go_with_their_endpoints() -> None:
