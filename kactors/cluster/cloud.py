@@ -26,8 +26,9 @@ from kactors.cluster.plan import (
     Blueprint,
     HostPlan,
 )
-from kactors.cluster.topology import CloudOptions, Topology
+from kactors.cluster.topology import CloudOptions, NodePool, Topology
 from kactors.node.capacity import DEFAULT_CAPACITY
+from kactors.node.kube_proxy import ZONE_LABEL
 from kactors.node.proxy.health_checks import CheckProxy
 from kactors.runtime import sleep
 from kactors.transport.envelope import Address
@@ -37,6 +38,7 @@ CLOUD_HOST: Final = "cloud"
 AUTOSCALER: Final = "cluster-autoscaler"
 CLOUD_MANAGER: Final = "cloud-controller-manager"
 _API: Final = "cloud-api"
+_TYPE_LABEL: Final = "node.kubernetes.io/instance-type"
 
 
 def launched(topology: Topology) -> CloudState | None:
@@ -45,16 +47,25 @@ def launched(topology: Topology) -> CloudState | None:
     if options is None:
         return None
     state = CloudState(options.region, options.ip_mode)
-    for number, name in enumerate(topology.node_names, 1):
-        launch(state, topology, number, name)
+    for (number, pool), name in zip(topology.each_node(), topology.node_names, strict=True):
+        launch(state, topology, number, name, pool)
     names = iter(topology.node_names)
     for pool in topology.pools:
         instances = tuple(next(names) for _ in range(pool.count))
         if pool.most:
+            labels = {
+                "kubernetes.io/os": "linux",
+                "kubernetes.io/arch": "amd64",
+                "topology.kubernetes.io/region": options.region,
+                ZONE_LABEL: state.find("", instances[0]).zone if instances else topology.zones[0],
+                _TYPE_LABEL: options.instance_type,
+                **({"node-pool": pool.name} if pool.default_labels else {}),
+                **dict(pool.labels),
+            }
             state.groups[pool.name] = NodeGroup(
                 pool.name, pool.least, pool.most, pool.priority,
                 tuple({**DEFAULT_CAPACITY, **dict(pool.capacity)}.items()),
-                (*pool.labels, ("node-pool", pool.name)), pool.taints, instances,
+                tuple(labels.items()), pool.taints, instances,
             )  # fmt: skip
     return state
 
@@ -72,14 +83,16 @@ def cluster_autoscaler(blueprint: Blueprint) -> Iterator[ActorPlan]:
         yield ActorPlan(AUTOSCALER, lambda: ClusterAutoscaler(config))
 
 
-def launch(state: CloudState, topology: Topology, number: int, name: str) -> None:
-    """Launch the instance of a node."""
-    options = topology.cloud or CloudOptions()
+def launch(
+    state: CloudState, topology: Topology, number: int, name: str, pool: NodePool | None = None
+) -> None:
+    """Launch the instance of a node, in the zone and of the type that its pool's labels name."""
+    options, labels = topology.cloud or CloudOptions(), dict(pool.labels if pool else ())
     state.launch(
         name,
-        zone=topology.zone(number),
+        zone=labels.get(ZONE_LABEL, topology.zone(number)),
         internal_ip=",".join(node_ips(topology, number)),
-        kind=options.instance_type,
+        kind=labels.get(_TYPE_LABEL, options.instance_type),
     )
 
 

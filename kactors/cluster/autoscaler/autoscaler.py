@@ -15,7 +15,7 @@ from typing import Final
 import attrs
 
 from kactors.actors import Actor, Address
-from kactors.api.errors import ApiError, NotFound, TooManyRequests
+from kactors.api.errors import ApiError, NotFound
 from kactors.api.meta import (
     creation_time_of,
     get_condition,
@@ -38,7 +38,7 @@ from kactors.cloud.provider import CloudProvider
 from kactors.cluster.autoscaler.drainability import (
     DrainContext,
     budgets_of,
-    is_overdue,
+    is_daemon_pod,
     pods_to_move,
 )
 from kactors.cluster.autoscaler.scaling import (
@@ -65,6 +65,8 @@ _OWNERS: Final = {
     "ReplicationController": "replicationcontrollers",
     "StatefulSet": "statefulsets",
 }
+#: A drain may take this much longer than the grace period of its pods.
+_HEADROOM_SECONDS: Final = 30.0
 _SECOND: Final = 10**9
 EXPENDABLE_PRIORITY: Final = -10
 """Pods below make no group grow, and keep no node."""
@@ -88,7 +90,7 @@ class AutoscalerConfig:
         unready_seconds: the same for a node that is not ready, as when its kubelet is silent.
         after_growth_seconds: the time after a growth during which no node is removed.
         provision_seconds: a group whose new nodes take longer has failed.
-        drain_seconds: the maximum time for draining a node.
+        drain_seconds: the longest grace period in a drain, which fails soon after that time.
     """
 
     client: ClientConfig
@@ -121,6 +123,7 @@ class ClusterAutoscaler(Actor):
         self._unneeded: dict[str, float] = {}
         self._grown_at = -1.0e9
         self._paused_until = 0.0  # after a node could not be removed
+        self._removal: tuple[Object, float] | None = None  # a node being drained, and until when
 
     async def on_start(self) -> None:
         """Start the leader election."""
@@ -147,6 +150,7 @@ class ClusterAutoscaler(Actor):
     async def _lead(self) -> None:
         """Scale the cluster periodically while leading."""
         self.leading = True
+        self._removal, self._unneeded = None, {}  # another replica may have led meanwhile
         try:
             await self._forget_removals()
             while True:
@@ -181,9 +185,19 @@ class ClusterAutoscaler(Actor):
         nodes = [node for node in self._nodes.list()
                  if not _is_to_be_deleted(node) and name_of(node) not in replaced]  # fmt: skip
         others = {kind: indexer.list() for kind, indexer in self._others.items()}
-        return ClusterModel([*nodes, *coming], self._counted_pods(), others)
+        pods = [  # a node that is coming gets its daemons from the model
+            pod
+            for pod in self._counted_pods()
+            if not (pod["spec"].get("nodeName") in replaced and is_daemon_pod(pod))
+        ]
+        model = ClusterModel(nodes, pods, others, self._owners["DaemonSet"].list())
+        for node in coming:
+            model.add_node(node)
+        return model
 
     async def _scale_once(self) -> None:
+        if self._removal is not None:
+            await self._continue_removal(*self._removal)
         groups = await self._provider.node_groups()
         coming = await self._starting_nodes(groups)
         if not self._is_healthy():
@@ -222,8 +236,7 @@ class ClusterAutoscaler(Actor):
             for name in group.instances:
                 node = nodes.get(name)
                 if node is not None and (is_true(node, "Ready") or not self._is_starting(node)):
-                    if self._requested.pop(name, None) is not None:
-                        self.backoff.succeed(group.name)
+                    self._requested.pop(name, None)
                 elif now - self._requested.setdefault(name, now) < self._config.provision_seconds:
                     coming.append(template_node(group, name))
                 elif node is None:
@@ -298,7 +311,9 @@ class ClusterAutoscaler(Actor):
             self._drain_context(),
         )
         self._unneeded = {name: self._unneeded.get(name, now) for name in unneeded}
-        if now - self._grown_at < config.after_growth_seconds or now < self._paused_until:
+        if self._removal or now < max(
+            self._grown_at + config.after_growth_seconds, self._paused_until
+        ):
             return
         for name, since in self._unneeded.items():
             ready = is_true(nodes[name], "Ready")
@@ -306,56 +321,43 @@ class ClusterAutoscaler(Actor):
                 continue
             if pods_to_move(self._pods_of(name), self._drain_context()).awaited:
                 continue
-            if not await self._remove(nodes[name]):
-                self._paused_until = current_time() + AFTER_FAILURE_SECONDS
+            seconds = config.drain_seconds + _HEADROOM_SECONDS + config.scan_seconds
+            self._removal = nodes[name], now + seconds
+            await self._continue_removal(*self._removal)
             return
 
-    async def _remove(self, node: Object) -> bool:
-        """Drain a node and delete its instance; return whether that succeeded.
+    async def _continue_removal(self, node: Object, until: float) -> None:
+        """Evict the pods of a node, and delete its instance once they have ended.
 
-        If its pods cannot be evicted in time, or the cloud does not respond, the node becomes
-        schedulable again.
+        Each check of the cluster does one step, so that groups can grow during a drain, and a
+        failed request is repeated. If the time runs out, the node becomes schedulable again.
         """
-        name = name_of(node)
-        await self._set_deletion_taint(name, there=True)
-        gone = False
-        try:
-            if await self._drain(name):
-                await self._provider.delete_instances((name,))
-                gone = True
-        finally:
-            if not gone:
-                await self._set_deletion_taint(name, there=False)
-        self._unneeded.pop(name, None)
-        if gone:
-            self._recorder.event(node, NORMAL, "ScaleDown", "node removed by cluster autoscaler")
-        return gone
-
-    async def _drain(self, node: str) -> bool:
-        """Evict the pods of a node; return whether all have ended in time."""
-        move = pods_to_move(self._pods_of(node), self._drain_context())
-        if move.obstacle or move.awaited:
-            return False
-        leaving = {uid_of(pod) for pod in move.evicted}
-        until = current_time() + self._config.drain_seconds
-        while left := [
-            pod
-            for pod in self._pods_of(node)
-            if uid_of(pod) in leaving and not is_overdue(pod, self.host.clock.wall_ns())
-        ]:
-            if current_time() >= until:
-                return False
+        name, is_late = name_of(node), current_time() >= until
+        context = self._drain_context()
+        # Each pod is judged alone, because one whose budget is used up must not hide the others.
+        moves = ((pod, pods_to_move([pod], context)) for pod in self._pods_of(name))
+        left = [pod for pod, move in moves if move.evicted or move.obstacle or move.awaited]
+        with suppress(NotFound):
+            await self._set_deletion_taint(name, there=not is_late)
+        if is_late:
+            self._removal, self._paused_until = None, current_time() + AFTER_FAILURE_SECONDS
+        elif left:
             for pod in left:
                 if not is_being_deleted(pod):
                     await self._evict_pod(pod)
-            await sleep(1.0)
-        return True
+        else:
+            self._removal = node, 0.0  # if the cloud fails, the next step gives the node back
+            await self._provider.delete_instances((name,))
+            self._removal = None
+            self._recorder.event(node, NORMAL, "ScaleDown", "node removed by cluster autoscaler")
 
     async def _evict_pod(self, pod: Object) -> None:
-        try:
-            await self._client.resource("pods").evict(name_of(pod), namespace_of(pod))
-        except (NotFound, TooManyRequests):
-            return  # gone, or its budget does not allow it yet
+        grace = field(pod, "spec", "terminationGracePeriodSeconds", default=30)
+        options = {"gracePeriodSeconds": int(min(grace, self._config.drain_seconds))}
+        with suppress(ApiError):  # gone, or its budget does not allow it yet
+            await self._client.resource("pods").evict(
+                name_of(pod), namespace_of(pod), options=options
+            )
 
     async def _set_deletion_taint(self, name: str, *, there: bool) -> None:
         nodes = self._client.resource("nodes")
@@ -373,7 +375,8 @@ def _is_to_be_deleted(node: Object) -> bool:
 
 
 def _is_unschedulable(pod: Object) -> bool:
-    if field(pod, "spec", "nodeName") or is_being_deleted(pod):
+    node = field(pod, "spec", "nodeName") or field(pod, "status", "nominatedNodeName")
+    if node or is_being_deleted(pod):
         return False
     condition = get_condition(pod, "PodScheduled") or {}
     return condition.get("status") == "False" and condition.get("reason") == "Unschedulable"

@@ -11,11 +11,12 @@ from typing import Final
 
 import attrs
 
-from kactors.api.meta import annotations_of, name_of, uid_of
+from kactors.api.meta import annotations_of, labels_of, name_of, uid_of
 from kactors.api.objects import Object, field, replaced
 from kactors.api.pods import amount_of, total_requests
 from kactors.cloud.messages import NodeGroup
 from kactors.cluster.autoscaler.drainability import DrainContext, is_overdue, pods_to_move
+from kactors.controllers.daemonset.decisions import fitness
 from kactors.scheduler.core import SchedulerCore
 from kactors.scheduler.errors import CycleError
 from kactors.scheduler.framework.cycle_state import CycleState
@@ -44,6 +45,7 @@ class ClusterModel:
     Args:
         pods: all pods, of which those with a node are used.
         others: the other objects that the filters read, by kind.
+        daemon_sets: the DaemonSets, whose pods take room on new nodes.
     """
 
     def __init__(
@@ -51,20 +53,32 @@ class ClusterModel:
         nodes: Iterable[Object],
         pods: Iterable[Object],
         others: Mapping[str, Iterable[Object]],
+        daemon_sets: Sequence[Object] = (),
     ) -> None:
+        self._daemon_sets = daemon_sets
         self._core = SchedulerCore()
         for kind, objects in others.items():
             for obj in objects:
                 self._core.object_changed(kind, None, obj)
         for node in nodes:
-            self.add_node(node)
+            self._core.node_changed(None, node, 0)
         for pod in pods:
-            if pod["spec"].get("nodeName"):
-                self._core.pod_changed(None, pod, 0)
+            if name := pod["spec"].get("nodeName") or field(pod, "status", "nominatedNodeName"):
+                self.put(pod, name)
 
     def add_node(self, node: Object) -> None:
-        """Add a node."""
+        """Add a new node, with the pods that DaemonSets will run on it."""
         self._core.node_changed(None, node, 0)
+        for daemon_set in self._daemon_sets:
+            if fitness(daemon_set, node).should_run:
+                pod, uid = daemon_set["spec"]["template"], f"{uid_of(daemon_set)}-{name_of(node)}"
+                metadata = {**daemon_set["metadata"], "uid": uid, "labels": labels_of(pod)}
+                self.put({**pod, "metadata": metadata}, name_of(node))
+
+    def put(self, pod: Object, node: str) -> None:
+        """Move a pod to a node, whether it fits or not."""
+        self._core.cache.remove_pod(uid_of(pod))
+        self._core.pod_changed(None, replaced(pod, node, "spec", "nodeName"), 0)
 
     def place(self, pod: Object, *, nodes: Iterable[str] | None = None) -> str:
         """Place a pod on the first suitable node; return its name, or an empty text.
@@ -75,9 +89,7 @@ class ClusterModel:
         """
         core = self._core
         info = PodInfo.of(replaced(pod, {**pod["spec"], "nodeName": ""}, "spec"))
-        framework = core.frameworks.get(info.needs.scheduler_name)
-        if framework is None:
-            return ""
+        (framework,) = core.frameworks.values()  # whichever scheduler the pod names
         before = core.cache.remove_pod(info.uid)  # it must not be in its own way
         try:
             node_name = self._first_fitting_node(framework, info, nodes)
@@ -231,9 +243,11 @@ def removable(
             model = model or new_model()
             others = [other for other in nodes if other != name and other not in dispensable]
             places = [model.place(pod, nodes=others) for pod in move.evicted]
-            receives.update(places)
             if not all(places):
-                continue  # some of its pods keep places that they do not need: that errs safely
+                for pod in move.evicted:
+                    model.put(pod, name)
+                continue
+            receives.update(places)
         for budget in context.budgets:
             budget.allowed -= sum(map(budget.covers, move.evicted))
         dispensable.append(name)
@@ -270,10 +284,6 @@ class GroupBackoff:
             if entry.until <= now:
                 seconds = min(2 * seconds, LONGEST_SECONDS)
         self._entries[group] = _Entry(seconds, now + seconds, now)
-
-    def succeed(self, group: str) -> None:
-        """Record that a group has grown."""
-        self._entries.pop(group, None)
 
     def holds(self, group: str, now: float) -> bool:
         """Return whether the backoff of a group is still running."""

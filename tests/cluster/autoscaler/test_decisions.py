@@ -160,3 +160,21 @@ def test_a_full_group_is_as_good_as_none() -> None:
     found = best_growth(model, [full, group("large", LARGE)], SEVEN)
     assert found is not None
     assert found.group.name == "large"
+
+
+def test_pods_of_other_schedulers_make_a_group_grow() -> None:
+    assert best_growth(model, [group("small")], [pod("a", "1", schedulerName="mine")])
+
+
+def test_a_nominated_pod_takes_room_on_its_node() -> None:
+    nominated = {**pod("a", "2"), "status": {"nominatedNodeName": "n0"}}
+    assert model(nominated, nodes=2).place(pod("b", "1")) == "n1"
+
+
+def test_a_node_that_must_stay_keeps_no_other_node() -> None:
+    pinned = pod("b", "100m", "n0", nodeSelector={"kubernetes.io/hostname": "n0"})
+    pods = {"n0": [pod("a", "100m", "n0"), pinned], "n1": [pod(n, "100m", "n1") for n in "cd"]}
+    nodes = [template_node(group("n"), name) for name in pods]
+    cluster = model(*pods["n0"], *pods["n1"], nodes=2)
+    found = removable(lambda: cluster, nodes, pods.__getitem__, tuple(pods), 0.5, DrainContext(0))
+    assert found == ["n1"]

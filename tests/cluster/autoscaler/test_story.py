@@ -95,3 +95,66 @@ def test_nodes_and_machines_that_stay_silent_are_replaced() -> None:
         run_until(cluster, lambda: machines() == {"n1", "web-1"}, 900)
         run_until(cluster, lambda: len(ready_pods(cluster)) == 4, 60)
         assert {name_of(obj) for obj in cluster.observer.objects("nodes")} == {"n1", "web-1"}
+
+
+def cluster_of(pool: NodePool, **seconds: float) -> SimulatedCluster:
+    """Return a ready cluster with one pool, and these times of the autoscaler."""
+    knobs = {f"autoscaler.{name}_seconds": duration for name, duration in seconds.items()}
+    cluster = SimulatedCluster(
+        Topology(masters=1, pools=(pool,), dns_replicas=0, cloud=True, knobs=knobs, detail="fast")
+    )
+    cluster.wait_until_ready()
+    return cluster
+
+
+def workload(name: str, replicas: int, cpu: str, **spec: object) -> Object:
+    """Return a Deployment with a request, and further fields of its pods."""
+    made: Object = deep_copy(deployment(name, replicas))
+    made["spec"]["template"]["spec"] |= spec
+    put(made["spec"]["template"]["spec"]["containers"][0], cpu, "resources", "requests", "cpu")
+    return made
+
+
+ZONE_C = {"topology.kubernetes.io/zone": "zone-c"}
+
+
+@pytest.mark.parametrize("selector", [{"kubernetes.io/os": "linux"}, ZONE_C])
+def test_a_group_grows_by_just_the_nodes_that_pods_select(selector: Object) -> None:
+    with cluster_of(NodePool(count=1, most=9, labels=tuple(ZONE_C.items()))) as cluster:
+        cluster.apply(workload("web", 3, "3", nodeSelector=selector))
+        cluster.world.run_for(150)
+        assert len(ready_pods(cluster)) == len(cluster.observer.objects("nodes")) == 3
+
+
+def test_no_node_is_added_for_a_pod_that_does_not_fit_beside_the_daemons() -> None:
+    with cluster_of(NodePool(count=1, most=3)) as cluster:
+        agent = workload("agent", 1, "1", priorityClassName="system-node-critical")
+        spec = {key: agent["spec"][key] for key in ("selector", "template")}
+        cluster.apply({**agent, "kind": "DaemonSet", "spec": spec})
+        cluster.world.run_for(15)
+        cluster.apply(workload("web", 1, "3500m"))
+        cluster.world.run_for(150)
+        assert len(cluster.observer.objects("nodes")) == 1
+
+
+def test_a_group_grows_during_a_drain_which_cuts_long_grace_periods_short() -> None:
+    with cluster_of(NodePool(count=2, least=1, most=3), unneeded=40, drain=200) as cluster:
+        slow = workload("slow", 2, "1", terminationGracePeriodSeconds=3600)
+        stop = "behaviour.kactors.dev/stop-seconds"
+        put(slow, "3600", "spec", "template", "metadata", "annotations", stop)
+        cluster.world.run_for(15)
+        cluster.apply(slow)
+        run_until(cluster, lambda: len(cluster.observer.objects("pods", "default")) == 3, 120)
+        cluster.apply(workload("web", 1, "3"))
+        run_until(cluster, lambda: len(cluster.observer.objects("nodes")) == 3, 90)
+        run_until(cluster, lambda: len(cluster.observer.objects("nodes")) == 2, 300)
+
+
+def test_a_node_that_arrives_does_not_end_a_backoff(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("kactors.cluster.autoscaler.scaling.FIRST_SECONDS", 300.0)
+    with cluster_of(NodePool(count=1, most=3), scan=2) as cluster:
+        cluster.world.inject(FaultPlan((CloudQuota(2, start=At(0), end=For(20)),)))
+        for replicas, seconds in ((2, 10), (3, 140)):
+            cluster.apply(workload("web", replicas, "3"))
+            cluster.world.run_for(seconds)
+        assert len(cluster.observer.objects("nodes")) == 2
