@@ -166,7 +166,8 @@ def configured(
                 f"the knob {component}.{name} is unknown: give one of "
                 f"{', '.join(f'{component}.{setting}' for setting in free)}"
             )
-        _check_type(f"{component}.{name}", value)
+        default = getattr(attrs.fields_dict(config).get(name), "default", None)
+        _check_type(f"{component}.{name}", value, default)
     plain = {name: value for name, value in knobs.items() if "." not in name}
     try:
         configured = config(**fixed, **plain)
@@ -188,7 +189,7 @@ def _nested_knobs(knobs: Mapping[str, Any], outer: str) -> dict[str, Any]:
     }
 
 
-def _check_type(name: str, value: Any) -> None:
+def _check_type(name: str, value: Any, default: object) -> None:
     """Raise an error if the value of a knob has the wrong type.
 
     Raises:
@@ -198,6 +199,9 @@ def _check_type(name: str, value: Any) -> None:
         raise InvalidTopology(f"the knob {name} is {value!r}: give a finite number of at least 0")
     knob = KNOBS.get(name)
     if knob is None:
+        if isinstance(value, str) and isinstance(default, int | float):
+            wanted = "true or false" if isinstance(default, bool) else "a number of at least 0"
+            raise InvalidTopology(f"{name} = {value!r} is refused: give {wanted}")
         return
     kinds = {type(example) for example in (knob.default, *knob.extremes)}
     if type(value) not in kinds and not (type(value) is int and float in kinds):

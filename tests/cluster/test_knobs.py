@@ -53,6 +53,7 @@ def test_extremes_go_together(knobs: dict[str, Any]) -> None:
     [
         ("etcd.tick_seconds", "fast", r"is 'fast': give something like 0.1 or 0.05 or 0.3"),
         ("etcd.tick_seconds", 0.0, "etcd.tick_seconds = 0.0 is refused: .* give at least 1"),
+        ("kubelet.detailed_events", "false", "'false' is refused: give true or false"),
         ("kubelet.lease_seconds", -1, "is -1: give a finite number of at least 0"),
         ("kubelet.lease_seconds", 0, "kubelet.lease_seconds = 0 is refused"),
         ("election.renew_deadline", 20.0, "give more than renew_deadline"),
