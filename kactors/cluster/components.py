@@ -355,7 +355,7 @@ def node(blueprint: Blueprint, number: int, name: str, pool: NodePool) -> HostPl
         kube_proxy(blueprint, name, machine),
         network(blueprint, name, machine),
     )
-    return HostPlan(name, blueprint.topology.zone(number), actors, machine, _size_of(pool))
+    return HostPlan(name, blueprint.topology.zone(number, pool), actors, machine, _size_of(pool))
 
 
 def _size_of(pool: NodePool) -> Machine:

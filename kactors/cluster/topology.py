@@ -322,16 +322,15 @@ class Topology:
 
     def hosts_in(self, zone: str) -> tuple[str, ...]:
         """Return the hosts of a zone, beginning with its control plane nodes."""
-        return tuple(
-            name
-            for names in (self.master_names, self.node_names)
-            for number, name in enumerate(names, start=1)
-            if self.zone(number) == zone
-        )
+        zones = [self.zone(number) for number in range(1, self.masters + 1)]
+        zones += [self.zone(number, pool) for number, pool in self.each_node()]
+        hosts = zip((*self.master_names, *self.node_names), zones, strict=True)
+        return tuple(name for name, its_zone in hosts if its_zone == zone)
 
-    def zone(self, number: int) -> str:
+    def zone(self, number: int, pool: NodePool | None = None) -> str:
         """Return the zone of a control plane node or worker node by its number, from 1."""
-        return self.zones[(number - 1) % len(self.zones)]
+        named = dict(pool.labels if pool else ()).get("topology.kubernetes.io/zone", "")
+        return named if named in self.zones else self.zones[(number - 1) % len(self.zones)]
 
     def each_node(self) -> Iterator[tuple[int, NodePool]]:
         """Yield the number of each node, from 1, with its pool."""

@@ -97,3 +97,8 @@ def test_pools_need_names_of_their_own() -> None:
 def test_a_knob_that_names_only_a_component_is_refused() -> None:
     with pytest.raises(InvalidTopology, match="and a dot"):
         SimulatedCluster(Topology.of(knobs={"etcd": 1}))
+
+
+def test_the_nodes_of_a_pool_are_in_the_zone_of_its_label() -> None:
+    pool = NodePool(count=2, labels=(("topology.kubernetes.io/zone", "zone-c"),))
+    assert Topology(pools=(pool,)).hosts_in("zone-c") == ("m3", "n1", "n2")
