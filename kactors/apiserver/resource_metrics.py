@@ -34,7 +34,8 @@ from kactors.transport.envelope import Address
 LOAD: Final = "behaviour.kactors.dev/load-milli"
 _SERVICE_NAME: Final = "kubernetes.io/service-name"
 _KUBELET: Final = "kubelet"
-_SECONDS: Final = 5.0
+#: Less than clients wait for a read, or one dead node would make the whole list time out.
+_SECONDS: Final = 3.0
 _WINDOW: Final = "15s"
 
 Containers = dict[str, list[ContainerUsage]]
@@ -87,8 +88,8 @@ class ResourceMetrics:
         cache = self.backend.cache_of(resource)
         return [entry.object for entry in cache.select(wanted.scope, wanted.matches)]
 
-    async def _usage(self, nodes: Iterable[str]) -> Containers:
-        """Return the usage of containers by pod UID; nodes that do not respond are omitted."""
+    async def _usage(self, nodes: Iterable[str]) -> tuple[Containers, list[str]]:
+        """Return the usage of containers by pod UID, and the nodes that have responded."""
         answers: dict[str, Sequence[ContainerUsage]] = {}
 
         async def ask(node: str) -> None:
@@ -108,10 +109,10 @@ class ResourceMetrics:
         for name in names:
             for usage in answers.get(name, ()):
                 by_pod.setdefault(usage.pod_uid, []).append(usage)
-        return by_pod
+        return by_pod, sorted(answers)
 
     async def _pod_metrics(self, resource: Resource, pods: list[Object]) -> list[Object]:
-        used = await self._usage(field(pod, "spec", "nodeName", default="") for pod in pods)
+        used, _ = await self._usage(field(pod, "spec", "nodeName", default="") for pod in pods)
         shares = self._shares({namespace_of(pod) for pod in pods})
         metrics = []
         for pod in pods:
@@ -126,7 +127,7 @@ class ResourceMetrics:
 
     async def _node_metrics(self, resource: Resource, nodes: list[Object]) -> list[Object]:
         names = {name_of(node): node for node in nodes}
-        used = await self._usage(names)
+        used, responding = await self._usage(names)
         pods = self.backend.cache_of(_core("pods"))
         by_node: dict[str, list[Object]] = {name: [] for name in names}
         for entry in pods.select(select(_core("pods"), "", _ALL.labels, _ALL.fields).scope):
@@ -137,7 +138,7 @@ class ResourceMetrics:
             {namespace_of(pod) for node_pods in by_node.values() for pod in node_pods}
         )
         metrics = []
-        for name, node in names.items():
+        for name in responding:
             cpu = memory = 0
             for pod in by_node[name]:
                 cpu += shares.get(uid_of(pod), 0)
@@ -145,7 +146,7 @@ class ResourceMetrics:
                     cpu += usage.cpu_milli
                     memory += usage.memory_bytes
             metrics.append(
-                self._metrics_object(resource, node, usage=_usage_quantities(cpu, memory))
+                self._metrics_object(resource, names[name], usage=_usage_quantities(cpu, memory))
             )
         return metrics
 

@@ -76,3 +76,12 @@ def test_there_are_no_metrics_of_a_pod_that_does_not_exist(cluster: SimulatedClu
 
     with pytest.raises(NotFound):
         cluster.call(read)
+
+
+def test_a_node_that_is_down_has_no_metrics(cluster: SimulatedCluster) -> None:
+    async def read(client: Client) -> list[str]:
+        found = await client.resource("nodes.metrics.k8s.io").list()
+        return [name_of(obj) for obj in found.items]
+
+    cluster.world.crash("n2")
+    assert cluster.call(read) == ["n1"]
