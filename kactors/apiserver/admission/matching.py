@@ -13,7 +13,7 @@ from kactors.api.errors import ExpressionError
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import labels_of
 from kactors.api.objects import Object
-from kactors.api.resource import Conversion, Resource
+from kactors.api.resource import Conversion, Resource, scale_of, set_scale
 from kactors.apiserver.admission.plugin import AdmissionRequest, Plugin
 from kactors.apiserver.backend import Backend
 
@@ -110,6 +110,8 @@ def selects_object(selector: Object | None, request: AdmissionRequest) -> bool:
     """
     if not any((selector or {}).values()):
         return True
+    if request.subresource == "scale":  # a Scale does not have the labels of its object
+        return selects(selector, {})
     objects = (obj for obj in (request.object, request.old) if obj and "metadata" in obj)
     return any(selects(selector, labels_of(obj)) for obj in objects)
 
@@ -178,7 +180,7 @@ def review_of(request: AdmissionRequest, uid: str = "") -> Object:
         "resource": _group_version_resource(request.resource),
         "requestKind": _kind(request, request.requested),
         "requestResource": _group_version_resource(request.requested),
-        "name": request.name,
+        **({"name": request.name} if request.name else {}),
         "operation": request.operation.value,
         "userInfo": request.user.info(),
         "dryRun": request.dry_run,
@@ -251,17 +253,26 @@ async def converted(
     Raises:
         InternalError: the conversion webhook failed.
     """
+    if request.subresource == "scale":
+        paths = request.resource.scale_paths
+        scale, before = _scale(request.new, paths), _scale(request.existing, paths)
+        return attrs.evolve(request, resource=form, object=scale, old=before)
     converter = _converter(backend, request, form)
     if converter is None:
         return request
 
     async def convert_object(obj: Object | None) -> Object | None:
-        if obj is None or obj.get("kind") != request.resource.kind:  # a Scale, an Eviction
+        if obj is None or obj.get("kind") != request.resource.kind:  # such as an Eviction
             return obj
         return (await converter.from_stored([obj]))[0]
 
     new, old = await convert_object(request.object), await convert_object(request.old)
     return attrs.evolve(request, resource=form, object=new, old=old)
+
+
+def _scale(obj: Object, paths: Sequence[str]) -> Object:
+    scale = scale_of(obj, paths)
+    return scale if scale["spec"]["replicas"] else scale | {"spec": {}}
 
 
 async def taken_over(
@@ -272,6 +283,9 @@ async def taken_over(
     Raises:
         InternalError: the conversion webhook failed.
     """
+    if request.subresource == "scale":
+        set_scale(request.new, mutated, request.resource.scale_paths)
+        return
     converter = _converter(backend, request, form)
     if converter is not None and mutated.get("kind") == request.resource.kind:
         mutated = await converter.to_stored(mutated)

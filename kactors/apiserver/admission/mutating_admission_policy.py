@@ -119,7 +119,7 @@ def _mutated(
     """
     from kactors.api.expressions.values import Made
 
-    resource = request.resource
+    resource = request.body
     form = resource.structure
     if mutation["patchType"] == "JSONPatch":
         operations = evaluate_named(mutation["jsonPatch"]["expression"], known, budget)

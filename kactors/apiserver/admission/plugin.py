@@ -5,7 +5,7 @@ Source: ``staging/src/k8s.io/apiserver/pkg/admission`` of Kubernetes.
 
 import math
 from enum import Enum
-from typing import ClassVar
+from typing import ClassVar, Final
 
 import attrs
 
@@ -14,10 +14,19 @@ from kactors.api.errors import Forbidden
 from kactors.api.names import is_generated, is_qualified_name
 from kactors.api.objects import Object, deep_copy
 from kactors.api.resource import Resource
+from kactors.api.rest import fill_namespace
 from kactors.apiserver.audit.event import Notes
 from kactors.apiserver.audit.policy import METADATA
 from kactors.apiserver.authentication.user import User
 from kactors.apiserver.backend import Backend
+
+#: The schemas of the subresources whose bodies have a kind of their own.
+_BODIES: Final = {
+    "binding": "core.v1.Binding",
+    "eviction": "policy.v1.Eviction",
+    "scale": "autoscaling.v1.Scale",
+    "token": "authentication.v1.TokenRequest",
+}
 
 # The second pass of the mutating plugins, for those that must see later changes.
 #
@@ -132,6 +141,13 @@ class AdmissionRequest:
         return self.old
 
     @property
+    def body(self) -> Resource:
+        """The resource, with the schema of the object that webhooks and policies receive."""
+        if schema := _BODIES.get(self.subresource):
+            return attrs.evolve(self.resource, schema=schema, structure=None)
+        return self.resource
+
+    @property
     def shown_namespace(self) -> str:
         """The namespace for webhooks and policies; that of a Namespace object is its own name."""
         return self.namespace or (self.name if self.resource.kind == "Namespace" else "")
@@ -163,7 +179,9 @@ class AdmissionRequest:
         obj = self.new
         obj.clear()
         obj.update(replacement)
-        self.resource.strategy.default(obj)
+        if obj.get("kind") == self.resource.kind:
+            fill_namespace(self.resource, obj, self.namespace)
+            self.resource.strategy.default(obj)
 
     def refusal(self, why: str) -> Forbidden:
         """Return the error for a refused request."""

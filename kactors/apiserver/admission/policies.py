@@ -34,6 +34,10 @@ _NO_PARAMETERS: Final = (
     "failed to configure binding: no params found for policy binding with `Deny` "
     "parameterNotFoundAction"
 )
+_NEEDLESS_NAMESPACE: Final = (
+    "failed to configure binding: paramRef.namespace must not be provided for a cluster-scoped "
+    "`paramKind`"
+)
 _NO_NAMESPACE: Final = (
     "failed to configure binding: cannot use namespaced paramRef in policy binding that matches "
     "cluster-scoped resources"
@@ -88,7 +92,8 @@ class BoundPolicy:
             ExpressionError: a match condition cannot be evaluated.
         """
         known = {**variables_of(request), **self.variables}
-        if not conditions_hold(self.spec.get("matchConditions"), known):
+        # Upstream does not pass the namespace to match conditions.
+        if not conditions_hold(self.spec.get("matchConditions"), known | {"namespaceObject": None}):
             return None
         return self.with_own_variables(known, budget or Budget())
 
@@ -189,16 +194,18 @@ class PolicyPlugin(Plugin):
             "params": None,
             **rights_of(self.backend.authorizer, request),
         }
-        if not kind or not ref:
-            return [BoundPolicy(policy, binding, form, variables)]
-        source = self._cache_of_kind(kind)
-        if source is None:
+        source = self._cache_of_kind(kind) if kind else None
+        if kind and source is None:
             problem = (
                 "failed to configure policy: failed to find resource referenced by paramKind: "
                 f"'{_kind_text(kind)}'"
             )
             return [BoundPolicy(policy, {}, form, variables, problem)]
+        if source is None or not ref:
+            return [BoundPolicy(policy, binding, form, variables)]
         cache, namespaced = source
+        if ref.get("namespace") and not namespaced:
+            return [BoundPolicy(policy, binding, form, variables, _NEEDLESS_NAMESPACE)]
         scope_namespace = (ref.get("namespace") or request.shown_namespace) if namespaced else ""
         if namespaced and not scope_namespace:
             return [BoundPolicy(policy, binding, form, variables, _NO_NAMESPACE)]
@@ -240,7 +247,8 @@ class PolicyPlugin(Plugin):
 
 
 def _kind_text(kind: Object) -> str:
-    return f"{kind.get('apiVersion')}, Kind={kind.get('kind')}"
+    group, _, version = str(kind.get("apiVersion")).rpartition("/")
+    return f"{group}/{version}, Kind={kind.get('kind')}"
 
 
 def _rule_matches(rule: Object, request: AdmissionRequest, form: Resource) -> bool:

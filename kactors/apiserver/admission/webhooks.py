@@ -25,8 +25,9 @@ from kactors.api.errors import (
 )
 from kactors.api.go_text import json_fault, json_text
 from kactors.api.meta import annotations_of, name_of
-from kactors.api.objects import Object
+from kactors.api.objects import Object, field
 from kactors.api.patch import apply_json_patch
+from kactors.api.schema import conform
 from kactors.apiserver.admission.matching import (
     GROUP,
     conditions_hold,
@@ -272,8 +273,10 @@ def _operations(patch: str) -> list[Any]:
         raise WebhookFailed(f"{_UNDECODABLE}: {json_fault(problem)}") from problem
     except ValueError as problem:
         raise WebhookFailed(f"{_UNDECODABLE}: {problem}") from problem
-    if not isinstance(operations, list):
-        raise WebhookFailed(f"{_UNDECODABLE}: it is no list")
+    if operations is None:  # how Go encodes a list to which nothing was appended
+        return []
+    if not isinstance(operations, list) or not all(isinstance(item, dict) for item in operations):
+        raise WebhookFailed(f"{_UNDECODABLE}: it is no list of operations")
     return operations
 
 
@@ -288,13 +291,17 @@ def _patched(webhook: Object, request: AdmissionRequest, operations: list[Any]) 
             f'admission webhook "{webhook["name"]}" attempted to modify the object, which is not '
             "supported for this operation"
         )
+    body = request.body
     try:
         patched: Object = apply_json_patch(request.object, operations)
-    except (PatchFailed, ValueError) as problem:
+        # Like a client, a webhook cannot add what the schema does not have.
+        if body.structure is not None:
+            patched = body.structure.conform(patched).obj
+            body.strategy.default(patched)
+        elif request.operation is not Operation.CONNECT:
+            patched = conform(body.schema, patched, body.minor).obj
+    except (PatchFailed, BadRequest, ValueError) as problem:
         raise InternalError(str(problem)) from problem
-    if request.resource.structure is not None:  # nor may webhooks add what the schema has not
-        patched = request.resource.structure.conform(patched).obj
-        request.resource.strategy.default(patched)
     return patched
 
 
@@ -332,6 +339,7 @@ class ValidatingAdmissionWebhook(_Webhooks):
 
 
 _EXPECTED: Final = "admission.k8s.io/v1, Kind=AdmissionReview"
+_TYPES: Final = {"status": dict, "status.code": int, "warnings": list, "patch": str}
 
 
 def verified(review: Object, uid: str, version: str, *, mutating: bool) -> Object:
@@ -365,6 +373,9 @@ def _response_problem(review: Object, uid: str, version: str, *, mutating: bool)
     response = review.get("response")
     if not isinstance(response, dict):
         return "webhook response was absent"
+    for path, expected in _TYPES.items():
+        if not isinstance(field(response, *path.split(".")), expected | None):
+            return f"response.{path} has the wrong type"
     if version != "v1":
         return ""
     if response.get("uid") != uid:

@@ -321,3 +321,47 @@ def test_policies_ask_for_rights() -> None:
         assert str(problem).endswith("failed expression: object.data.x != '1'")
 
     run(story)
+
+
+def denying(**more: Any) -> Object:
+    """Return a policy that denies whatever it matches."""
+    spec = {"matchConstraints": CREATED, "validations": [{"expression": "false"}], **more}
+    kind = "ValidatingAdmissionPolicy"
+    return {"apiVersion": GROUP, "kind": kind, "metadata": {"name": "no"}, "spec": spec}
+
+
+@pytest.mark.parametrize(
+    ("spec", "bound", "problem"),
+    [
+        ({"paramKind": {"apiVersion": "v1", "kind": "No"}}, {}, "paramKind: '/v1, Kind=No'"),
+        (
+            {"paramKind": {"apiVersion": "v1", "kind": "Node"}},
+            {"paramRef": {"name": "a", "namespace": "b", "parameterNotFoundAction": "Allow"}},
+            "paramRef.namespace must not be provided",
+        ),
+        (
+            {"matchConditions": [{"name": "a", "expression": "namespaceObject == null"}]},
+            {},
+            "failed expression",
+        ),
+    ],
+)
+def test_an_odd_policy_denies_as_upstream(spec: Object, bound: Object, problem: str) -> None:
+    async def story(api: Api) -> None:
+        policy = await api.create(denying(**spec))
+        await api.create(binding(policy, validationActions=["Deny"], **bound))
+        assert problem in str(await refusal(api.create(config_map("a"))))
+
+    run(story)
+
+
+def test_a_request_has_no_name_before_it_is_generated() -> None:
+    policy = mutating("mark", 'Object{data: {"named": string(has(request.name))}}')
+
+    async def story(api: Api) -> None:
+        await api.create(policy)
+        await api.create(binding(policy))
+        made = await api.create(config_map("a") | {"metadata": {"generateName": "a-"}})
+        assert made["data"] == {"named": "false"}
+
+    run(story)

@@ -118,6 +118,9 @@ def test_a_webhook_changes_objects() -> None:
     ("patch", "policy", "problem"),
     [
         ("[]", "Fail", ""),
+        ("null", "Fail", ""),
+        ("[1]", "Ignore", ""),
+        ('[{"op": "add", "path": "/data/y", "value": 1}]', "Ignore", "cannot unmarshal number"),
         ("{", "Ignore", ""),
         ("{", "Fail", 'failed calling webhook "judge.example.com": received undecodable patch'),
         ('[{"op": "remove", "path": "/data/y"}]', "Ignore", "error in remove for path: '/data/y'"),
@@ -461,3 +464,50 @@ def test_a_webhook_behind_a_service_is_reached_through_the_kubelet_of_its_pod() 
     with Cluster(service_hosts=False) as cluster:
         cluster.world.add_host("n1").deploy(Kubelet, "kubelet")
         cluster.run(story)
+
+
+def adding(path: str, value: Any) -> Object:
+    """Return a response that sets one value."""
+    patch = json.dumps([{"op": "add", "path": path, "value": value}]).encode()
+    return {"allowed": True, "patch": base64.b64encode(patch).decode(), "patchType": "JSONPatch"}
+
+
+@pytest.mark.parametrize(
+    ("response", "problem"),
+    [
+        (adding("/metadata/namespace", "other"), "does not match the namespace"),
+        ({"status": "no"}, "response.status has the wrong type"),
+        ({"status": {"code": "403"}}, "response.status.code has the wrong type"),
+    ],
+)
+def test_a_senseless_response_refuses_the_request(response: Object, problem: str) -> None:
+    async def story(api: Api) -> None:
+        await api.create(configuration("MutatingWebhookConfiguration"))
+        async with webhook(lambda _: response):
+            assert problem in str(await refusal(api.create(config_map("a"))))
+
+    run(story)
+
+
+def test_a_webhook_for_scaling_sees_and_changes_a_scale_without_labels() -> None:
+    rule = {**RULE, "operations": ["UPDATE"], "resources": ["*/scale"]}
+    unlabelled = {"matchExpressions": [{"key": "app", "operator": "DoesNotExist"}]}
+    template = {"metadata": {"labels": {"app": "a"}}, "spec": pod("a")["spec"]}
+    workload = {"apiVersion": "v1", "kind": "ReplicationController", "metadata": {"name": "a"}}
+
+    def judge(request: Object) -> Object:
+        assert request["kind"] == {"group": "autoscaling", "version": "v1", "kind": "Scale"}
+        assert (request["oldObject"]["spec"], request["object"]["spec"]) == ({"replicas": 1}, {})
+        return adding("/spec/replicas", 3)
+
+    async def story(api: Api) -> None:
+        await api.create(
+            configuration("MutatingWebhookConfiguration", rules=[rule], objectSelector=unlabelled)
+        )
+        await api.create(workload | {"spec": {"template": template}})
+        async with webhook(judge):
+            patch = {"spec": {"replicas": 0}}
+            scale = await api.patch("replicationcontrollers", "default", "a", patch, "scale")
+        assert scale["spec"] == {"replicas": 3}
+
+    run(story)
