@@ -13,6 +13,7 @@ from kactors.api.codec import Memo, decode, encode, hand_over
 from kactors.api.errors import (
     AlreadyExists,
     ApiError,
+    InternalError,
     RequestEntityTooLarge,
 )
 from kactors.api.features import enabled
@@ -51,7 +52,8 @@ from kactors.apiserver.registry.preconditions import (
 from kactors.apiserver.registry.quotas import LimitedResource, QuotaChange, Quotas
 from kactors.apiserver.registry.served_versions import NotConverted, ServedVersions, to_served
 from kactors.apiserver.registry.write import KindHooks, Write
-from kactors.apiserver.storage import NO_CLAIMS, Claims, Planned, Stored
+from kactors.apiserver.storage import NO_CLAIMS, Claims, Planned, Stored, Swapped
+from kactors.runtime import Lock, move_on_at
 
 if TYPE_CHECKING:
     from kactors.apiserver.converter import Converter
@@ -67,6 +69,8 @@ _SENSELESS_MANAGERS: Final = (
 )
 
 _NO_HOOKS: Final = KindHooks()
+#: The result of a creation whose own keys were free, but whose quota had changed.
+_OVERTAKEN: Final = Swapped(0)
 
 T = TypeVar("T")
 
@@ -102,6 +106,7 @@ class ObjectStore:
         self._escalation = escalation
         self._hooks = hooks
         self._quotas = Quotas(backend, limited)
+        self._quota_turns: dict[str, Lock] = {}
         self._manage_fields = manage_fields
 
     def field_manager(self, write: Write) -> FieldManager:
@@ -208,6 +213,8 @@ class ObjectStore:
             done = await self.backend.storage.swap(
                 write.key, 0, body, lease=lease, claims=claims, dry_run=write.dry_run
             )
+            if claims.rewrite and done == _OVERTAKEN:
+                done = await self._create_in_turn(write, body, lease)
             if done.revision:
                 hand_over(complete, body)
                 return Written(body, 0 if write.dry_run else done.revision, created=True)
@@ -220,6 +227,29 @@ class ObjectStore:
                 )
             write.taken.update(dict.fromkeys(done.taken))
             write.retried = True
+
+    async def _create_in_turn(self, write: Write, body: bytes, lease: int) -> Swapped:
+        """Store an admitted object after the others that compete for its namespace's quotas.
+
+        Only one of them can win at a time, so retrying all at once would have a quadratic cost.
+        """
+        turn = self._quota_turns.setdefault(write.namespace, Lock())
+        with move_on_at(write.ends_at) as waiting:
+            await turn.acquire()
+        if waiting.cancelled_caught:
+            raise InternalError("resource quota evaluation timed out")
+        try:
+            write.retried, done = True, _OVERTAKEN
+            while done == _OVERTAKEN:
+                claims = await self._claims(write, None, body)
+                done = await self.backend.storage.swap(
+                    write.key, 0, body, lease=lease, claims=claims, dry_run=write.dry_run
+                )
+            return done
+        finally:
+            turn.release()
+            if not turn.locked():
+                self._quota_turns.pop(write.namespace, None)
 
     async def plan(self, write: Write, obj: Object) -> Planned | None:
         """Return the write that `create` would make; ``None`` if it involves other keys.

@@ -1,11 +1,13 @@
 """Tests of ResourceQuotas as apiservers enforce them: exact, whoever writes."""
 
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 
 from kactors.api.errors import Forbidden
 from kactors.api.objects import Object
+from kactors.apiserver.storage import Storage
 from kactors.runtime import open_nursery, sleep
 from tests.apiserver.cluster import Api, Cluster, config_map, pod, refusal, service_account
 
@@ -149,3 +151,17 @@ def test_replicas_that_write_at_once_do_not_exceed_a_quota() -> None:
         assert await used(api) == {"count/configmaps": "7"}
 
     run(story, replicas=3)
+
+
+def test_a_burst_of_creations_costs_few_transactions_each() -> None:
+    async def story(api: Api) -> None:
+        await api.create(quota(configmaps="99"))
+        await counted(api)
+        with patch.object(Storage, "swap", autospec=True, side_effect=Storage.swap) as swap:
+            async with open_nursery() as nursery:
+                for number in range(40):
+                    nursery.start_soon(api.create, config_map(f"c{number}"))
+        assert await used(api) == {"configmaps": "40"}
+        assert swap.call_count <= 3 * 40
+
+    run(story)
