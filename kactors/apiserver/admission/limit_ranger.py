@@ -104,7 +104,7 @@ def _fill(pod: Object, limits: Object) -> Iterator[str]:
                 }
                 if added:
                     resources[part] = {**present, **added}
-                    yield f"{', '.join(added)} {part[:-1]} for {noun} {container['name']}"
+                    yield f"{', '.join(added)} {part[:-1]} for {noun} {container.get('name', '')}"
 
 
 def _resources(holder: Object) -> tuple[Amounts, Amounts]:

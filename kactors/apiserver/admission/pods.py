@@ -273,7 +273,7 @@ class Priority(Plugin):
         if not request.new.get("globalDefault"):
             return
         for other in self._global_defaults():
-            if name_of(other) != name_of(request.new):
+            if request.old is None or name_of(other) != name_of(request.new):
                 raise request.refusal(
                     f"PriorityClass {name_of(other)} is already marked as default. Only one "
                     "default can exist"

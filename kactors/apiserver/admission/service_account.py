@@ -13,6 +13,7 @@ from kactors.api.objects import Object, field
 from kactors.apiserver.admission.plugin import AdmissionRequest, Operation, Plugin
 from kactors.apiserver.authorization.node import MIRROR_POD
 from kactors.apiserver.authorization.pod_references import secrets_of
+from kactors.runtime import sleep
 
 #: The directory of the service account token in containers.
 MOUNT_PATH: Final = "/var/run/secrets/kubernetes.io/serviceaccount"
@@ -22,6 +23,8 @@ ROOT_CA_CONFIG_MAP: Final = "kube-root-ca.crt"
 #: A little more than an hour, by which upstream recognises tokens that it may extend.
 TOKEN_SECONDS: Final = 3607
 _VOLUME_PREFIX: Final = "kube-api-access-"
+#: Seconds between looks for the account ``default``, which a new namespace is about to get.
+_PAUSES: Final = (0.15,) * 9
 
 
 class ServiceAccount(Plugin):
@@ -82,6 +85,10 @@ class ServiceAccount(Plugin):
             pod_key = f"{request.namespace}/{name_of(request.new)}"
             raise request.refusal(f"no service account specified for pod {pod_key}")
         account = await self.find("serviceaccounts", request.namespace, name)
+        pauses = iter(_PAUSES)
+        while account is None and name == "default" and (pause := next(pauses, 0)):
+            await sleep(pause)
+            account = await self.find("serviceaccounts", request.namespace, name)
         if account is None:
             raise request.refusal(
                 f"error looking up service account {request.namespace}/{name}: "
@@ -95,10 +102,8 @@ class ServiceAccount(Plugin):
         if not lacking:
             return
         volumes = spec.get("volumes") or ()
-        present = (
-            volume["name"] for volume in volumes if volume["name"].startswith(_VOLUME_PREFIX)
-        )
-        name = next(present, "")
+        present = (volume.get("name", "") for volume in volumes)
+        name = next((name for name in present if name.startswith(_VOLUME_PREFIX)), "")
         if not name:
             name = generate_name(_VOLUME_PREFIX, self.backend.chance.below)
             spec["volumes"] = [*volumes, _token_volume(name)]
@@ -190,10 +195,11 @@ def _references(spec: Object, *, ephemeral: bool) -> Iterator[tuple[str, str]]:
             yield "volume with", volume["secret"].get("secretName", "")
     for kind, description in (_EPHEMERAL if ephemeral else _KINDS).items():
         for container in spec.get(kind) or ():
-            subject = f"{description} {container['name']} with"
+            subject = f"{description} {container.get('name', '')} with"
             for variable in container.get("env") or ():
                 if (key := field(variable, "valueFrom", "secretKeyRef")) is not None:
-                    yield f"{subject} envVar {variable['name']} referencing", key.get("name", "")
+                    name = variable.get("name", "")
+                    yield f"{subject} envVar {name} referencing", key.get("name", "")
             for source in container.get("envFrom") or ():
                 if (secret_ref := source.get("secretRef")) is not None:
                     yield f"{subject} envFrom referencing", secret_ref.get("name", "")

@@ -8,6 +8,7 @@ from kactors.api.errors import Forbidden, NotFound
 from kactors.api.objects import Object
 from kactors.apiserver.admission.service_account import MOUNT_PATH
 from kactors.apiserver.authentication.user import node_user
+from kactors.runtime import open_nursery, sleep
 from tests.apiserver.cluster import Api, Cluster, config_map, pod, refusal, service_account
 
 pytestmark = pytest.mark.usefixtures("without_default_roles")
@@ -391,3 +392,39 @@ def lease(name: str, namespace: str = "kube-node-lease") -> Object:
         "metadata": {"name": name, "namespace": namespace},
         "spec": {"holderIdentity": name},
     }
+
+
+def test_a_pod_waits_a_moment_for_the_default_service_account() -> None:
+    async def story(api: Api) -> None:
+        async with open_nursery() as nursery:
+            nursery.start_soon(api.create, pod("p"))
+            await sleep(0.5)
+            await api.create(service_account())
+
+    with Cluster() as cluster:
+        cluster.run(story)
+
+
+@pytest.mark.parametrize("spec", [{"volumes": [{}]}, {"containers": [{"image": "web:1"}]}])
+def test_missing_names_are_left_to_validation(spec: Object) -> None:
+    limits = {"limits": [{"type": "Container", "default": {"cpu": "1"}}]}
+
+    async def story(api: Api) -> None:
+        await api.create(
+            {"apiVersion": "v1", "kind": "LimitRange", "metadata": {"name": "a"}, "spec": limits}
+        )
+        await api.create(service_account())
+        assert "name: Required value" in str(await refusal(api.create(pod("p", **spec))))
+
+    with Cluster() as cluster:
+        cluster.run(story)
+
+
+def test_creating_the_default_priority_class_again_is_forbidden() -> None:
+    async def story(api: Api) -> None:
+        default = priority_class("a", 1, globalDefault=True)
+        await api.create(default)
+        assert isinstance(await refusal(api.create(default)), Forbidden)
+
+    with Cluster() as cluster:
+        cluster.run(story)

@@ -10,6 +10,8 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
+import pytest
+
 from kactors.api.errors import ApiError
 from kactors.api.objects import Object
 from kactors.api.registry import REGISTRY
@@ -57,8 +59,10 @@ def _tidy(obj: Any) -> Any:
     return json.loads(re.sub("kube-api-access-[a-z0-9]+", "kube-api-access-x", json.dumps(obj)))
 
 
-def test_plugins_admit_and_refuse_as_upstreams_do() -> None:
+def test_plugins_admit_and_refuse_as_upstreams_do(monkeypatch: pytest.MonkeyPatch) -> None:
     """Refusals have upstream's words, and admitted objects what upstream adds."""
+    # The plugins are called without a runtime, so they cannot wait.
+    monkeypatch.setattr("kactors.apiserver.admission.service_account._PAUSES", ())
     objects, wrong, count = {}, [], 0
     for first, *row in rows(TABLE):
         if first == "object":
