@@ -17,7 +17,6 @@ from kactors.api.resource import Resource
 from kactors.apiserver.authentication.user import User
 from kactors.apiserver.authorization.attributes import Attributes
 from kactors.apiserver.errors import UnknownMethod, UnknownPath
-from kactors.apiserver.options import Query
 
 _ON_COLLECTIONS: Final = ("list", "create", "deletecollection", "watch")
 
@@ -27,21 +26,23 @@ def attributes_of(user: User, verb: str, request: ApiRequest | ApiWatch) -> Attr
     name = request.name if isinstance(request, ApiRequest) else ""
     subresource = request.subresource if isinstance(request, ApiRequest) else ""
     fields = EVERY_FIELD
-    if verb in {"list", "watch", "deletecollection"}:
-        fields = _field_selector_of(request.query)
-        # The right to read one object includes lists with a field selector for its name.
-        name = name or fields.required_value("metadata.name") or ""
     namespace = request.namespace
     if not request.group and request.resource == "namespaces":
         namespace = name  # rights in a namespace may be rights on it
+    if verb in {"list", "watch", "deletecollection"}:
+        fields = field_selector_of(request.query.get("fieldSelector", ""))
+        if verb != "deletecollection":
+            # The right to read one object includes lists with a field selector for its name.
+            name = name or fields.required_value("metadata.name") or ""
     return Attributes(
         user, verb, request.group, request.resource, namespace, name, subresource, fields
     )
 
 
-def _field_selector_of(query: Query) -> FieldSelector:
+def field_selector_of(text: str) -> FieldSelector:
+    """Return the field selector that authorization considers."""
     try:
-        return FieldSelector.parse(query.get("fieldSelector", ""))
+        return FieldSelector.parse(text)
     except MalformedSelector:
         return EVERY_FIELD  # it is refused after the user is known to have the right at all
 

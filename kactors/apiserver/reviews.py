@@ -12,6 +12,7 @@ from kactors.api.codec import encode
 from kactors.api.errors import BadRequest, Invalid, Unauthorized
 from kactors.api.features import MINOR, enabled
 from kactors.api.field_errors import NULL, FieldError, forbidden, invalid, required
+from kactors.api.fields import FieldSelector, FieldTerm
 from kactors.api.names import is_qualified_name
 from kactors.api.objects import Object
 from kactors.api.registry import REGISTRY
@@ -24,6 +25,7 @@ from kactors.apiserver.authorization.attributes import Attributes
 from kactors.apiserver.authorization.authorizer import Authorizer
 from kactors.apiserver.errors import TokenEnded
 from kactors.apiserver.handlers.bodies import read_body
+from kactors.apiserver.request_info import field_selector_of
 
 _AUTHORIZATION: Final = "authorization.k8s.io"
 
@@ -134,6 +136,7 @@ class Reviews:
                 resource.get("namespace", ""),
                 resource.get("name", ""),
                 resource.get("subresource", ""),
+                _selected_fields(resource.get("fieldSelector") or {}),
             )
             allowed, reason = self.authorizer.allows(asked), self.authorizer.rbac.reason(asked)
         else:
@@ -161,6 +164,16 @@ class Reviews:
             "nonResourceRules": [rule for rule in rules if "nonResourceURLs" in rule],
             "incomplete": False,
         }
+
+
+def _selected_fields(selector: Object) -> FieldSelector:
+    """Return a review's field selector, without requirements that a request cannot express."""
+    terms = tuple(
+        FieldTerm(term["key"], term["values"][0], term["operator"] == "In")
+        for term in selector.get("requirements") or ()
+        if term.get("operator") in {"In", "NotIn"} and len(term["values"]) == 1
+    )
+    return FieldSelector(terms) if terms else field_selector_of(selector.get("rawSelector") or "")
 
 
 def _raise_if_invalid(faults: Sequence[FieldError]) -> None:

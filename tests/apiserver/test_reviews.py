@@ -3,7 +3,9 @@
 from typing import Any
 
 from kactors.api.objects import Object
+from kactors.api.requests import ApiRequest
 from kactors.apiserver.authentication.user import User
+from kactors.apiserver.request_info import attributes_of
 from tests.apiserver.cluster import Api
 from tests.apiserver.http.fronts import Http, play
 
@@ -88,3 +90,31 @@ def test_who_somebody_is() -> None:
             assert status.items() <= found["status"].items()
 
     play(story)
+
+
+def test_a_review_considers_its_field_selector() -> None:
+    async def story(http: Http, _api: Api) -> None:
+        own = {"key": "spec.nodeName", "operator": "In", "values": ["n1"]}
+        for selector, allowed in (
+            ({"rawSelector": "spec.nodeName=n1"}, True),
+            ({"requirements": [own]}, True),
+            ({"requirements": [{**own, "values": ["n1", "n2"]}]}, False),
+        ):
+            asked = {"verb": "list", "resource": "pods", "fieldSelector": selector}
+            spec = {
+                "user": "system:node:n1",
+                "groups": ["system:nodes"],
+                "resourceAttributes": asked,
+            }
+            assert (await access(http, spec, "subjectaccessreviews"))["allowed"] is allowed
+
+    play(story)
+
+
+def test_a_selected_name_counts_only_for_reading_and_is_no_namespace() -> None:
+    for verb, name in (("list", "a"), ("deletecollection", "")):
+        request = ApiRequest(
+            verb, "", "v1", "namespaces", query={"fieldSelector": "metadata.name=a"}
+        )
+        asked = attributes_of(ALICE, verb, request)
+        assert (asked.namespace, asked.name) == ("", name)
