@@ -11,6 +11,7 @@ Source: ``staging/src/k8s.io/kube-aggregator/pkg/apiserver/handler_proxy.go`` of
 
 from collections.abc import Callable, Sequence
 from hashlib import blake2b
+from string import punctuation
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from urllib.parse import quote, urlencode
 
@@ -289,7 +290,11 @@ class Aggregator:
     def _serving(self, group: str, version: str) -> Object | None:
         """Return the APIService of a group's version, or None if no extension server serves it."""
         entry = self._backend.caches.of(_REGISTRATION, "apiservices").get("", f"{version}.{group}")
-        return None if entry is None or not self._is_remote(entry.object) else entry.object
+        if entry is None or not self._is_remote(entry.object):
+            return None
+        if self._backend.extension_problems.get(entry.name):
+            raise ServiceUnavailable("service unavailable")
+        return entry.object
 
     def _is_remote(self, service: Object) -> bool:
         """Return whether an APIService refers to an extension server."""
@@ -345,7 +350,9 @@ def _identity(user: User) -> "list[Header]":
     if user.uid:
         named.append(("x-remote-uid", user.uid))
     named += [(f"x-remote-extra-{quote(key.lower(), safe='')}", value) for key, value in user.extra]
-    headers = [(name.encode(), quote(text, safe=" :/@-._~").encode()) for name, text in named]
+    headers = [
+        (name.encode(), quote(text, safe=f" {punctuation}").encode()) for name, text in named
+    ]
     return [*headers, (b"accept", _JSON.encode())]
 
 

@@ -10,6 +10,7 @@ import trustme
 
 from kactors.actors import Actor, Address
 from kactors.api.objects import Object
+from kactors.apiserver.aggregator import _identity
 from kactors.apiserver.authentication.user import User
 from kactors.apiserver.http.config import HttpFrontConfig
 from kactors.apiserver.http.front import HttpFront
@@ -308,6 +309,11 @@ def test_a_server_that_is_away_is_unavailable() -> None:
         assert service["status"]["conditions"][0]["reason"] == "FailedDiscoveryCheck"
         code, status = await http.ask("GET", "/apis/tea.example.com/v2/leaves")
         assert (code, status["reason"]) == (503, "ServiceUnavailable")
+        assert status["message"] == "service unavailable"  # without another attempt
         assert (await http.send("GET", "/apis/none.example.com/v1/leaves")).status == 404
 
     play(story)
+
+
+def test_a_name_is_forwarded_with_its_punctuation() -> None:
+    assert (b"x-remote-user", b"issuer#a+b") in _identity(User("issuer#a+b"))
