@@ -7,7 +7,7 @@ from kactors.api.codec import decode, hand_over
 from kactors.api.errors import ApiError, Conflict
 from kactors.api.features import enabled
 from kactors.api.field_errors import FieldError, aggregate, not_supported, required
-from kactors.api.meta import is_being_deleted, labels_of, name_of, uid_of, with_condition
+from kactors.api.meta import is_being_deleted, labels_of, name_of, with_condition
 from kactors.api.names import is_dns1123_subdomain
 from kactors.api.objects import Object, field
 from kactors.api.requests import ApiRequest
@@ -17,6 +17,7 @@ from kactors.apiserver.admission.plugin import Operation
 from kactors.apiserver.handlers.bodies import read_body
 from kactors.apiserver.registry.guaranteed_update import Attempt, WriteDecision, Written
 from kactors.apiserver.registry.object_store import ObjectStore, encode_checked
+from kactors.apiserver.registry.preconditions import storage_conflict
 from kactors.apiserver.registry.write import Write
 from kactors.apiserver.storage import Planned, Stored
 from kactors.wire import evolve
@@ -38,7 +39,7 @@ async def bind(store: ObjectStore, write: Write, binding: Object) -> Written:
 
     Raises:
         NotFound: the pod does not exist.
-        Conflict: the pod is already bound or being deleted, or its UID differs.
+        Conflict: the pod is already bound or being deleted, or its UID or version differs.
         ApiError: the binding has no valid target.
     """
     return await store.guaranteed(write, await _admitted(store, write, binding))
@@ -63,7 +64,12 @@ async def _admitted(store: ObjectStore, write: Write, binding: Object) -> Attemp
         if current is None:
             raise write.not_found()
         pod = decode(current.body, current.revision)
-        problem = _problem(write.name, pod, binding)
+        for label, key in (("UID", "uid"), ("ResourceVersion", "resourceVersion")):
+            wanted, actual = binding["metadata"].get(key), pod["metadata"][key]
+            if wanted and wanted != actual:
+                why = f"{label} in precondition: {wanted}, {label} in object meta: {actual}"
+                raise storage_conflict(write, f"Precondition failed: {why}")
+        problem = _problem(write.name, pod)
         if problem:
             raise Conflict("pods/binding", write.name, problem)
         bound = _bound_pod(pod, binding, store.backend.now(), write.resource.minor)
@@ -87,13 +93,8 @@ def _binding_errors(binding: Object, minor: int) -> list[FieldError]:
     return faults
 
 
-def _problem(name: str, pod: Object, binding: Object) -> str:
+def _problem(name: str, pod: Object) -> str:
     """Return why a pod cannot be bound; empty if it can."""
-    wanted = uid_of(binding)
-    if wanted and wanted != uid_of(pod):
-        return (
-            f"Precondition failed: UID in precondition: {wanted}, UID in object meta: {uid_of(pod)}"
-        )
     if is_being_deleted(pod):
         return f"pod {name} is being deleted, cannot be assigned to a host"
     if node := field(pod, "spec", "nodeName"):

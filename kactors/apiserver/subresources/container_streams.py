@@ -82,13 +82,10 @@ def _container_of(pod: Object, wanted: str) -> str:
         if not any(wanted in names for names in by_kind):
             raise BadRequest(f"container {wanted} is not valid for pod {name_of(pod)}")
         return wanted
-    names, initial, _ = by_kind
+    names, initial, ephemeral = by_kind
     if len(names) == 1:
         return names[0]
-    problem = (
+    raise BadRequest(
         f"a container name must be specified for pod {name_of(pod)}, "
-        f"choose one of: [{' '.join(names)}]"
+        f"choose one of: [{' '.join(initial + names + ephemeral)}]"
     )
-    if initial:
-        problem += f" or one of the init containers: [{' '.join(initial)}]"
-    raise BadRequest(problem)

@@ -5,7 +5,8 @@ Source: ``pkg/registry/core/namespace/strategy.go`` of Kubernetes, `namespaceFin
 
 from kactors.api.codec import decode
 from kactors.api.errors import Invalid
-from kactors.api.objects import Object, field
+from kactors.api.objects import Object, deep_copy, field, take_field
+from kactors.api.rest import before_update
 from kactors.api.validation.metadata import FINALIZERS
 from kactors.apiserver.admission.plugin import Operation
 from kactors.apiserver.registry.guaranteed_update import WriteDecision, Written
@@ -16,11 +17,11 @@ from kactors.apiserver.storage import Stored
 
 
 async def finalize(store: ObjectStore, write: Write, namespace: Object) -> Written:
-    """Set ``spec.finalizers`` of a namespace; delete it if they are empty and it is terminating.
+    """Set a namespace's metadata and ``spec.finalizers``; delete it if nothing delays that now.
 
     Raises:
         NotFound: the namespace does not exist.
-        Invalid: the name of a finalizer is malformed.
+        Invalid: the metadata or the name of a finalizer is malformed.
         Conflict: the namespace has another version than requested.
     """
 
@@ -31,7 +32,11 @@ async def finalize(store: ObjectStore, write: Write, namespace: Object) -> Writt
         old = decode(current.body, current.revision)
         check_uid(write, namespace, old)
         check_version(write, namespace, old)
-        new = {**old, "metadata": dict(old["metadata"]), "spec": dict(old.get("spec") or {})}
+        new = deep_copy(namespace)
+        for kept in ("resourceVersion", "managedFields"):
+            take_field(new["metadata"], old["metadata"], kept)
+        write.resource.strategy.default(new)
+        before_update(write.resource, new, old)
         finalizers = field(namespace, "spec", "finalizers", default=[])
         if faults := FINALIZERS(finalizers, "spec.finalizers"):
             raise Invalid("Namespace", write.name, faults)

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from kactors.api.codec import encode
-from kactors.api.errors import BadRequest, ServiceUnavailable
+from kactors.api.errors import BadRequest, NotFound, ServiceUnavailable
 from kactors.api.meta import labels_of, name_of, uid_of
 from kactors.api.objects import Object, field
 from kactors.api.registry import REGISTRY
@@ -87,7 +87,9 @@ async def behind_service(backend: Backend, namespace: str, name: str, wanted: st
         NotFound: the Service does not exist.
         ServiceUnavailable: the Service has no ready pod.
     """
-    service = (await read(backend, REGISTRY.get("", "v1", "services"), namespace, name)).object
+    service = await backend.find(REGISTRY.get("", "v1", "services"), namespace, name)
+    if service is None:
+        raise NotFound("services", name)
     ports = field(service, "spec", "ports", default=()) or ()
     chosen = [port for port in ports if wanted in {port.get("name") or "", str(port["port"])}] or (
         ports[:1] if not wanted else []
@@ -107,11 +109,14 @@ def _endpoints(backend: Backend, namespace: str, service: str, port: str) -> Ite
     for entry in slices.select(Scope(namespace)):
         if labels_of(entry.object).get(_SERVICE_NAME) != service:
             continue
-        numbers = [entry_port["port"] for entry_port in entry.object.get("ports") or ()
-                   if (entry_port.get("name") or "") == port]  # fmt: skip
+        numbers = [
+            entry_port["port"]
+            for entry_port in entry.object.get("ports") or ()
+            if (entry_port.get("name") or "") == port and entry_port.get("port")
+        ]
         for endpoint in entry.object.get("endpoints") or ():
             target = endpoint.get("targetRef") or {}
             ready = field(endpoint, "conditions", "ready") is not False
-            if numbers and ready and target.get("kind") == "Pod":
+            if numbers and ready and target.get("kind") == "Pod" and target.get("uid"):
                 node = endpoint.get("nodeName", "")
                 yield {"node": node, "uid": target["uid"], "port": numbers[0]}

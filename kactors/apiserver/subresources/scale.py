@@ -126,7 +126,9 @@ async def _write_scale(
             raise Invalid("Scale", name_of(old), faults, group="autoscaling")
         new: Object = deep_copy(old)
         meta = new["metadata"]
-        meta |= {"uid": uid_of(scale), "resourceVersion": resource_version_of(scale)}
+        # A Scale needs no version, even if its object does.
+        version = resource_version_of(scale) or resource_version_of(old)
+        meta |= {"uid": uid_of(scale), "resourceVersion": version}
         set_scale(new, scale, paths)
         takers = Managers.read(scale["metadata"].get("managedFields") or ())
         meta.pop("managedFields", None)

@@ -11,6 +11,7 @@ from kactors.api.meta import uid_of
 from kactors.api.objects import Object, field
 from kactors.api.times import format_time
 from kactors.apiserver.admission.plugin import Operation
+from kactors.apiserver.admission.service_account import TOKEN_SECONDS
 from kactors.apiserver.authentication.tokens import (
     BoundObject,
     ServiceAccountClaims,
@@ -24,6 +25,7 @@ _SECOND_NS: Final = 10**9
 _GROUP: Final = "authentication.k8s.io"
 DEFAULT_SECONDS: Final = 3600
 _LEAST_SECONDS: Final = 600
+_YEAR_SECONDS: Final = 365 * 24 * 3600
 _MOST_SECONDS: Final = 1 << 32
 #: Annotates the audit events of a request for a token with the token's id.
 _ISSUED: Final = "authentication.kubernetes.io/issued-credential-id"
@@ -61,11 +63,14 @@ async def create_token(
     await store.admission.validate(admission)
     bound, node = await _bound(store, write, spec.get("boundObjectRef"))
     now_s = store.backend.wall_ns() // _SECOND_NS
+    # The token that every pod gets outlasts its announced end, for programs that never reload it.
+    is_mounted = seconds == TOKEN_SECONDS and bound is not None and bound.kind == "Pod"
+    lifetime = _YEAR_SECONDS if is_mounted and audiences == [authority.issuer] else seconds
     claims = ServiceAccountClaims(
         write.namespace,
         write.name,
         uid_of(account),
-        now_s + seconds,
+        now_s + lifetime,
         tuple(audiences),
         bound,
         store.backend.uid(),

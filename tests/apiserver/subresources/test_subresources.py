@@ -1,5 +1,7 @@
 """Tests of scale, binding, eviction and token."""
 
+import base64
+import json
 from typing import Any
 
 import pytest
@@ -14,8 +16,10 @@ from kactors.api.errors import (
 )
 from kactors.api.meta import get_condition
 from kactors.api.objects import Object
+from kactors.apiserver.subresources.proxy import behind_service
 from kactors.runtime import sleep
 from tests.apiserver.cluster import Api, Cluster, opened, pod, refusal, service_account
+from tests.apiserver.http.fronts import Http, play
 
 pytestmark = pytest.mark.usefixtures("without_default_roles")
 
@@ -119,6 +123,7 @@ def test_bindings_that_cannot_be() -> None:
         service = {"target": {"kind": "Service", "name": "s"}}
         wrong = await refusal(api.post("pods", "default", "p", "binding", service))
         other = await refusal(bind(api, uid="other"))
+        stale = await refusal(bind(api, resourceVersion="1"))
         absent = await refusal(bind(api, "q"))
         await api.delete("pods", "default", "p")
         going = await refusal(bind(api))
@@ -126,6 +131,7 @@ def test_bindings_that_cannot_be() -> None:
         assert (empty.code, str(empty)) == (500, "target.name: Required value")
         assert str(wrong).startswith('target.kind: Unsupported value: "Service"')
         assert "Precondition failed: UID" in str(other)
+        assert "Precondition failed: ResourceVersion" in str(stale)
         assert isinstance(absent, NotFound)
         assert "is being deleted, cannot be assigned to a host" in str(going)
 
@@ -451,3 +457,114 @@ def test_scaling_from_zero_to_zero_keeps_the_manager_of_the_replicas() -> None:
 
     with Cluster() as cluster:
         cluster.run(story)
+
+
+@pytest.mark.parametrize(("seconds", "lifetime"), [(3600, 3600), (3607, 31_536_000)])
+def test_only_the_usual_token_of_a_pod_lasts_a_year(seconds: int, lifetime: int) -> None:
+    async def story(api: Api) -> None:
+        await api.create(service_account("robot"))
+        await api.create(pod("p", serviceAccountName="robot"))
+        made = await ask_token(
+            api, expirationSeconds=seconds, boundObjectRef={"kind": "Pod", "name": "p"}
+        )
+        claims = json.loads(base64.urlsafe_b64decode(made["status"]["token"].split(".")[1] + "=="))
+        assert claims["exp"] - claims["iat"] == lifetime
+
+    with Cluster() as cluster:
+        cluster.run(story)
+
+
+def test_finalize_also_removes_the_finalizers_of_the_metadata() -> None:
+    async def story(api: Api) -> None:
+        bare = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "a"}}
+        await api.create({**bare, "metadata": {"name": "a", "finalizers": ["example.com/held"]}})
+        await api.delete("namespaces", "", "a")
+        await api.update(bare, "finalize")
+        assert isinstance(await refusal(api.get("namespaces", "", "a")), NotFound)
+
+    with Cluster() as cluster:
+        cluster.run(story)
+
+
+def test_a_log_without_a_container_lists_all_containers() -> None:
+    async def story(api: Api) -> None:
+        first, *others = ({"name": name, "image": "x"} for name in "iab")
+        await api.create(service_account())
+        await api.create(pod("p", initContainers=[first], containers=others))
+        problem = await refusal(api.ask("get", "pods", "default", "p", subresource="log"))
+        assert str(problem).endswith("choose one of: [i a b]")
+
+    with Cluster() as cluster:
+        cluster.run(story)
+
+
+@pytest.mark.parametrize("port", [{}, {"port": 80}])
+def test_a_service_with_incomplete_endpoints_is_resolved_without_etcd(port: Object) -> None:
+    async def story(api: Api) -> None:
+        meta = {"name": "s", "labels": {"kubernetes.io/service-name": "s"}}
+        endpoint = {"addresses": ["10.1.0.1"], "targetRef": {"kind": "Pod", "name": "p"}}
+        await api.create(
+            {
+                "apiVersion": "v1",
+                "kind": "Service",
+                "metadata": meta,
+                "spec": {"ports": [{"port": 80}]},
+            }
+        )
+        await api.create(
+            {
+                "apiVersion": "discovery.k8s.io/v1",
+                "kind": "EndpointSlice",
+                "metadata": meta,
+                "addressType": "IPv4",
+                "ports": [port],
+                "endpoints": [endpoint],
+            }
+        )
+        await api.list("endpointslices")
+
+    with Cluster() as cluster:
+        cluster.run(story)
+        cluster.world.crash("m1")
+        backend = cluster.servers["a1"].backend
+        problem = cluster.world.call(
+            "a1", lambda _: refusal(behind_service(backend, "default", "s", "80"))
+        )
+        assert str(problem) == 'no endpoints available for service "s"'
+
+
+def test_the_scale_of_a_custom_object_needs_no_version() -> None:
+    version = {
+        "name": "v1",
+        "served": True,
+        "storage": True,
+        "schema": {
+            "openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
+        },
+        "subresources": {
+            "scale": {"specReplicasPath": ".spec.n", "statusReplicasPath": ".status.n"}
+        },
+    }
+
+    async def story(http: Http, api: Api) -> None:
+        spec = {
+            "group": "example.com",
+            "scope": "Cluster",
+            "names": {"plural": "boxes", "kind": "Box"},
+            "versions": [version],
+        }
+        await api.create(
+            {
+                "apiVersion": "apiextensions.k8s.io/v1",
+                "kind": "CustomResourceDefinition",
+                "metadata": {"name": "boxes.example.com"},
+                "spec": spec,
+            }
+        )
+        await sleep(1)
+        path, named = "/apis/example.com/v1/boxes", {"metadata": {"name": "b"}}
+        await http.ask("POST", path, {"apiVersion": "example.com/v1", "kind": "Box", **named})
+        status, scale = await http.ask("PUT", f"{path}/b/scale", {**named, "spec": {"replicas": 2}})
+        assert (status, scale.get("spec")) == (200, {"replicas": 2})
+
+    play(story)
