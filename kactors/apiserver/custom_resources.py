@@ -9,13 +9,23 @@ Source: ``staging/src/k8s.io/apiextensions-apiserver/pkg/controller`` of Kuberne
 """
 
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from hashlib import blake2b
 from typing import Final
 
+from kactors.api.codec import decode
 from kactors.api.errors import ApiError, NotFound
 from kactors.api.features import MINOR
-from kactors.api.meta import finalizers_of, is_being_deleted, is_true, name_of, with_condition
-from kactors.api.objects import Object, deep_copy
+from kactors.api.meta import (
+    finalizers_of,
+    generation_of,
+    is_being_deleted,
+    is_true,
+    name_of,
+    uid_of,
+    with_condition,
+)
+from kactors.api.objects import Object, deep_copy, field, replaced
 from kactors.api.resource import Resource
 from kactors.apiserver.authentication.user import LOOPBACK
 from kactors.apiserver.cache.watch_cache import WatchCache
@@ -24,7 +34,7 @@ from kactors.apiserver.options import DeleteOptions
 from kactors.apiserver.registry.deletion import CLEANUP, delete
 from kactors.apiserver.registry.object_store import ObjectStore
 from kactors.apiserver.registry.write import Write
-from kactors.apiserver.storage import ETCD_ERRORS, Stored, prefix_of
+from kactors.apiserver.storage import ETCD_ERRORS, Stored, name_in, prefix_of
 from kactors.runtime import Event, sleep
 
 GROUP: Final = "apiextensions.k8s.io"
@@ -63,6 +73,7 @@ class CustomResources:
         add_cache: returns the watch cache for a prefix, creating it if necessary.
         log: called with a message for each definition that cannot be served.
         minor: the second number of the cluster's release.
+        find_cache: returns the watch cache for a group and a plural name, if there is one.
 
     Attributes:
         state: a string that changes with the served definitions.
@@ -74,12 +85,15 @@ class CustomResources:
         add_cache: Callable[[bytes], object],
         log: Callable[[str], None] = _say_nothing,
         minor: int = MINOR,
+        find_cache: Callable[[str, str], WatchCache | None] = lambda _group, _plural: None,
     ) -> None:
         self.state = ""
         self._log = log
         self._minor = minor
         self._cache = cache
         self._add_cache = add_cache
+        self._find_cache = find_cache
+        self._specs: dict[str, tuple[str, int]] = {}  # the UID and the generation, by name
         self._by_path: dict[tuple[str, str, str], Resource] = {}
         self._by_definition: dict[bytes, tuple[int, tuple[Resource, ...]]] = {}
         self._others: dict[tuple[str, str], tuple[Resource, ...]] = {}
@@ -88,16 +102,24 @@ class CustomResources:
     def changed(self) -> None:
         """Signal that the definitions have changed."""
         before, self._by_definition, self._by_path, self._others = self._by_definition, {}, {}, {}
+        old_specs, self._specs = self._specs, {}
         for entry in self._cache.select(EVERYTHING):
-            if not is_true(entry.object, "Established"):
+            if not is_true(definition := entry.object, "Established"):
                 continue
+            self._specs[name_of(definition)] = uid_of(definition), generation_of(definition)
             revision, resources = before.get(entry.key, (0, ()))
             if revision != entry.revision:
-                resources = self._resources_of(entry.object)
+                resources = self._resources_of(definition)
             self._by_definition[entry.key] = (entry.revision, resources)
             for resource in resources:
                 self._by_path[resource.group, resource.version, resource.plural] = resource
                 self._add_cache(prefix_of(resource))
+        for name, spec in old_specs.items():
+            if spec != self._specs.get(name):
+                # Open watches would go on pruning and converting by the old definition.
+                plural, _, group = name.partition(".")
+                if (cache := self._find_cache(group, plural)) is not None:
+                    cache.watchers.close_all()
         served = [(key, revision) for key, (revision, _) in self._by_definition.items()]
         self.state = blake2b(repr(served).encode(), digest_size=16).hexdigest()
         self._news.set()
@@ -155,38 +177,25 @@ class CustomResources:
         while True:
             await self._news.wait()
             self._news = Event()
-            try:
-                for entry in tuple(self._cache.select(EVERYTHING)):
-                    try:
-                        await self._sync_definition(store, entry.object)
-                    except _SENSELESS as problem:
-                        self._log(f"{name_of(entry.object)} is left alone: {problem!r}")
-            except (ApiError, *ETCD_ERRORS):
+            done = True
+            for entry in self._cache.select(EVERYTHING):
+                try:
+                    done &= await self._sync_definition(store, entry.object)
+                except _SENSELESS as problem:
+                    self._log(f"{name_of(entry.object)} is left alone: {problem!r}")
+                except (ApiError, *ETCD_ERRORS):
+                    done = False
+            if not done:
                 await sleep(_PAUSE_SECONDS)
                 self._news.set()
 
-    async def _sync_definition(self, store: ObjectStore, definition: Object) -> None:
+    async def _sync_definition(self, store: ObjectStore, definition: Object) -> bool:
+        """Take the next step for a definition; return False if it has to be repeated."""
         if is_being_deleted(definition):
-            if CLEANUP in finalizers_of(definition):
-                await self._empty(store, definition)
-            return
-        status = self._status(store, definition)
-        if status == definition.get("status"):
-            return
-
-        def change(old: Object | None) -> Object:
-            """Return the definition with its new status."""
-            if old is None:
-                raise write.not_found()
-            new: Object = deep_copy(old)
-            new["status"] = self._status(store, old)
-            return new
-
-        write = _definition_write(store, definition, "status")
-        try:
-            await store.update(write, change)
-        except NotFound:
-            return
+            return CLEANUP not in finalizers_of(definition) or await self._empty(store, definition)
+        if self._status(store, definition) != definition.get("status"):
+            await _set_field(store, definition, lambda old: self._status(store, old), "status")
+        return True
 
     def _status(self, store: ObjectStore, definition: Object) -> Object:
         """Return the status that a definition should have."""
@@ -195,65 +204,52 @@ class CustomResources:
         others = (entry.object for entry in self._cache.select(EVERYTHING))
         return status_of(definition, others, store.backend.now())
 
-    async def _note_end(self, store: ObjectStore, definition: Object) -> None:
-        """Set the condition ``Terminating`` of a definition whose objects are being deleted."""
+    async def _empty(self, store: ObjectStore, definition: Object) -> bool:
+        """Delete the objects of a definition, then its finalizer; return False if it had any."""
+        from kactors.api.custom.definition import resources_of
         from kactors.api.custom.definition_status import TERMINATING
 
-        write = _definition_write(store, definition, "status")
-        condition = {**TERMINATING, "lastTransitionTime": store.backend.now()}
+        def terminating(old: Object) -> object:
+            condition = {**TERMINATING, "lastTransitionTime": store.backend.now()}
+            return with_condition(field(old, "status", "conditions") or (), condition)
 
-        def change(old: Object | None) -> Object:
-            """Return the definition with the new condition."""
-            if old is None:
-                raise write.not_found()
-            new: Object = deep_copy(old)
-            status = new.setdefault("status", {})
-            status["conditions"] = with_condition(status.get("conditions") or (), condition)
-            return new
-
-        try:
-            await store.update(write, change)
-        except NotFound:
-            return
-
-    async def _empty(self, store: ObjectStore, definition: Object) -> None:
-        """Delete the objects of a definition; if none are left, remove its finalizer."""
-        from kactors.api.custom.definition import resources_of
+        def other_finalizers(old: Object) -> object:
+            return [finalizer for finalizer in finalizers_of(old) if finalizer != CLEANUP]
 
         if not is_true(definition, "Terminating"):
-            await self._note_end(store, definition)
-            return
-        resources = resources_of(definition)
-        if resources:
-            prefix = prefix_of(resources[0])
-            page = await store.backend.storage.page(prefix)
-            for item in page.items:
-                namespace, _, name = item.key[len(prefix) :].decode().rpartition("/")
-                write = Write(LOOPBACK, resources[0], namespace, name)
-                try:
-                    await delete(store, write, DeleteOptions())
-                except NotFound:
-                    continue
-            if page.items:
-                await sleep(_PAUSE_SECONDS)
-                self._news.set()
-                return
-        write = _definition_write(store, definition, "")
+            await _set_field(store, definition, terminating, "status", "conditions")
+            return True
+        resource = (resources_of(definition) or resources_of(definition, served=False))[0]
+        prefix, storage = prefix_of(resource), store.backend.storage
+        page = await storage.page(prefix)
+        # Another replica may have finished, and the objects may belong to a new definition.
+        current = await storage.get(_definition_write(store, definition, "").key)
+        if current is None or uid_of(decode(current.body)) != uid_of(definition):
+            return True
+        for item in page.items:
+            write = Write(LOOPBACK, resource, *name_in(prefix, item.key))
+            options = DeleteOptions(uid=uid_of(decode(item.body)))
+            with suppress(NotFound):
+                # No admission, as upstream: the webhooks were often uninstalled just before.
+                await delete(store, write, options, admit=False)
+        if not page.items:
+            await _set_field(store, definition, other_finalizers, "metadata", "finalizers")
+        return not page.items
 
-        def free(old: Object | None) -> Object:
-            """Return the definition without the cleanup finalizer."""
-            if old is None:
-                raise write.not_found()
-            new: Object = deep_copy(old)
-            new["metadata"]["finalizers"] = [
-                finalizer for finalizer in finalizers_of(old) if finalizer != CLEANUP
-            ]
-            return new
 
-        try:
-            await store.update(write, free)
-        except NotFound:
-            return
+async def _set_field(
+    store: ObjectStore, definition: Object, value_of: Callable[[Object], object], *path: str
+) -> None:
+    """Set a field of a definition, unless that is gone or was created again."""
+    write = _definition_write(store, definition, "status" if path[0] == "status" else "")
+
+    def change(old: Object | None) -> Object:
+        if old is None or uid_of(old) != uid_of(definition):
+            raise write.not_found()
+        return replaced(deep_copy(old), value_of(old), *path)
+
+    with suppress(NotFound):
+        await store.update(write, change)
 
 
 def _definition_write(store: ObjectStore, definition: Object, subresource: str) -> Write:

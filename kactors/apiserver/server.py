@@ -130,7 +130,11 @@ class ApiServer(Actor):
         caches = Caches(registry, current_time, config.ring)
         services = self._service_ranges(caches)
         self.custom = CustomResources(
-            caches.of(GROUP, DEFINITIONS), self._follow_custom_resource, self._log, config.minor
+            caches.of(GROUP, DEFINITIONS),
+            self._follow_custom_resource,
+            self._log,
+            config.minor,
+            caches.find,
         )
         self._conditions = ConditionKeeper()
         self.reflector = self._make_reflector(storage, caches, services)

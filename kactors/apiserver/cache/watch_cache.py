@@ -304,11 +304,13 @@ def check_fields(resource: Resource, fields: FieldSelector) -> None:
     Raises:
         BadRequest: the resource does not support a field.
     """
+    is_custom = resource.structure is not None
     for name in fields.fields():
-        if name not in resource.field_labels:
+        has_no_namespace = is_custom and not resource.namespaced and name == "metadata.namespace"
+        if has_no_namespace or name not in resource.field_labels:
             # Upstream has one message for kinds with only the default fields, and one for the
             # others.
-            if len(resource.field_labels) == 2:
+            if len(resource.field_labels) == 2 and not is_custom:
                 known = 'only "metadata.name", "metadata.namespace"'
                 raise BadRequest(f'"{name}" is not a known field selector: {known}')
             raise BadRequest(f"field label not supported: {name}")

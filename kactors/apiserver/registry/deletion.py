@@ -49,11 +49,13 @@ class _Grace(Enum):
     PENDING = "it is running, and nothing changes"
 
 
-async def delete(store: ObjectStore, write: Write, options: DeleteOptions) -> Written:
+async def delete(
+    store: ObjectStore, write: Write, options: DeleteOptions, *, admit: bool = True
+) -> Written:
     """Delete an object, or mark it for deletion; see `Written.deleted`.
 
     If the object's kind supports grace periods, but this one is zero, the object is marked first.
-    So watchers receive two events, as upstream.
+    So watchers receive two events, as upstream. Without ``admit``, admission is skipped.
 
     Raises:
         NotFound: the object does not exist.
@@ -62,13 +64,13 @@ async def delete(store: ObjectStore, write: Write, options: DeleteOptions) -> Wr
     """
     now_ns = store.backend.wall_ns()
     write.dry_run = write.dry_run or options.dry_run
-    first = await _delete_once(store, write, options, now_ns)
+    first = await _delete_once(store, write, options, now_ns, admit=admit)
     if first.deleted or write.dry_run or not _goes_at_once(write, first):
         return first
     marked = decode(first.body, first.revision)
     again = attrs.evolve(options, resource_version="", uid=uid_of(marked))
     try:
-        return await _delete_once(store, write, again, now_ns)
+        return await _delete_once(store, write, again, now_ns, admit=admit)
     except (NotFound, Conflict):  # it was removed by another
         return attrs.evolve(first, deleted=True)
 
@@ -84,7 +86,7 @@ def _goes_at_once(write: Write, written: Written) -> bool:
 
 
 async def _delete_once(
-    store: ObjectStore, write: Write, options: DeleteOptions, now_ns: int
+    store: ObjectStore, write: Write, options: DeleteOptions, now_ns: int, *, admit: bool
 ) -> Written:
     async def attempt(current: Stored | None) -> WriteDecision:
         """Decide the deletion for the current stored object."""
@@ -92,9 +94,10 @@ async def _delete_once(
             raise write.not_found()
         old = decode(current.body, current.revision)
         check_preconditions(write, old, options)
-        request = write.admission(Operation.DELETE, None, old)
-        await store.admission.admit(request)
-        await store.admission.validate(request)
+        if admit:
+            request = write.admission(Operation.DELETE, None, old)
+            await store.admission.admit(request)
+            await store.admission.validate(request)
         new = _own(old)
         if write.resource.kind == "Namespace":
             return _namespace_outcome(write, new, old, options, now_ns)
