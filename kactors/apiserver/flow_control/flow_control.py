@@ -20,11 +20,12 @@ from kactors.api.errors import ApiError, TooManyRequests
 from kactors.api.meta import name_of, uid_of
 from kactors.api.objects import Object, field
 from kactors.api.requests import ApiRequest, ApiResponse, ApiWatch
-from kactors.apiserver.authentication.user import User, account_of
+from kactors.apiserver.authentication.user import ANONYMOUS, User, account_of
 from kactors.apiserver.cache.watch_cache import WatchCache
 from kactors.apiserver.cache.watchers import EVERYTHING
 from kactors.apiserver.handlers.watch import Sink, failure
 from kactors.apiserver.messages import CheckPath
+from kactors.apiserver.request_info import attributes_of
 from kactors.wire import evolve
 
 if TYPE_CHECKING:
@@ -105,7 +106,7 @@ def _matches_resource(rule: Object, asked: RequestAttributes) -> bool:
 
 def _matches_path(rule: Object, asked: RequestAttributes) -> bool:
     return _includes_or_wildcard(rule["verbs"], asked.verb) and any(
-        url in {_ALL, asked.path} or (url.endswith("/*") and asked.path.startswith(url[:-1]))
+        url in {_ALL, asked.path} or asked.path.startswith(url.rstrip("/*") + "/")
         for url in rule["nonResourceURLs"]
     )
 
@@ -136,6 +137,8 @@ class FlowControlConfig:
 #: Classifications that are remembered: clients choose the questions.
 _REMEMBERED: Final = 65_536
 _RETRY_AFTER_S: Final = 1
+#: Upstream's ``priorityLevelMaxSeatsPercent``: the part of a level that one request may occupy.
+_WIDEST_SHARE: Final = 0.15
 
 
 @classes.frozen
@@ -223,10 +226,12 @@ class FlowControl:
             level.leave(ticket)
             self._lend()
 
-    def width_of_list(self, objects: int) -> int:
+    def width_of_list(self, flow: Flow, objects: int) -> int:
         """Return the number of seats for a list that reads this many objects."""
-        config = self.config
-        return max(1, min(config.width_max, ceil(objects / config.objects_per_seat)))
+        most = self.config.width_max
+        if flow.level is not None and (settings := flow.level.settings).queues:
+            most = min(most, ceil(settings.seats * _WIDEST_SHARE), settings.seats // settings.hand)
+        return max(1, min(most, ceil(objects / self.config.objects_per_seat)))
 
     def _lend(self) -> None:
         """Dispatch waiting requests that can borrow free seats of other levels."""
@@ -271,7 +276,7 @@ class FlowControl:
         before, self._levels = self._levels, {}
         for name, spec in limited.items():
             settings = _settings(spec, self.config.requests_max, total)
-            level = before.get(name)
+            level = before.pop(name, None)
             if level is None:
                 level = PriorityLevel(settings, self._now, self._spare)
             level.settings = settings
@@ -280,6 +285,7 @@ class FlowControl:
             if level.waiting:  # what is left in a level that was deleted is served at once
                 level.settings = attrs.evolve(level.settings, seats=level.waiting + level.executing)
                 level.dispatch()
+        self._lend()  # a level may have more seats now
         self._level_uids = {name: uid_of(obj) for name, obj in levels.items()}
         exists = {EXEMPT, *levels}
         self._schemas = sorted(
@@ -340,7 +346,7 @@ class FlowFilter:
             return await handle(request)
         width = 1
         if request.verb == "list":  # which is no verb of other paths
-            width = self.control.width_of_list(self._object_count(request))
+            width = self.control.width_of_list(flow, self._object_count(request))
         response: ApiResponse
         try:
             async with self.control.seats(flow, width):
@@ -368,6 +374,8 @@ class FlowFilter:
     def _object_count(self, request: ApiRequest | CheckPath) -> int:
         if isinstance(request, CheckPath):
             return 0
+        if attributes_of(ANONYMOUS, "list", request).name:
+            return 1
         return self.objects_of(request.group, request.resource)
 
     async def _flow_of(self, request: ApiRequest | ApiWatch | CheckPath, verb: str) -> Flow | None:

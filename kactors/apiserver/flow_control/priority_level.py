@@ -106,6 +106,7 @@ class PriorityLevel:
         self._now = now
         self._spare = spare
         self._queues: list[_Queue] = []
+        self._progress_s = 0.0  # the `served_s` of the queue whose turn was last
 
     @property
     def is_full(self) -> bool:
@@ -156,8 +157,7 @@ class PriorityLevel:
             raise TooMany("queue-full")
         if not queue.waiting:
             # What a queue has not used while it was empty is lost: nothing is saved up.
-            busy = [other.served_s for other in self._queues if other.waiting]
-            queue.served_s = max(queue.served_s, min(busy, default=0.0))
+            queue.served_s = max(queue.served_s, self._progress_s)
         turn: tuple[Waiter[Ticket | None], int] = (waiter(), width)
         queue.waiting.append(turn)
         self.waiting += 1
@@ -191,6 +191,7 @@ class PriorityLevel:
             if not self._has_room(width):
                 return
             queue.waiting.popleft()
+            self._progress_s = queue.served_s
             self.waiting -= 1
             if turn.wake(Ticket(width, self._now(), queue)):
                 self.executing += width

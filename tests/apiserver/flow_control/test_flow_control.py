@@ -13,7 +13,12 @@ from kactors.apiserver.authentication.user import (
     User,
     component_user,
 )
-from kactors.apiserver.flow_control.flow_control import FlowControlConfig
+from kactors.apiserver.flow_control.flow_control import (
+    FlowControlConfig,
+    RequestAttributes,
+    matches,
+)
+from kactors.apiserver.flow_control.priority_level import LevelSettings, PriorityLevel
 from kactors.runtime import current_time, current_time_ns, open_nursery, sleep
 from tests.apiserver.cluster import Api, Cluster
 from tests.apiserver.http.fronts import Http, play
@@ -187,3 +192,84 @@ def test_answers_over_http_name_schema_and_level() -> None:
         assert set(statuses) == {(200, None), (429, b"1")}
 
     play(story, flow_control=FEW)
+
+
+@pytest.fixture
+def entered(monkeypatch) -> list[tuple[PriorityLevel, int]]:
+    """The level and the width of each request that asks for seats."""
+    seen, enter = [], PriorityLevel.enter
+
+    async def noted(level, flow, width, patience_s):
+        seen.append((level, width))
+        return await enter(level, flow, width, patience_s)
+
+    monkeypatch.setattr(PriorityLevel, "enter", noted)
+    return seen
+
+
+def test_a_list_is_as_wide_as_its_objects_and_its_level_allow(entered) -> None:
+    """The level has 49 seats, of which 15 % are 8."""
+
+    async def story(api: Api) -> None:
+        await until_there(api)
+        await let_in(api, "noisy")
+        for query in ({}, {"fieldSelector": "metadata.name=default"}):
+            await api.acting_as(NOISY).list("namespaces", **query)
+
+    config = FlowControlConfig(requests_max=600)
+    with Cluster(flow_control=config, stands_for=(("namespaces", 1000),)) as cluster:
+        cluster.run(story)
+    assert [width for _, width in entered] == [8, 1]
+
+
+def test_a_level_with_a_backlog_keeps_its_seats_when_a_schema_changes(entered) -> None:
+    async def story(api: Api) -> None:
+        await until_there(api)
+        await let_in(api, "noisy")
+        await api.acting_as(NOISY).list("namespaces")
+        ((level, _),) = entered
+        settings = level.settings
+        async with open_nursery() as nursery:
+            for _ in range(50):
+                nursery.start_soon(level.enter, "noisy", 1, 15)
+            await api.create(flow_schema("other", "catch-all", 9999))
+            await sleep(1)
+            await api.list("namespaces")
+            nursery.cancel_scope.cancel()
+        assert level.settings == settings
+
+    with Cluster(flow_control=FEW) as cluster:
+        cluster.run(story)
+
+
+def test_a_flow_does_not_pay_for_an_earlier_rush() -> None:
+    async def story(_: Api) -> None:
+        level = PriorityLevel(
+            LevelSettings(seats=1, queues=64, length=50), current_time, lambda _: 0
+        )
+        served = []
+
+        async def ask(flow: str) -> None:
+            ticket = await level.enter(flow, 1, 15)
+            served.append(flow)
+            await sleep(0.1)
+            level.leave(ticket)
+
+        for flows in (["old"] * 20, ["new"] * 20 + ["old"]):
+            served.clear()
+            async with open_nursery() as nursery:
+                for flow in flows:
+                    nursery.start_soon(ask, flow)
+                    await sleep(0.001)
+        assert served.index("old") < 5
+
+    with Cluster() as cluster:
+        cluster.run(story)
+
+
+@pytest.mark.parametrize("url", ["/apis", "/apis/", "/apis/*"])
+def test_a_url_in_a_schema_covers_the_paths_below_it(url: str) -> None:
+    schema = flow_schema("paths", "exempt", 2)
+    schema["spec"]["rules"][0]["nonResourceRules"] = [{"verbs": ["*"], "nonResourceURLs": [url]}]
+    assert matches(schema, NOISY, RequestAttributes("get", path="/apis/apps"))
+    assert not matches(schema, NOISY, RequestAttributes("get", path="/apiserver"))
