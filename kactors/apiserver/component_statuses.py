@@ -16,7 +16,9 @@ from kactors.api.objects import Object, field
 from kactors.api.requests import ApiRequest, ApiResponse, StoredObject
 from kactors.api.times import parse_time
 from kactors.apiserver.backend import Backend
+from kactors.apiserver.cache.watch_cache import check_fields
 from kactors.apiserver.errors import UnknownMethod
+from kactors.apiserver.options import ListOptions
 from kactors.apiserver.storage import ETCD_ERRORS
 
 _PLURAL: Final = "componentstatuses"
@@ -46,6 +48,15 @@ class ComponentStatuses:
             return None
         if request.verb == "list":
             statuses = [await self._component_status(name) for name in (*_LEASED, _ETCD)]
+            options = ListOptions.parse(request.query)
+            resource = self.backend.registry.get("", "v1", _PLURAL)
+            check_fields(resource, options.fields)
+            statuses = [
+                status
+                for status in statuses
+                if options.labels.matches({})
+                and options.fields.matches_object(status, resource.field_labels)
+            ]
             return ApiResponse(
                 200, items=tuple(StoredObject(encode(status), 0) for status in statuses)
             )

@@ -111,15 +111,14 @@ async def list_objects(
 
     Which state a list shows depends on ``resourceVersion`` and ``resourceVersionMatch``:
 
-    | given                         | shown                                  | read from |
-    |-------------------------------|----------------------------------------|---------------------
-    --| | nothing                       | the newest                             | the cache, once
-    it is | |                               |                                        | as new as
-    etcd was    | | nothing, but a limit          | the newest                             | etcd |
-    | 0                             | any                                    | the cache | | n; n
-    and NotOlderThan         | that revision or a later one           | the cache | | n and a limit;
-    or n and Exact | exactly that revision                  | etcd | | a continue token
-    | the revision of the first page         | etcd |
+    | given                         | shown                          | read from            |
+    |-------------------------------|--------------------------------|----------------------|
+    | nothing                       | the newest                     | the cache, caught up |
+    | nothing, but a limit          | the newest                     | etcd                 |
+    | 0                             | any                            | the cache            |
+    | n; n and NotOlderThan         | that revision or a later one   | the cache            |
+    | n and a limit; or n and Exact | exactly that revision          | etcd                 |
+    | a continue token              | the revision of the first page | etcd                 |
 
     What is read from the cache comes whole, whatever the limit.
 

@@ -70,7 +70,7 @@ async def answer_converted(
     if request.subresource == "scale":
         return await answer(moved)  # a Scale is the same in all versions
     if request.verb in {"create", "update"}:
-        options = WriteOptions.parse(request.query, "CreateOptions")
+        options = WriteOptions.parse(request.query, f"{request.verb.capitalize()}Options")
         warnings: list[str] = []
         obj = object_in(
             request.body, resource, validation=options.field_validation, warnings=warnings

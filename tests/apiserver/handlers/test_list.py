@@ -261,3 +261,12 @@ def test_paths_that_lead_to_nothing() -> None:
 
     with Cluster() as cluster:
         cluster.run(story)
+
+
+def test_component_statuses_are_selected() -> None:
+    async def story(api: Api) -> None:
+        assert len(await api.list("componentstatuses", fieldSelector="metadata.name=etcd-0")) == 1
+        assert not await api.list("componentstatuses", labelSelector="a=b")
+
+    with Cluster() as cluster:
+        cluster.run(story)

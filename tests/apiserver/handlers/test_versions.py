@@ -85,3 +85,14 @@ def test_events_have_newer_names_in_their_own_group() -> None:
 
     with Cluster() as cluster:
         cluster.run(story)
+
+
+def test_the_options_of_a_converted_update_are_called_update_options() -> None:
+    async def story(api: Api) -> None:
+        target = "autoscaling", "v1", "horizontalpodautoscalers", "default", "web"
+        request = ApiRequest("update", *target, query={"dryRun": "x"}, token=api.token)
+        answer = await api.system.ref(Address(api.replicas[0], "apiserver")).request(request)
+        assert opened(answer)["details"]["kind"] == "UpdateOptions"
+
+    with Cluster() as cluster:
+        cluster.run(story)
