@@ -128,12 +128,11 @@ class ResourceMetrics:
     async def _node_metrics(self, resource: Resource, nodes: list[Object]) -> list[Object]:
         names = {name_of(node): node for node in nodes}
         used, responding = await self._usage(names)
-        pods = self.backend.cache_of(_core("pods"))
         by_node: dict[str, list[Object]] = {name: [] for name in names}
-        for entry in pods.select(select(_core("pods"), "", _ALL.labels, _ALL.fields).scope):
-            node = field(entry.object, "spec", "nodeName", default="")
-            if node in by_node and uid_of(entry.object) in used:
-                by_node[node].append(entry.object)
+        for pod in self._cached_objects("pods", ""):
+            node = field(pod, "spec", "nodeName", default="")
+            if node in by_node and uid_of(pod) in used:
+                by_node[node].append(pod)
         shares = self._shares(
             {namespace_of(pod) for node_pods in by_node.values() for pod in node_pods}
         )

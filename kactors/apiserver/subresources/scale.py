@@ -28,13 +28,9 @@ def read_scale(obj: Object, paths: Sequence[str] = ()) -> bytes:
     Raises:
         InternalError: a custom object has no replicas.
     """
-    if _lacks_replicas(obj, paths):
+    if paths and field(obj, *paths[0].split(".")[1:]) is None:
         raise InternalError(f'the spec replicas field "{paths[0]}" does not exist')
     return _encoded_scale(obj, paths)
-
-
-def _lacks_replicas(obj: Object, paths: Sequence[str]) -> bool:
-    return bool(paths) and field(obj, *paths[0].split(".")[1:]) is None
 
 
 def _encoded_scale(obj: Object, paths: Sequence[str]) -> bytes:
