@@ -129,12 +129,12 @@ def response_of(answer: ApiResponse, asked: AnswerOptions) -> Response:
 
 
 def _object_of(answer: ApiResponse, resource: Resource, *, alone: bool) -> Object:
-    """Return the object or list in a response; items have a kind unless ``alone``."""
+    """Return the object or list in a response; built-in items have no kind if ``alone``."""
     if answer.body:
         return decode(answer.body, answer.revision)
     metadata: Object = {"resourceVersion": str(answer.revision)}
-    is_empty = resource.structure is not None and not answer.items
-    if answer.continue_token or is_empty:  # of custom kinds, empty lists show it
+    is_custom = resource.structure is not None and bool(resource.storage_prefix)  # not metrics
+    if answer.continue_token or (is_custom and alone):
         metadata["continue"] = answer.continue_token
     if answer.remaining is not None:
         metadata["remainingItemCount"] = answer.remaining
@@ -143,7 +143,7 @@ def _object_of(answer: ApiResponse, resource: Resource, *, alone: bool) -> Objec
         "kind": resource.list_kind,
         "apiVersion": resource.api_version,
         "metadata": metadata,
-        "items": [_item(item) for item in items] if alone else items,
+        "items": [_item(item) for item in items] if alone and not is_custom else items,
     }
 
 
