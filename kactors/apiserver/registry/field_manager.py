@@ -225,15 +225,18 @@ def _with_last_applied(obj: Object, config: Object) -> Object:
     The annotation is removed if the configuration is too long.
     """
     recorded = config
-    if LAST_APPLIED in annotations_of(config):
+    if annotations_of(config):
         rest = {
-            name: value for name, value in annotations_of(config).items() if name != LAST_APPLIED
+            name: value or ""
+            for name, value in annotations_of(config).items()
+            if name != LAST_APPLIED
         }
         recorded = replaced(config, rest, "metadata", "annotations")
     text = json_text(recorded, sort_keys=True) + "\n"
     annotated = replaced(obj, text, "metadata", "annotations", LAST_APPLIED)
     size = sum(
-        len(key.encode()) + len(value.encode()) for key, value in annotations_of(annotated).items()
+        len(key.encode()) + len((value or "").encode())
+        for key, value in annotations_of(annotated).items()
     )
     if size > _ANNOTATIONS_BYTES_MAX:
         return without(obj, "metadata", "annotations", LAST_APPLIED)

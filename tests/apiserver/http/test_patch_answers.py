@@ -91,3 +91,20 @@ def test_each_kind_has_the_managers_that_it_has_in_a_real_apiserver() -> None:
         return wrong
 
     assert play(story, manage_fields=True, minor=36) == []
+
+
+def test_kubectl_applies_a_null_annotation_as_an_empty_one() -> None:
+    path = "/api/v1/namespaces/default/configmaps/a?fieldManager=kubectl"
+    last = "kubectl.kubernetes.io/last-applied-configuration"
+
+    async def story(http: Http, api: Api) -> None:
+        head = {"apiVersion": "v1", "kind": "ConfigMap"}
+        meta = {"name": "a", "namespace": "default"}
+        await api.create({**head, "metadata": {**meta, "annotations": {last: "{}"}}})
+        sent = {**head, "metadata": {**meta, "annotations": {"z": None}}}
+        code, obj = await http.ask("PATCH", path, sent, content_type="application/apply-patch+yaml")
+        assert code == 200
+        assert obj["metadata"]["annotations"]["z"] == ""
+        assert '"z":""' in obj["metadata"]["annotations"][last]
+
+    play(story)
