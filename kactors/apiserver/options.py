@@ -308,6 +308,8 @@ def _deletion_in(query: Query) -> Object:
             options[name] = is_true(query, name)
     if "propagationPolicy" in query:
         options["propagationPolicy"] = query["propagationPolicy"]
+    if preconditions := {name: query[name] for name in ("uid", "resourceVersion") if name in query}:
+        options["preconditions"] = preconditions
     if "dryRun" in query:
         options["dryRun"] = [query["dryRun"]]
     return options

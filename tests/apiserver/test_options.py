@@ -150,3 +150,8 @@ def test_deletions_that_make_no_sense(body: dict[str, Any], kind: type[ApiError]
     """Values that there are not are invalid, values of a wrong type cannot be read."""
     with pytest.raises(kind):
         DeleteOptions.parse({}, body)
+
+
+def test_the_query_of_a_deletion_may_have_preconditions() -> None:
+    options = DeleteOptions.parse({"uid": "u", "resourceVersion": "7"}, None)
+    assert options == DeleteOptions(uid="u", resource_version="7")

@@ -94,6 +94,8 @@ async def _delete_once(
             raise write.not_found()
         old = decode(current.body, current.revision)
         check_preconditions(write, old, options)
+        if _is_under_way(write, old, options, now_ns):
+            return WriteDecision()
         if admit:
             request = write.admission(Operation.DELETE, None, old)
             await store.admission.admit(request)
@@ -104,6 +106,15 @@ async def _delete_once(
         return _decide_deletion(write, new, old, options, now_ns)
 
     return await store.guaranteed(write, attempt)
+
+
+def _is_under_way(write: Write, old: Object, options: DeleteOptions, now_ns: int) -> bool:
+    """Return whether a deletion only repeats an earlier one; admission does not see it then."""
+    if not is_being_deleted(old):
+        return False
+    if write.resource.qualified_name == "namespaces":
+        return bool(field(old, "spec", "finalizers"))
+    return _begin_grace(write, _own(old), options, now_ns) is _Grace.PENDING
 
 
 def _own(old: Object) -> Object:
@@ -135,13 +146,10 @@ def _decide_deletion(
 ) -> WriteDecision:
     if new.get("kind") == "CustomResourceDefinition" and not is_being_deleted(old):
         # Its objects go first.
-        new["metadata"]["finalizers"] = [*finalizers_of(old), CLEANUP]
+        new["metadata"]["finalizers"] = [*dict.fromkeys((*finalizers_of(old), CLEANUP))]
         new["metadata"]["deletionTimestamp"] = format_time(now_ns)
-        _set_finalizers(write, new, options)
         return WriteDecision(encode_checked(new))
     grace = _begin_grace(write, new, options, now_ns)
-    if grace is _Grace.PENDING:
-        return WriteDecision()
     finalizers = _set_finalizers(write, new, options)
     if grace is _Grace.NONE and finalizers:
         _mark(new, now_ns)

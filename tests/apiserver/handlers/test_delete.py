@@ -1,12 +1,17 @@
 """Tests of deleting objects."""
 
+from unittest.mock import AsyncMock
+
 import pytest
 
 from kactors.api.errors import Conflict, Forbidden, NotFound
 from kactors.api.objects import Object
 from kactors.api.times import parse_time
+from kactors.apiserver.admission.chain import AdmissionChain
+from kactors.apiserver.registry.deletion import CLEANUP
 from kactors.runtime import sleep
 from tests.apiserver.cluster import Api, Cluster, config_map, items, pod, refusal, service_account
+from tests.apiserver.test_custom_resources import definition
 
 pytestmark = pytest.mark.usefixtures("without_default_roles")
 
@@ -289,6 +294,34 @@ def test_a_namespace_is_emptied_before_it_goes() -> None:
         assert isinstance(problem, Forbidden)
         assert problem.has_cause("NamespaceTerminating")
         assert await gone(api, "namespaces", "team", "")
+
+    with Cluster() as cluster:
+        cluster.run(story)
+
+
+def test_a_repeated_deletion_skips_admission(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def story(api: Api) -> None:
+        await api.create(service_account())
+        await api.create(pod("p", node="n1"))
+        for expected in (True, False):
+            monkeypatch.setattr(AdmissionChain, "validate", validate := AsyncMock())
+            await api.delete("pods", "default", "p")
+            await api.delete("namespaces", "", "kube-node-lease")
+            assert validate.called is expected
+            await sleep(0.1)
+        await api.delete("pods", "default", "p", {"gracePeriodSeconds": 0})
+        assert validate.called
+
+    with Cluster() as cluster:
+        cluster.run(story)
+
+
+def test_a_deleted_definition_has_only_one_finalizer() -> None:
+    async def story(api: Api) -> None:
+        name = "boxes.example.com"
+        await api.create({**definition(), "metadata": {"name": name, "finalizers": [CLEANUP]}})
+        marked = await api.delete("customresourcedefinitions", "", name, propagationPolicy="Orphan")
+        assert marked["metadata"]["finalizers"] == [CLEANUP]
 
     with Cluster() as cluster:
         cluster.run(story)
