@@ -116,7 +116,7 @@ def _steps(name: str, structure: str) -> list[tuple[str, Callable[[Any], bytes]]
     """Return an encoder for each field of a message, with the field's JSON name."""
     types = types_of(name, structure)
     steps: list[tuple[str, Callable[[Any], bytes]]] = []
-    for digits, written in numbers()[name].items():
+    for digits, written in numbers().get(name, {}).items():  # a message may have no fields
         number = int(digits)
         if written.startswith("@"):
             inner = _message(written[1:], structure)

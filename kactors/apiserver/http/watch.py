@@ -7,6 +7,7 @@ Source: ``staging/src/k8s.io/apiserver/pkg/endpoints/handlers/watch.go`` of Kube
 import base64
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
+from io import BytesIO
 from typing import Final
 
 import orjson
@@ -94,7 +95,7 @@ async def serve_watch(
             return  # watchers go on from their last revision
 
     if is_websocket(exchange.request):
-        await send_events(exchange, produce)
+        await send_events(exchange, produce, binary=asked.form.media_type == PROTOBUF)
     else:
         headers = ((b"content-type", _TYPES[asked.form.media_type]), _NO_CACHE)
         await exchange.respond(200, headers, produce if shared is None else follow)
@@ -166,8 +167,8 @@ async def send_stream(exchange: Exchange, produce: Produce) -> None:
     await _until_closed(socket, produce, send)
 
 
-async def send_events(exchange: Exchange, produce: Produce) -> None:
-    """Send lines of text over a WebSocket, each as one message."""
+async def send_events(exchange: Exchange, produce: Produce, *, binary: bool) -> None:
+    """Send each event as one WebSocket message: a line of text, or protobuf without its length."""
     offered = protocols_of(exchange.request)
     socket = await accept_websocket(exchange, offered[0] if offered else "")
 
@@ -175,7 +176,12 @@ async def send_events(exchange: Exchange, produce: Produce) -> None:
         for line in data.splitlines(keepends=True):
             await socket.send_text(line.decode())
 
-    await _until_closed(socket, produce, send)
+    async def send_binary(data: bytes) -> None:
+        frames = BytesIO(data)
+        while length := frames.read(4):
+            await socket.send(frames.read(int.from_bytes(length, "big")))
+
+    await _until_closed(socket, produce, send_binary if binary else send)
 
 
 async def _until_closed(socket: WebSocket, produce: Produce, send: Send) -> None:

@@ -88,7 +88,12 @@ def play(story: Callable[[Http, Api], Awaitable[None]]) -> None:
 
 
 async def messages(
-    target: str, *protocols: str, token: str = ADMIN, said: bytes = b"", count: int = 0
+    target: str,
+    *protocols: str,
+    token: str = ADMIN,
+    said: bytes = b"",
+    count: int = 0,
+    accept: bytes = b"*/*",
 ) -> tuple[str | None, list[Any]]:
     """Open a WebSocket, say something if given; return the server's protocol, and its messages.
 
@@ -97,6 +102,7 @@ async def messages(
     stream = await connect("a1", PORT)
     socket = WSConnection(ConnectionType.CLIENT)
     headers = [(b"authorization", f"Bearer {token}".encode())] if token else []
+    headers.append((b"accept", accept))
     await stream.send_all(
         socket.send(Request("a1", target, subprotocols=list(protocols), extra_headers=headers))
     )
@@ -181,6 +187,8 @@ def test_logs_and_watches_over_a_websocket() -> None:
         _, found = await messages(target)
         events = [json.loads(line) for line in found]
         assert [event["object"]["metadata"]["name"] for event in events] == ["a", "b"]
+        _, found = await messages(target, accept=b"application/vnd.kubernetes.protobuf")
+        assert [message[:7] for message in found] == [b"\n\x05ADDED"] * 2
 
     play(story)
 

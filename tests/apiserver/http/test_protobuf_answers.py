@@ -29,7 +29,8 @@ OBJECTS: list[Object] = [
      "spec": {"minAvailable": 3, "selector": {"matchLabels": {"a": "b"}}}},
     {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
      "metadata": {"name": "d"},
-     "spec": {"group": "g", "versions": [{"name": "v1", "schema": {"openAPIV3Schema": {
+     "spec": {"group": "g", "versions": [{"name": "v2", "subresources": {"status": {}}},
+                                         {"name": "v1", "schema": {"openAPIV3Schema": {
          "type": "object", "additionalProperties": {"type": "string"},
          "properties": {"a": {"items": {"type": "number", "maximum": 1.5, "enum": [1, "x"]}},
                         "b": {"additionalProperties": False}}}}}]}},
