@@ -64,6 +64,8 @@ class _Client:
 
     def put(self, chunk: bytes) -> None:
         """Send a chunk immediately if possible, else queue it for the client's task."""
+        if self.over:
+            return
         if not (self.sending or self.pending):
             sent = self.out.send_nowait(chunk)
             if sent == len(chunk):
@@ -71,7 +73,7 @@ class _Client:
             chunk = chunk[sent:]
         self.pending.append(chunk)
         self.size += len(chunk)
-        self.over = self.over or self.size > _WAITING_MAX
+        self.over = self.size > _WAITING_MAX
         self.wake()
 
     def wake(self) -> None:
@@ -135,6 +137,8 @@ class SharedWatch:
 
     async def serve(self, out: BodyWriter, after: int) -> None:
         """Send a client all events after a revision, until the watch ends."""
+        if after < self._floor:
+            return  # its first events were dropped since it joined, so it has to watch again
         client = _Client(out, after)
         client.pending = [chunk for revision, chunk in self._latest if revision > after]
         client.over = self.over

@@ -3,11 +3,15 @@
 import json
 from collections.abc import Awaitable, Callable
 from typing import Any
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
+from kactors.api.codec import encode
+from kactors.api.requests import WatchEvent
 from kactors.apiserver.authentication.user import User
 from kactors.apiserver.cache.watch_cache import RingLimits
+from kactors.apiserver.http import shared_watches
 from kactors.runtime import open_nursery, sleep
 from tests.apiserver.cluster import Api, config_map
 from tests.apiserver.http.fronts import Http, play
@@ -170,3 +174,24 @@ def test_a_client_sees_nothing_older_than_its_revision() -> None:
         assert found == [list("cdz"), list("cdz"), ["z"]]
 
     play(story)
+
+
+@pytest.mark.parametrize(("limit", "sent"), [("_REMEMBERED", 0), ("_WAITING_MAX", 3)])
+def test_a_client_that_falls_behind_gets_neither_a_gap_nor_an_endless_queue(
+    limit: str, sent: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(shared_watches, limit, 1)
+    out = Mock(send_chunks=AsyncMock(), send_nowait=lambda _: 0)
+
+    async def story(_http: Http, _api: Api) -> None:
+        shared = shared_watches.SharedWatch(1)
+        async with open_nursery() as nursery:
+            for revision in range(2, 9):
+                shared.put(WatchEvent("ADDED", encode(config_map("a")), revision))
+                if revision == 3:
+                    nursery.start_soon(shared.serve, out, 1)
+                    await sleep(0.1)
+            shared.end()
+
+    play(story)
+    assert sum(call.args[0].count(b"ADDED") for call in out.send_chunks.mock_calls) == sent
