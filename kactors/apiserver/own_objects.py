@@ -1,4 +1,4 @@
-"""The Service ``kubernetes`` and its endpoints, which the apiserver maintains."""
+"""The apiserver's own objects: the Service ``kubernetes``, its endpoints, and a namespace."""
 
 from collections.abc import Callable, Sequence
 from typing import Final
@@ -20,6 +20,7 @@ NAME: Final = "kubernetes"
 LEASE_KEYS: Final = ROOT + b"masterleases/"
 LEASE_SECONDS: Final = 15
 INTERVAL_SECONDS: Final = 10.0
+_TURNS_PER_MINUTE: Final = round(60 / INTERVAL_SECONDS)
 _PORT_NAME: Final = "https"
 _HTTPS: Final = 443
 
@@ -45,8 +46,24 @@ class KubernetesService:
     async def run(self) -> None:
         """Update the objects at regular intervals until cancelled."""
         while True:
-            await sleep(INTERVAL_SECONDS)
-            await self.turn()
+            for _ in range(_TURNS_PER_MINUTE):
+                await sleep(INTERVAL_SECONDS)
+                await self.turn()
+            await self._restore_lease_namespace()
+
+    async def _restore_lease_namespace(self) -> None:
+        """Create the only system namespace that can be deleted, if it is missing.
+
+        Source: ``pkg/controlplane/controller/systemnamespaces`` of Kubernetes.
+        """
+        backend, name = self._store.backend, "kube-node-lease"
+        wanted = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}
+        resource = backend.registry.of_object(wanted)
+        try:
+            if backend.cached(resource, "", name) is None:
+                await self._store.create(Write(LOOPBACK, resource, "", name), wanted)
+        except (ApiError, *ETCD_ERRORS) as problem:
+            self._log(f"the namespace {name} was not created: {problem}")
 
     async def turn(self) -> None:
         """Update the objects once; an error is logged, and the next turn tries again."""

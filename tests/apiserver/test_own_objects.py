@@ -267,3 +267,14 @@ def test_an_api_service_says_whether_its_group_is_served() -> None:
 
     with Cluster() as cluster:
         cluster.run(story)
+
+
+def test_the_namespace_of_node_leases_comes_back_within_a_minute() -> None:
+    async def story(api: Api) -> None:
+        old = await api.delete("namespaces", "", "kube-node-lease")
+        await api.update({**old, "spec": {}}, "finalize")
+        await sleep(61)
+        assert (await api.get("namespaces", "", "kube-node-lease"))["status"]["phase"] == "Active"
+
+    with Cluster() as cluster:
+        cluster.run(story)

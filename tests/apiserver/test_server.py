@@ -141,11 +141,14 @@ def test_what_was_taken_from_the_bootstrap_policy_comes_back() -> None:
 
     async def take(api: Api) -> None:
         await api.patch("clusterroles", "", role, {"rules": []})
+        bare: dict[str, Any] = {"metadata": {"annotations": None}, "rules": []}
+        await api.patch("clusterroles", "", "system:heapster", bare)
         marks = {"rbac.authorization.kubernetes.io/autoupdate": "false"}
         await api.patch("clusterroles", "", kept, {"metadata": {"annotations": marks}, "rules": []})
 
     async def look(api: Api) -> None:
         assert len((await api.get("clusterroles", "", role))["rules"]) == 5
+        assert (await api.get("clusterroles", "", "system:heapster")).get("rules")
         assert not (await api.get("clusterroles", "", kept)).get("rules")
 
     with Cluster() as cluster:

@@ -33,7 +33,7 @@ _PRIORITIES: Final = {
         "For pods that must not be moved from their node.",
     ),
 }
-#: Objects with this annotation are completed again whenever an apiserver starts.
+#: Unless this annotation is "false", an object is completed again whenever an apiserver starts.
 _AUTOUPDATE: Final = "rbac.authorization.kubernetes.io/autoupdate"
 _PAUSE_SECONDS: Final = 1.0
 _OTHERS_SECONDS: Final = 0.1
@@ -158,4 +158,4 @@ class Bootstrap:
 
 
 def _is_auto_updated(stored: Object) -> bool:
-    return annotations_of(stored).get(_AUTOUPDATE) == "true"
+    return annotations_of(stored).get(_AUTOUPDATE) != "false"
