@@ -152,7 +152,7 @@ async def _mark_and_delete(store: ObjectStore, write: Write, options: DeleteOpti
         written = await store.guaranteed(status_write, decide_marking)
         if options.resource_version:
             options = attrs.evolve(options, resource_version=str(written.revision))
-    await delete(store, write, options)
+    await delete(store, write, options, admit=False)  # admission sees only the Eviction
 
 
 def _with_version_precondition(options: DeleteOptions, pod: Object) -> DeleteOptions:

@@ -18,6 +18,7 @@ from kactors.api.meta import get_condition
 from kactors.api.objects import Object
 from kactors.apiserver.subresources.proxy import behind_service
 from kactors.runtime import sleep
+from tests.apiserver.admission.test_policies import binding
 from tests.apiserver.cluster import Api, Cluster, opened, pod, refusal, service_account
 from tests.apiserver.http.fronts import Http, play
 
@@ -568,3 +569,32 @@ def test_the_scale_of_a_custom_object_needs_no_version() -> None:
         assert (status, scale.get("spec")) == (200, {"replicas": 2})
 
     play(story)
+
+
+def test_a_policy_against_deletions_does_not_stop_an_eviction() -> None:
+    rule = {
+        "apiGroups": [""],
+        "apiVersions": ["v1"],
+        "resources": ["pods"],
+        "operations": ["DELETE"],
+    }
+    policy = {
+        "apiVersion": "admissionregistration.k8s.io/v1",
+        "kind": "ValidatingAdmissionPolicy",
+        "metadata": {"name": "keep"},
+        "spec": {
+            "matchConstraints": {"resourceRules": [rule]},
+            "validations": [{"expression": "false"}],
+        },
+    }
+
+    async def story(api: Api) -> None:
+        await api.create(policy)
+        await api.create(binding(policy, validationActions=["Deny"]))
+        await guarded_pod(api, budget(1))
+        assert "denied request" in str(await refusal(api.delete("pods", "default", "p")))
+        await evict(api)
+        assert not await is_there(api)
+
+    with Cluster() as cluster:
+        cluster.run(story)
