@@ -83,7 +83,7 @@ from kactors.apiserver.registry.object_store import ObjectStore
 from kactors.apiserver.registry.service_ranges import ServiceHooks, ServiceRanges
 from kactors.apiserver.resource_metrics import ResourceMetrics
 from kactors.apiserver.service_resolver import ServiceResolver, added_ranges
-from kactors.apiserver.storage import Storage, is_custom
+from kactors.apiserver.storage import ETCD_ERRORS, Storage, is_custom, to_api_error
 from kactors.etcd.client import EtcdClient
 from kactors.runtime import current_time
 from kactors.transport.envelope import Address
@@ -309,8 +309,14 @@ class ApiServer(Actor):
         await self._kubernetes_service.run()
 
     async def _find(self, resource: str, namespace: str, name: str) -> Object | None:
-        """Look up an object of the core API group."""
-        return await self.backend.find(REGISTRY.get("", "v1", resource), namespace, name)
+        """Look up an object that a token refers to; an outdated cache will do, as upstream."""
+        if (entry := self._caches.of("", resource).get(namespace, name)) is not None:
+            return entry.object
+        try:
+            return await self.backend.find(REGISTRY.get("", "v1", resource), namespace, name)
+        except ETCD_ERRORS as problem:
+            # The filters in front of the API authenticate, too, and expect only its errors.
+            raise to_api_error(problem) from problem
 
     @serves
     async def on_request(self, request: ApiRequest, sender: Address) -> ApiResponse:

@@ -14,7 +14,7 @@ from typing import Final
 
 from kactors.api.errors import Unauthorized
 from kactors.api.meta import uid_of
-from kactors.api.objects import Object, field
+from kactors.api.objects import Object
 from kactors.api.times import parse_time
 from kactors.apiserver.authentication.tokens import (
     BoundObject,
@@ -130,6 +130,8 @@ class Authenticator:
         account = await self._find("serviceaccounts", claims.namespace, claims.name)
         if account is None or uid_of(account) != claims.uid:
             raise TokenEnded("the service account of the token does not exist any more")
+        if _is_deleted(account, now_ns):
+            raise TokenEnded(f"service account {claims.namespace}/{claims.name} has been deleted")
         extra: tuple[tuple[str, str], ...] = ()
         if claims.id:
             extra = (("authentication.kubernetes.io/credential-id", f"JTI={claims.id}"),)
@@ -150,9 +152,13 @@ class Authenticator:
         obj = await self._find(resource, bound_namespace, bound.name)
         if obj is None or uid_of(obj) != bound.uid:
             raise TokenEnded(f"the {bound.kind} of the token does not exist any more")
-        deleted = field(obj, "metadata", "deletionTimestamp")
-        if deleted is not None and parse_time(deleted) + _LEEWAY_NS < now_ns:
+        if _is_deleted(obj, now_ns):
             raise TokenEnded(f"the {bound.kind} of the token has been deleted")
+
+
+def _is_deleted(obj: Object, now_ns: int) -> bool:
+    deleted = obj["metadata"].get("deletionTimestamp")
+    return deleted is not None and parse_time(deleted) + _LEEWAY_NS < now_ns
 
 
 def _quoted_list(audiences: Sequence[str]) -> str:

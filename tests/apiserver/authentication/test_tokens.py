@@ -217,3 +217,10 @@ def test_a_simulated_token_is_that_of_pyjwt_and_another_replica_reads_it():
 
     assert token == jwt.encode(signed, key, "EdDSA", jwt.get_unverified_header(token))
     assert TokenAuthority(key).read(token) == user
+
+
+def test_a_token_ends_although_a_finalizer_holds_its_account() -> None:
+    held = {"metadata": {**ACCOUNT["metadata"], "deletionTimestamp": "2027-01-15T08:00:00Z"}}
+    assert who(account_token(), {"serviceaccounts_web": held}, now_s=NOW_S + 60).uid == "u1"
+    with pytest.raises(Unauthorized):
+        who(account_token(), {"serviceaccounts_web": held}, now_s=NOW_S + 61)
