@@ -77,6 +77,6 @@ def _audited_request(user: User, asked: CachedRead) -> AuditedRequest:
         verb="get",
         group=asked.group,
         resource=asked.resource,
-        namespace=asked.namespace,
+        namespace=asked.name if asked.resource == "namespaces" else asked.namespace,
         name=asked.name,
     )

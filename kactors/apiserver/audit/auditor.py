@@ -15,9 +15,10 @@ from kactors.api.requests import ApiRequest, ApiResponse, ApiWatch, WatchBatch
 from kactors.api.times import format_duration
 from kactors.apiserver.audit.event import DECISION, Asked, AuditRecord, Notes
 from kactors.apiserver.audit.policy import NONE, AuditedRequest, Policy, Rule
-from kactors.apiserver.authentication.user import ANONYMOUS, User
+from kactors.apiserver.authentication.user import User
 from kactors.apiserver.handlers.watch import Sink, failure
 from kactors.apiserver.messages import CheckPath
+from kactors.apiserver.request_info import attributes_of
 from kactors.wire import evolve
 
 if TYPE_CHECKING:
@@ -37,6 +38,8 @@ _TOTAL: Final = "apiserver.latency.k8s.io/total"
 _SLOW_NS: Final = 500 * 10**6
 #: Subresources whose answers have a beginning and an end, as watches have.
 _LASTING: Final = ("attach", "exec", "log", "portforward", "proxy")
+#: The user of a request whose token is refused.
+_NOBODY: Final = User("")
 
 
 @classes.frozen
@@ -105,7 +108,7 @@ class Auditor:
         except Exception as fault:
             await stages.fail(fault)
             raise
-        if getattr(request, "subresource", "") in _LASTING:
+        if getattr(request, "subresource", "") in _LASTING or stages.record.user is _NOBODY:
             await stages.write(_STARTED, stages.begun(response))
         await stages.write(_COMPLETE, stages.ended(response))
         return evolve(response, headers=(*response.headers, (_AUDIT_ID, stages.record.number)))
@@ -127,7 +130,7 @@ class Auditor:
             await handle(request, watched)
         finally:
             watched.begin()
-            stages.hand_over(_COMPLETE, stages.ended(watched.response))
+            stages.hand_over(_COMPLETE, watched.response)
 
     async def _begin(self, request: Asked, verb: str) -> "_Stages | None":
         """Record that a request was received; return None if the policy does not record it.
@@ -135,13 +138,14 @@ class Auditor:
         Raises:
             InternalError: an output in strict mode could not write the event.
         """
-        user = acting = ANONYMOUS
+        user = acting = _NOBODY
         try:
             user = acting = await self.authenticate(request.token)
             acting = await self.user_of(request)
         except ApiError:
             pass  # it is refused, and that is recorded
-        rule = self.config.policy.rule_for(_audited_request(acting, request, verb))
+        # By the sender, who could otherwise leave the log by impersonating an omitted user.
+        rule = self.config.policy.rule_for(_audited_request(user, request, verb))
         if rule.level == NONE:
             return None
         number = "" if request.origin is None else request.origin.audit_id
@@ -181,6 +185,8 @@ class _Stages:
         auditor = self.auditor
         if stage in self.rule.omit_stages or stage in auditor.config.policy.omit_stages:
             return b""
+        if self.record.user is _NOBODY and stage != _STARTED:
+            return b""  # upstream records a failed authentication once
         return orjson.dumps(self.record.event(stage, auditor.wall_ns(), response)) + b"\n"
 
     async def write(self, stage: str, response: ApiResponse | None) -> bool:
@@ -203,7 +209,7 @@ class _Stages:
 
     def note_decision(self, code: int) -> None:
         """Annotate the authorization decision, derived from the response's status code."""
-        if code == 401:
+        if code == 401 or self.record.user is _NOBODY:
             return
         record = self.record
         acting = record.impersonated or record.user
@@ -256,16 +262,14 @@ class _WatchedSink:
 def _audited_request(user: User, request: Asked, verb: str) -> AuditedRequest:
     if isinstance(request, CheckPath):
         return AuditedRequest(user=user.name, groups=user.groups, verb=verb, path=request.path)
-    name, subresource = "", ""
-    if isinstance(request, ApiRequest):
-        name, subresource = request.name, request.subresource
+    asked = attributes_of(user, verb, request)
     return AuditedRequest(
         user=user.name,
         groups=user.groups,
         verb=verb,
         group=request.group,
         resource=request.resource,
-        subresource=subresource,
-        namespace=request.namespace,
-        name=name,
+        subresource=asked.subresource,
+        namespace=asked.namespace,
+        name=asked.name,
     )

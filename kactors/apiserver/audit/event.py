@@ -20,6 +20,7 @@ from kactors.apiserver.audit.policy import LEVELS, METADATA, REQUEST, REQUEST_RE
 from kactors.apiserver.authentication.user import User, account_of
 from kactors.apiserver.messages import CheckPath
 from kactors.apiserver.registry.field_manager import manager_of
+from kactors.apiserver.request_info import attributes_of
 
 Asked = ApiRequest | ApiWatch | CheckPath
 
@@ -66,7 +67,7 @@ class AuditRecord:
 
     def event(self, stage: str, now_ns: int, response: ApiResponse | None) -> Object:
         """Return the event of a stage."""
-        request, origin = self.request, self.request.origin
+        request, origin, sent = self.request, self.request.origin, self._sent()
         event: Object = {
             "kind": "Event",
             "apiVersion": "audit.k8s.io/v1",
@@ -75,10 +76,10 @@ class AuditRecord:
             "stage": stage,
             "requestURI": uri_of(request),
             "verb": self.verb,
-            "user": _user_info(self.user),
+            "user": self.user.info() if self.user.name else {},
         }
         if self.impersonated is not None:
-            event["impersonatedUser"] = _user_info(self.impersonated)
+            event["impersonatedUser"] = self.impersonated.info()
             if self.impersonated.constraint:
                 constraint = self.impersonated.constraint
                 event["authenticationMetadata"] = {"impersonationConstraint": constraint}
@@ -88,42 +89,43 @@ class AuditRecord:
         elif self.user.name.startswith("system:"):
             event["userAgent"] = _agent_of(self.user)
         if not isinstance(request, CheckPath):
-            event["objectRef"] = self._object_reference(request, response)
+            event["objectRef"] = self._object_reference(request, sent)
         if response is not None:
             event["responseStatus"] = _response_status(response)
-        event |= self._logged_bodies(response)
+        event |= self._logged_bodies(sent, response)
         event["requestReceivedTimestamp"] = format_micro_time(self.received_ns)
         event["stageTimestamp"] = format_micro_time(now_ns)
         if self.annotations:
             event["annotations"] = dict(sorted(self.annotations.items()))
         return event
 
-    def _object_reference(
-        self, request: ApiRequest | ApiWatch, response: ApiResponse | None
-    ) -> Object:
-        name, subresource, uid = "", "", ""
-        if isinstance(request, ApiRequest):
-            name, subresource = request.name, request.subresource
-        if response is not None and response.code < 400 and response.body:
-            metadata = decode(response.body).get("metadata") or {}
-            name, uid = name or metadata.get("name", ""), metadata.get("uid", "")
+    def _sent(self) -> Any:
+        """Return the body of the request; None until it is authorized, when upstream reads it."""
+        request, is_allowed = self.request, self.annotations.get(DECISION) == "allow"
+        if is_allowed and isinstance(request, ApiRequest) and request.body:
+            with suppress(BadRequest):  # then the request is refused, too
+                return decode_patch(request.body)
+        return None
+
+    def _object_reference(self, request: ApiRequest | ApiWatch, sent: Any) -> Object:
+        asked = attributes_of(self.user, self.verb, request)
+        obj = sent if self.verb in {"create", "update"} else None
         reference = {
             "resource": request.resource,
-            "namespace": request.namespace,
-            "name": name,
-            "uid": uid,
+            "namespace": asked.namespace,
+            "name": asked.name or field(obj, "metadata", "name"),
+            "uid": field(obj, "metadata", "uid"),
             "apiGroup": request.group,
             "apiVersion": request.version,
-            "subresource": subresource,
+            "resourceVersion": field(obj, "metadata", "resourceVersion"),
+            "subresource": asked.subresource,
         }
-        return {key: text for key, text in reference.items() if text}
+        return {key: text for key, text in reference.items() if text and isinstance(text, str)}
 
-    def _logged_bodies(self, response: ApiResponse | None) -> Object:
+    def _logged_bodies(self, sent: Any, response: ApiResponse | None) -> Object:
         bodies: Object = {}
-        request = self.request
-        if self.level >= REQUEST and isinstance(request, ApiRequest) and request.body:
-            with suppress(BadRequest):  # then the request is refused, too
-                bodies["requestObject"] = self._filter_managed_fields(decode_patch(request.body))
+        if self.level >= REQUEST and sent is not None:
+            bodies["requestObject"] = self._filter_managed_fields(sent)
         if self.level >= REQUEST_RESPONSE and response is not None:
             if response.body:
                 bodies["responseObject"] = self._filter_managed_fields(
@@ -156,16 +158,6 @@ def _agent_of(component: User) -> str:
     """Return the user agent of a built-in component, whose messages carry none."""
     agent = f"{manager_of(component)}/v{RELEASE} (linux/amd64) kubernetes/kactors"
     return f"{agent}/{component.name}" if account_of(component.name) else agent
-
-
-def _user_info(user: User) -> Object:
-    info: Object = {"username": user.name}
-    if user.uid:
-        info["uid"] = user.uid
-    info["groups"] = list(user.groups)
-    if user.extra:
-        info["extra"] = user.extra_values
-    return info
 
 
 def _response_status(response: ApiResponse) -> Object:

@@ -54,7 +54,8 @@ def test_requests_are_recorded_stage_by_stage() -> None:
     assert created["requestObject"]["data"] == created["responseObject"]["data"] == {"x": "1"}
     reference = created["objectRef"]
     assert (reference["resource"], reference["name"]) == ("configmaps", "a")
-    assert reference["uid"] == created["responseObject"]["metadata"]["uid"]
+    assert "uid" not in reference
+    assert "requestObject" not in received
     refused = events[-1]
     assert refused["impersonatedUser"]["username"] == "bob"
     assert refused["responseStatus"]["reason"] == "Forbidden"
@@ -97,7 +98,7 @@ def test_watches_and_other_paths_are_recorded() -> None:
         ("get", "RequestReceived"),
         ("get", "ResponseComplete"),
     ]
-    assert "apiserver.latency.k8s.io/total" in events[2]["annotations"]
+    assert "apiserver.latency.k8s.io/total" not in events[2]["annotations"]
     assert events[4]["responseStatus"]["code"] == 403
     assert events[5]["responseStatus"]["code"] == 403
     assert events[-1]["requestURI"] == "/version"
@@ -154,3 +155,33 @@ def test_a_file_that_has_grown_makes_room(tmp_path: Path) -> None:
     assert sorted(path.parent.iterdir()) == sorted(files)
     kept = [int(line) for file in files for line in file.read_text().splitlines()]
     assert kept == list(range(30, 60))
+
+
+def test_the_policy_matches_the_sender_and_not_the_impersonated_user() -> None:
+    events = recorded("- {level: None, users: [bob]}\n- {level: Metadata}", write_and_read)
+    assert events[-1]["impersonatedUser"]["username"] == "bob"
+
+
+def test_a_wrong_token_is_recorded_once_and_without_a_user() -> None:
+    async def story(http: Http, _: Api) -> None:
+        await http.send("GET", MAPS, authorization="Bearer wrong")
+
+    (event,) = recorded("- {level: Metadata}", story)
+    assert (event["stage"], event["user"]) == ("ResponseStarted", {})
+    assert event["responseStatus"]["code"] == 401
+
+
+def test_the_reference_names_what_the_request_names() -> None:
+    """The name may be in the path, in a field selector, or in the body of a refused request."""
+
+    async def story(http: Http, _: Api) -> None:
+        await http.send("POST", MAPS, {"metadata": {"name": "Not valid"}})
+        await http.send("PUT", f"{MAPS}/a", {"metadata": {"uid": "u", "resourceVersion": "7"}})
+        await http.send("GET", f"{MAPS}?fieldSelector=metadata.name=b")
+        await http.send("GET", "/api/v1/namespaces/default")
+
+    rule = "- {level: Metadata, omitStages: [RequestReceived], namespaces: [default]}"
+    references = [event["objectRef"] for event in recorded(rule, story)]
+    assert [reference["name"] for reference in references] == ["Not valid", "a", "b", "default"]
+    assert (references[1]["uid"], references[1]["resourceVersion"]) == ("u", "7")
+    assert references[3]["namespace"] == "default"
