@@ -51,7 +51,8 @@ class Authorizer:
         """
         allowed, reason = self._decision_and_reason(asked)
         if not allowed:
-            raise asked.refusal(reason)
+            missing = self.rbac.missing_roles(asked.user, asked.namespace)
+            raise asked.refusal("\n".join(filter(None, (reason, missing))))
 
     def check_path(self, user: User, verb: str, path: str) -> None:
         """Raise an error unless a user may access a non-resource path.

@@ -22,6 +22,7 @@ from kactors.api.resource import Resource
 from kactors.apiserver.authentication.user import SYSTEM_PRIVILEGED, User
 from kactors.apiserver.authorization.attributes import Attributes
 from kactors.apiserver.authorization.authorizer import Authorizer
+from kactors.apiserver.registry.write import Write
 
 _GROUP: Final = "rbac.authorization.k8s.io"
 _ROLES: Final[Mapping[str, str]] = {"Role": "roles", "ClusterRole": "clusterroles"}
@@ -48,14 +49,11 @@ class EscalationCheck:
     authorizer: Authorizer
     catch_up: Callable[[], Awaitable[None]]
 
-    async def check(
-        self, user: User, resource: Resource, namespace: str, new: Object, old: Object | None
-    ) -> None:
+    async def check(self, write: Write, new: Object, old: Object | None) -> None:
         """Refuse a role or binding that grants rights which its author lacks.
 
         Args:
-            user: the author of the write.
-            namespace: the namespace of the request; empty for cluster-scoped kinds.
+            write: the author and the target of the request.
             new: the new state of the object.
             old: the present state of the object; None for a new one.
 
@@ -63,22 +61,24 @@ class EscalationCheck:
             Forbidden: the object grants rights that the user does not have.
             NotFound: the role that a binding refers to does not exist.
         """
-        if resource.group != _GROUP or SYSTEM_PRIVILEGED in user.groups:
+        if write.resource.group != _GROUP or SYSTEM_PRIVILEGED in write.user.groups:
             return
         if old is not None and _changes_only_ownership(new, old):
             return
         try:
-            self._check_write(user, resource, namespace, new, old)
+            self._check_write(write, new, old)
         except (Forbidden, NotFound):
             # A role or a binding may have been written a moment ago, through another replica.
             await self.catch_up()
-            self._check_write(user, resource, namespace, new, old)
+            self._check_write(write, new, old)
 
-    def _check_write(
-        self, user: User, resource: Resource, namespace: str, new: Object, old: Object | None
-    ) -> None:
+    def _check_write(self, write: Write, new: Object, old: Object | None) -> None:
+        user, resource, namespace = write.user, write.resource, write.namespace
         if resource.kind in _ROLES:
-            self._check_role(user, resource, namespace, new, old)
+            # The name in the path counts, and a POST has none.
+            escalate = Attributes(user, "escalate", _GROUP, resource.plural, namespace, write.name)
+            if not self.authorizer.allows(escalate):
+                self._check_role(user, resource, namespace, new, old)
         elif resource.kind in _BINDINGS:
             self._check_binding(user, resource, namespace, new)
 
@@ -86,9 +86,6 @@ class EscalationCheck:
         self, user: User, resource: Resource, namespace: str, new: Object, old: Object | None
     ) -> None:
         name = field(new, "metadata", "name", default="")
-        escalate = Attributes(user, "escalate", _GROUP, resource.plural, namespace, name)
-        if self.authorizer.allows(escalate):
-            return
         self._confirm(user, resource, namespace, name, new.get("rules") or ())
         if _has_aggregation_rule(new) or (old is not None and _has_aggregation_rule(old)):
             # It may gather any rule later on.

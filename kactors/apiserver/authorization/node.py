@@ -152,7 +152,11 @@ class NodeAuthorizer:
                 claim = self._caches.claims.get(namespace, name) if name else None
                 volume = field(claim.object, "spec", "volumeName") if claim else None
                 entry = self._caches.volumes.get("", volume) if volume else None
-                if entry is not None:
+                if entry is None:
+                    continue
+                # Any claim can name a volume, so the volume must name the claim, too.
+                bound = field(entry.object, "spec", "claimRef", default={})
+                if (bound.get("namespace"), bound.get("name")) == (namespace, name):
                     yield entry.object
 
     def _authorize_claim(self, node: str, asked: Attributes) -> str:
@@ -251,9 +255,9 @@ class NodeAuthorizer:
                 ("", "create" | "delete") | ("status", "update" | "patch") | ("eviction", "create")
             ):
                 return ""  # NodeRestriction narrows it to pods of the node
+            case ("", "list" | "watch") if asked.fields.required_value("spec.nodeName") == node:
+                return ""
             case ("", "list" | "watch") if not asked.name:
-                if asked.fields.required_value("spec.nodeName") == node:
-                    return ""
                 return "can only list/watch pods with spec.nodeName field selector"
             case ("", "get" | "list" | "watch"):
                 entry = self._caches.pods.get(asked.namespace, asked.name)

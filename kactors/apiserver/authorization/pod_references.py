@@ -50,7 +50,7 @@ def secrets_of(pod: Object) -> Iterator[str]:
         yield reference.get("name", "")
     for volume in field(pod, "spec", "volumes", default=()):
         yield field(volume, "secret", "secretName", default="")
-        for kind in ("cephfs", "flexVolume", "rbd", "scaleIO", "iscsi", "storageos"):
+        for kind in ("cephfs", "cinder", "flexVolume", "rbd", "scaleIO", "iscsi", "storageos"):
             yield field(volume, kind, "secretRef", "name", default="")
         yield field(volume, "azureFile", "secretName", default="")
         yield field(volume, "csi", "nodePublishSecretRef", "name", default="")

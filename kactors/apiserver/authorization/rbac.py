@@ -18,7 +18,7 @@ from typing import Final
 from kactors import classes
 from kactors.api.meta import name_of
 from kactors.api.objects import Object, field
-from kactors.apiserver.authentication.user import User, service_account_name
+from kactors.apiserver.authentication.user import User, account_of, service_account_name
 from kactors.apiserver.authorization.attributes import Attributes
 from kactors.apiserver.cache.watch_cache import WatchCache
 from kactors.apiserver.cache.watchers import EVERYTHING, Scope
@@ -127,8 +127,24 @@ class RbacAuthorizer:
                     else f'ClusterRoleBinding "{own}"'
                 )
                 of = f'{role["kind"]} "{role["name"]}"'
-                return f'RBAC: allowed by {bound} of {of} to {kind} "{name}"'
+                subject = f'{kind} "{name}"'
+                account = account_of(name)
+                if account and all(listed["name"] != name for listed in binding["subjects"]):
+                    subject = f'ServiceAccount "{account[1]}/{account[0]}"'
+                return f"RBAC: allowed by {bound} of {of} to {subject}"
         return ""
+
+    def missing_roles(self, user: User, namespace: str) -> str:
+        """Return a text that names the user's bound roles that do not exist; empty if all do."""
+        self._refresh_bindings()
+        missing: dict[str, None] = {}
+        for binding_namespace, _, binding in self._bound(user, namespace):
+            role = binding["roleRef"]
+            if self.find_rules(role, binding_namespace) is None:
+                kind = f"{role['kind'].lower()}.rbac.authorization.k8s.io"
+                missing[f'{kind} "{role["name"]}" not found'] = None
+        text = ", ".join(missing)
+        return f"RBAC: [{text}]" if len(missing) > 1 else text and f"RBAC: {text}"
 
     def rules_of(self, role_ref: Object, namespace: str) -> Sequence[Object]:
         """Return the rules of the role that a binding in ``namespace`` refers to."""

@@ -293,7 +293,7 @@ class ObjectStore:
         request = write.admission(Operation.CREATE, obj, None)
         await self._admit(write, request)
         write.drop_repeated_owners(obj, admitted=True)
-        await self._escalation.check(write.user, resource, write.namespace, obj, None)
+        await self._escalation.check(write, obj, None)
         is_valid = obj == write.known_valid
         # After mutating admission, as upstream: a webhook sees no generated name, and may still
         # change the prefix.
@@ -437,7 +437,7 @@ class ObjectStore:
         await self._admit(write, request)
         write.drop_repeated_owners(new, admitted=True)
         # After mutating admission, so that it checks the rules that will be stored.
-        await self._escalation.check(write.user, write.resource, write.namespace, new, old)
+        await self._escalation.check(write, new, old)
         check_version(write, new, old)
         status = write.subresource == "status"
         part = write.subresource if write.subresource in OWN_PARTS else ""

@@ -177,3 +177,13 @@ def test_members_of_system_masters_write_any_role() -> None:
         await someone.create(cluster_role_binding("new", group_subject("everybody")))
 
     run(story)
+
+
+def test_escalate_on_one_name_does_not_cover_a_request_without_a_name() -> None:
+    async def story(api: Api) -> None:
+        alice = await prepare(api, rule("escalate", RBAC, "roles", "more"))
+        more = role("default", "more", rule("get", "", "pods"))
+        assert isinstance(await refusal(alice.create(more)), Forbidden)
+        await alice.update(more)
+
+    run(story)

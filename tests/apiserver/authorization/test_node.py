@@ -25,6 +25,7 @@ def pod(name: str, node: str) -> Object:
                 {"name": "s", "secret": {"secretName": f"secret-{name}"}},
                 {"name": "c", "configMap": {"name": f"config-{name}"}},
                 {"name": "v", "persistentVolumeClaim": {"claimName": f"claim-{name}"}},
+                {"name": "o", "cinder": {"secretRef": {"name": f"cinder-{name}"}}},
                 {"name": "e", "ephemeral": {}},
                 {"name": "p", "projected": {"sources": [{"configMap": {"name": f"ca-{name}"}}]}},
             ],
@@ -62,6 +63,7 @@ ALLOWED = [
     ("list", "secrets", "pull-a"),
     ("watch", "secrets", "from-a"),
     ("get", "secrets", "key-a"),
+    ("get", "secrets", "cinder-a"),
     ("get", "configmaps", "config-a"),
     ("watch", "configmaps", "ca-a"),
     ("get", "configmaps", "cmkey-a"),
@@ -166,6 +168,9 @@ def test_resources_of_nodes() -> None:
     assert not may("get", "", "secrets", "expand", "vault")
     assert may("get", "", "secrets", "secret-a", "team")
     assert not may("get", "", "secrets", "secret-m", "team")
+    csi["spec"]["claimRef"]["name"] = "another"
+    objects.put(csi)
+    assert not may("get", "", "secrets", "stage", "vault")
 
 
 @pytest.mark.parametrize(("verb", "resource", "name"), REFUSED)
@@ -186,6 +191,7 @@ def test_a_node_reads_itself_and_lists_its_own_pods() -> None:
     other = FieldSelector.of("spec.nodeName", "n2")
 
     assert OBJECTS.authorizer.allows(asked("watch", "pods", "", "", fields=own))
+    assert OBJECTS.authorizer.allows(asked("watch", "pods", "none", fields=own))
     assert not OBJECTS.authorizer.allows(asked("watch", "pods", "", "", fields=other))
     assert OBJECTS.authorizer.allows(asked("get", "nodes", "n1", ""))
     assert not OBJECTS.authorizer.allows(asked("get", "nodes", "n2", ""))

@@ -181,3 +181,20 @@ def test_what_is_remembered_says_what_the_rules_say(
     other = Attributes(BOB, verb, group, plural, "team", "b", subresource)
     assert objects.authorizer.allows(other) is any(rule_allows(r, other) for r in given_rules)
     assert objects.authorizer.allows(asked) is expected
+
+
+def test_a_refusal_names_the_bound_roles_that_do_not_exist() -> None:
+    asked = Attributes(BOB, "list", "", "pods", "team")
+    objects = Objects([role_binding("team", "a", user_subject("bob"))])
+    with pytest.raises(Forbidden, match=r'"team": RBAC: role.rbac.\S+ "a" not found$'):
+        objects.authorizer.check(asked)
+    objects.put(cluster_role_binding("b", user_subject("bob")))
+    with pytest.raises(Forbidden, match=r'RBAC: \[clusterrole\S+ "b" not found, role.* found\]$'):
+        objects.authorizer.check(asked)
+
+
+def test_a_reason_names_a_service_account_as_its_binding_does() -> None:
+    reader = role("team", "r", rule("list", "", "pods"))
+    objects = Objects([reader, role_binding("team", "r", account_subject("ops", "s"))])
+    asked = Attributes(service_account_user("ops", "s"), "list", "", "pods", "team")
+    assert objects.authorizer.rbac.reason(asked).endswith('to ServiceAccount "s/ops"')
