@@ -109,7 +109,7 @@ class AuditRecord:
 
     def _object_reference(self, request: ApiRequest | ApiWatch, sent: Any) -> Object:
         asked = attributes_of(self.user, self.verb, request)
-        obj = sent if self.verb in {"create", "update"} else None
+        obj = sent if self.verb in {"create", "update"} else {}
         reference = {
             "resource": request.resource,
             "namespace": asked.namespace,
