@@ -85,8 +85,7 @@ class Writes:
         options = WriteOptions.parse(request.query, "UpdateOptions")
         _follow(write, options)
         sent = [_object(write, request, options)]
-        if name_of(sent[0]):
-            check_name(sent[0], write.name)
+        check_name(sent[0], write.name)
 
         def sent_state(_old: Object | None) -> Object:
             # What was sent is used up by an attempt; most need only one.

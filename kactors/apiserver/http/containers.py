@@ -6,7 +6,7 @@ Source: ``staging/src/k8s.io/apimachinery/pkg/util/proxy`` and ``pkg/registry/co
 Kubernetes.
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Final
 from urllib.parse import parse_qs
 
@@ -180,14 +180,15 @@ class Containers:
             first = next((name for name in ("stdout", "stderr") if name in flags), "error")
             await channels.begin(_NUMBERS[first])
             async with self.actor.open_stream(Address(target["node"], KUBELET), asked) as events:
-                nursery.start_soon(self._type, channels, Address(target["node"], KUBELET), session)
-                await _print(channels, events, tty="tty" in flags)
+                nursery.start_soon(self._type, channels, Address(target["node"], KUBELET), asked)
+                await _print(channels, events, flags)
             await channels.close()
             nursery.cancel_scope.cancel()
         return None
 
-    async def _type(self, channels: Channels, kubelet: Address, session: str) -> None:
+    async def _type(self, channels: Channels, kubelet: Address, asked: Execute | Attach) -> None:
         """Forward the client's input to a command."""
+        session = asked.session
         while (received := await channels.receive()) is not None:
             channel, data = received
             if channel == STDIN:
@@ -196,16 +197,20 @@ class Containers:
                     await self.actor.request(kubelet, piece, timeout=60.0)
             elif channel == RESIZE and data:
                 await self.actor.request(kubelet, Input(session, data, resize=True), timeout=60.0)
+        # Before v5, a client can end a command's input only by leaving. The input of an attached
+        # container outlasts its clients.
+        if isinstance(asked, Execute) and asked.stdin:
+            await self.actor.request(kubelet, Input(session, b""), timeout=60.0)
 
 
-async def _print(channels: Channels, events: StreamReader[Output], *, tty: bool) -> None:
-    """Forward the output of a command to the client, followed by its result."""
+async def _print(channels: Channels, events: StreamReader[Output], flags: Sequence[str]) -> None:
+    """Forward the requested output of a command to the client, followed by its result."""
     status: Object = {"metadata": {}, "status": "Success"}
     try:
         async for event in events:
-            if event.data:
-                channel = STDERR if event.error and not tty else STDOUT
-                await channels.send(channel, event.data)
+            name = "stderr" if event.error and "tty" not in flags else "stdout"
+            if event.data and name in flags:
+                await channels.send(_NUMBERS[name], event.data)
             if event.problem or event.status:
                 status = _failure(event)
     except RequestError as problem:

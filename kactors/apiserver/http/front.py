@@ -67,13 +67,11 @@ _APPLY: Final = "application/apply-patch+yaml"
 _OK: Final = 200
 #: Subresources whose objects must name the pod of their path.
 _NAMED: Final = {"binding": "Binding", "eviction": "Eviction"}
-#: Subresources to which ``timeout`` does not apply.
+#: Subresources to which ``timeout`` and ``export`` do not apply.
 _LASTING: Final = frozenset((*CONNECTIONS, "proxy"))
 #: The prefix of annotations for simulated containers, which a client may have misspelt.
 _BEHAVIOUR: Final = PREFIX.encode()
 _UNKNOWN: Final = encode(UnknownPath().status())
-#: Query parameters of a paginated list.
-_PAGED: Final = frozenset(("limit", "continue"))
 #: Maximum length of a user agent in the audit log, as upstream's.
 _AGENT_MAX: Final = 1024
 _AUDIT_ID_MAX: Final = 64
@@ -201,8 +199,9 @@ class HttpFront(Actor):
         verb = _verb_of(target, request)
         wall_ns = self.host.clock.wall_ns
         resource = await self._custom.find(target.group, target.version, target.resource)
+        connecting = connect_options(target, request)
         form = form_of(
-            info.accept,
+            info.accept if connecting is None else "",  # the other end chooses its media type
             tables=has_table(target, resource),
             many=not target.name,
             protobuf=resource is None or resource.structure is None,
@@ -225,9 +224,8 @@ class HttpFront(Actor):
             return await self._watch(exchange, watch, wanted)
         # An apply gets no default manager: it must name one, or is refused.
         media_type = media_type_of(request)
-        if verb in _WRITES and media_type != _APPLY:
-            query.setdefault("fieldManager", _manager_of(request))
-        connecting = connect_options(target, request)
+        if verb in _WRITES and media_type != _APPLY and not query.get("fieldManager"):
+            query["fieldManager"] = _manager_of(request)
         whole = verb in _CHECKED and not target.subresource
         repeated: list[tuple[int, str]] = []
         body = (
@@ -268,7 +266,7 @@ class HttpFront(Actor):
             answer = evolve(answer, warnings=(*warnings, *sent))
         # The apiserver splits a long list to bound its messages, but this client asked for no
         # pages.
-        if verb == "list" and answer.continue_token and not _PAGED.intersection(query):
+        if verb == "list" and answer.continue_token and int(query.get("limit") or 0) <= 0:
             answer = await self._whole_list(asked, answer)
         if target.subresource in CONNECTIONS and target.resource == "pods" and answer.code == _OK:
             return await self._containers.serve(exchange, target.subresource, decode(answer.body))
@@ -355,11 +353,16 @@ def _check(target: ResourcePath, verb: str, query: Mapping[str, str], body: byte
 
     Source: ``pkg/registry/core/pod/storage`` of Kubernetes, and its ``endpoints/handlers/get.go``.
     """
-    if verb == "get" and "export" in query and is_true(query, "export"):
+    if (
+        verb == "get"
+        and "export" in query
+        and is_true(query, "export")
+        and target.subresource not in _LASTING
+    ):
         raise BadRequest("the export parameter, deprecated since v1.14, is no longer supported")
     if verb == "create" and target.subresource in _NAMED:
         sent = decode_request(body) if body else {}
-        if name_of(sent) != target.name:
+        if not isinstance(sent.get("metadata"), dict) or name_of(sent) != target.name:
             kind = _NAMED[target.subresource]
             raise BadRequest(f"name in URL does not match name in {kind} object")
 

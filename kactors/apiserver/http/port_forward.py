@@ -86,15 +86,21 @@ async def _forward_channels(
     if not ports or not all(port.isdecimal() and 0 < int(port) < 1 << 16 for port in ports):
         raise BadRequest("the query must have numbers of ports")
     socket = await accept_websocket(exchange, _CHANNELS)
+    channels = [_Channel(socket, number) for number in range(2 * len(ports))]
+
+    async def forward_all() -> None:
+        """Serve the ports, then close the WebSocket: nothing else tells the client of their end."""
+        async with open_nursery() as connections:
+            for port, data, error in zip(ports, channels[::2], channels[1::2], strict=True):
+                for channel in (data, error):
+                    await channel.send(int(port).to_bytes(2, "little"))
+                ask = PortForward(new_session(), uid, int(port))
+                connections.start_soon(_Connection(actor, kubelet, ask, data, error).run)
+        await socket.close()
+        nursery.cancel_scope.cancel()
+
     async with open_nursery() as nursery:
-        channels: list[_Channel] = []
-        for number, port in enumerate(ports):
-            pair = _Channel(socket, 2 * number), _Channel(socket, 2 * number + 1)
-            for channel in pair:
-                await channel.send(int(port).to_bytes(2, "little"))
-            channels += pair
-            ask = PortForward(new_session(), uid, int(port))
-            nursery.start_soon(_Connection(actor, kubelet, ask, *pair).run)
+        nursery.start_soon(forward_all)
         while (message := await socket.receive()) is not None:
             if message and message[0] < len(channels):
                 await channels[message[0]].take(message[1:])

@@ -17,7 +17,7 @@ from kactors.api.kubelet_requests import ContainerLogs, Execute, Input, Output, 
 from kactors.api.objects import Object
 from kactors.apiserver.http.config import HttpFrontConfig
 from kactors.apiserver.http.front import HttpFront
-from kactors.runtime import current_host, sleep
+from kactors.runtime import current_host, fail_after, sleep
 from kactors.transport.http.client import HttpClient
 from kactors.transport.streams import connect, network_of
 from tests.apiserver.cluster import ADMIN, AUTHORITY, Api, Cluster, config_map, pod, service_account
@@ -38,6 +38,7 @@ class Kubelet(Actor):
     """
 
     requests: ClassVar[list[bytes]] = []
+    ended_inputs: ClassVar[list[str]] = []
     waiting: ClassVar[dict[str, bytes]] = {}
     answer: ClassVar[bytes] = b""
 
@@ -68,12 +69,15 @@ class Kubelet(Actor):
         """Take note of a request."""
         if given.data:
             self.requests.append(given.data)
+        else:
+            self.ended_inputs.append(given.session)
         return Taken(open=True)
 
 
 def play(story: Callable[[Http, Api], Awaitable[None]]) -> None:
     """Run a story beside a pod that runs on a node."""
     Kubelet.requests.clear()
+    Kubelet.ended_inputs.clear()
     with Cluster() as cluster:
         config = HttpFrontConfig(apiserver=Address("a1", "apiserver"), authority=AUTHORITY)
         cluster.world.hosts["a1"].deploy(lambda: HttpFront(config), "http")
@@ -319,5 +323,43 @@ def test_a_command_gets_a_large_file_that_is_sent_as_one_message() -> None:
         target = f"{POD}/exec?command=sleep&stdin=true&stdout=true"
         await messages(target, "v4.channel.k8s.io", said=bytes(1 + 9_000_000))
         assert sum(map(len, Kubelet.requests)) == 9_000_000
+
+    play(story)
+
+
+def test_the_input_of_a_command_ends_when_its_client_leaves() -> None:
+    async def story(_http: Http, _api: Api) -> None:
+        target = f"{POD}/exec?command=sleep&stdin=true&stdout=true"
+        await messages(target, "v4.channel.k8s.io", said=b"\0file", count=1)
+        await sleep(1.0)
+        assert (Kubelet.requests, len(Kubelet.ended_inputs)) == ([b"file"], 1)
+
+    play(story)
+
+
+def test_output_that_was_not_requested_is_dropped() -> None:
+    async def story(_http: Http, _api: Api) -> None:
+        _, found = await messages(f"{POD}/exec?command=a&stderr=1", "channel.k8s.io")
+        assert found == [b"\2"]
+
+    play(story)
+
+
+def test_a_websocket_closes_with_the_last_of_its_forwarded_ports() -> None:
+    async def story(_http: Http, _api: Api) -> None:
+        Kubelet.answer = b"bye"
+        with fail_after(5.0):
+            _, found = await messages(f"{POD}/portforward?ports=80,81", "v4.channel.k8s.io")
+        assert {b"\0bye", b"\2bye"} <= set(found)
+
+    play(story)
+
+
+@pytest.mark.parametrize(("query", "accept"), [("", "text/plain"), ("?export=csv", "*/*")])
+def test_media_types_and_parameters_are_left_to_a_proxied_server(query: str, accept: str) -> None:
+    async def story(http: Http, _api: Api) -> None:
+        Kubelet.answer = page(b"up 1")
+        found = await http.send("GET", f"{POD}/proxy/metrics{query}", accept=accept)
+        assert (found.status, found.body) == (200, b"up 1")
 
     play(story)

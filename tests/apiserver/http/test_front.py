@@ -49,7 +49,13 @@ def test_long_lists_come_in_one_piece() -> None:
             made = {"metadata": {"name": f"m{number}"}, "data": {"x": large}}
             assert (await http.ask("POST", MAPS, made))[0] == 201
 
-        for query in ("", "?resourceVersion=0", "?fieldSelector=metadata.name!%3Dm0"):
+        for query in (
+            "",
+            "?limit=0",
+            "?continue=",
+            "?resourceVersion=0",
+            "?fieldSelector=metadata.name!%3Dm0",
+        ):
             status, listed = await http.ask("GET", MAPS + query)
             names = [obj["metadata"]["name"] for obj in listed["items"]]
             assert (status, names[-8:]) == (200, [f"m{number}" for number in range(1, 9)])
@@ -498,5 +504,25 @@ def test_warnings_cannot_add_headers() -> None:
         assert made.status == 201
         assert b"set-cookie" not in dict(made.headers)
         assert b"set-cookie" in dict(made.headers)[b"warning"]
+
+    play(story)
+
+
+def test_an_empty_field_manager_stands_for_the_user_agent() -> None:
+    async def story(http: Http, _: Api) -> None:
+        sent = {"metadata": {"name": "m"}, "data": {"a": "b"}}
+        _, made = await http.ask("POST", f"{MAPS}?fieldManager=", sent, user_agent="tool/1")
+        assert [entry["manager"] for entry in made["metadata"]["managedFields"]] == ["tool"]
+
+    play(story)
+
+
+@pytest.mark.parametrize(
+    ("method", "path", "metadata"), [("PUT", "configmaps/m", {}), ("POST", "pods/p/eviction", 3)]
+)
+def test_a_body_without_a_name_is_a_bad_request(method: str, path: str, metadata: object) -> None:
+    async def story(http: Http, _: Api) -> None:
+        target = f"/api/v1/namespaces/default/{path}"
+        assert (await http.send(method, target, {"metadata": metadata})).status == 400
 
     play(story)
