@@ -39,6 +39,7 @@ _NAMED: Final[Mapping[str, tuple[str, Object]]] = {
     "t": (f"{_MACHINERY}.apis.meta.v1.Time", {"type": "string", "format": "date-time"}),
     "u": (f"{_MACHINERY}.apis.meta.v1.MicroTime", {"type": "string", "format": "date-time"}),
     "*": (f"{_MACHINERY}.runtime.RawExtension", {"type": "object"}),
+    "json": (f"{_PACKAGES['apiextensions']}.v1.JSON", {"description": "Any JSON value."}),
 }
 _PLAIN: Final[Mapping[str, Object]] = {
     "s": {"type": "string"},
@@ -82,7 +83,7 @@ class Dialect:
                 "description": describe(name),
                 "type": "object",
                 "properties": {
-                    key: self._property_schema(field, describe(name, key))
+                    key: self._property_schema(field, describe(name, key), group)
                     for key, field in structure.fields.items()
                 },
             }
@@ -141,8 +142,10 @@ class Dialect:
     def _described_reference(self, name: str, description: str) -> Object:
         return {"description": description, **self._schema_reference(self.add(name))}
 
-    def _property_schema(self, field: Field, text: str) -> Object:
-        schema = {"description": text, **self._type_schema(field.type)}
+    def _property_schema(self, field: Field, text: str, group: str) -> Object:
+        # The free values in a custom schema, such as its default, need not be objects.
+        kind = field.type.replace("*", "json") if group == "apiextensions" else field.type
+        schema = {"description": text, **self._type_schema(kind)}
         if field.keys == ("=",):
             schema["x-kubernetes-list-type"] = "set"
         elif field.keys and field.keys != ("!",):
@@ -170,6 +173,8 @@ class Dialect:
         if kind in _PLAIN:
             return dict(_PLAIN[kind])
         name, schema = _NAMED[kind]
+        if self._is_old and "oneOf" in schema:  # OpenAPI v2 has no alternatives
+            schema = {key: value for key, value in schema.items() if key != "oneOf"} | _TEXT
         self.schemas.setdefault(name, schema)
         return self._schema_reference(name)
 

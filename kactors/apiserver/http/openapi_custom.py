@@ -113,6 +113,8 @@ def _kubernetes_extensions(resource: Resource, kind: str) -> Object:
 def _converted(schema: Object, refer: Refer, *, old: bool) -> Object:
     """Convert a schema, with all nested ones, to a version of OpenAPI."""
     converted = {name: value for name, value in schema.items() if value or _is_number(value)}
+    if schema.get("additionalProperties") is False:
+        converted["additionalProperties"] = False
     if schema.get("default") is not None and not old:
         converted["default"] = schema["default"]
     if schema.get(_INT_OR_STRING):

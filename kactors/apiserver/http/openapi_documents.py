@@ -143,7 +143,8 @@ def _hash(resources: Iterable[Resource], *others: bytes) -> str:
     """Return a hash that changes with the description of resources."""
     text = "\n".join(
         f"{resource.api_version} {resource.plural} {resource.structure or resource.schema} "
-        f"{resource.minor}"
+        f"{resource.minor} {resource.kind} {resource.list_kind} {resource.namespaced} "
+        f"{[part.name for part in resource.subresources]} {sorted(resource.field_labels)}"
         for resource in resources
     )
     whole = f"{__version__}\n{text}".encode() + b"".join(others)

@@ -60,8 +60,6 @@ def _message(value: Object, fields: Mapping[str, Write], extensions: int) -> byt
 def _encode_schema(schema: Object) -> bytes:
     if "$ref" in schema:  # what else stands beside a reference is ignored
         return _part(1, schema["$ref"].encode()) + _text_writer(4)(schema.get("description", ""))
-    if "oneOf" in schema and "type" not in schema:
-        schema = {**schema, "type": "string"}
     return _message(schema, _SCHEMA, 31)
 
 

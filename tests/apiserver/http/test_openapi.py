@@ -9,8 +9,10 @@ from pathlib import Path
 
 from kactors.api.custom.definition import resources_of
 from kactors.api.objects import Object
+from kactors.api.registry import REGISTRY
 from kactors.api.resource import Resource
 from kactors.apiserver.http.openapi import document, swagger
+from kactors.apiserver.http.openapi_documents import OpenApiDocuments
 
 FIELDS = [
     json.loads(line)
@@ -76,3 +78,23 @@ def test_operations_on_custom_kinds() -> None:
     schemas = found["components"]["schemas"]
     for place in json.dumps(found["paths"]).split('"$ref": "')[1:]:
         assert place.partition('"')[0].removeprefix("#/components/schemas/") in schemas
+
+
+def test_the_url_of_a_document_changes_with_subresources_and_selectable_fields() -> None:
+    root = {"type": "object", "properties": {"a": {"type": "string"}}}
+    versions = ({}, {"subresources": {"status": {}}}, {"selectableFields": [{"jsonPath": ".a"}]})
+    indexes = {str(OpenApiDocuments().index(resources(root, **more), {})) for more in versions}
+    assert len(indexes) == len(versions)
+
+
+def test_a_closed_object_is_published_as_closed() -> None:
+    closed = {"type": "object", "additionalProperties": False}
+    made = resources({"type": "object", "properties": {"a": closed}})
+    assert document(made)["components"]["schemas"][NAME]["properties"]["a"] == closed
+
+
+def test_v2_has_quantities_as_strings_and_defaults_of_any_type() -> None:
+    found = swagger(REGISTRY.served())["definitions"]
+    assert found["io.k8s.apimachinery.pkg.api.resource.Quantity"] == {"type": "string"}
+    schema = found["io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1.JSONSchemaProps"]
+    assert "type" not in found[schema["properties"]["default"]["$ref"].rpartition("/")[2]]
