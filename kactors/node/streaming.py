@@ -187,6 +187,8 @@ class ContainerStreams:
         lines = list(self._runtime.access.log_of(pod, container).between(asked.since_ns - 1, now))
         if asked.tail_lines is not None:
             lines = lines[len(lines) - min(asked.tail_lines, len(lines)) :]
+        if asked.follow and not lines:
+            await out.send(Output())  # the headers of the response wait for the first message
         left = await self._send_lines(lines, asked, out, asked.limit_bytes or inf)
         while asked.follow and left > 0:
             located = self._container(asked.pod_uid, asked.container)

@@ -7,7 +7,7 @@ import pytest
 from kactors.api.kubelet_requests import ContainerLogs, Execute, Output
 from kactors.api.times import parse_time
 from kactors.node.runtime.log import ContainerLog
-from kactors.runtime import sleep
+from kactors.runtime import move_on_after, sleep
 from tests.node.cluster import NodeCluster
 from tests.node.objects import pod
 
@@ -130,3 +130,18 @@ def test_the_previous_log_in_a_back_off_is_that_of_the_latest_crash() -> None:
         cluster.world.run_for(0.05)
         crash = cluster.status()["containerStatuses"][0]["lastState"]["terminated"]
         assert log_of(cluster, previous=True, timestamps=True).startswith(crash["startedAt"][:-1])
+
+
+def test_a_followed_log_answers_before_its_first_line() -> None:
+    with NodeCluster() as cluster:
+        cluster.run_pod()
+        cluster.until(lambda: cluster.phase() == "Running", 60)
+        uid, terminal = cluster.get("Pod", "web")["metadata"]["uid"], Terminal()
+        asked = ContainerLogs(uid, "main", follow=True, tail_lines=0)
+
+        async def story(_: object) -> None:
+            with move_on_after(0.1):
+                await cluster.kubelets["n1"].on_logs(asked, terminal)
+
+        cluster.world.call("n1", story)
+        assert terminal.sent == [Output()]
