@@ -9,6 +9,7 @@ left out; when it repeats an hour, they happen twice.
 Source: github.com/robfig/cron/v3 parser.go, spec.go (Next, dayMatches), which upstream uses.
 """
 
+import re
 from datetime import UTC, datetime, timedelta, tzinfo
 from functools import lru_cache
 from typing import Final
@@ -16,7 +17,9 @@ from zoneinfo import ZoneInfo
 
 import attrs
 
-from kactors.api.times import duration_or_none
+from kactors.api.errors import MalformedDuration
+from kactors.api.go_text import quoted
+from kactors.api.times import parse_duration
 from kactors.errors import KactorsError
 
 SECOND: Final = 10**9
@@ -47,9 +50,6 @@ _MONTHS: Final = (
     "dec",
 )
 _DAYS: Final = ("sun", "mon", "tue", "wed", "thu", "fri", "sat")
-#: The longest duration in seconds, and the number of digits of a 64-bit integer.
-_LONGEST: Final = 2.0**63 / 1e9
-_DIGITS_MAX: Final = 19
 _HORIZON: Final = timedelta(days=5 * 366)
 """A schedule without a run in five years, such as 30 February, has none."""
 
@@ -162,9 +162,7 @@ def parse_schedule(text: str, time_zone: str = "") -> CronSchedule:
     except (ValueError, OSError, KeyError) as problem:
         raise UnknownTimeZone(text, f"there is no time zone {time_zone!r}") from problem
     if text.startswith("@every "):
-        return CronSchedule(
-            zone=zone, every_s=_parse_interval(text, text[len("@every ") :].strip())
-        )
+        return CronSchedule(zone=zone, every_s=_parse_interval(text, text.removeprefix("@every ")))
     if text.startswith("@") and text not in _MACROS:
         raise MalformedSchedule(text, f"unrecognized descriptor: {text}")
     fields = _MACROS.get(text, text).split()
@@ -181,10 +179,10 @@ def parse_schedule(text: str, time_zone: str = "") -> CronSchedule:
 
 
 def _parse_interval(text: str, duration: str) -> int:
-    seconds = (duration_or_none(duration) or 0) / 1e9
-    if not 0 < seconds < _LONGEST:
-        raise MalformedSchedule(text, f"{duration!r} is no duration such as 1h30m")
-    return max(1, int(seconds))
+    try:
+        return max(1, parse_duration(duration) // SECOND)
+    except MalformedDuration as problem:
+        raise MalformedSchedule(text, f"failed to parse duration {text}: {problem}") from problem
 
 
 def _field(
@@ -204,7 +202,7 @@ def _field(
         low, *highs = span.split("-")
         if len(steps) > 1:
             raise MalformedSchedule(text, f"too many slashes: {part}")
-        step = _parse_step(text, part, steps[0]) if steps else 1
+        step = _parse_number(text, steps[0]) if steps else 1
         if low in {"*", "?"}:
             start, end = first, last
             starred |= step == 1
@@ -219,30 +217,26 @@ def _field(
             raise MalformedSchedule(
                 text, f"beginning of range ({start}) below minimum ({first}): {part}"
             )
-        if end > last or start > last:
-            highest = max(start, end)
-            raise MalformedSchedule(
-                text, f"end of range ({highest}) above maximum ({last}): {part}"
-            )
+        if end > last:
+            raise MalformedSchedule(text, f"end of range ({end}) above maximum ({last}): {part}")
         if start > end:
             raise MalformedSchedule(
                 text, f"beginning of range ({start}) beyond end of range ({end}): {part}"
             )
+        if not step:
+            raise MalformedSchedule(text, f"step of range should be a positive number: {part}")
         values.extend(range(start, end + 1, step))
     return frozenset(values), starred
 
 
-def _parse_step(text: str, part: str, step: str) -> int:
-    if not (step.isascii() and step.isdigit() and len(step) < _DIGITS_MAX):
-        raise MalformedSchedule(text, f"failed to parse int from {step}: {part}")
-    if not int(step):
-        raise MalformedSchedule(text, f"step of range should be a positive number: {part}")
-    return int(step)
-
-
-def _parse_number(text: str, word: str, first: int, names: tuple[str, ...]) -> int:
+def _parse_number(text: str, word: str, first: int = 0, names: tuple[str, ...] = ()) -> int:
     if word.lower() in names:
         return names.index(word.lower()) + first
-    if word.isascii() and word.isdigit() and len(word) < 10:
-        return int(word)
-    raise MalformedSchedule(text, f"failed to parse int from {word}: {word!r} is no number")
+    if not re.fullmatch("[+-]?[0-9]{1,18}", word):
+        why = "value out of range" if word.isascii() and word.isdigit() else "invalid syntax"
+        raise MalformedSchedule(
+            text, f"failed to parse int from {word}: strconv.Atoi: parsing {quoted(word)}: {why}"
+        )
+    if (number := int(word)) < 0:
+        raise MalformedSchedule(text, f"negative number ({number}) not allowed: {word}")
+    return number
