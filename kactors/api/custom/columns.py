@@ -4,27 +4,28 @@ Source: ``pkg/registry/customresource/tableconvertor/tableconvertor.go`` and
 ``pkg/registry/customresource/strategy.go`` of k8s.io/apiextensions-apiserver.
 """
 
-import json
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import Any
 
 import attrs
 
 from kactors.api.custom.paths import MalformedPath, compile_path
 from kactors.api.fields import Getter
-from kactors.api.go_text import printed
+from kactors.api.go_text import json_text, printed
 from kactors.api.objects import Object
 from kactors.api.printers.columns import AGE, NAME, Column, Table, Value, since
 
 
 def columns_of(listed: Sequence[Object]) -> Table:
-    """Return the columns of a kind; if one has no valid path, there is only the name."""
+    """Return the columns of a kind, up to the first one whose path is malformed."""
     if not listed:
         return (NAME, attrs.evolve(AGE, type="date"))
-    try:
-        return (NAME, *map(_compile_column, listed))
-    except MalformedPath:
-        return (NAME,)
+    columns: Table = (NAME,)
+    with suppress(MalformedPath):
+        for column in listed:
+            columns = (*columns, _compile_column(column))
+    return columns
 
 
 def _compile_column(column: Object) -> Column:
@@ -51,7 +52,7 @@ def _cell(value: Any, kind: str, now_ns: int) -> Value:
     """Return the text of a table cell for a value; empty if the value has another type."""
     if kind == "string":
         if isinstance(value, dict | list):
-            return json.dumps(value, sort_keys=True, separators=(",", ":"), ensure_ascii=False)
+            return json_text(value, sort_keys=True)
         return "<no value>" if value is None else printed(value)
     if kind == "boolean":
         return value if isinstance(value, bool) else None

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from kactors.api.custom.definition_validation import approval_of, is_protected
 from kactors.api.custom.structural import find_unsupported, validate_structural
-from kactors.api.field_errors import aggregate, aggregate_texts
+from kactors.api.field_errors import aggregate, aggregate_texts, invalid
 from kactors.api.go_text import quoted
 from kactors.api.meta import is_true, name_of, with_condition
 from kactors.api.objects import Object
@@ -79,10 +79,12 @@ def _names(definition: Object, others: Iterable[Object]) -> tuple[Object, str, s
         value = wanted.get(name)
         used = kinds if name in _KINDS else resources
         asked = value if isinstance(value, list) else [value or ""]
+        had = accepted_names.get(name)
+        own = had if isinstance(had, list) else [had]
         clashes = [
             f"{quoted(requested)} is already in use"
             for requested in asked
-            if requested in used and requested and requested not in (accepted_names.get(name) or ())
+            if requested in used and requested and requested not in own
         ]
         if clashes:
             reason = f"{name[0].upper()}{name[1:]}Conflict"
@@ -121,6 +123,8 @@ def _policies(definition: Object) -> Iterator[Object]:
         kind = "KubernetesAPIApprovalPolicyConformant"
         yield _build_condition(kind, state.reason == "Approved", reason, state.message)
     errors = []
+    if definition["spec"].get("preserveUnknownFields"):
+        errors.append(invalid("spec.preserveUnknownFields", True, "must be false"))
     for at, version in enumerate(definition["spec"].get("versions") or ()):
         schema = (version.get("schema") or {}).get("openAPIV3Schema")
         if schema is None:

@@ -49,7 +49,8 @@ class Form:
         self._properties = {name: make(inner) for name, inner in properties.items()}
         others, items = schema.get("additionalProperties"), schema.get("items")
         # What may be there without a schema of its own is like a schema that specifies nothing.
-        self._others = None if others is None else make(others if isinstance(others, dict) else {})
+        others = {"nullable": True} if isinstance(others, bool) else others
+        self._others = None if others is None else make(others)
         self._items = make(items) if isinstance(items, dict) else None
         below = (*self._properties.values(), self._others, self._items)
         self.has_defaults = self._has_default or any(
@@ -154,7 +155,7 @@ def _without_malformed(obj: Object) -> Object:
     kept = {
         name: item
         for name, item in obj.items()
-        if name not in {"apiVersion", "kind"} or isinstance(item, str)
+        if name not in OF_EVERY_OBJECT or isinstance(item, dict if name == "metadata" else str)
     }
     if isinstance(obj.get("metadata"), dict):
         kept["metadata"] = {}
@@ -175,7 +176,9 @@ def _coerced(name: str, value: Any, path: str, unknown: list[str]) -> Any:
         if not isinstance(value, str):
             raise BadRequest(f"{here}: Invalid value: {value!r}: must be a string")
         return value
-    known = conform(_META, value if isinstance(value, dict) else {})
+    if not isinstance(value, dict | None):
+        raise BadRequest(f"{here}: Invalid value: {value!r}: must be an object")
+    known = conform(_META, value or {})
     unknown += [f"{here}.{unknown_path}" for unknown_path in known.unknown]
     return known.obj
 

@@ -18,7 +18,7 @@ from kactors.errors import KactorsError
 _FIELD: Final = re.compile(r"(?:\\.|[^\s.,\[\]$@{}\\])*")
 _NUMBER: Final = re.compile(r"[+-]?[0-9.]*")
 _WORD: Final = re.compile(r"[^\s.,\[\]$@{}]+")
-_SLICE: Final = re.compile(r"(-?\d*)(:-?\d*)?(:-?\d*)?", re.ASCII)
+_SLICE: Final = re.compile(r"(-?\d{1,19}|)(:-?\d{1,19}|:)?(:-?\d{1,19}|:)?", re.ASCII)
 _FILTER: Final = re.compile(r"([^!<>=]+)([!<>=]+)(.+)", re.DOTALL)
 _COMPARE: Final[dict[str, Callable[[Any, Any], bool]]] = {
     "<": operator.lt, ">": operator.gt, "==": operator.eq, "!=": operator.ne,
@@ -82,7 +82,7 @@ class _JsonPathParser:
         """Parse the path into its steps."""
         steps: list[Step] = []
         text = self._text
-        while self._at < len(text):
+        while self._at < len(text) and text[self._at] != "}":  # a brace ends the first template
             if text.startswith("[?(", self._at):
                 steps.append(self._parse_filter())
                 continue
@@ -130,7 +130,7 @@ class _JsonPathParser:
     def _parse_boolean(self) -> Step:
         word = self._consume(_WORD)
         if word not in {"true", "false"}:
-            raise MalformedPath(f"unrecognized identifier {word}")
+            return _failing_step
         return _constant_step(word == "true")
 
     def _parse_quoted(self, quote: str) -> Step:
@@ -183,9 +183,14 @@ class _JsonPathParser:
         if match is None:
             return _existence_filter(_JsonPathParser(inside).steps())
         if match[2] not in _COMPARE:
-            raise MalformedPath(f"unrecognized filter operator {match[2]}")
+            return _failing_step
         left, right = _JsonPathParser(match[1]).steps(), _JsonPathParser(match[3]).steps()
         return _comparison_filter(left, _COMPARE[match[2]], right)
+
+
+def _failing_step(_values: list[Any]) -> list[Any]:
+    """Stand for an unknown word or operator, which upstream parses but cannot evaluate."""
+    raise _Unfit
 
 
 def _constant_step(value: Any) -> Step:

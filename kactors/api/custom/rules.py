@@ -134,7 +134,7 @@ def _object_converter(schema: Object) -> Convert | None:
     fields = {}
     for name, inner in (schema.get("properties") or {}).items():
         spelled, convert = escaped(name) or name, _cel_converter(inner)
-        if spelled != name or convert is not None:
+        if spelled != name or convert is not None or inner.get("nullable"):
             fields[name] = (spelled, convert)
     if not fields:
         return None
@@ -145,7 +145,10 @@ def _object_converter(schema: Object) -> Convert | None:
         converted = {}
         for name, item in value.items():
             spelled, inner = fields.get(name, (name, None))
-            converted[spelled] = item if inner is None or item is None else inner(item)
+            if item is None:  # rules cannot select it, but it counts when objects are compared
+                converted[f"null {name}"] = None
+            else:
+                converted[spelled] = item if inner is None else inner(item)
         return converted
 
     return convert_fields
@@ -192,8 +195,22 @@ class OldValue:
     def is_equal(self) -> bool:
         """True if the value is the same as before the update."""
         if self._equal is None:
-            self._equal = same(self.new, self.old)
+            self._equal = self._compare()
         return self._equal
+
+    def _compare(self) -> bool:
+        """Compare corresponding parts; as upstream, a field without a schema counts as changed."""
+        new, old = self.new, self.old
+        parts: Iterator[OldValue | None]
+        if type(new) is not type(old):
+            return False
+        if isinstance(new, dict):
+            parts = map(self.of, new)
+        elif isinstance(new, list) and self._schema.get("x-kubernetes-list-type") == "map":
+            parts = map(self.at, range(len(new)))
+        else:
+            return same(new, old)
+        return len(new) == len(old) and all(part and part.is_equal for part in parts)
 
     def of(self, name: str) -> "OldValue | None":
         """Return the field of this name; None if it was not there."""
@@ -221,6 +238,7 @@ class OldValue:
 BUDGET: Final = 10_000_000
 """The cost that all rules for one object may have together."""
 _TYPE_META: Final = frozenset({"apiVersion", "kind"})
+_ROOT: Final = "<nil>"  # the path of the whole object in errors
 _MESSAGE_BYTES: Final = 5 * 1024
 _OUT_OF_BUDGET: Final = (
     "validation failed due to running out of cost budget, no further validation rules will be run"
@@ -302,7 +320,7 @@ class RuleCheck:
             return
         whole, around = around is None, old or around
         if self._own and self._convert is not None:
-            yield from self._evaluate_rules(value, old, path, account, around)
+            yield from self._evaluate_rules(value, old, path or _ROOT, account, around)
         if isinstance(value, list) and self._items is not None:
             for at, item in enumerate(value):
                 earlier = None if old is None else old.at(at)
@@ -376,7 +394,7 @@ class RuleCheck:
         error_path = path
         if field_path := source.get("fieldPath"):
             field = find_field(field_path, self._schema)
-            error_path = f"{path}{field.path}".removeprefix(".") if not field.fault else path
+            error_path = f"{path}{field.path}".removeprefix(f"{_ROOT}.")
         reason = FieldErrorType(source.get("reason") or FieldErrorType.INVALID.value)
         if reason in {FieldErrorType.REQUIRED, FieldErrorType.FORBIDDEN}:
             shown = ""
@@ -435,6 +453,8 @@ def compile_rules(schema: Object, *, is_object: bool = False) -> RuleCheck | Non
     Args:
         is_object: whether they are whole objects.
     """
+    if not schema.get("type") and not schema.get("x-kubernetes-int-or-string"):
+        return None  # upstream also skips the rules of all its parts
     is_object = is_object or bool(schema.get("x-kubernetes-embedded-resource"))
     declared = declare(schema, is_object=is_object) if schema.get(RULES) else Declared()
     if declared is None:

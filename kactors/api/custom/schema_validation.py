@@ -15,7 +15,14 @@ from kactors.api.custom.paths import find_field
 from kactors.api.custom.rule_compiler import RULES, CompiledRule, compile_rule
 from kactors.api.custom.rule_types import PER_RULE, RuleScope, over_budget
 from kactors.api.custom.structural import find_unsupported, shown_rule, validate_structural
-from kactors.api.field_errors import FieldError, forbidden, invalid, not_supported, required
+from kactors.api.field_errors import (
+    FieldError,
+    FieldErrorType,
+    forbidden,
+    invalid,
+    not_supported,
+    required,
+)
 from kactors.api.objects import Object
 
 _TYPES: Final = ("array", "boolean", "integer", "number", "object", "string")
@@ -239,6 +246,12 @@ class _Checker:
     def _check_rules(self, schema: Object, path: str, context: _Place, scope: RuleScope) -> None:
         declared, structures = scope.declared, scope.structures()
         if declared is None:
+            detail = (
+                f"internal error: failed to construct type information for {RULES} rules: "
+                "unable to convert structural schema to CEL declarations"
+            )
+            error = FieldError(FieldErrorType.INTERNAL, f"{path}.{RULES}", "", detail)
+            self.rule_errors.append(error)
             return
         for at, rule in enumerate(schema[RULES]):
             rule_path = f"{path}.{RULES}[{at}]"

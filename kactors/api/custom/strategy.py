@@ -10,6 +10,7 @@ from typing import Final
 from kactors.api.custom.rules import OldValue
 from kactors.api.custom.schema import CustomStructure
 from kactors.api.custom.validation import BLOCKING, validate_replicas
+from kactors.api.expressions.values import equal
 from kactors.api.field_errors import NULL, FieldError, invalid
 from kactors.api.meta import finalizers_of
 from kactors.api.names import is_qualified_name
@@ -69,8 +70,9 @@ class CustomStrategy(Strategy):
         """Increment the generation, unless only metadata or a status subresource has changed."""
         apart = _NO_SPEC if self.has_status else _NO_SPEC[:-1]
         before: int = (old.get("metadata") or {}).get("generation") or 0
+        # For Python's own comparison, `0` and `false` are the same.
         changed = any(
-            new.get(name) != old.get(name) for name in {**new, **old} if name not in apart
+            not equal(new.get(name), old.get(name)) for name in {**new, **old} if name not in apart
         )
         new.setdefault("metadata", {})["generation"] = before + 1 if changed else before
 
@@ -86,6 +88,8 @@ class CustomStrategy(Strategy):
     def validate_object(self, obj: Object) -> list[FieldError]:
         """Return the errors in a new object."""
         structure = self._structure
+        if self.has_status:  # upstream sets its default only when the stored object is read
+            obj = {name: value for name, value in obj.items() if name != "status"}
         errors = structure.validator.errors(obj)
         errors += validate_replicas(obj, self._scale_paths)
         errors += structure.embedded.errors(obj)

@@ -148,7 +148,8 @@ def _metadata(schema: Object, level: str, path: str) -> Iterator[FieldError]:
         left = {
             name: value
             for name, value in meta.items()
-            if name not in {"type", "default"} and value not in (None, "", False, [], {})
+            if name not in {"type", "default", "example", "externalDocs"}
+            and value not in (None, "", False, [], {})
         }
         if left.get("properties") and set(left["properties"]) <= {"name", "generateName"}:
             del left["properties"]
@@ -193,7 +194,7 @@ def _nested_errors(schema: Object, path: str, *, skips_types: bool = False) -> I
     for name, inner in (schema.get("properties") or {}).items():
         yield from _nested_errors(inner, f"{path}.properties[{name}]")
     for name, detail in _NOT_NESTED:
-        if schema.get(name) not in (None, "", False, []):
+        if schema.get(name) not in ((None,) if name == "default" else (None, "", False, [])):
             yield forbidden(f"{path}.{name}", detail)
     if "metadata" in (schema.get("properties") or {}):
         yield forbidden(f"{path}.properties[metadata]", "must not be specified in a nested context")
