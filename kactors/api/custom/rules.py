@@ -142,7 +142,7 @@ def _object_converter(schema: Object) -> Convert | None:
     def convert_fields(value: Any) -> Any:
         if not isinstance(value, dict):
             return value
-        converted = {}
+        converted: Object = {}
         for name, item in value.items():
             spelled, inner = fields.get(name, (name, None))
             if item is None:  # rules cannot select it, but it counts when objects are compared
