@@ -80,6 +80,7 @@ class MutatingAdmissionPolicyStrategy(Strategy):
     namespaced = False
     has_status = False
     has_generation = True
+    allow_unconditional_update = False
 
     def default(self, obj: Object) -> None:
         """Set the failure policy, and the defaults of the match rules."""
@@ -117,6 +118,7 @@ class AdmissionPolicyBindingStrategy(Strategy):
     namespaced = False
     has_status = False
     has_generation = True
+    allow_unconditional_update = False
 
     def default(self, obj: Object) -> None:
         """Set the defaults of the resources that are matched."""

@@ -4,6 +4,8 @@ Source: kubernetes pkg/registry/core/{replicationcontroller,podtemplate}/strateg
 pkg/apis/core/v1/defaults.go: SetDefaults_ReplicationController.
 """
 
+import re
+
 from kactors.api.defaults import default_claim, default_template, fill, part
 from kactors.api.features import enabled
 from kactors.api.kinds.entry import served
@@ -107,9 +109,8 @@ class ReplicaSetStrategy(Strategy):
 
 
 REPLICA_SET = served(
-    "apps/v1 replicasets", ReplicaSetStrategy(), short_names=("rs",), categories=("all",),
-    field_labels={"status.replicas": text_at("status", "replicas", absent="0")},
-)  # fmt: skip
+    "apps/v1 replicasets", ReplicaSetStrategy(), short_names=("rs",), categories=("all",)
+)
 
 
 class StatefulSetStrategy(Strategy):
@@ -190,7 +191,15 @@ class DaemonSetStrategy(Strategy):
     def prepare_for_create(self, obj: Object) -> None:
         """Set the template generation, a field of the older version."""
         super().prepare_for_create(obj)
-        part(part(obj, "metadata"), "annotations")[TEMPLATE_GENERATION] = "1"
+        given = annotations_of(obj).get(TEMPLATE_GENERATION, "")
+        if not re.fullmatch("[1-9][0-9]{0,17}", given):
+            part(part(obj, "metadata"), "annotations")[TEMPLATE_GENERATION] = "1"
+
+    def prepare_for_status_update(self, new: Object, old: Object) -> None:
+        """Keep the template generation, which upstream holds in the spec."""
+        super().prepare_for_status_update(new, old)
+        if before := annotations_of(old).get(TEMPLATE_GENERATION):
+            part(part(new, "metadata"), "annotations")[TEMPLATE_GENERATION] = before
 
     def prepare_for_update(self, new: Object, old: Object) -> None:
         """Increment the template generation when the template changes."""

@@ -69,27 +69,22 @@ _SOURCES: Final = {
     "Resource": "resource", "ContainerResource": "containerResource", "Pods": "pods",
     "Object": "object", "External": "external",
 }  # fmt: skip
-_ANNOTATED: Final = {
-    "metrics": ("spec", "metrics"),
-    "behavior": ("spec", "behavior"),
-    "conditions": ("status", "conditions"),
-    "current-metrics": ("status", "currentMetrics"),
-}
 
 
-def _is_cpu(metric: Object) -> bool:
-    """Return whether a metric is CPU utilization, for which ``autoscaling/v1`` has fields."""
-    return metric.get("type") == "Resource" and field(metric, "resource", "name") == "cpu"
+def _cpu_percent(metric: Object, value: str) -> Any:
+    """Return the CPU utilization of a metric, for which ``autoscaling/v1`` has fields, or None."""
+    is_cpu = metric.get("type") == "Resource" and field(metric, "resource", "name") == "cpu"
+    return field(metric, "resource", value, "averageUtilization") if is_cpu else None
 
 
-def _cpu_of(metrics: list[Object], *path: str) -> Any:
-    """Return the CPU utilization from the metrics, and remove that metric."""
-    for index, metric in enumerate(metrics):
-        percent = field(metric, "resource", *path, "averageUtilization")
-        if _is_cpu(metric) and percent is not None:
-            del metrics[index]
-            return percent
-    return None
+def _pop_list(annotations: Object, name: str) -> list[Object]:
+    """Remove an annotation, and return its objects; upstream ignores one that it cannot read."""
+    try:
+        items = json.loads(annotations.pop(_PREFIX + name, "[]"))
+    except ValueError:
+        return []
+    is_readable = isinstance(items, list) and all(isinstance(item, dict) for item in items)
+    return items if is_readable else []
 
 
 def flat_metric(metric: Object, value: str) -> Object:
@@ -98,7 +93,9 @@ def flat_metric(metric: Object, value: str) -> Object:
     Args:
         value: the field with its amounts: ``target`` or ``current``.
     """
-    name = _SOURCES[metric["type"]]
+    name = _SOURCES.get(metric.get("type", ""))
+    if name is None:
+        return metric  # the status of a metric that could not be read has no type
     source = dict(metric.get(name) or {})
     amounts = source.pop(value, None) or {}
     identity = source.pop("metric", None) or {}
@@ -153,13 +150,15 @@ def to_older(obj: Object) -> Object:
     Source: kubernetes pkg/apis/autoscaling/v1/conversion.go, pkg/apis/autoscaling/annotations.go.
     """
     spec, status = dict(obj.get("spec") or {}), dict(obj.get("status") or {})
-    metrics, current = list(spec.pop("metrics", ())), list(status.pop("currentMetrics", None) or ())
-    percent = _cpu_of(metrics, "target")
-    if percent is not None:
-        spec["targetCPUUtilizationPercentage"] = percent
-    used = _cpu_of(current, "current")
-    if used is not None:
-        status["currentCPUUtilizationPercentage"] = used
+    metrics, current = [], status.pop("currentMetrics", None) or ()
+    for metric in spec.pop("metrics", ()):
+        if (percent := _cpu_percent(metric, "target")) is None:
+            metrics.append(metric)
+        else:
+            spec.setdefault("targetCPUUtilizationPercentage", percent)
+    for metric in current:
+        if (used := _cpu_percent(metric, "current")) is not None:
+            status["currentCPUUtilizationPercentage"] = used
     status.setdefault("currentReplicas", 0)
     status.setdefault("desiredReplicas", 0)
     annotated = {
@@ -179,29 +178,24 @@ def to_newer(obj: Object) -> Object:
     """Return the ``autoscaling/v2`` form of a HorizontalPodAutoscaler."""
     spec, status = dict(obj.get("spec") or {}), dict(obj.get("status") or {})
     annotations = dict(annotations_of(obj))
-    annotated: dict[str, Any] = {}
-    for name in _ANNOTATED:
-        text = annotations.pop(_PREFIX + name, None)
-        try:
-            annotated[name] = json.loads(text) if text else None
-        except ValueError:
-            annotated[name] = None  # as upstream: what cannot be read is as if it were not there
-    metrics = [nested_metric(metric, "target") for metric in annotated["metrics"] or ()]
-    current = [nested_metric(metric, "current") for metric in annotated["current-metrics"] or ()]
+    metrics = [nested_metric(metric, "target") for metric in _pop_list(annotations, "metrics")]
+    current = [
+        nested_metric(metric, "current") for metric in _pop_list(annotations, "current-metrics")
+    ]
     percent = spec.pop("targetCPUUtilizationPercentage", None)
     if percent is not None:
-        metrics.insert(0, cpu_metric(percent))
+        metrics.append(cpu_metric(percent))
     if not metrics:  # the older version's default, which it does not write down
         metrics = [cpu_metric()]
     used = status.pop("currentCPUUtilizationPercentage", None)
-    if used is not None:
+    if used is not None and not current:
         cpu = {"name": "cpu", "current": {"averageUtilization": used}}
-        current.insert(0, {"type": "Resource", "resource": cpu})
+        current.append({"type": "Resource", "resource": cpu})
     spec["metrics"] = metrics
-    if annotated["behavior"]:
-        spec["behavior"] = _external(annotated["behavior"])
-    if annotated["conditions"]:
-        status["conditions"] = annotated["conditions"]
+    if behavior := behavior_from_annotation(annotations):
+        spec["behavior"] = behavior
+    if conditions := _pop_list(annotations, "conditions"):
+        status["conditions"] = conditions
     status["currentMetrics"] = current or None
     return _converted_autoscaler(obj, "autoscaling/v2", annotations, spec, status)
 

@@ -49,12 +49,23 @@ class CertificateSigningRequestStrategy(Strategy):
         super().prepare_for_update(new, old)
         new["spec"] = old.get("spec") or {}
 
+    def prepare_for_status_update(self, new: Object, old: Object) -> None:
+        """Restore the decision, which only an approval changes."""
+        super().prepare_for_status_update(new, old)
+        conditions = field(new, "status", "conditions") or []
+        for before in field(old, "status", "conditions") or ():
+            for at, condition in enumerate(conditions):
+                if condition.get("type") == before.get("type") in {"Approved", "Denied"}:
+                    conditions[at] = dict(before)
+
     def prepare_for_subresource_update(self, name: str, new: Object, old: Object) -> None:
         """Restore all fields but the conditions, which contain the approval."""
         del name
         conditions = (new.get("status") or {}).get("conditions")
-        self.prepare_for_status_update(new, old)
-        new["status"] = {**(old.get("status") or {}), "conditions": conditions or []}
+        super().prepare_for_status_update(new, old)
+        new["status"] = {**(old.get("status") or {}), "conditions": conditions}
+        if not conditions:
+            del new["status"]["conditions"]
 
     def set_times(self, new: Object, old: Object, now: str) -> None:
         """Set the times at which conditions were updated and changed."""
@@ -65,10 +76,9 @@ class CertificateSigningRequestStrategy(Strategy):
         for condition in (new.get("status") or {}).get("conditions") or ():
             before = known.get(condition.get("type")) or {}
             condition["lastUpdateTime"] = condition.get("lastUpdateTime") or now
-            if before.get("status") == condition.get("status") and before.get("lastTransitionTime"):
-                condition["lastTransitionTime"] = before["lastTransitionTime"]
-            else:
-                condition["lastTransitionTime"] = condition.get("lastTransitionTime") or now
+            is_same = before.get("status") == condition.get("status")
+            since = before.get("lastTransitionTime") if is_same else None
+            condition["lastTransitionTime"] = condition.get("lastTransitionTime") or since or now
 
     def set_requester(self, obj: Object, requester: Object) -> None:
         """Store the requesting user in the spec."""

@@ -191,9 +191,6 @@ def _changes(new: Object, old: Object, *, approval: bool, signing: bool) -> list
         if len(after) > len(before):
             detail = f'updates may not add a condition of type "{kind}"'
             errors.append(forbidden(_CONDITIONS, detail))
-        elif len(after) == len(before) and after != before:
-            detail = f'updates may not modify a condition of type "{kind}"'
-            errors.append(forbidden(_CONDITIONS, detail))
     if _issued_certificate(new) != _issued_certificate(old):
         if not signing:
             detail = "updates may not set certificate content"

@@ -74,3 +74,13 @@ def test_old_objects_are_left_alone(resource: Resource) -> None:
     for name in ("spec", "status"):
         new.get(name, {}).clear()
     assert old == kept
+
+
+def test_updates_of_webhooks_and_policies_need_a_resource_version() -> None:
+    for resource in REGISTRY:
+        if resource.group == "admissionregistration.k8s.io":
+            assert not resource.strategy.allow_unconditional_update, resource.kind
+
+
+def test_replica_sets_cannot_be_selected_by_their_replicas() -> None:
+    assert "status.replicas" not in REGISTRY.by_name("ReplicaSet").field_labels

@@ -140,3 +140,19 @@ def test_volumes_note_when_their_phase_changed() -> None:
     again = changed(bound, ("status.message", "m"))
     before_update(REGISTRY.of_object(bound), again, bound, status=True, now="later")
     assert again["status"]["lastPhaseTransitionTime"] == NOW
+
+
+def test_only_an_approval_changes_the_decision_on_a_signing_request() -> None:
+    request = created("CertificateSigningRequest")
+    assert updated(request, "approval")["status"] == {}
+    approved = updated(request, "approval", ("status", {"conditions": [condition("Approved")]}))
+    change = ("status.conditions.0.lastTransitionTime", "2001-01-01T00:00:00Z")
+    assert updated(approved, "status", change, ("status.conditions.0.reason", "x")) == approved
+    assert updated(approved, "approval", change) == changed(approved, change)
+
+
+def test_a_restored_daemon_set_keeps_its_template_generation() -> None:
+    annotations = {"deprecated.daemonset.template.generation": "5"}
+    restored = created("DaemonSet", ("metadata.annotations", dict(annotations)))
+    new = updated(restored, "status", ("metadata.annotations", {}))
+    assert new["metadata"]["annotations"] == annotations
