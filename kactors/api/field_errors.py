@@ -12,7 +12,7 @@ from enum import Enum
 from typing import Any, Final
 
 from kactors import classes
-from kactors.api.go_text import json_text, quoted
+from kactors.api.go_text import json_text, number_text, quoted
 
 
 class FieldErrorType(Enum):
@@ -104,7 +104,7 @@ def _shown(value: Any) -> str:
         return "null"
     if value.__class__ is str:
         return quoted(value)
-    return json_text(value)
+    return number_text(value) if isinstance(value, float) else json_text(value)
 
 
 def aggregate(errors: Iterable[FieldError]) -> str:

@@ -121,7 +121,8 @@ EVERY_FIELD = FieldSelector()
 
 @lru_cache(maxsize=4096)
 def _parse_selector(text: str) -> FieldSelector:
-    return FieldSelector(tuple(_parse_term(part) for part in _split(text) if part))
+    terms = (_parse_term(part, text) for part in _split(text) if part)
+    return FieldSelector(tuple(term for term in terms if term.field or term.value))
 
 
 def _split(text: str) -> list[str]:
@@ -140,11 +141,11 @@ def _split(text: str) -> list[str]:
     return [*parts, text[start:]]
 
 
-def _parse_term(part: str) -> FieldTerm:
+def _parse_term(part: str, selector: str) -> FieldTerm:
     if (operator := _OPERATOR.search(part)) is not None:
         value = _unescape(part[operator.end() :])
         return FieldTerm(part[: operator.start()], value, equal=operator[0] != "!=")
-    raise MalformedSelector(f"invalid selector: '{part}'; can't understand '{part}'")
+    raise MalformedSelector(f"invalid selector: '{selector}'; can't understand '{part}'")
 
 
 def _unescape(value: str) -> str:
@@ -160,7 +161,7 @@ def _unescape(value: str) -> str:
             unescaped.append(following)
         elif character in ",=":
             raise MalformedSelector(
-                f"invalid field selector: unescaped character in value: {character}"
+                f"invalid field selector: unescaped character in value: {ord(character)}"
             )
         else:
             unescaped.append(character)

@@ -139,12 +139,14 @@ _SHORT: Final = "[a-z0-9]([-a-z0-9]*[a-z0-9])?"
 _ATOM: Final = r"[A-Za-z0-9!#$%&'*+/=?^_`{|}~\x80-\U0010ffff-]++"
 _QUOTED: Final = r'"(?:[^"\\\r\n]|\\.)*"'
 _ADDRESS: Final = (
-    rf"(?:{_ATOM}(?:\.{_ATOM})*|{_QUOTED})\s*@\s*(?:{_ATOM}(?:\.{_ATOM})*|\[[^\[\]\\\s]*\])"
+    rf"(?:{_ATOM}(?:\.{_ATOM})*|{_QUOTED})@\s*(?:{_ATOM}(?:\.{_ATOM})*|\[[^\[\]\\\s]*\])"
 )
 
 
 #: Compiled when it is first used, as its ranges take long.
-_EMAIL: Final = rf"\s*(?:{_ADDRESS}|(?:(?:{_ATOM}|{_QUOTED}|\.)\s*)*<{_ADDRESS}>)\s*"
+_EMAIL: Final = (
+    rf"\s*(?:{_ADDRESS}|(?:(?:{_ATOM}|{_QUOTED}|\.)\s*)*<{_ADDRESS}>)\s*(?:\([^()]*\)\s*)*"
+)
 _CLOCK: Final = re.compile(
     r"([0-9]{2}):([0-9]{2}):([0-9]{2})(.[0-9]+)?(z|([+-][0-9]{2}:[0-9]{2}))", re.ASCII
 )
@@ -181,7 +183,7 @@ def _sloppy(address: str) -> str:
 
 def _is_address(text: str) -> bool:
     try:
-        ipaddress.ip_address(_sloppy(text))
+        ipaddress.ip_address(text)
     except ValueError:
         return False
     return "%" not in text
@@ -192,8 +194,8 @@ def _is_cidr(text: str) -> bool:
     most = 128 if ":" in address else 32
     return (
         bool(slash)
-        and _is_address(address)
-        and bool(re.fullmatch("[0-9]{1,3}", bits) and int(bits) <= most)
+        and _is_address(_sloppy(address))
+        and bool(re.fullmatch("[0-9]{1,20}", bits) and int(bits) <= most)
     )
 
 
@@ -298,7 +300,7 @@ FORMATS: Final[Mapping[str, Callable[[str], bool]]] = {
     "email": lambda text: re.fullmatch(_EMAIL, text) is not None,
     "hexcolor": _pattern_predicate("^#?([0-9a-fA-F]{3}|[0-9a-fA-F]{6})$"),
     "hostname": _is_hostname,
-    "ipv4": lambda text: "." in text and _is_address(text),
+    "ipv4": lambda text: "." in text and _is_address(_sloppy(text)),
     "ipv6": lambda text: ":" in text and _is_address(text),
     "isbn": lambda text: _is_isbn10(text) or _is_isbn13(text),
     "isbn10": _is_isbn10,

@@ -107,11 +107,10 @@ def number_text(value: float) -> str:
     """
     if not math.isfinite(value):
         return "NaN" if math.isnan(value) else f"{value:+}".replace("inf", "Inf")
-    digits, _, exponent = repr(value).partition("e")
-    if not value or 1e-4 <= abs(value) < 1e21:
-        text = f"{Decimal(repr(value)):f}"
-        return text.rstrip("0").rstrip(".") if "." in text else text
-    return f"{digits.removesuffix('.0')}e{exponent[0]}{exponent[1:].zfill(2)}"
+    if not value or 1e-4 <= abs(value) < 1e6:
+        return repr(value).removesuffix(".0")
+    digits, _, exponent = f"{Decimal(repr(value)).normalize():e}".partition("e")
+    return f"{digits}e{int(exponent):+03}"
 
 
 def quoted(text: str) -> str:

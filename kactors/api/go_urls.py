@@ -3,15 +3,20 @@
 Source: Go's ``net/url/url.go``.
 """
 
+import ipaddress
 import re
 from typing import Final
+from urllib.parse import quote, unquote, unquote_to_bytes
 
 import attrs
 
 from kactors import classes
+from kactors.api.go_text import quoted
 
 _SCHEME: Final = re.compile(r"([A-Za-z][A-Za-z0-9+.-]*):")
 _BAD_ESCAPE: Final = re.compile(r"%(?![0-9A-Fa-f]{2}).{0,2}", re.DOTALL)
+#: In a host, the only ASCII character that may be escaped is the percent sign.
+_BAD_HOST_ESCAPE: Final = re.compile(r"%(?!25|[89A-Fa-f][0-9A-Fa-f]).{0,2}", re.DOTALL)
 _USER: Final = re.compile(r"[A-Za-z0-9\-._:~!$&'()*+,;=%@]*")
 
 
@@ -46,7 +51,8 @@ class Url:
     @property
     def port(self) -> str:
         """The port; empty if none is given."""
-        return self.host.rpartition("]")[2].partition(":")[2]
+        _, colon, port = self.host.rpartition("]")[2].rpartition(":")
+        return port if colon else ""
 
 
 def parse_url(text: str) -> Url:
@@ -103,7 +109,7 @@ def _parse_url(text: str, via_request: bool) -> Url:
 
 
 def _malformed_error(text: str, why: str) -> MalformedUrl:
-    return MalformedUrl(f'parse "{text}": {why}')
+    return MalformedUrl(f"parse {quoted(text)}: {why}")
 
 
 def _parse_host(text: str, authority: str) -> str:
@@ -115,7 +121,10 @@ def _parse_host(text: str, authority: str) -> str:
         inside, bracket, port = host.rpartition("]")
         if not bracket:
             raise _malformed_error(text, "missing ']' in host")
-        del inside
+        try:
+            ipaddress.IPv6Address(inside[1:].partition("%25")[0])
+        except ValueError:
+            raise _malformed_error(text, "invalid IP-literal") from None
     elif ":" in host:
         port = host[host.rindex(":") :]
     else:
@@ -124,16 +133,12 @@ def _parse_host(text: str, authority: str) -> str:
         raise _malformed_error(text, f'invalid port "{port}" after host')
     if bad := re.search(_BAD_IN_HOST, host):
         raise _malformed_error(text, f'invalid character "{bad.group()}" in host name')
-    if bad := _BAD_ESCAPE.search(host):
+    if bad := _BAD_HOST_ESCAPE.search(host) or _BAD_ESCAPE.search(user):
         raise _malformed_error(text, f'invalid URL escape "{bad.group()}"')
-    return host
+    return unquote(host)
 
 
 def _escape_path(path: str) -> str:
     if _PATH_PLAIN.fullmatch(path):
         return path
-    plain = (character if _PATH_PLAIN.fullmatch(character) else "" for character in path)
-    return "".join(
-        unescaped or "".join(f"%{byte:02X}" for byte in character.encode("utf-8", "replace"))
-        for unescaped, character in zip(plain, path, strict=True)
-    )
+    return quote(unquote_to_bytes(path.encode("utf-8", "replace")), safe="$&+,/:;=@")

@@ -36,6 +36,7 @@ def test_objects_are_read_through_getters() -> None:
 def test_nothing_is_everything() -> None:
     """Empty text, and commas alone, compare nothing."""
     assert FieldSelector.parse("") == FieldSelector.parse(",") == EVERY_FIELD
+    assert FieldSelector.parse("=").everything
     assert EVERY_FIELD.everything
 
 
@@ -51,3 +52,9 @@ def test_round_trip(terms: list[FieldTerm]) -> None:
     """The text of a selector is parsed to the same selector, for any values."""
     selector = FieldSelector(tuple(terms))
     assert FieldSelector.parse(str(selector)) == selector
+
+
+@pytest.mark.parametrize(("text", "message"), [("a=b,c", "'a=b,c'; can't"), ("a=b=c", "value: 61")])
+def test_errors_have_the_words_of_upstream(text: str, message: str) -> None:
+    with pytest.raises(MalformedSelector, match=message):
+        FieldSelector.parse(text)

@@ -2,6 +2,7 @@
 
 import pytest
 
+from kactors.api.field_errors import invalid
 from kactors.api.go_text import printed, quoted
 
 
@@ -25,3 +26,9 @@ def test_values_are_printed_as_go_prints_them() -> None:
     assert (
         printed({"b": [1, None, 1.5], "a": {"x": False}}) == "map[a:map[x:false] b:[1 <nil> 1.5]]"
     )
+
+
+@pytest.mark.parametrize("text", ["100000", "1e+06", "3.0000005e+06", "0.0001", "-1e-05", "0"])
+def test_floats_have_an_exponent_from_a_million_on(text: str) -> None:
+    assert printed(float(text)) == text
+    assert invalid("a", float(text), "").body() == f"Invalid value: {text}"
