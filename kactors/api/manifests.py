@@ -8,7 +8,7 @@ each of them then requires of an object, such as a known kind, is its own busine
 from collections.abc import Iterator
 from typing import Any, Final, NamedTuple
 
-from kactors.api.objects import Object
+from kactors.api.objects import Object, field
 from kactors.api.other_tools import other_tool_advice
 from kactors.errors import KactorsError
 from kactors.wire.documents import MalformedDocument, read_documents
@@ -82,13 +82,25 @@ def _objects_of(value: Any, line: int, required: tuple[str, ...]) -> Iterator[Ob
         if not isinstance(items, list):
             raise MalformedDocument(f"the items of a list are {_described(items)}", line)
         for item in items:
-            yield from _objects_of(item, line, required)
+            yield from _objects_of(_with_kind(item, value), line, required)
         return
     if missing := [name for name in required if not _has(value, name)]:
+        if "metadata.name" in missing and isinstance(field(value, "metadata", "name"), int | float):
+            raise MalformedDocument(
+                "metadata.name is a number or a boolean: put it in quotes", line
+            )
         raise MalformedDocument(
             f"an object needs apiVersion, kind and metadata.name: add {' and '.join(missing)}", line
         )
     yield value
+
+
+def _with_kind(item: Any, document: Object) -> Any:
+    """Return an item with its kind, which the API leaves out in a list such as ``PodList``."""
+    kind = document["kind"].removesuffix("List")
+    if not (kind and item and isinstance(item, dict)) or item.keys() & {"apiVersion", "kind"}:
+        return item
+    return {"apiVersion": document.get("apiVersion"), "kind": kind, **item}
 
 
 def _is_list(document: Object) -> bool:

@@ -20,6 +20,7 @@ READERS = {
     "text",
     [
         CONFIG_MAP,
+        "{apiVersion: v1, kind: ConfigMapList, items: [{metadata: {name: a}}]}",
         f"---\n# nothing\n---\n{{}}\n---\n{CONFIG_MAP}\n---\n",
         f"kind: List\nitems: [{CONFIG_MAP}]",
         f"apiVersion: v1\nkind: ConfigMapList\nitems: [{{kind: List, items: [{CONFIG_MAP}]}}]",
@@ -40,6 +41,7 @@ def test_lists_are_unpacked_and_empty_documents_are_skipped(tmp_path, reader, te
     ("text", "message"),
     [
         ("\napiVersion: v1\nkind: Pod\n", r"a\.yaml:2: an object needs .*: add metadata\.name"),
+        ("{apiVersion: v1, kind: Pod, metadata: {name: 2048}}", "put it in quotes"),
         ("- 1\n", r"a\.yaml:1: an object needs .*; this is a list"),
         ("kind: List\nitems: 3\n", r"a\.yaml:1: the items of a list are a single value"),
         ("services:\n  web: {image: nginx}\n", r"a\.yaml: .*Compose"),
