@@ -50,6 +50,8 @@ def read_commands(path: Path) -> Mapping[str, ImageCommand]:
         documents = [document.value for document in read_documents(path.read_bytes())]
     except (OSError, MalformedDocument) as problem:
         raise ImageError(f"cannot read {path}: {problem}") from problem
+    if any(documents[1:]):
+        raise _malformed_error(path, "", "all its images in a single YAML document")
     images = documents[0].get("images") if documents and isinstance(documents[0], dict) else None
     if not isinstance(images, dict):
         raise _malformed_error(path, "", "a table 'images', with an image's name before each entry")
@@ -78,12 +80,19 @@ def _parse_image_command(path: Path, name: str, settings: Any) -> ImageCommand:
         raise _malformed_error(path, name, "'environment' as a table of variables")
     directory = settings.get("directory") or ""
     return ImageCommand(
-        tuple(map(str, command)),
-        tuple(map(str, args)),
+        tuple(map(_text, command)),
+        tuple(map(_text, args)),
         port,
-        {str(key): str(value) for key, value in environment.items()},
+        {str(key): _text(value) for key, value in environment.items()},
         str((path.parent / str(directory)).resolve()) if directory else "",
     )
+
+
+def _text(value: object) -> str:
+    """Return a scalar in YAML's spelling, not in Python's; null is empty."""
+    if value is None:
+        return ""
+    return str(value).lower() if isinstance(value, bool) else str(value)
 
 
 def _malformed_error(path: Path, image: str, wanted: str) -> ImageError:

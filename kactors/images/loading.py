@@ -78,6 +78,9 @@ def _root_folder(root: Path) -> Image:
     """Return the image for a root file system, named after its folder."""
     if root == Path("/") or not any(root.iterdir()):
         raise ImageError(f"{root} cannot be an image: give a folder with a root file system in it")
+    archives = sorted((*root.glob("*.tar"), *root.glob("*.tar.*"), *root.glob("*.tgz")))
+    if archives and not any(entry.is_dir() for entry in root.iterdir()):
+        raise ImageError(f"{root} is a folder of archives: give each of them, as in {archives[0]}")
     size = 0
     for folder, _, names in os.walk(root):
         files = (os.lstat(f"{folder}/{name}") for name in names)

@@ -19,7 +19,8 @@ def full_reference(image: str) -> str:
     Source: github.com/distribution/reference normalize.go (splitDockerDomain), Apache 2.0.
     """
     registry, slash, rest = image.partition("/")
-    if not slash or not ({".", ":"} & {*registry} or registry == "localhost"):
+    is_host = {".", ":"} & {*registry} or registry == "localhost" or registry != registry.lower()
+    if not slash or not is_host:
         registry, rest = "docker.io", image
     if registry in {"docker.io", "index.docker.io"}:
         registry, rest = "docker.io", rest if "/" in rest else f"library/{rest}"

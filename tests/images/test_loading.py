@@ -262,3 +262,23 @@ def test_processes_that_load_at_once_unpack_once(tmp_path):
     said = "".join(worker.communicate()[0] for worker in workers)
     assert [worker.returncode for worker in workers] == [0, 0, 0]
     assert said == "Unpacking docker.io/library/app:1 (0 MB)\n"
+
+
+def test_booleans_and_null_in_a_file_of_commands_are_not_spelled_as_in_python(tmp_path):
+    file = tmp_path / "a.yaml"
+    file.write_text("images: {web: {command: [true], args: [0], environment: {A: false, B: }}}")
+    image = load_images(file).find("web")
+    assert (image.entrypoint, image.command) == (("true",), ("0",))
+    assert image.environment == {"A": "false", "B": ""}
+
+
+def test_a_second_document_of_commands_is_refused(tmp_path):
+    (tmp_path / "a.yaml").write_text("images: {}\n---\nimages: {web: {command: [a]}}")
+    with pytest.raises(ImageError, match="a single YAML document"):
+        load_images(tmp_path / "a.yaml")
+
+
+def test_a_folder_of_archives_is_not_taken_for_a_root_file_system(tmp_path):
+    folder = spread(tmp_path / "images", {"app.tar": LAYER, "db.tar.gz": b"", "README": b""})
+    with pytest.raises(ImageError, match=r"give each of them.*app\.tar"):
+        load_images(folder)

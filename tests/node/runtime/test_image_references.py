@@ -19,7 +19,7 @@ DIGEST = "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"
         (DIGEST, "cannot specify 64-byte hexadecimal strings"),
         ("a..b", "invalid reference format"), ("web:", "invalid reference format"),
         ("web", ""), ("team/web:1.2", ""), ("localhost/web", ""), ("[::1]:5000/web", ""),
-        (f"Example.org:5000/a/b__c:v1@sha256:{DIGEST}", ""),
+        (f"Example.org:5000/a/b__c:v1@sha256:{DIGEST}", ""), ("Registry/web", ""),
     ],
 )  # fmt: skip
 def test_a_name_is_a_registry_a_path_a_tag_and_a_digest(image: str, problem: str) -> None:
