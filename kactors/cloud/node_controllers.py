@@ -17,6 +17,12 @@ from kactors.cloud.provider import CloudProvider
 from kactors.cloud.taint import UNINITIALIZED_TAINT, is_uninitialised
 
 REFRESH_SECONDS: Final = 300.0
+#: The deprecated labels that are still set, each with the label whose value it has.
+BETA_LABELS: Final = {
+    "beta.kubernetes.io/instance-type": "node.kubernetes.io/instance-type",
+    "failure-domain.beta.kubernetes.io/zone": "topology.kubernetes.io/zone",
+    "failure-domain.beta.kubernetes.io/region": "topology.kubernetes.io/region",
+}
 
 
 def initialised(node: Object, instance: Instance) -> Object:
@@ -26,6 +32,7 @@ def initialised(node: Object, instance: Instance) -> Object:
     labels["node.kubernetes.io/instance-type"] = instance.type
     labels["topology.kubernetes.io/zone"] = instance.zone
     labels["topology.kubernetes.io/region"] = instance.region
+    labels |= {beta: labels[stable] for beta, stable in BETA_LABELS.items()}
     spec = updated.setdefault("spec", {})
     spec.setdefault("providerID", instance.provider_id)
     taints = [taint for taint in spec.get("taints") or () if taint["key"] != UNINITIALIZED_TAINT]
@@ -53,7 +60,6 @@ class NodeController(Controller):
     def __init__(self, context: ControllerContext, provider: CloudProvider) -> None:
         super().__init__(context)
         self._provider = provider
-        self._addresses: dict[str, list[Object]] = {}
 
     def setup(self) -> None:
         """Watch Nodes that are not initialised."""

@@ -17,13 +17,14 @@ from kactors.client.events import WARNING
 from kactors.client.indexer import Lister
 
 
-def free_range(cluster_cidr: str, prefix: int, taken: Iterable[str]) -> str | None:
+def free_range(cluster_cidr: str, prefix: int, taken: Iterable[str], after: str = "") -> str | None:
     """Return the first range that overlaps none of those in use; ``None`` if there is none.
 
     Args:
         cluster_cidr: the range of all pods, such as ``10.244.0.0/16``.
         prefix: the prefix length of a node's range, such as 24.
         taken: the ranges in use; those outside of the cluster's are ignored.
+        after: the range allocated last; the search begins behind it, and wraps around.
     """
     cluster = ip_network(cluster_cidr)
     step = 1 << (cluster.max_prefixlen - prefix)
@@ -35,8 +36,10 @@ def free_range(cluster_cidr: str, prefix: int, taken: Iterable[str]) -> str | No
             first = max(0, int(network.network_address) - base) // step
             last = (int(network.broadcast_address) - base) // step
             used.update(range(first, last + 1))
-    for number in range(1 << (prefix - cluster.prefixlen)):
-        if number not in used:
+    count = 1 << (prefix - cluster.prefixlen)
+    start = (int(_network(after).network_address) - base) // step + 1 if after else 0
+    for position in range(start, start + count):
+        if (number := position % count) not in used:
             address = type(cluster.network_address)(base + number * step)
             return f"{address}/{prefix}"
     return None
@@ -71,14 +74,11 @@ class NodeIpamController(Controller):
         self._cluster_cidr = cluster_cidr
         self._prefix = prefix
         self._assigned: dict[str, list[str]] = {}  # by Node; what the cache may not show yet
+        self._last = [""] * len(cluster_cidr.split(","))  # the latest range of each family
 
     def setup(self) -> None:
         """Watch Nodes without a pod CIDR."""
         self._nodes = self.observes("nodes", _keys_if_without_range).lister
-
-    def on_leading(self) -> None:
-        """Discard the ranges allocated in an earlier term, which the Nodes contain by now."""
-        self._assigned.clear()
 
     async def reconcile(self, key: str) -> float | None:
         """Allocate a range to a Node, unless it has one."""
@@ -91,7 +91,8 @@ class NodeIpamController(Controller):
             message = f"no range of addresses is free in {self._cluster_cidr}"
             self.recorder.event(node, WARNING, "CIDRNotAvailable", message)
             raise TerminalError(message)
-        self._assigned[key] = cidrs
+        if key not in self._assigned:
+            self._assigned[key] = self._last = cidrs
         updated: Object = deep_copy(node)
         spec = updated.setdefault("spec", {})
         spec["podCIDR"], spec["podCIDRs"] = cidrs[0], cidrs
@@ -103,8 +104,8 @@ class NodeIpamController(Controller):
         taken = [cidr for node in self._nodes.list() for cidr in pod_cidrs_of(node)]
         taken += [cidr for node_cidrs in self._assigned.values() for cidr in node_cidrs]
         candidates = [
-            free_range(cidr, _IPV6_PREFIX if ":" in cidr else self._prefix, taken)
-            for cidr in self._cluster_cidr.split(",")
+            free_range(cidr, _IPV6_PREFIX if ":" in cidr else self._prefix, taken, last)
+            for cidr, last in zip(self._cluster_cidr.split(","), self._last, strict=True)
         ]
         ranges = [candidate for candidate in candidates if candidate is not None]
         return ranges if len(ranges) == len(candidates) else []

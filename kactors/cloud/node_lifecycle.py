@@ -13,7 +13,7 @@ from kactors.api.objects import Object, deep_copy, field
 from kactors.client.controller import Controller, ControllerContext
 from kactors.client.events import NORMAL
 from kactors.client.indexer import Lister
-from kactors.cloud.messages import Instance
+from kactors.client.rate_limiter import ItemExponentialFailureRateLimiter, RateLimiter
 from kactors.cloud.provider import CloudProvider
 
 SHUTDOWN_TAINT: Final[Object] = {
@@ -63,6 +63,10 @@ class CloudNodeLifecycleController(Controller):
         """Watch Nodes that are not ready, or have the taint of stopped instances."""
         self._nodes = self.observes("nodes", _keys_if_suspect).lister
 
+    def rate_limiter(self) -> RateLimiter[str]:
+        """Retry at the usual period, because upstream polls and never backs off."""
+        return ItemExponentialFailureRateLimiter(MONITOR_SECONDS, MONITOR_SECONDS)
+
     async def reconcile(self, key: str) -> float | None:
         """Delete a Node whose instance is gone, and taint one whose instance is stopped."""
         node = self._nodes.get_by_key(key)
@@ -76,11 +80,7 @@ class CloudNodeLifecycleController(Controller):
         if instance is None:
             await self._delete_node(node)
             return None
-        return await self._taint_if_stopped(node, instance)
-
-    async def _taint_if_stopped(self, node: Object, instance: Instance) -> float:
-        off = not instance.running
-        if off and not has_shutdown_taint(node):
+        if not instance.running and not has_shutdown_taint(node):
             await self._update_node(with_shutdown_taint(node, there=True))
         return MONITOR_SECONDS
 

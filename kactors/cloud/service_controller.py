@@ -6,7 +6,7 @@ Source: kubernetes cloud-provider controllers/service/controller.go.
 from collections.abc import Iterable
 from typing import ClassVar, Final
 
-from kactors.api.meta import finalizers_of, is_being_deleted, key_of, name_of, uid_of
+from kactors.api.meta import finalizers_of, is_being_deleted, key_of, name_of, namespace_of, uid_of
 from kactors.api.objects import Object, deep_copy, field
 from kactors.api.placement import TO_BE_DELETED
 from kactors.api.service_addresses import IPV4
@@ -14,6 +14,7 @@ from kactors.client.controller import Controller, ControllerContext
 from kactors.client.events import NORMAL
 from kactors.client.indexer import Lister
 from kactors.client.informer import ResourceEventHandlerFuncs
+from kactors.client.rate_limiter import ItemExponentialFailureRateLimiter, RateLimiter
 from kactors.cloud.messages import LoadBalancerPort
 from kactors.cloud.provider import CloudProvider
 
@@ -42,13 +43,15 @@ def balanced_nodes(nodes: Iterable[Object]) -> tuple[str, ...]:
 
 
 def _is_balanced(node: Object) -> bool:
-    labels = field(node, "metadata", "labels", default={})
     taints = field(node, "spec", "taints", default=())
-    if is_being_deleted(node) or labels.get(_EXCLUDED, "false") not in _FALSE:
+    if is_being_deleted(node) or any(taint["key"] == TO_BE_DELETED for taint in taints):
         return False
-    if any(taint["key"] == TO_BE_DELETED for taint in taints):
-        return False
-    return bool(field(node, "spec", "providerID", default=""))
+    return _is_eligible(node)
+
+
+def _is_eligible(node: Object) -> bool:
+    included = field(node, "metadata", "labels", _EXCLUDED, default="false") in _FALSE
+    return included and bool(field(node, "spec", "providerID", default=""))
 
 
 class ServiceController(Controller):
@@ -62,31 +65,35 @@ class ServiceController(Controller):
     def __init__(self, context: ControllerContext, provider: CloudProvider) -> None:
         super().__init__(context)
         self._provider = provider
-        self._balanced: tuple[str, ...] = ()
+        self._balanced: dict[str, tuple[str, ...]] = {}  # the nodes last sent, by Service
 
     def setup(self) -> None:
         """Watch Services, and Nodes, whose changes affect all load balancers."""
         self._services = self.observes("services", _keys_if_balanced).lister
-        nodes = self.observes("nodes", lambda _: ())
-        self._nodes = nodes.lister
         changed = self._nodes_changed
-        self.listen(
-            nodes,
-            ResourceEventHandlerFuncs(
-                add=changed, update=lambda _, new: changed(new), delete=changed
-            ),
-        )
+        handler = ResourceEventHandlerFuncs(add=changed, update=self._node_updated, delete=changed)
+        self._nodes = self.follows("nodes", handler).lister
+
+    def _node_updated(self, old: Object, new: Object) -> None:
+        # A node that is about to be deleted is drained by its health checks instead.
+        if _is_eligible(old) != _is_eligible(new):
+            self._nodes_changed(new)
 
     def _nodes_changed(self, _: Object) -> None:
+        if not self._balanced:  # also while `setup` is handed the existing Nodes
+            return
         balanced = balanced_nodes(self._nodes.list())
-        if balanced != self._balanced:
-            self._balanced = balanced
-            for service in self._services.list():
-                if wants_balancer(service):
-                    self.queue.add(key_of(service))
+        for key, nodes in self._balanced.items():
+            if nodes != balanced:
+                self.queue.add(key)
+
+    def rate_limiter(self) -> RateLimiter[str]:
+        """Back off from five seconds to five minutes."""
+        return ItemExponentialFailureRateLimiter(5.0, 300.0)
 
     async def reconcile(self, key: str) -> float | None:
         """Create, update or delete the load balancer of a Service."""
+        self._balanced.pop(key, None)
         service = self._services.get_by_key(key)
         if service is None:
             return None
@@ -107,7 +114,7 @@ class ServiceController(Controller):
             LoadBalancerPort(port["port"], port.get("nodePort") or 0, port.get("protocol") or "TCP")
             for port in service["spec"].get("ports") or ()
         )
-        nodes = balanced_nodes(self._nodes.list())
+        nodes = self._balanced[key_of(service)] = balanced_nodes(self._nodes.list())
         name = balancer_name(service)
         families = tuple(service["spec"].get("ipFamilies") or (IPV4,))
         local = service["spec"].get("externalTrafficPolicy") == "Local"
@@ -123,7 +130,7 @@ class ServiceController(Controller):
     async def _release(self, service: Object) -> None:
         """Clear the Service's status, and remove its finalizer."""
         if field(service, "status", "loadBalancer", default={}) and not is_being_deleted(service):
-            service = await self._update_balancer_status(service, {})
+            service = await self._update_balancer_status(service, {"ingress": None})
         updated: Object = deep_copy(service)
         updated["metadata"]["finalizers"] = [
             finalizer for finalizer in finalizers_of(service) if finalizer != FINALIZER
@@ -131,8 +138,10 @@ class ServiceController(Controller):
         await self.client.resource("services").update(updated)
 
     async def _update_balancer_status(self, service: Object, balancer: Object) -> Object:
-        status = {**(service.get("status") or {}), "loadBalancer": balancer}
-        return await self.client.resource("services").update_status({**service, "status": status})
+        patch = {"status": {"loadBalancer": balancer}}
+        return await self.client.resource("services").patch(
+            name_of(service), patch, namespace=namespace_of(service), subresource="status"
+        )
 
 
 def _keys_if_balanced(service: Object) -> tuple[str, ...]:

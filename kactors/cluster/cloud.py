@@ -15,6 +15,7 @@ from kactors.apiserver.authentication.user import (
 )
 from kactors.cloud.manager import CloudControllerManager, CloudControllerManagerConfig
 from kactors.cloud.messages import LoadBalancer, NodeGroup
+from kactors.cloud.node_controllers import BETA_LABELS
 from kactors.cloud.service import CloudApi
 from kactors.cloud.state import CloudFaults, CloudState
 from kactors.cluster.addresses import node_ips, pods_cidr
@@ -62,6 +63,7 @@ def launched(topology: Topology) -> CloudState | None:
                 **({"node-pool": pool.name} if pool.default_labels else {}),
                 **dict(pool.labels),
             }
+            labels |= {beta: labels[stable] for beta, stable in BETA_LABELS.items()}
             state.groups[pool.name] = NodeGroup(
                 pool.name, pool.least, pool.most, pool.priority,
                 tuple({**DEFAULT_CAPACITY, **dict(pool.capacity)}.items()),

@@ -32,6 +32,7 @@ def test_an_initialised_node_knows_where_it_is() -> None:
     assert not is_uninitialised(found)
     assert found["spec"] == {"taints": [other], "providerID": "sim:///z1/i-1"}
     assert found["metadata"]["labels"]["topology.kubernetes.io/zone"] == "z1"
+    assert found["metadata"]["labels"]["failure-domain.beta.kubernetes.io/zone"] == "z1"
     assert is_uninitialised(before)
     assert initialised(node(providerID="x"), INSTANCE)["spec"] == {"providerID": "x"}
     kinds = [address["type"] for address in addresses_of(INSTANCE)]
@@ -111,3 +112,7 @@ def test_which_services_have_a_load_balancer_and_what_it_is_called() -> None:
     assert not wants_balancer({"spec": {"type": "NodePort"}})
     service = {"metadata": {"uid": "01234567-89ab-cdef-0123-456789abcdef"}}
     assert balancer_name(service) == "a0123456789abcdef0123456789abcde"
+
+
+def test_the_search_for_a_range_wraps_around() -> None:
+    assert free_range("10.0.0.0/22", 24, ["10.0.3.0/24"], after="10.0.2.0/24") == "10.0.0.0/24"

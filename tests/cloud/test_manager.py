@@ -96,6 +96,7 @@ def test_a_vanished_instance_takes_its_node_along() -> None:
     """Once the Node is not ready; one that is ready is not asked about."""
     with CloudCluster() as cluster:
         cluster.until(lambda: cluster.at_home("n1", "n2"), 60)
+        cluster.world.run_for(1)  # the last call of the initialisation may be under way
         calls = cluster.apis[-1].calls["DescribeInstance"]
         cluster.world.run_for(100)
         assert cluster.apis[-1].calls["DescribeInstance"] == calls
@@ -185,3 +186,86 @@ def test_a_standby_takes_over() -> None:
         cluster.put(service(type="LoadBalancer"))
         assert cluster.until(lambda: leader() != first, 40) <= 20
         cluster.until(lambda: len(cluster.cloud.load_balancers) == 1, 20)
+
+
+@pytest.mark.parametrize(("gone", "other"), [("n1", "n2"), ("n2", "n1")])
+def test_a_route_that_cannot_be_created_delays_no_other(gone: str, other: str) -> None:
+    """Its Node reports an unavailable network, which keeps new pods away from it."""
+    with CloudCluster() as cluster:
+        cluster.until(lambda: cluster.at_home("n1", "n2"), 60)
+        cluster.cloud.terminate(gone)
+        cluster.cloud.delete_route(f"pods-{other}")
+        cluster.world.run_for(12)
+        assert list(cluster.cloud.routes) == [f"pods-{other}"]
+        condition = get_condition(cluster.node(gone), "NetworkUnavailable") or {}
+        assert (condition["status"], condition["reason"]) == ("True", "NoRouteCreated")
+
+
+def test_routes_are_created_at_the_same_time() -> None:
+    with CloudCluster("n1", "n2", "n3") as cluster:
+        cluster.cloud.troubles.seconds = (3, 3)
+        cluster.until(lambda: cluster.at_home("n1", "n2", "n3"), 90)
+        cluster.cloud.routes.clear()
+        cluster.until(lambda: bool(cluster.cloud.routes), 30)
+        cluster.until(lambda: len(cluster.cloud.routes) == 3, 1)
+
+
+def test_routes_are_repaired_within_a_period_after_an_outage() -> None:
+    with CloudCluster() as cluster:
+        cluster.until(lambda: cluster.at_home("n1", "n2"), 60)
+        cluster.cloud.troubles.failure = 1.0
+        cluster.world.run_for(100)
+        cluster.cloud.delete_route("pods-n2")
+        cluster.cloud.troubles.failure = 0.0
+        cluster.until(lambda: "pods-n2" in cluster.cloud.routes, 11)
+
+
+def test_a_node_without_an_instance_is_deleted_within_a_period_after_an_outage() -> None:
+    with CloudCluster() as cluster:
+        cluster.until(lambda: cluster.at_home("n1", "n2"), 60)
+        cluster.cloud.troubles.failure = 1.0
+        cluster.cloud.terminate("n1")
+        cluster.world.crash("n1")
+        cluster.change("Node", "n1", [], "status", "conditions")
+        cluster.world.run_for(100)
+        cluster.cloud.troubles.failure = 0.0
+        cluster.until(lambda: cluster.get("Node", "n1") is None, 6)
+
+
+def test_a_load_balancer_is_retried_after_seconds() -> None:
+    """The second call is caused by the finalizer."""
+    with CloudCluster() as cluster:
+        cluster.until(lambda: cluster.at_home("n1", "n2"), 60)
+        cluster.cloud.troubles.failure = 1.0
+        cluster.put(service(type="LoadBalancer"))
+        cluster.world.run_for(4)
+        assert cluster.apis[-1].calls["EnsureLoadBalancer"] <= 2
+        cluster.cloud.troubles.failure = 0.0
+        cluster.until(lambda: bool(cluster.cloud.load_balancers), 2)
+
+
+def test_the_taint_of_the_autoscaler_alone_changes_no_load_balancer() -> None:
+    """The node gets connections until it has failed its health checks."""
+    with CloudCluster() as cluster:
+        cluster.until(lambda: cluster.at_home("n1", "n2"), 60)
+        cluster.put(service(type="LoadBalancer"))
+        cluster.world.run_for(5)
+        taint = {"key": "ToBeDeletedByClusterAutoscaler", "effect": "NoSchedule"}
+        cluster.change("Node", "n1", [taint], "spec", "taints")
+        cluster.world.run_for(5)
+        (balancer,) = cluster.cloud.load_balancers.values()
+        assert balancer.nodes == ("n1", "n2")
+
+
+def test_a_released_range_is_not_the_next_to_be_allocated() -> None:
+    """Otherwise new pods would get the addresses of pods that are not yet deleted."""
+    with CloudCluster() as cluster:
+        cluster.until(lambda: cluster.at_home("n1", "n2"), 60)
+        cluster.cloud.terminate("n1")
+        cluster.world.crash("n1")
+        cluster.change("Node", "n1", [], "status", "conditions")
+        cluster.until(lambda: cluster.get("Node", "n1") is None, 6)
+        cluster.cloud.launch("n3", zone="z1", internal_ip="192.168.0.3")
+        cluster.put({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "n3"}, "spec": {}})
+        cluster.world.run_for(2)
+        assert cluster.node("n3")["spec"]["podCIDR"] == "10.244.2.0/24"
