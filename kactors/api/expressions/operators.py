@@ -190,7 +190,9 @@ def _optional_index(value: Any, key: Any) -> Optional:
         value = value.value
     if isinstance(value, dict):
         return Optional(value[key]) if key in value else NONE
-    if isinstance(value, list) and isinstance(key, int):
+    if not isinstance(value, list):
+        return NONE  # such as ``oldObject``, which is null when an object is created
+    if isinstance(key, int):
         return Optional(value[key]) if 0 <= key < len(value) else NONE
     raise no_overload()
 
