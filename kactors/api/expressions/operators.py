@@ -49,7 +49,7 @@ def _number(value: int, like: Any) -> int:
 
 def _checked_duration(nanos: int) -> Duration:
     if not _INT_MIN <= nanos <= _INT_MAX:
-        raise ExpressionError("duration overflow")
+        raise ExpressionError("integer overflow")
     return Duration(nanos)
 
 
@@ -129,6 +129,8 @@ def _modulo(left: Any, right: Any) -> Any:
         raise no_overload()
     if not right:
         raise ExpressionError("modulus by zero")
+    if (left, right) == (_INT_MIN, -1):
+        raise ExpressionError("integer overflow")
     rest = abs(left) % abs(right)
     return _number(-rest if left < 0 else rest, left)
 
@@ -248,7 +250,7 @@ def _to_uint(value: Any) -> UInt:
         if not (value.isascii() and value.isdigit()) or int(value) >= 1 << 64:
             raise _conversion_error(value, "uint")
         return UInt(int(value))
-    number = int(value) if isinstance(value, float | int) else _to_int(value)
+    number = math.floor(value) if isinstance(value, float | int) else _to_int(value)
     return UInt(_number(number, UInt()))
 
 
@@ -256,6 +258,8 @@ def _to_double(value: Any) -> float:
     if isinstance(value, bool) or not isinstance(value, int | float | str):
         raise no_overload()
     if isinstance(value, str) and not _NUMBER.fullmatch(value):
+        raise _conversion_error(value, "double")
+    if isinstance(value, str) and value[-1].isdigit() and math.isinf(float(value)):
         raise _conversion_error(value, "double")
     return float(value)
 
@@ -319,7 +323,7 @@ def _time_zone(name: str) -> tzinfo:
             return ZoneInfo(name or "UTC")
         offset = int(hours) * 60 + (-int(minutes) if name[0] == "-" else int(minutes))
         return timezone(timedelta(minutes=offset))
-    except (ValueError, OSError) as problem:
+    except (ValueError, OSError, KeyError) as problem:
         raise ExpressionError(f"unknown time zone {name}") from problem
 
 

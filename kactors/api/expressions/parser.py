@@ -3,6 +3,7 @@
 Source: github.com/google/cel-go ``parser/parser.go`` and ``parser/gen/CEL.g4``.
 """
 
+import math
 import re
 from collections.abc import Iterator, Sequence
 from typing import Any, Final, NamedTuple
@@ -38,7 +39,7 @@ RESERVED: Final = frozenset(
 
 _TOKEN: Final = re.compile(
     r"""(?P<blank>[\t \r\n\f]+|//[^\n]*)
-    |(?P<text>(?:[rR][bB]?|[bB][rR]?)?(?:\"{3}(?:\\.|[^\\])*?\"{3}|'{3}(?:\\.|[^\\])*?'{3}
+    |(?P<text>[bB]?(?:\"{3}(?:\\.|[^\\])*?\"{3}|'{3}(?:\\.|[^\\])*?'{3}
         |'(?:\\[^\n\r]|[^'\\\n\r])*'|\"(?:\\[^\n\r]|[^\"\\\n\r])*\"))
     |(?P<float>\d+\.\d+(?:[eE][+-]?\d+)?|\d+[eE][+-]?\d+|\.\d+(?:[eE][+-]?\d+)?)
     |(?P<int>0x[0-9a-fA-F]+[uU]?|\d+[uU]?)
@@ -47,7 +48,7 @@ _TOKEN: Final = re.compile(
     re.VERBOSE | re.DOTALL | re.ASCII,
 )
 _RAW: Final = re.compile(
-    r"""[rR][bB]?(?:\"{3}.*?\"{3}|'{3}.*?'{3}|'[^'\n\r]*'|\"[^\"\n\r]*\")""", re.DOTALL
+    r"""[bB]?[rR](?:\"{3}.*?\"{3}|'{3}.*?'{3}|'[^'\n\r]*'|\"[^\"\n\r]*\")""", re.DOTALL
 )
 _ESCAPE: Final = re.compile(
     r"\\(?:([abfnrtv\\?\"'`])|[xX]([0-9a-fA-F]{2})|u([0-9a-fA-F]{4})|U([0-9a-fA-F]{8})|([0-3][0-7]{2})|(.?))",
@@ -105,6 +106,8 @@ def _make_token(source: str, kind: str, text: str, offset: int) -> Token:
     if kind == "sign":
         return Token(kind, text, offset)
     if kind == "float":
+        if math.isinf(float(text)):
+            raise CompilationError(source, [Issue(offset, "invalid double literal")])
         return Token("value", text, offset, float(text))
     if kind == "text":
         return Token("value", text, offset, _unquote(source, text, offset))
@@ -131,9 +134,9 @@ def _unquote(source: str, text: str, offset: int) -> str | bytes:
     parts, last = [], 0
     for match in _ESCAPE.finditer(inside):
         parts.append(inside[last : match.start()].encode())
-        letter = _letter(source, offset)(match)
-        by_number = match[2] or match[5]
-        parts.append(bytes([ord(letter)]) if by_number else letter.encode())
+        if match[3] or match[4]:
+            raise CompilationError(source, [Issue(offset, "unable to unescape string")])
+        parts.append(bytes([ord(_letter(source, offset)(match))]))
         last = match.end()
     return b"".join((*parts, inside[last:].encode()))
 

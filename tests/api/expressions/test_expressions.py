@@ -17,6 +17,7 @@ POD = {
     [
         ('object.?metadata.?labels["a/b"].orValue("none")', "c"),
         ('object.metadata.?annotations["x"].orValue("none")', "none"),
+        (r"size(br'a\') + size(b'\xff\n')", 4),
         ("object.?status.phase.hasValue()", False),
         ('object.spec.containers[?0].image.orValue("")', "img"),
         ('object.spec.containers[?7].image.orValue("")', ""),
@@ -84,3 +85,21 @@ def test_variables_that_there_are_not_are_found() -> None:
         "optional.none().hasValue()",
     ):
         assert not find_fault(good, known)
+
+
+@pytest.mark.parametrize(
+    ("expression", "message"),
+    [
+        ("rb'a'", "Syntax error"),
+        (r"b'\u0041'", "unable to unescape string"),
+        ("1e999", "invalid double literal"),
+        ("double('1e999')", "type conversion error"),
+        ("uint(-0.5)", "unsigned integer overflow"),
+        ("-9223372036854775808 % -1", "integer overflow"),
+        ("duration('2000000h') + duration('2000000h')", "integer overflow"),
+        ("timestamp(0).getHours('No/Where')", "unknown time zone No/Where"),
+    ],
+)
+def test_values_that_do_not_exist_are_errors(expression: str, message: str) -> None:
+    with pytest.raises(ExpressionError, match=message):
+        evaluate(expression, {})
