@@ -63,8 +63,7 @@ class NodeController(Controller):
 
     def setup(self) -> None:
         """Watch Nodes that are not initialised."""
-        informer = self.observes("nodes", _keys_if_uninitialised)
-        self._nodes = informer.lister
+        self._nodes = self.observes("nodes", _keys_if_uninitialised).lister
 
     def on_leading(self) -> None:
         """Queue all Nodes, to update their addresses."""

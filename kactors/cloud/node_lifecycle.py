@@ -74,18 +74,15 @@ class CloudNodeLifecycleController(Controller):
             return None
         if is_ready(node):
             if has_shutdown_taint(node):
-                await self._update_node(with_shutdown_taint(node, there=False))
+                await self.client.resource("nodes").update(with_shutdown_taint(node, there=False))
             return None
         instance = await self._provider.instance_of(node)
         if instance is None:
             await self._delete_node(node)
             return None
         if not instance.running and not has_shutdown_taint(node):
-            await self._update_node(with_shutdown_taint(node, there=True))
+            await self.client.resource("nodes").update(with_shutdown_taint(node, there=True))
         return MONITOR_SECONDS
-
-    async def _update_node(self, node: Object) -> None:
-        await self.client.resource("nodes").update(node)
 
     async def _delete_node(self, node: Object) -> None:
         name = name_of(node)

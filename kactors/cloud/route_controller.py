@@ -90,8 +90,7 @@ class RouteController(Controller):
 
     def setup(self) -> None:
         """Watch Nodes, and update all routes when a Node without a route changes."""
-        informer = self.observes("nodes", _if_in_want)
-        self._nodes = informer.lister
+        self._nodes = self.observes("nodes", _if_in_want).lister
 
     def on_leading(self) -> None:
         """Queue an update of the routes."""
