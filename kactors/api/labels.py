@@ -83,6 +83,10 @@ class _SelectorParser:
         operator = self._take_token()
         if operator in _EXACT:
             value = self._take_token() if self._is_word() else ""
+            if not value and self._peek_token() not in {",", _END}:
+                raise _unexpected_token_error(
+                    self._peek_token(), "identifier", prefix="unable to parse requirement: "
+                )
             return key, _EXACT[operator], (value,)
         if operator in {"in", "notin"}:
             return key, operator, self._parse_values()
@@ -141,11 +145,12 @@ class _Requirement(Protocol):
 
 
 def integer(text: str) -> int | None:
-    """Return the integer that ``text`` represents; None if it is not one."""
+    """Return the 64-bit integer that ``text`` represents; None if it is not one."""
     try:
-        return int(text) if "_" not in text else None
+        number = int(text)
     except ValueError:
         return None
+    return number if "_" not in text and -(2**63) <= number < 2**63 else None
 
 
 @classes.define

@@ -54,6 +54,8 @@ def test_numbers() -> None:
         ("a b", "found 'b', expected: in, notin, =, ==, !=, gt, lt"),
         ("a in b", "found 'b' expected: '('"),
         ("a in (b c)", "found 'c', expected: ',' or ')'"),
+        ("a===b", "found '=', expected: identifier"),
+        (f"a>{2**63}", "the value must be an integer"),
         ("a>x", "the value must be an integer"),
         ("-a", 'Invalid value: "-a": name part must consist of'),
         ("a=-b", "a valid label must be an empty string or"),

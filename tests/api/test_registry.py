@@ -177,7 +177,7 @@ def test_field_labels_of_pods() -> None:
     assert fields["metadata.namespace"] == "ns"
     assert fields["spec.nodeName"] == "n"
     assert fields["spec.hostNetwork"] == "true"
-    assert fields["status.podIPs"] == "10.0.0.1,fd00::1"
+    assert fields["status.podIPs"] == ""
     assert fields["status.phase"] == ""
 
 

@@ -172,10 +172,12 @@ class NodeStrategy(Strategy):
     namespaced = False
 
     def default(self, obj: Object) -> None:
-        """Copy ``capacity`` to a missing ``allocatable``, and ``podCIDR`` to ``podCIDRs``."""
+        """Copy ``capacity`` to a missing ``allocatable``, and make the pod CIDRs agree."""
         spec: Object = obj.get("spec") or {}
         if (block := spec.get("podCIDR")) and (spec.get("podCIDRs") or [""])[0] != block:
             spec["podCIDRs"] = [block]
+        elif blocks := spec.get("podCIDRs"):
+            spec["podCIDR"] = blocks[0]
         status: Object = obj.get("status") or {}
         if "capacity" in status and "allocatable" not in status:
             status["allocatable"] = dict(status["capacity"])

@@ -23,6 +23,7 @@ class CustomResourceDefinitionStrategy(Strategy):
 
     namespaced = False
     has_generation = True
+    allow_unconditional_update = False
 
     def default(self, obj: Object) -> None:
         """Set the missing names, the conversion strategy, and the port of its webhook."""
@@ -64,6 +65,11 @@ class CustomResourceDefinitionStrategy(Strategy):
             ]
         return warnings
 
+    def update_warnings(self, new: Object, old: Object) -> list[str]:
+        """Return the warnings that the old definition did not cause."""
+        known = self.warnings(old)
+        return [warning for warning in self.warnings(new) if warning not in known]
+
     def validate_object(self, obj: Object) -> list[FieldError]:
         """Return the errors in names, versions and schemas."""
         from kactors.api.custom.definition_validation import validate_definition
@@ -82,6 +88,7 @@ class APIServiceStrategy(Strategy):
 
     rules = Rules(validate_api_service, name=is_path_segment_name, finalizers=False)
     status_leaves_metadata = True
+    allow_unconditional_update = False
     namespaced = False
 
     def default(self, obj: Object) -> None:

@@ -56,4 +56,5 @@ class PriorityLevelConfigurationStrategy(_FlowControlStrategy):
         if (limited := spec.get("limited")) is not None:
             fill(limited, nominalConcurrencyShares=30, lendablePercent=0)
             if (queuing := (limited.get("limitResponse") or {}).get("queuing")) is not None:
-                fill(queuing, queues=64, handSize=8, queueLengthLimit=50)
+                for name, value in (("queues", 64), ("handSize", 8), ("queueLengthLimit", 50)):
+                    queuing[name] = queuing.get(name) or value

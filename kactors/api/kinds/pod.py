@@ -190,16 +190,12 @@ def _keep_generations(status: Object, old: Object) -> None:
 
 
 def _match_addresses(status: Object) -> None:
-    """Synchronise ``podIP`` with ``podIPs``, and ``hostIP`` with ``hostIPs``."""
+    """Synchronise ``podIP`` with ``podIPs``."""
     address, addresses = status.get("podIP"), status.get("podIPs") or ()
     if address and (not addresses or addresses[0].get("ip") != address):
         status["podIPs"] = [{"ip": address}]
     elif addresses and not address:
         status["podIP"] = addresses[0].get("ip")
-
-
-def _pod_ips(pod: Object) -> str:
-    return ",".join(ip.get("ip") or "" for ip in field(pod, "status", "podIPs", default=()))
 
 
 _STREAMED = ("create", "get")
@@ -219,7 +215,7 @@ POD = served(
         "spec.hostNetwork": text_at("spec", "hostNetwork", absent="false"),
         "status.phase": text_at("status", "phase"),
         "status.podIP": text_at("status", "podIP"),
-        "status.podIPs": _pod_ips,
+        "status.podIPs": lambda _: "",  # upstream accepts the label, but gives it no value
         "status.nominatedNodeName": text_at("status", "nominatedNodeName"),
     },
 )  # fmt: skip

@@ -19,7 +19,6 @@ from kactors.api.validation.endpoints import (
     validate_endpoints_update,
 )
 from kactors.api.validation.service import (
-    ONLY_OF_LOAD_BALANCERS,
     service_warnings,
     validate_service,
     validate_service_status,
@@ -57,7 +56,7 @@ class ServiceStrategy(Strategy):
             fill(port, protocol="TCP")
             port["targetPort"] = port.get("targetPort") or port.get("port", 0)
         kind = spec["type"]
-        if kind in _REACHED_FROM_OUTSIDE or (kind == "ClusterIP" and spec.get("externalIPs")):
+        if _takes_external_traffic(spec):
             fill(spec, externalTrafficPolicy="Cluster")
         if kind != "ExternalName":
             fill(spec, internalTrafficPolicy="Cluster")
@@ -93,6 +92,11 @@ class ServiceStrategy(Strategy):
         _keep_node_ports(after, before)
 
 
+def _takes_external_traffic(spec: Object) -> bool:
+    kind = spec.get("type")
+    return kind in _REACHED_FROM_OUTSIDE or (kind == "ClusterIP" and bool(spec.get("externalIPs")))
+
+
 def _default_policy(spec: Object) -> None:
     """Set the IP family policy; headless Services without a selector may be dual-stack.
 
@@ -122,10 +126,9 @@ def _keep_address(after: Object, before: Object) -> None:
 
 def _drop_other_types(after: Object, before: Object) -> None:
     """Remove fields that are invalid after a change of the type."""
-    kind = after.get("type")
-    if kind != "LoadBalancer":
-        _drop_unchanged(after, before, *ONLY_OF_LOAD_BALANCERS)
-    if kind not in _REACHED_FROM_OUTSIDE and not after.get("externalIPs"):
+    if after.get("type") != "LoadBalancer":
+        _drop_unchanged(after, before, "loadBalancerClass", "allocateLoadBalancerNodePorts")
+    if not _takes_external_traffic(after):
         _drop_unchanged(after, before, "externalTrafficPolicy")
 
 

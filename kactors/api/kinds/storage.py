@@ -7,6 +7,7 @@ from kactors.api.defaults import default_claim, default_source, fill, part
 from kactors.api.features import enabled
 from kactors.api.field_errors import FieldError
 from kactors.api.kinds.entry import served
+from kactors.api.meta import generation_of
 from kactors.api.objects import Object
 from kactors.api.strategy import Rules, Strategy
 from kactors.api.validation.persistent_volume_claims import (
@@ -60,11 +61,13 @@ class PersistentVolumeStrategy(Strategy):
         obj["status"] = {"phase": "Pending", "lastPhaseTransitionTime": since}
 
     def set_times(self, new: Object, old: Object, now: str) -> None:
-        """Set the time of the phase's last change."""
+        """Set the time of the phase's last change, unless the client has set a new one."""
         status, before = part(new, "status"), old.get("status") or {}
+        old_time = before.get("lastPhaseTransitionTime")
         if status.get("phase") != before.get("phase"):
-            status["lastPhaseTransitionTime"] = now
-        elif old_time := before.get("lastPhaseTransitionTime"):
+            if status.get("lastPhaseTransitionTime") in {None, old_time}:
+                status["lastPhaseTransitionTime"] = now
+        elif old_time:
             fill(status, lastPhaseTransitionTime=old_time)
 
 
@@ -183,6 +186,11 @@ class CSIDriverStrategy(Strategy):
             spec["volumeLifecycleModes"] = ["Persistent"]
         if enabled("VolumeLimitScaling", self.minor):
             fill(spec, preventPodSchedulingIfMissing=False)
+
+    def count_generation(self, new: Object, old: Object) -> None:
+        """Count the changes of the spec, although a new driver has no generation."""
+        if new.get("spec") != old.get("spec"):
+            new["metadata"]["generation"] = generation_of(old) + 1
 
 
 class CSINodeStrategy(Strategy):

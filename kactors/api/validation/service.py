@@ -21,9 +21,6 @@ from kactors.api.validation.metadata import validate_labels
 
 _ADDRESSES: Final = "spec.clusterIPs"
 _WITH_NODE_PORTS: Final = ("NodePort", "LoadBalancer")
-ONLY_OF_LOAD_BALANCERS: Final = (
-    "loadBalancerSourceRanges", "loadBalancerClass", "allocateLoadBalancerNodePorts",
-)  # fmt: skip
 _OF_LOAD_BALANCERS: Final = "may only be used when `type` is 'LoadBalancer'"
 _HINTS, _MODE = "service.kubernetes.io/topology-aware-hints", "service.kubernetes.io/topology-mode"
 _SOURCE_RANGES: Final = "service.beta.kubernetes.io/load-balancer-source-ranges"

@@ -84,3 +84,44 @@ def test_updates_of_webhooks_and_policies_need_a_resource_version() -> None:
 
 def test_replica_sets_cannot_be_selected_by_their_replicas() -> None:
     assert "status.replicas" not in REGISTRY.by_name("ReplicaSet").field_labels
+
+
+@pytest.mark.parametrize("kind", ["CustomResourceDefinition", "APIService"])
+def test_updates_of_api_extensions_need_a_resource_version(kind: str) -> None:
+    assert not REGISTRY.by_name(kind).strategy.allow_unconditional_update
+
+
+def test_an_update_of_a_definition_warns_only_of_new_formats() -> None:
+    old = created("CustomResourceDefinition")
+    new = deep_copy(old)
+    schema = new["spec"]["versions"][0]["schema"]["openAPIV3Schema"]
+    schema["properties"] = {"a": {"type": "string", "format": "colour"}}
+    strategy = REGISTRY.of_object(old).strategy
+    assert strategy.update_warnings(new, old) == ['unrecognized format "colour"']
+    assert strategy.update_warnings(new, new) == []
+
+
+def test_the_first_pod_range_of_a_node_is_its_single_one() -> None:
+    node = created("Node", ("spec", {"podCIDRs": ["10.9.0.0/24"]}))
+    assert node["spec"]["podCIDR"] == "10.9.0.0/24"
+
+
+def test_zero_queues_mean_the_default() -> None:
+    limited = {"limitResponse": {"type": "Queue", "queuing": {"queues": 0}}}
+    level = created("PriorityLevelConfiguration", ("spec", {"type": "Limited", "limited": limited}))
+    assert level["spec"]["limited"]["limitResponse"]["queuing"]["queues"] == 64
+
+
+def test_the_first_change_of_a_storage_driver_is_generation_one() -> None:
+    old = created("CSIDriver")
+    new = created("CSIDriver", ("spec.requiresRepublish", True))
+    before_update(REGISTRY.of_object(old), new, old)
+    assert new["metadata"]["generation"] == 1
+
+
+def test_a_client_may_set_the_time_of_a_volume_s_new_phase() -> None:
+    old = created("PersistentVolume")
+    status = {"phase": "Failed", "lastPhaseTransitionTime": "2020-01-01T00:00:00Z"}
+    new = {**old, "status": dict(status)}
+    REGISTRY.of_object(old).strategy.set_times(new, old, "2021-01-01T00:00:00Z")
+    assert new["status"] == status

@@ -89,3 +89,18 @@ def test_node_ports_of_load_balancers_can_be_given_up(
     before = {**common, "ports": ports(a=30001, b=30002)}
     spec = updated(before, {**common, "ports": ports(a=30001, b=0)})
     assert [port.get("nodePort") for port in spec["ports"]] == expected
+
+
+@pytest.mark.parametrize(
+    ("name", "value", "kept"),
+    [
+        ("loadBalancerSourceRanges", ["10.0.0.0/8"], True),
+        ("loadBalancerClass", "example.com/a", False),
+        ("externalTrafficPolicy", "Cluster", False),
+    ],
+)
+def test_a_change_of_type_leaves_only_source_ranges_to_validation(
+    name: str, value: Any, kept: bool
+) -> None:
+    before = {"type": "LoadBalancer", "externalIPs": [ONE], name: value}
+    assert (name in updated(before, {**before, "type": "ExternalName"})) == kept
