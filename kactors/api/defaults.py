@@ -15,7 +15,7 @@ from kactors.api.quantity import parse_quantity
 _MAY_BE_EMPTY: Final = frozenset((
     "completionMode", "failurePolicy", "fsGroupPolicy", "internalTrafficPolicy", "ipFamilyPolicy",
     "ipMode", "matchPolicy", "maxSurge", "maxUnavailable", "podReplacementPolicy",
-    "preemptionPolicy", "pullPolicy", "reclaimPolicy", "reinvocationPolicy", "scope",
+    "preemptionPolicy", "reclaimPolicy", "reinvocationPolicy", "scope",
     "selectPolicy", "volumeBindingMode", "volumeMode",
 ))  # fmt: skip
 """Fields that are pointers in upstream: empty text is a value there, if a wrong one."""

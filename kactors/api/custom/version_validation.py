@@ -177,7 +177,7 @@ def _selectable_errors(
         if target.fault:
             yield invalid(field_path, json_path, f"is an invalid path: {target.fault}")
             continue
-        if target.path.startswith(".metadata"):
+        if f"{target.path}.".startswith(".metadata."):
             yield invalid(field_path, json_path, "must not point to fields in metadata")
         if target.schema.get("type") not in {"string", "boolean", "integer"}:
             detail = (

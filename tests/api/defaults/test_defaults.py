@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from kactors.api.defaults import image_tag
+from kactors.api.defaults import default_volume, image_tag
 from kactors.api.objects import field
 from kactors.api.registry import REGISTRY
 from tests.api.kinds.objects import created
@@ -24,6 +24,12 @@ PROBE = {"timeoutSeconds": 1, "periodSeconds": 10, "successThreshold": 1, "failu
 def test_image_tags(image: str, tag: str) -> None:
     """A port of the registry is no tag; a digest needs none."""
     assert image_tag(image) == tag
+
+
+def test_an_empty_pull_policy_of_an_image_volume_gets_the_default() -> None:
+    image = {"reference": "a", "pullPolicy": ""}
+    default_volume({"name": "v", "image": image})
+    assert image["pullPolicy"] == "Always"
 
 
 def test_pods() -> None:
