@@ -59,7 +59,7 @@ def test_the_kinds_of_plain_rules_are_checked(rules: list[Object], kinds: list[s
         ("object.metadata.labels.app == 'x'", None),
         ("object.metadata.tags.app == 'x'", (16, "tags")),
         ("object.metadata.name.startsWith('object.foo')", None),
-        ("variables.works.foo", (16, "foo")),
+        ("variables.works.foo", None),  # a structure in a variable is dynamic
         ("request.object.foo", (8, "object")),
         ("variables.missing", (10, "missing")),
         ("params.data.max == '1' // object.foo", None),

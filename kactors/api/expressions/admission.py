@@ -10,8 +10,9 @@ from typing import Final
 import attrs
 
 from kactors.api.expressions import check_expression
+from kactors.api.expressions.checker import mixed_literals
 from kactors.api.expressions.cost import estimate_cost
-from kactors.api.expressions.errors import ExpressionError
+from kactors.api.expressions.errors import CompilationError, ExpressionError
 from kactors.api.expressions.types import (
     BOOL,
     DYN,
@@ -72,7 +73,7 @@ class Environment:
     def add(self, name: str, expression: str) -> str:
         """Define a variable by an expression; return the error, empty if there is none."""
         fault, result_type = self._problem_and_type(expression)
-        self.structures[_VARIABLES].fields[name] = Declared(result_type)
+        self.structures[_VARIABLES].fields[name] = Declared(_variable_type(result_type))
         return fault
 
     def without_authorizer(self) -> "Environment":
@@ -99,9 +100,19 @@ class Environment:
 
     def _problem_and_type(self, expression: str) -> tuple[str, Type]:
         try:
-            return "", check_expression(expression, self.types, self.structures).type
+            root = check_expression(expression, self.types, self.structures, binds=False)
         except ExpressionError as problem:
             return f"compilation failed: {problem}", ERROR
+        if issues := list(mixed_literals(root)):
+            return f"compilation failed: {CompilationError(expression, issues)}", ERROR
+        return "", root.type
+
+
+def _variable_type(kind: Type) -> Type:
+    """Return what a variable keeps of its expression's type: only scalars, lists and maps."""
+    if kind.kind in {"opaque", "struct", "type"}:
+        return DYN
+    return attrs.evolve(kind, parameters=tuple(map(_variable_type, kind.parameters)))
 
 
 @cache

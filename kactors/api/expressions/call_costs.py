@@ -234,7 +234,11 @@ def _estimate_equality(operands: Sequence[Operand]) -> Estimate:
             return Estimate(scaled(64, BYTE))
         if first.type.name not in {"optional_type", "kubernetes.URL"}:
             return Estimate(1)
-    return Estimate(scaled(min(first.size.most, other.size.most), BYTE))
+    return _estimate_inequality(operands)
+
+
+def _estimate_inequality(operands: Sequence[Operand]) -> Estimate:
+    return Estimate(scaled(min(operand.size.most for operand in operands), BYTE))
 
 
 def _estimate_ordering(operands: Sequence[Operand]) -> Estimate:
@@ -252,7 +256,7 @@ def _estimate_addition(operands: Sequence[Operand]) -> Estimate:
         return Estimate(1, size)
     if kinds & {"string", "bytes"}:
         return Estimate(scaled(size.most, BYTE), size)
-    if kinds & {"dyn"}:
+    if kinds == {"dyn"}:
         return Estimate(max(1, scaled(size.most, BYTE)), size)
     return Estimate(1)
 
@@ -319,7 +323,8 @@ CALLS: Final[Mapping[str, Estimator]] = {
     "contains": _estimate_contains,
     "startsWith": _estimate_affix,
     "endsWith": _estimate_affix,
-    **dict.fromkeys(("_==_", "_!=_"), _estimate_equality),
+    "_==_": _estimate_equality,
+    "_!=_": _estimate_inequality,
     **dict.fromkeys(("_<_", "_<=_", "_>_", "_>=_"), _estimate_ordering),
     "_+_": _estimate_addition,
     "@in": _estimate_membership,

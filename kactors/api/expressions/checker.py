@@ -3,7 +3,7 @@
 Source: github.com/google/cel-go ``checker/checker.go``.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Iterator, Mapping, Sequence
 from typing import Final
 
 from kactors.api.expressions.errors import CompilationError, Issue
@@ -384,6 +384,34 @@ class _Checker:
         part_type = self.check(node.result)
         del self._scopes[-1]
         return substitute(self._known, part_type)
+
+
+def mixed_literals(root: Node) -> Iterator[Issue]:
+    """Yield an error for each literal whose parts differ in type; ``dyn`` is a type of its own."""
+    waiting = [root]
+    while waiting:
+        node = waiting.pop()
+        if isinstance(node, Call) and node.function == "format":
+            continue
+        parts = children(node)
+        waiting.extend(parts)
+        if isinstance(node, CreateList):
+            yield from _first_mismatch(parts, node.optional)
+        elif isinstance(node, CreateMap):
+            optional = {at for at, entry in enumerate(node.entries) if entry.optional}
+            yield from _first_mismatch(parts[::2], ())
+            yield from _first_mismatch(parts[1::2], optional)
+
+
+def _first_mismatch(parts: Sequence[Node], optional: Container[int]) -> list[Issue]:
+    types = [
+        (part.type.optional or DYN) if at in optional else part.type
+        for at, part in enumerate(parts)
+    ]
+    for part, kind in zip(parts, types, strict=True):
+        if kind != types[0]:
+            return [Issue(part.offset, f"expected type '{types[0]}' but found '{kind}'")]
+    return []
 
 
 def _qualified(node: Node) -> str:

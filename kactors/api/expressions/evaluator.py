@@ -8,6 +8,7 @@ staging/src/k8s.io/apiserver/pkg/cel/library/cost.go, `CallCost`.
 """
 
 from collections.abc import Callable, Mapping
+from functools import partial
 from typing import Any, Final, TypeAlias
 
 from kactors.api.expressions.call_costs import LIST, MAP, STRUCT
@@ -28,8 +29,8 @@ from kactors.api.expressions.nodes import (
 )
 from kactors.api.expressions.operators import OPERATORS, index
 from kactors.api.expressions.run_costs import RUN_COSTS
-from kactors.api.expressions.types import Type
-from kactors.api.expressions.values import NONE, Computed, Made, Optional
+from kactors.api.expressions.types import Type, functions
+from kactors.api.expressions.values import NONE, Computed, Duration, Made, Optional, UInt, type_of
 
 PER_CALL: Final = 1_000_000
 """The cost at which one evaluation ends."""
@@ -43,6 +44,10 @@ _FUNCTIONS: Final[Mapping[str, Callable[..., Any]]] = {
 
 #: Stands for a field that is not there.
 _ABSENT: Final = object()
+_ZEROS: Final = {"double": 0.0, "duration": Duration(0), "uint": UInt(0)}
+_JSON_KINDS: Final = {
+    cls: type_of(cls()).kind for cls in (type(None), bool, int, float, str, list, dict)
+}
 
 
 class CostLimitExceeded(ExpressionError):
@@ -158,7 +163,7 @@ def _compile_selection(node: Select) -> Step:
             return Optional(value.value[name]) if name in value.value else NONE
         if isinstance(value, dict) and (name in value or not isinstance(value, Computed | Made)):
             return index(value, name)  # such a map may have a default
-        raise ExpressionError("no such overload")
+        raise ExpressionError(f"no such key: {name}")
 
     return evaluate_selection
 
@@ -173,9 +178,9 @@ def _compile_presence_test(node: Select) -> Step:
             value = value.value if value.present else {}
         if isinstance(value, Computed | Made):
             return name in value
-        if not isinstance(value, dict):
-            raise ExpressionError("no such overload")
-        return value.get(name, nothing) is not nothing
+        if isinstance(value, list):
+            raise ExpressionError("unsupported index type 'string' in list")
+        return isinstance(value, dict) and value.get(name, nothing) is not nothing
 
     return evaluate_presence
 
@@ -195,10 +200,19 @@ def _compile_call(node: Call) -> Step:
     function = _FUNCTIONS.get(node.function)
     if function is None:
         raise ExpressionError(f"undeclared reference to '{node.function}' (in container '')")
+    if node.function == "sum" and node.type.kind in _ZEROS:
+        function = partial(function, zero=_ZEROS[node.type.kind])
+    refused = _refused_classes(node)
     expensive = RUN_COSTS.get(node.function)
 
     def evaluate_call(run: Run) -> Any:
         values = [operand(run) for operand in operands]
+        for position, classes in refused:
+            if values[position].__class__ in classes:
+                call = f": {node.function}({', '.join(str(type_of(value)) for value in values)})"
+                raise ExpressionError(
+                    f"no such overload{'' if node.function in OPERATORS else call}"
+                )
         try:
             result = function(*values)
         except ExpressionError:
@@ -219,6 +233,19 @@ def _compile_call(node: Call) -> Step:
         return index(of(run), at(run))
 
     return item
+
+
+def _refused_classes(node: Call) -> list[tuple[int, set[type]]]:
+    """Return the positions of dynamic operands, each with the classes that no overload takes."""
+    if not node.function[0].isalpha():  # operators check their operands themselves
+        return []
+    overloads = [known for known in functions()[node.function] if known.name in node.overloads]
+    refused: list[tuple[int, set[type]]] = []
+    for at, operand in enumerate(node.operands):
+        kinds = {overload.operands[at].kind for overload in overloads}
+        if operand.type.is_dyn and not kinds & {"dyn", "param"}:
+            refused.append((at, {cls for cls, kind in _JSON_KINDS.items() if kind not in kinds}))
+    return refused
 
 
 def _plain_values(node: Node) -> list[Any] | None:
@@ -378,8 +405,6 @@ def _compile_map(node: CreateMap) -> Step:
         mapping = {}
         for key, value, optional in entries:
             name, item = key(run), value(run)
-            if name in mapping:
-                raise ExpressionError(f"Failed with repeated key: {name}")
             if not optional:
                 mapping[name] = item
             elif item.present:

@@ -13,6 +13,7 @@ from typing import Any, Final
 from kactors.api.expressions.errors import ExpressionError
 from kactors.api.expressions.operators import OPERATORS
 from kactors.api.expressions.values import NONE, Duration, Optional, equal, no_overload, type_of
+from kactors.api.go_text import quoted
 
 _RANGE_MAX: Final = 1_000_000
 
@@ -26,9 +27,9 @@ def _is_sorted(items: list[Any]) -> bool:
     return not any(_is_less(right, left) for left, right in pairwise(items))
 
 
-def _sum(items: list[Any]) -> Any:
+def _sum(items: list[Any], zero: Any = 0) -> Any:
     if not items:
-        return 0
+        return zero
     total = items[0]
     for item in items[1:]:
         total = OPERATORS["_+_"](total, item)
@@ -107,15 +108,6 @@ def _contains_all(items: Sequence[Any], others: Sequence[Any]) -> bool:
     return all(any(equal(item, other) for item in items) for other in others)
 
 
-def _insert_entries(target: dict[Any, Any], *rest: Any) -> dict[Any, Any]:
-    merged = dict(target)
-    for key, value in [rest] if len(rest) == 2 else rest[0].items():
-        if key in merged:
-            raise ExpressionError(f"insert failed: key {key} already exists")
-        merged[key] = value
-    return merged
-
-
 def _optional_value(optional: Any) -> Any:
     if not isinstance(optional, Optional):
         raise no_overload()
@@ -157,7 +149,6 @@ LIST_FUNCTIONS: Final[Mapping[str, Callable[..., Any]]] = {
         _contains_all(left, right) and _contains_all(right, left)
     ),
     "sets.intersects": lambda left, right: any(_contains_all(right, [item]) for item in left),
-    "cel.@mapInsert": _insert_entries,
     "optional.of": Optional,
     "optional.none": lambda: NONE,
     "optional.ofNonZeroValue": _optional_of_non_zero,
@@ -268,18 +259,28 @@ def _format_string(text: str, values: list[Any]) -> str:
 def _format_as_string(value: Any, precision: int = 0) -> str:
     del precision
     if isinstance(value, list):
-        return f"[{', '.join(map(_format_as_string, value))}]"
+        return f"[{', '.join(map(_format_as_literal, value))}]"
     if isinstance(value, dict):
         entries = sorted(
-            (_format_as_string(key), _format_as_string(item)) for key, item in value.items()
+            (_format_as_literal(key), _format_as_literal(item)) for key, item in value.items()
         )
-        return f"{{{', '.join(f'{key}: {item}' for key, item in entries)}}}"
+        return f"{{{', '.join(f'{key}:{item}' for key, item in entries)}}}"
     if value is None:
         return "null"
     if isinstance(value, bytes):
         return value.decode("utf-8", "replace")
     text: str = OPERATORS["string"](value)
     return text
+
+
+def _format_as_literal(value: Any) -> str:
+    """Return a part of a list or map as an expression would spell it."""
+    text, kind = _format_as_string(value), type_of(value).kind
+    if kind in {"duration", "timestamp"}:
+        return f'{kind}("{text}")'
+    if kind in {"string", "bytes"}:
+        return quoted(text) if kind == "string" else f"b{quoted(text)}"
+    return f"{value:f}" if kind == "double" else text
 
 
 def _is_whole(value: Any) -> bool:
@@ -310,10 +311,10 @@ def _float_formatter(kind: str) -> Callable[[Any, int], str]:
     def format_float(value: Any, precision: int) -> str:
         if isinstance(value, str) and value in {"NaN", "Infinity", "-Infinity"}:
             return value
-        if isinstance(value, bool) or not isinstance(value, int | float):
+        if not isinstance(value, float):
             clause = "fixed-point" if kind == "f" else "scientific"
             raise _clause_type_error(clause, "doubles", value)
-        written = f"{float(value):.{precision}{kind}}"
+        written = f"{value:,.{precision}{kind}}"
         if kind == "f" or "e" not in written:
             return written
         digits, _, power = written.partition("e")

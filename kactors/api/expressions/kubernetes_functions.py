@@ -16,7 +16,7 @@ from kactors.api.errors import MalformedQuantity
 from kactors.api.expressions.errors import ExpressionError
 from kactors.api.expressions.values import NONE, Format, Optional, Semver, no_overload
 from kactors.api.formats import FORMATS, MalformedPattern, compile_pattern, find_all
-from kactors.api.go_urls import MalformedUrl, Url, parse_request_uri
+from kactors.api.go_urls import MalformedUrl, Url, parse_request_uri, parse_url
 from kactors.api.names import (
     is_dns1035_label,
     is_dns1123_label,
@@ -145,16 +145,10 @@ def _is_global_unicast(address: Any) -> bool:
 # -- URLs, versions, patterns, formats ------------------------------------------------------------
 
 
-def _without_fragment(text: str) -> str:
-    return text.partition("#")[0]
-
-
 def _to_url(text: str) -> Url:
     try:
-        url = parse_request_uri(text)
-        return attrs.evolve(
-            url, path=_without_fragment(url.path), query=_without_fragment(url.query)
-        )
+        parse_request_uri(text)  # refuses relative URLs, but knows no fragments
+        return attrs.evolve(parse_url(text), text=text)
     except MalformedUrl as problem:
         why = f"URL parse error during conversion from string: {problem}"
         raise ExpressionError(why) from problem
@@ -290,7 +284,9 @@ KUBERNETES_FUNCTIONS: Final[Mapping[str, Callable[..., Any]]] = {
     "getHostname": lambda url: url.hostname,
     "getPort": lambda url: url.port,
     "getEscapedPath": lambda url: url.path,
-    "getQuery": lambda url: parse_qs(url.query, keep_blank_values=True),
+    "getQuery": lambda url: parse_qs(
+        "&".join(pair for pair in url.query.split("&") if ";" not in pair), keep_blank_values=True
+    ),
     "semver": read_version,
     "isSemver": _as_predicate(read_version),
     "major": lambda version: version.numbers[0],

@@ -4,7 +4,16 @@ from typing import Any
 
 import pytest
 
-from kactors.api.expressions import ExpressionError, evaluate, find_fault, find_type_fault
+from kactors.api.expressions import (
+    ExpressionError,
+    check_expression,
+    evaluate,
+    find_fault,
+    find_type_fault,
+)
+from kactors.api.expressions.admission import Environment
+from kactors.api.expressions.cost import estimate_cost
+from kactors.api.expressions.types import DYN, Declared
 
 POD = {
     "metadata": {"name": "web", "labels": {"a/b": "c"}},
@@ -33,11 +42,54 @@ POD = {
         ('"%s has %d".format([object.metadata.name, 2])', "web has 2"),
         ('"a" in ["a"] && "{x: 1}" in ["{x: 1}"]', True),
         ('["a", "b"].indexOf("b") + "abc".indexOf("c")', 3),
+        ("has(dyn(null).metadata) || has(object.metadata.name.x)", False),
+        ("dyn(null).?metadata.name.orValue('none')", "none"),
+        ("[1.0].filter(x, false).sum() + 1.5", 1.5),
+        ("[duration('1s')].filter(x, false).sum() < duration('1s')", True),
+        ("{'a': 1, 'a': 2}.a", 2),
+        ("'%s %.1f'.format([{'a': ['b', 1.5]}, 1234.5])", '{"a":["b", 1.500000]} 1,234.5'),
+        ("url('https://a/b#c?d=e').getQuery()", {}),
+        ("url('https://a/?a=1;b=2').getQuery()", {}),
     ],
 )
 def test_expressions_have_the_values_that_upstream_gives_them(expression: str, value: Any) -> None:
     """Optional fields, structures, bindings and formats."""
     assert evaluate(expression, {"object": POD}) == value
+
+
+@pytest.mark.parametrize(
+    "call", ["object.spec.containers.contains('a')", "object.join()", "quantity(dyn(1))"]
+)
+def test_functions_refuse_dynamic_operands_of_other_types(call: str) -> None:
+    with pytest.raises(ExpressionError, match="no such overload"):
+        evaluate(call, {"object": POD})
+
+
+@pytest.mark.parametrize(
+    ("expression", "fault"),
+    [
+        ("['a', object.a]", "expected type 'string' but found 'dyn'"),
+        ("{'a': object.a, 'b': 'c'}", "expected type 'dyn' but found 'string'"),
+        ("cel.bind(x, 1, x)", "undeclared reference to 'cel'"),
+        ("['a', request.name, ?optional.of('b')]", ""),
+        ("'%s %s'.format(['a', object.a])", ""),
+        ("[variables.amount, object.a]", ""),
+    ],
+)
+def test_policies_compile_only_what_upstream_compiles(expression: str, fault: str) -> None:
+    environment = Environment.of(variables=True)
+    environment.add("amount", "quantity('1')")
+    found = environment.find_fault(expression)
+    assert fault in found if fault else not found
+
+
+@pytest.mark.parametrize(
+    ("expression", "cheap"),
+    [("self + 1", True), ("ip('::1') == ip('::2')", True), ("ip('::1') != ip('::2')", False)],
+)
+def test_estimates_of_operators_depend_on_their_overloads(expression: str, cheap: bool) -> None:
+    root = check_expression(expression, {"self": DYN})
+    assert (estimate_cost(root, Declared(DYN, elements_max=1000)) < 10) == cheap
 
 
 @pytest.mark.parametrize("text", ["", "1 ", "1_0", "x", "9" * 30])
