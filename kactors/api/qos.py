@@ -28,8 +28,9 @@ def qos_class(pod: Object) -> str:
             _positive_amounts(resources, "requests"),
         )
         anything = anything or bool(limits) or bool(requests)
+        # A missing request defaults to the limit, but a request of zero does not.
         if len(limits) < len(_COMPUTE) or any(
-            requests.get(name, limit) != limit for name, limit in limits.items()
+            requests.get(name) != limits.get(name) for name in resources.get("requests") or ()
         ):
             guaranteed = False
     if not anything:

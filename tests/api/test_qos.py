@@ -25,6 +25,7 @@ def _pod(*resources: Object) -> Object:
         (_pod({"limits": BOTH, "requests": BOTH}), "Guaranteed"),
         (_pod({"limits": BOTH, "requests": {"cpu": "1000m", "memory": "1024Mi"}}), "Guaranteed"),
         (_pod({"limits": BOTH, "requests": {"cpu": "500m"}}), "Burstable"),
+        (_pod({"limits": BOTH, "requests": {"cpu": "0"}}), "Burstable"),
         (_pod({"limits": BOTH}, {}), "Burstable"),
         ({"spec": {"initContainers": [{}], "containers": [{"resources": {"limits": BOTH}}]}},
          "Burstable"),
