@@ -3,7 +3,7 @@
 Source: kubernetes pkg/printers/internalversion/printers.go.
 """
 
-from typing import Any, Final
+from typing import Final
 
 from kactors.api.errors import qualified
 from kactors.api.meta import get_condition, is_true
@@ -242,8 +242,8 @@ def _metric(metric: Object, current: Object) -> str:
     name = _SOURCES.get(metric["type"], "")
     source: Object = metric.get(name) or {}
     target: Object = source.get("target") or {}
-    measured: Any = field(current, name, "current")
-    now = _amount(measured) if measured else _UNKNOWN
+    measured: Object = field(current, name, "current", default={})
+    now = _amount({form: value for form, value in measured.items() if form in target})
     text = f"{now}/{_amount(target)}"
     if name in {"external", "object"} and target.get("averageValue") is not None:
         text += " (avg)"

@@ -71,7 +71,7 @@ def _endpoints_cell(obj: Object, now_ns: int) -> str:
             endpoints += [join_endpoint(address, port["port"]) for address in addresses]
         if not subset.get("ports"):
             endpoints += addresses
-    return _some(endpoints, len(endpoints))
+    return "" if obj.get("subsets") and not endpoints else _some(endpoints, len(endpoints))
 
 
 def _slice_ports_cell(obj: Object, now_ns: int) -> str:

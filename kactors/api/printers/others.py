@@ -361,13 +361,6 @@ CSI_NODE: Table = (
 )
 
 
-CSI_STORAGE_CAPACITY: Table = (
-    NAME,
-    Column("StorageClassName", at("storageClassName", default="")),
-    Column("Capacity", at("capacity", default="<unset>")),
-)
-
-
 VOLUME_ATTACHMENT: Table = (
     NAME,
     Column("Attacher", at("spec", "attacher", default=""), format="name"),

@@ -277,8 +277,6 @@ def _summarize_pod(pod: Object) -> _Summary:
         summary.reason = "SchedulingGated"
     initializing = _look_at_init_containers(summary, pod, sidecars)
     if not initializing or is_true(pod, "Initialized"):
-        if initializing:
-            summary.restarts, summary.restarted = 0, ""
         _summarize_containers(summary, pod)
     if is_being_deleted(pod):
         if status.get("reason") == "NodeLost":
@@ -308,8 +306,9 @@ def _look_at_init_containers(summary: _Summary, pod: Object, sidecars: Sequence[
             summary.reason = f"Init:{waiting['reason']}"
         else:
             summary.reason = f"Init:{index}/{len(field(pod, 'spec', 'initContainers', default=()))}"
-        summary.restarts += before.restarts
-        summary.restarted = max(summary.restarted, before.restarted)
+        if not is_true(pod, "Initialized"):
+            summary.restarts += before.restarts
+            summary.restarted = max(summary.restarted, before.restarted)
         return True
     return False
 

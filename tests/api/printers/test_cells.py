@@ -55,6 +55,15 @@ CASES: list[tuple[str, Object, dict[str, Any]]] = [
                       "ports": [{"port": 80}, {"port": 443}]}]},
         {"Endpoints": "1.1.1.1:80,2.2.2.2:80,1.1.1.1:443 + 1 more..."},
     ),
+    ("endpoints", {"subsets": [{"notReadyAddresses": [{"ip": "1.1.1.1"}]}]}, {"Endpoints": ""}),
+    (
+        "horizontalpodautoscalers",
+        {"spec": {"metrics": [{"type": "Resource",
+                               "resource": {"name": "cpu", "target": {"averageValue": "2"}}}]},
+         "status": {"currentMetrics": [
+             {"resource": {"current": {"averageValue": "1", "averageUtilization": 50}}}]}},
+        {"Targets": "cpu: 1/2"},
+    ),
     ("endpointslices", {"ports": [{"port": 80}, {"name": "web"}, {}]}, {"Ports": "80,web,*"}),
     (
         "ingresses",

@@ -119,3 +119,19 @@ def test_rows_of_pods_that_have_ended_are_marked() -> None:
     assert (condition["type"], condition["reason"]) == ("Completed", "Failed")
     assert row_conditions({"kind": "Pod", "status": {"phase": "Running"}}) == []
     assert row_conditions({**failed, "kind": "Node"}) == []
+
+
+def test_the_restarts_of_a_sidecar_count_while_it_is_down() -> None:
+    found = pod(
+        container("a", RUNNING),
+        conditions=[{"type": "Initialized", "status": "True"}],
+        initContainerStatuses=[
+            container("setup", ended("Completed"), restartCount=1),
+            container("proxy", {"waiting": {"reason": "CrashLoopBackOff"}}, restartCount=4),
+        ],
+    )
+    found["spec"]["initContainers"] = [
+        {"name": "setup"},
+        {"name": "proxy", "restartPolicy": "Always"},
+    ]
+    assert cells(found, "STATUS", "RESTARTS") == ["Init:CrashLoopBackOff", "4"]
