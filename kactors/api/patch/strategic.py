@@ -76,9 +76,21 @@ def _merge_map(original: Object, patch: Object, definition: Definition | None) -
                 original[name] = _without_items(present, value)
         elif value is None:
             original.pop(key, None)
+        elif key not in original and isinstance(value, dict):
+            if DIRECTIVE not in value:
+                original[key] = _without_directives(_without_directed_maps(value))
         else:
             original[key] = _merge_value(original.get(key), value, _field(definition, key))
     return original
+
+
+def _without_directed_maps(new: Object) -> Object:
+    """Return a new map without the maps in it that have ``$patch``, even to replace them."""
+    return {
+        key: _without_directed_maps(value) if isinstance(value, dict) else value
+        for key, value in new.items()
+        if not isinstance(value, dict) or DIRECTIVE not in value
+    }
 
 
 def _without_items(items: list[Any], unwanted: list[Any]) -> list[Any]:
@@ -243,7 +255,7 @@ def _items_without_directives(items: list[Any]) -> list[Any]:
     return [
         _without_directives(item)
         for item in items
-        if not isinstance(item, dict) or item.get(DIRECTIVE) not in {"delete", "replace"}
+        if not isinstance(item, dict) or item.get(DIRECTIVE) not in ("delete", "replace")
     ]
 
 

@@ -42,7 +42,7 @@ def _map_diff(old: Object, new: Object, definition: Definition | None, deletes: 
         field = _UNKNOWN if definition is None else definition.fields.get(key, _UNKNOWN)
         if isinstance(before, dict) and isinstance(value, dict) and not field.replace:
             patch[key] = _map_diff(before, value, field.definition, deletes)
-            if field.retain_keys:
+            if field.retain_keys and value:
                 patch[key][RETAIN_KEYS] = sorted(value)
         elif isinstance(before, list) and isinstance(value, list) and field.merge:
             patch |= _list_diff(key, before, value, field, deletes)

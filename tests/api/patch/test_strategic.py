@@ -262,3 +262,20 @@ def test_twice_is_once(old: Object, new: Object) -> None:
 @given(PODS)
 def test_equal_objects_need_no_patch(pod: Object) -> None:
     assert create_strategic_patch(pod, deep_copy(pod), POD) == {}
+
+
+@pytest.mark.parametrize(
+    ("spec", "expected"),
+    [
+        ({"affinity": {"$patch": "delete"}}, {}),
+        ({"nodeSelector": {"$patch": "replace", "a": "b"}}, {}),
+        ({"affinity": {"nodeAffinity": {"$patch": "delete"}}}, {"affinity": {}}),
+    ],
+)
+def test_a_directive_does_not_create_an_absent_map(spec, expected) -> None:
+    assert apply_strategic_patch({"spec": {}}, {"spec": spec}, "core.v1.Pod") == {"spec": expected}
+
+
+def test_a_directive_that_is_a_list_is_left_out_of_a_new_item() -> None:
+    patch = {"spec": {"containers": [{"name": "a", "$patch": []}]}}
+    assert "$patch" not in str(apply_strategic_patch({}, patch, "core.v1.Pod"))

@@ -132,3 +132,9 @@ def test_objects_that_nobody_applied() -> None:
     for text in ("[]", "{"):
         with pytest.raises(MalformedPatch, match="of 'x' holds no object"):
             last_applied({"metadata": {"name": "x", "annotations": {LAST_APPLIED: text}}})
+
+
+def test_an_empty_strategy_leaves_the_live_one_alone() -> None:
+    mine: Object = {"spec": {"strategy": {}}}
+    current = {"spec": {"strategy": {"type": "Recreate"}}}
+    assert said(mine, mine, current, DEPLOYMENT) == current

@@ -155,7 +155,7 @@ def _key_defaults(item: str, keys: tuple[str, ...]) -> Mapping[str, Any]:
     for key in keys:
         if key == "protocol":
             defaults[key] = "TCP"
-        elif fields[key].required:
+        elif fields[key].required or item == "@core.v1.LocalObjectReference":
             defaults[key] = 0 if fields[key].type in {"i", "l"} else ""
     return defaults
 

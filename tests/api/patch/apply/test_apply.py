@@ -259,3 +259,9 @@ def test_conflicts_through_a_subresource_come_first() -> None:
     managers = updated(MAP, one, live, managers, Writer("m", "v1", "scale", ""))
     with pytest.raises(ApplyConflict, match=r"(?s)data\.b.*data\.a"):
         applied(MAP, live, {"data": {"a": "2", "b": "2"}}, managers, writer("me"), force=False)
+
+
+def test_the_name_of_a_pull_secret_is_empty_by_default() -> None:
+    secrets = shape_of("core.v1.PodSpec").child("imagePullSecrets")
+    assert secrets is not None
+    assert secrets.defaults == {"name": ""}
