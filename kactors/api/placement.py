@@ -26,10 +26,12 @@ class NodeSelectorTerm:
 
     Attributes:
         names: requirements on ``metadata.name``: In or NotIn with one value.
+        error: why the term is malformed; such a term has no requirements.
     """
 
     expressions: tuple[Requirement, ...] = ()
     names: tuple[Requirement, ...] = ()
+    error: str = ""
 
     @classmethod
     def from_object(cls, term: Object) -> "NodeSelectorTerm":
@@ -41,6 +43,17 @@ class NodeSelectorTerm:
         return _selector_term(
             _as_tuples(term.get("matchExpressions")), _as_tuples(term.get("matchFields"))
         )
+
+    @classmethod
+    def from_stored(cls, term: Object) -> "NodeSelectorTerm":
+        """Like `from_object`, but a malformed term matches no node.
+
+        Validation admits some malformed terms, such as ``Gt`` with a value that is no integer.
+        """
+        try:
+            return cls.from_object(term)
+        except MalformedSelector as problem:
+            return cls(error=str(problem))
 
     @property
     def empty(self) -> bool:
@@ -65,13 +78,9 @@ class NodeSelector:
 
     @classmethod
     def from_object(cls, selector: Object) -> "NodeSelector":
-        """Return the selector of a ``NodeSelector`` object.
-
-        Raises:
-            MalformedSelector: an operator is unknown, or has unsuitable values.
-        """
+        """Return the selector of a ``NodeSelector`` object."""
         terms = selector.get("nodeSelectorTerms") or ()
-        return cls(tuple(NodeSelectorTerm.from_object(term) for term in terms))
+        return cls(tuple(NodeSelectorTerm.from_stored(term) for term in terms))
 
     def matches(self, labels: Mapping[str, str], name: str = "") -> bool:
         """Return whether a node with this name and these labels matches a term."""
@@ -92,11 +101,7 @@ class RequiredNodeAffinity:
 
     @classmethod
     def of_pod(cls, pod: Object) -> "RequiredNodeAffinity":
-        """Return the node selector and the required node affinity of a pod.
-
-        Raises:
-            MalformedSelector: its affinity cannot be understood.
-        """
+        """Return the node selector and the required node affinity of a pod."""
         spec: Object = pod.get("spec") or {}
         required = field(
             spec, "affinity", "nodeAffinity", "requiredDuringSchedulingIgnoredDuringExecution"
@@ -116,23 +121,22 @@ class PreferredSchedulingTerms:
     """The nodes that a pod prefers: terms with weights, from 1 to 100."""
 
     terms: tuple[tuple[int, NodeSelectorTerm], ...] = ()
+    #: Why terms are malformed; nodes cannot be scored then.
+    error: str = ""
 
     @classmethod
     def of_pod(cls, pod: Object) -> "PreferredSchedulingTerms":
-        """Return the preferred node affinity of ``pod``.
-
-        Raises:
-            MalformedSelector: the selector is malformed.
-        """
+        """Return the preferred node affinity of ``pod``."""
         preferred: Iterable[Object] = field(
             pod, "spec", "affinity", "nodeAffinity",
             "preferredDuringSchedulingIgnoredDuringExecution", default=(),
         )  # fmt: skip
         terms = (
-            (term.get("weight", 0), NodeSelectorTerm.from_object(term.get("preference") or {}))
+            (term.get("weight", 0), NodeSelectorTerm.from_stored(term.get("preference") or {}))
             for term in preferred
         )
-        return cls(tuple((weight, term) for weight, term in terms if weight and not term.empty))
+        kept = [(weight, term) for weight, term in terms if weight and term != NodeSelectorTerm()]
+        return cls(tuple(kept), "; ".join(term.error for _, term in kept if term.error))
 
     def score(self, labels: Mapping[str, str], name: str = "") -> int:
         """Return the sum of the weights of all terms that match a node."""

@@ -7,7 +7,6 @@ validation_pluginargs.go.
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
-from kactors.api.errors import MalformedSelector
 from kactors.api.field_errors import (
     FieldError,
     duplicate,
@@ -366,11 +365,10 @@ def _node_affinity_faults(path: str, args: Object) -> Iterator[FieldError]:
     added: Object = args.get("addedAffinity") or {}
     affinity_path = f"{path}.addedAffinity"
     as_pod = {"spec": {"affinity": {"nodeAffinity": added}}}
-    try:
-        RequiredNodeAffinity.of_pod(as_pod)
-        PreferredSchedulingTerms.of_pod(as_pod)
-    except MalformedSelector as problem:
-        yield invalid(affinity_path, added, str(problem))
+    required = RequiredNodeAffinity.of_pod(as_pod).selector
+    errors = [term.error for term in required.terms] if required else []
+    if error := next(filter(None, errors), PreferredSchedulingTerms.of_pod(as_pod).error):
+        yield invalid(affinity_path, added, error)
 
 
 def _balance_faults(path: str, args: Object) -> Iterator[FieldError]:

@@ -83,3 +83,11 @@ def test_what_a_pod_prefers() -> None:
     terms = PreferredSchedulingTerms.of_pod(pod)
     assert terms.score({"disk": "ssd"}, "n1") == 15
     assert terms.score({}, "n2") == 0
+
+
+def test_a_malformed_term_matches_no_node_and_leaves_the_others_in_force() -> None:
+    bad = {"matchExpressions": [{"key": "a", "operator": "Gt", "values": ["1.5"]}]}
+    good = {"matchExpressions": [{"key": "b", "operator": "Exists"}]}
+    either = NodeSelector.from_object({"nodeSelectorTerms": [bad, good]})
+    assert not either.matches({"a": "2"})
+    assert either.matches({"b": ""})

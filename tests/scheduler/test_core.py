@@ -475,3 +475,17 @@ def test_requests_of_a_pod_as_a_whole_are_no_part_of_the_score_of_fitting() -> N
     assert whole.needs.requests.cpu_milli == whole.needs.scored_cpu_milli == 2000
     assert (whole.needs.alone.cpu_milli, whole.needs.alone.memory_bytes) == (100, 200 << 20)
     assert whole.needs.scored_memory_bytes == 200 << 20
+
+
+@pytest.mark.parametrize("vector", [False, True])
+@pytest.mark.parametrize("nodes", ["a", "ab"])
+def test_a_malformed_preference_is_an_error_if_nodes_are_scored(vector: bool, nodes: str) -> None:
+    term = {"matchExpressions": [{"key": "k", "operator": "Gt", "values": ["1.5"]}]}
+    preferred = [{"weight": 1, "preference": term}]
+    affinity = {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": preferred}}
+    scheduler = core(*map(node, nodes), vector=vector)
+    scheduler.pod_changed(None, pod("p", affinity=affinity), 0)
+
+    effects = attempted(scheduler).effects
+
+    assert ("the value must be an integer" in str(effects)) == (len(nodes) > 1)

@@ -66,11 +66,7 @@ def _tolerations(spec: Object) -> list[Object]:
 
 
 def fitness(daemon_set: Object, node: Object) -> Fitness:
-    """Return whether a DaemonSet's pod should run on a node.
-
-    Raises:
-        MalformedSelector: of the template's affinity.
-    """
+    """Return whether a DaemonSet's pod should run on a node."""
     template: Object = daemon_set["spec"]["template"]
     spec: Object = template.get("spec") or {}
     name = name_of(node)

@@ -89,9 +89,10 @@ class NodeAffinity(PreFilterPlugin, FilterPlugin, PreScorePlugin, ScorePlugin):
     def pre_score(
         self, _state: CycleState, pod: PodInfo, _nodes: Sequence[NodeInfo], /
     ) -> Status | None:
-        """Return Skip if the pod has no preferred node affinity."""
+        """Return Skip if the pod has no preferred node affinity, or an error if it is malformed."""
         if pod.needs.preferred_nodes.terms or self.added_preferences.terms:
-            return None
+            error = pod.needs.preferred_nodes.error
+            return Status(Code.ERROR, (error,), self.name) if error else None
         return _SKIP
 
     def score(self, _state: CycleState, pod: PodInfo, node: NodeInfo, /) -> int:

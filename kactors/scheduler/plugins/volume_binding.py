@@ -195,7 +195,7 @@ def affinity_of(volume: Object) -> NodeSelector | None:
     # Upstream matches against a node without a name, for which ``matchFields`` always hold.
     terms = []
     for written in required.get("nodeSelectorTerms") or ():
-        term = NodeSelectorTerm.from_object(written)
+        term = NodeSelectorTerm.from_stored(written)
         if term.names and not term.expressions:
             return None
         terms.append(NodeSelectorTerm(term.expressions) if term.names else term)

@@ -10,6 +10,7 @@ from numpy.typing import NDArray
 from kactors.runtime.random import Random
 from kactors.scheduler.algorithm import FitError, Ranking, ScalarAlgorithm, Suggestion
 from kactors.scheduler.cache import Cache
+from kactors.scheduler.errors import CycleError
 from kactors.scheduler.framework.cycle_state import CycleState
 from kactors.scheduler.framework.framework import Framework
 from kactors.scheduler.framework.plugin import FilterPlugin
@@ -294,6 +295,8 @@ class VectorAlgorithm:
             raw = signature.taints[rows]
             totals = totals + profile.taint_score * (100 - _normalised(raw))
         if signature.preferences is not None and profile.affinity_score:
+            if error := pod.needs.preferred_nodes.error:
+                raise CycleError(f"PreScore NodeAffinity of {pod.key}: {error}")
             raw = signature.preferences[rows]
             totals = totals + profile.affinity_score[1] * _normalised(raw)
         if profile.spread_score:
