@@ -243,7 +243,7 @@ def scale_of(obj: Object, paths: Sequence[str] = ()) -> Object:
         structured = field(obj, *chosen)
         if obj.get("kind") == "ReplicationController":
             structured = {"matchLabels": structured}  # its selector is plain labels
-        selector = _text(LabelSelector.from_object(structured))
+        selector = _text(structured)
     return {
         "kind": "Scale",
         "apiVersion": "autoscaling/v1",
@@ -256,12 +256,14 @@ def scale_of(obj: Object, paths: Sequence[str] = ()) -> Object:
     }
 
 
-def _text(selector: LabelSelector) -> str:
+def _text(selector: Object | None) -> str:
     """Return a selector as a ``Scale`` contains it, such as ``key=value``."""
+    labels = dict((selector or {}).get("matchLabels") or {})
     parts = []
-    for requirement in selector.requirements:
-        exact = requirement.operator == "in" and len(requirement.values) == 1
-        parts.append(f"{requirement.key}={requirement.values[0]}" if exact else str(requirement))
+    for requirement in LabelSelector.from_object(selector).requirements:
+        key = requirement.key
+        is_label = requirement.operator == "in" and requirement.values == (labels.get(key),)
+        parts.append(f"{key}={labels.pop(key)}" if is_label else str(requirement))
     return ",".join(parts)
 
 

@@ -39,3 +39,9 @@ def test_a_signature_of_another_key_is_refused() -> None:
     lines[-2] = ("B" if lines[-2][0] == "A" else "A") + lines[-2][1:]
     with pytest.raises(MalformedCertificateRequest, match="the signature is not the key's"):
         parse_certificate_request(signing("\n".join(lines)))
+
+
+def test_the_block_may_begin_on_any_line_but_only_at_its_start() -> None:
+    assert parse_certificate_request(signing(f"Certificate Request:\n{BY_SHA1}"))
+    with pytest.raises(MalformedCertificateRequest, match="PEM block type"):
+        parse_certificate_request(signing(f" {BY_SHA1}"))

@@ -15,6 +15,7 @@ from kactors.api.rest import (
     fill_system_fields,
 )
 from kactors.api.schema.types import fill_written
+from tests.api.kinds.objects import changed, created
 
 LEASE = REGISTRY.by_name("leases")
 NODE = REGISTRY.by_name("nodes")
@@ -131,3 +132,20 @@ def test_generations_count_changes_of_the_spec() -> None:
     changed["metadata"]["generation"] = 7
     before_update(resource, changed, old)
     assert changed["metadata"]["generation"] == 2
+
+
+def test_a_suspended_job_cannot_lose_the_name_of_a_container() -> None:
+    old = created("Job", ("spec.suspend", True))
+    new = changed(old, ("spec.template.spec.containers.0.name", ...))
+    with pytest.raises(Invalid, match="name: Required value"):
+        before_update(REGISTRY.by_name("jobs"), new, old)
+
+
+def test_a_docker_config_must_be_an_object() -> None:
+    with pytest.raises(Invalid, match="cannot unmarshal array"):
+        created("Secret", ("type", "kubernetes.io/dockercfg"), ("data", {".dockercfg": "W10="}))
+
+
+def test_link_local_multicast_is_refused_whatever_its_flags() -> None:
+    with pytest.raises(Invalid, match="link-local multicast"):
+        created("Service", ("spec.externalIPs", ["ff12::1"]))

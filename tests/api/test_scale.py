@@ -34,3 +34,8 @@ def test_validation() -> None:
     assert validate_scale({"spec": {"replicas": 0}}) == []
     (error,) = validate_scale({"spec": {"replicas": -1}})
     assert str(error) == "spec.replicas: Invalid value: -1: must be greater than or equal to 0"
+
+
+def test_an_expression_with_one_value_stays_an_expression() -> None:
+    selector = {"matchExpressions": [{"key": "a", "operator": "In", "values": ["b"]}]}
+    assert scale_of({"spec": {"selector": selector}})["status"]["selector"] == "a in (b)"

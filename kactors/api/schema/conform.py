@@ -6,9 +6,9 @@ canonical form; a value of the wrong type is an error.
 """
 
 import base64
-import binascii
 import re
 from collections.abc import Callable
+from contextlib import suppress
 from functools import cache
 from typing import Any, Final
 
@@ -204,18 +204,23 @@ def _check_bytes(value: Any, location: Place | None, _: list[str]) -> Any:
         raise _Mistyped(json_type(value), "[]uint8", location)
     # Go's decoder skips line breaks, which a block of text in YAML always has.
     joined = value.replace("\n", "").replace("\r", "")
-    try:
-        base64.b64decode(joined, validate=True)
-    except (binascii.Error, ValueError):
-        raise BadRequest(f"illegal base64 data at input byte {_first_illegal(value)}") from None
-    return joined
+    with suppress(ValueError):
+        # Python tolerates padding after a complete group.
+        if (len(base64.b64decode(joined, validate=True)) + 2) // 3 * 4 == len(joined):
+            return joined
+    raise BadRequest(f"illegal base64 data at input byte {_first_illegal(value)}")
 
 
 def _first_illegal(text: str) -> int:
     """Return the position of the first character that upstream's base64 decoder rejects."""
-    match = re.match(r"[A-Za-z0-9+/\r\n]*", text)
-    end = match.end() if match else 0
-    return end if end < len(text.rstrip("=")) else len(text) - len(text) % 4
+    digits = re.split(r"[^A-Za-z0-9+/\r\n]", text, maxsplit=1)[0]
+    in_last_group, rest = len("".join(digits.split())) % 4, text[len(digits) :]
+    if not rest:
+        return len(text) - in_last_group
+    padding = "=" * (4 - in_last_group)
+    if in_last_group >= 2 and padding.startswith(rest[: len(padding)]):
+        return len(text) - len(rest[len(padding) :].lstrip("\r\n"))
+    return len(digits)
 
 
 def _check_quantity(value: Any, location: Place | None, _: list[str]) -> Any:
@@ -234,17 +239,18 @@ def _time_checker(write: Callable[[int], str], wanted: str) -> Checker:
         if value.__class__ is not str:
             raise _Mistyped(json_type(value), wanted, location)
         try:
-            return write(parse_time(value))
+            written = write(parse_time(value))
         except MalformedTime:
             raise BadRequest(time_fault(value, micro=micro)) from None
+        if micro and written != value and not re.search(r"[.,]\d{6}\D", value):
+            raise BadRequest(time_fault(value, micro=True))
+        return written
 
     return check_time
 
 
-def _int_or_string(value: Any, location: Place | None, _: list[str]) -> Any:
-    if value.__class__ is not int and value.__class__ is not str:
-        raise _Mistyped(json_type(value), "int32", location)
-    return value
+def _int_or_string(value: Any, location: Place | None, unknown: list[str]) -> Any:
+    return value if value.__class__ is str else _SCALARS["i"](value, location, unknown)
 
 
 def _unchecked(value: Any, _place: Place | None, _: list[str]) -> Any:
@@ -257,7 +263,7 @@ _SCALARS: dict[str, Checker] = {
     "q": _check_quantity, "t": _time_checker(format_time, "v1.Time"),
     "u": _time_checker(format_micro_time, "v1.MicroTime"), "x": _int_or_string, "*": _unchecked,
 }  # fmt: skip
-_ZEROES: dict[str, Any] = {"s": "", "i": 0, "l": 0, "f": 0, "b": False, "q": "0", "y": ""}
+_ZEROES: dict[str, Any] = {"s": "", "i": 0, "l": 0, "f": 0, "b": False, "q": "0", "y": "", "[": []}
 
 
 @cache

@@ -129,7 +129,11 @@ def _unreachable_faults(text: str) -> tuple[str, ...]:
     address = parse_address(text)
     if address is None:
         return ("must be a valid IP address",)
-    multicast = "224.0.0.0/24" if address.version == 4 else "ff02::/16"
+    octets = address.packed
+    if address.version == 4:
+        is_local_multicast = octets[:3] == bytes((224, 0, 0))
+    else:  # the second octet has flags, and then the scope
+        is_local_multicast = address.is_multicast and octets[1] & 0x0F == 2
     rules = (
         (address.is_unspecified, f"may not be unspecified ({text})"),
         (address.is_loopback, "may not be in the loopback range (127.0.0.0/8, ::1/128)"),
@@ -138,7 +142,7 @@ def _unreachable_faults(text: str) -> tuple[str, ...]:
             "may not be in the link-local range (169.254.0.0/16, fe80::/10)",
         ),
         (
-            address in ipaddress.ip_network(multicast),
+            is_local_multicast,
             "may not be in the link-local multicast range (224.0.0.0/24, ff02::/10)",
         ),
     )

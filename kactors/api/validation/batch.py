@@ -251,7 +251,7 @@ def _with_plan_of(wanted: Object, spec: Object) -> Object:
             zip(copied.get(name) or (), wanted.get(name) or (), strict=False)
         )
         for old, new in pairs:
-            if old["name"] == new["name"] and len(copied[name]) == len(wanted[name]):
+            if old["name"] == new.get("name") and len(copied[name]) == len(wanted[name]):
                 take_field(old, new, "resources")
     return copied
 

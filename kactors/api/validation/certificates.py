@@ -239,7 +239,8 @@ def parse_certificate_request(signing: Object) -> "x509.CertificateSigningReques
         text = base64.b64decode(field(signing, "spec", "request", default=""))
     except (binascii.Error, ValueError):
         text = b""
-    if not text.lstrip().startswith(_BEGIN):
+    first_block = re.search(rb"^-----BEGIN ", text, re.MULTILINE)  # other text may precede it
+    if first_block is None or not text.startswith(_BEGIN, first_block.start()):
         raise MalformedCertificateRequest("PEM block type must be CERTIFICATE REQUEST")
     try:
         request = x509.load_pem_x509_csr(text)

@@ -17,6 +17,7 @@ from kactors.api.go_text import json_fault
 from kactors.api.meta import annotations_of
 from kactors.api.names import is_config_map_key
 from kactors.api.objects import Object
+from kactors.api.schema.conform import json_type
 from kactors.api.validation.common import faulty
 from kactors.api.validation.metadata import immutable
 
@@ -83,13 +84,20 @@ def _check_keys_of_type(kind: str, data: Object) -> list[FieldError]:
     for key in _KEYS_OF_TYPE.get(kind, ()):
         if key not in data or (kind == "kubernetes.io/ssh-auth" and not data[key]):
             errors.append(required(f"data[{key}]"))
-        elif key.startswith(".docker"):
-            try:
-                orjson.loads(base64.b64decode(data[key]).decode("utf-8", "replace"))
-            except orjson.JSONDecodeError as problem:
-                shown = "<secret contents redacted>"
-                errors.append(invalid(f"data[{key}]", shown, json_fault(problem)))
+        elif key.startswith(".docker") and (fault := _docker_config_fault(data[key])):
+            errors.append(invalid(f"data[{key}]", "<secret contents redacted>", fault))
     return errors
+
+
+def _docker_config_fault(encoded: str) -> str:
+    try:
+        config = orjson.loads(base64.b64decode(encoded).decode("utf-8", "replace"))
+    except orjson.JSONDecodeError as problem:
+        return json_fault(problem)
+    if config is None or isinstance(config, dict):
+        return ""
+    kind = json_type(config).split()[0]  # without the value of a number
+    return f"json: cannot unmarshal {kind} into Go value of type map[string]interface {{}}"
 
 
 def _decoded_length(text: str) -> int:
@@ -125,8 +133,10 @@ def service_account_warnings(account: Object, old: Object | None) -> list[str]:
     return [f"metadata.annotations[{key}]: deprecated in v1.32+; {detail}"]
 
 
+#: Lines with a colon are headers, as in an encrypted key.
 _BLOCK: Final = re.compile(
-    rb"^-----BEGIN ([^\n]*?)-----[ \t\r]*\n(.*?)^-----END \1-----", re.DOTALL | re.MULTILINE
+    rb"^-----BEGIN ([^\n]*?)-----[ \t\r]*\n(?:[^\n:]*:[^\n]*\n)*+(.*?)^-----END \1-----",
+    re.DOTALL | re.MULTILINE,
 )
 
 
@@ -178,15 +188,16 @@ def _no_certificate_message(skipped: list[str]) -> str:
 
 def _key_mismatch_message(certificate: bytes, key: bytes) -> str:
     from cryptography import x509
+    from cryptography.exceptions import UnsupportedAlgorithm
     from cryptography.hazmat.primitives.serialization import load_der_private_key
 
     try:
         public = x509.load_der_x509_certificate(certificate).public_key()
-    except ValueError:
+    except (ValueError, UnsupportedAlgorithm, x509.InvalidVersion):
         return "x509: malformed certificate"
     try:
         own = load_der_private_key(key, None).public_key()
-    except (TypeError, ValueError):
+    except (TypeError, ValueError, UnsupportedAlgorithm):
         return "tls: failed to parse private key"
     if type(own) is not type(public):
         return "tls: private key type does not match public key type"

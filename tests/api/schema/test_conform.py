@@ -61,6 +61,7 @@ def test_unknown_fields_are_named() -> None:
          "bool into Go struct field ObjectMeta.metadata.labels of type string"),
         ({"metadata": {"labels": []}}, "array into Go struct field ObjectMeta.metadata.labels of"),
         ({"spec": {"priority": 2**31}}, "number 2147483648 into Go struct field PodSpec.spec"),
+        ({"spec": {"containers": [{"startupProbe": {"tcpSocket": {"port": 2**32}}}]}}, "int32"),
         ({"spec": {"priority": 1.5}}, "number 1.5 into Go struct field PodSpec.spec.priority"),
         ({"spec": {"hostNetwork": "yes"}}, "string into Go struct field PodSpec.spec.hostNetwork"),
         ({"spec": {"overhead": {"cpu": "1x"}}}, "quantities must match the regular expression"),
@@ -109,7 +110,7 @@ def test_required_lists_may_be_empty() -> None:
 
 def test_free_form_and_micro_times() -> None:
     sent = {"metadata": {"managedFields": [{"manager": "m", "fieldsV1": {"f:a": {"x": [None]}}}]},
-            "spec": {"renewTime": "2020-01-01T00:00:00.123456789Z"}}  # fmt: skip
+            "spec": {"renewTime": "2020-01-01T01:00:00.123456+01:00"}}  # fmt: skip
     found = conform("coordination.v1.Lease", sent).obj
     assert found["metadata"] == sent["metadata"]
     assert found["spec"]["renewTime"] == "2020-01-01T00:00:00.123456Z"
@@ -202,3 +203,22 @@ def test_what_is_no_time(text: str, fault: str) -> None:
     with pytest.raises(BadRequest) as raised:
         conform("meta.v1.ObjectMeta", {"creationTimestamp": text})
     assert str(raised.value) == f'parsing time "{text}"{fault}'
+
+
+@pytest.mark.parametrize("fraction", ["", ".123", ".123456789"])
+def test_a_micro_time_needs_six_decimals(fraction: str) -> None:
+    with pytest.raises(BadRequest, match="cannot parse"):
+        conform("coordination.v1.LeaseSpec", {"renewTime": f"2020-01-01T00:00:00{fraction}Z"})
+
+
+@pytest.mark.parametrize(
+    ("text", "position"),
+    [("YQ=", 3), ("YWJj=", 4), ("YWJj====", 4), ("YQ==YQ==", 4), ("YWJj\nYQ\n", 6)],
+)
+def test_wrong_padding_is_refused_with_its_position(text: str, position: int) -> None:
+    with pytest.raises(BadRequest, match=f"at input byte {position}"):
+        conform("core.v1.Secret", {"data": {"a": text}})
+
+
+def test_null_in_a_map_of_lists_is_an_empty_list() -> None:
+    assert conform("authentication.v1.UserInfo", {"extra": {"a": None}}).obj == {"extra": {"a": []}}

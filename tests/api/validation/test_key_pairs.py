@@ -32,11 +32,15 @@ def test_a_certificate_belongs_to_one_key() -> None:
     """Each way not to be a pair has the text that Go gives it."""
     mine, other = certificate(), rsa.generate_private_key(65537, 2048)
     broken = b"-----BEGIN PRIVATE KEY-----\nAAAA\n-----END PRIVATE KEY-----\n"
+    encrypted = broken.replace(b"AAAA", b"Proc-Type: 4,ENCRYPTED\n\nAAAA")
+    unknown_curve = broken.replace(b"AAAA", b"MBICAQEEAQegCgYIKoEcz1UBgi0=")
     for first, second, fault in (
         (mine, pem(OWN), ""),
         (mine, pem(OTHER), "tls: private key does not match public key"),
         (mine, pem(other), "tls: private key type does not match public key type"),
         (mine, broken, "tls: failed to parse private key"),
+        (mine, encrypted, "tls: failed to parse private key"),
+        (mine, unknown_curve, "tls: failed to parse private key"),
         (mine, mine, "tls: found a certificate rather than a key in the PEM for the private key"),
         (mine, b"x", "tls: failed to find any PEM data in key input"),
         (b"", b"", "tls: failed to find any PEM data in certificate input"),
