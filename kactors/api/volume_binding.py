@@ -36,9 +36,8 @@ _OLD_CLASS: Final = "volume.beta.kubernetes.io/storage-class"
 
 def class_of(obj: Object) -> str:
     """Return the name of a claim's or a volume's StorageClass; empty if it has none."""
-    old = annotations_of(obj).get(_OLD_CLASS)
-    name: str = old or field(obj, "spec", "storageClassName") or ""
-    return name
+    name: str = field(obj, "spec", "storageClassName") or ""
+    return annotations_of(obj).get(_OLD_CLASS, name)
 
 
 def _capacity_bytes(volume: Object) -> int:
@@ -82,6 +81,8 @@ def mismatch(volume: Object, claim: Object) -> str:
 
     Source: ``checkVolumeSatisfyClaim``.
     """
+    if is_being_deleted(volume):
+        return f'the volume is marked for deletion "{name_of(volume)}"'
     if _capacity_bytes(volume) < _requested_bytes(claim):
         return "requested PV is too small"
     if class_of(volume) != class_of(claim):
@@ -119,6 +120,8 @@ def find_volume(
 ) -> Object | None:
     """Return the volume for a claim: a reserved one, or else the smallest that fits.
 
+    As upstream does, it prefers volumes with fewer access modes, even to a reserved one.
+
     Args:
         claim: the claim, which is not bound.
         delayed: whether the scheduler chooses the volume, so that only volumes reserved for the
@@ -126,7 +129,7 @@ def find_volume(
     """
     wanted = field(claim, "spec", "selector")
     selector = LabelSelector.from_object(wanted) if wanted is not None else None
-    fitting: list[tuple[int, int, str, Object]] = []
+    fitting: list[Object] = []
     for volume in volumes:
         reference = field(volume, "spec", "claimRef")
         if not satisfies(volume, claim):
@@ -134,15 +137,19 @@ def find_volume(
         if not _access_modes(claim) <= _access_modes(volume):
             continue
         if reference is not None:
-            return volume
+            fitting.append(volume)
+            continue
         free = field(volume, "status", "phase") == "Available"
         if delayed or not free or class_of(volume) != class_of(claim):
             continue
         if selector is None or selector.matches(labels_of(volume)):
-            fitting.append(
-                (len(_access_modes(volume)), _capacity_bytes(volume), name_of(volume), volume)
-            )
-    return min(fitting, key=lambda candidate: candidate[:3], default=(0, 0, "", None))[3]
+            fitting.append(volume)
+    return min(fitting, key=_preference, default=None)
+
+
+def _preference(volume: Object) -> tuple[int, bool, int, str]:
+    is_free = field(volume, "spec", "claimRef") is None
+    return len(_access_modes(volume)), is_free, _capacity_bytes(volume), name_of(volume)
 
 
 def _with_binding_annotations(obj: Object, **texts: str) -> Object:
@@ -208,7 +215,6 @@ _DEFAULT: Final = (
     "storageclass.kubernetes.io/is-default-class",
     "storageclass.beta.kubernetes.io/is-default-class",
 )
-_CLASS: Final = "volume.beta.kubernetes.io/storage-class"
 
 
 def default_storage_class(classes: Iterable[Object]) -> str | None:
@@ -228,7 +234,9 @@ def default_storage_class(classes: Iterable[Object]) -> str | None:
 
 def names_storage_class(claim: Object) -> bool:
     """Return whether a claim specifies a storage class; an empty name means no class."""
-    return field(claim, "spec", "storageClassName") is not None or _CLASS in annotations_of(claim)
+    return field(claim, "spec", "storageClassName") is not None or _OLD_CLASS in annotations_of(
+        claim
+    )
 
 
 def attachment_name(handle: str, driver: str, node: str) -> str:

@@ -46,6 +46,7 @@ def volume(
 
 
 MEANT = {"namespace": "default", "name": "box"}
+NO_CLASS = {"volume.beta.kubernetes.io/storage-class": ""}
 OF_ANOTHER = {"namespace": "default", "name": "box", "uid": "another"}
 
 
@@ -64,6 +65,12 @@ OF_ANOTHER = {"namespace": "default", "name": "box", "uid": "another"}
         (claim(), [volume("a", phase="Released")], None),
         (claim(), [volume("a", claimRef=OF_ANOTHER), volume("b", "9Gi")], "b"),
         (claim(), [volume("a"), volume("b", "9Gi", claimRef=MEANT)], "b"),
+        (
+            claim(),
+            [volume("a", "2Gi", "ReadWriteOnce", "ReadWriteMany", claimRef=MEANT), volume("b")],
+            "b",
+        ),
+        (replaced(claim(), NO_CLASS, "metadata", "annotations"), [volume("a")], None),
     ],
 )
 def test_the_smallest_volume_that_fits_or_the_one_that_is_meant(
@@ -156,6 +163,8 @@ def test_a_chosen_volume_that_does_not_fit_is_named_with_the_reason() -> None:
     other = replaced(volume("a"), "x", "spec", "storageClassName")
     assert mismatch(other, claim()) == "storageClassName does not match"
     assert mismatch(volume("a"), claim("1Gi", "ReadOnlyMany")) == "incompatible accessMode"
+    deleted = replaced(volume("a"), "2026-01-01T00:00:00Z", "metadata", "deletionTimestamp")
+    assert mismatch(deleted, claim()) == 'the volume is marked for deletion "a"'
 
 
 @pytest.mark.parametrize(
