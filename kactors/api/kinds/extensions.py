@@ -7,9 +7,7 @@ from kactors.api.meta import metadata_of
 from kactors.api.names import is_path_segment_name
 from kactors.api.objects import Object
 from kactors.api.strategy import Rules, Strategy
-from kactors.api.validation.webhooks import (
-    validate_api_service,
-)
+from kactors.api.validation.webhooks import validate_api_service, validate_api_service_status
 
 
 def _stored_in(obj: Object) -> list[str]:
@@ -86,7 +84,12 @@ class CustomResourceDefinitionStrategy(Strategy):
 class APIServiceStrategy(Strategy):
     """The rules of APIServices, which map a group version to its server."""
 
-    rules = Rules(validate_api_service, name=is_path_segment_name, finalizers=False)
+    rules = Rules(
+        validate_api_service,
+        status=validate_api_service_status,
+        name=is_path_segment_name,
+        finalizers=False,
+    )
     status_leaves_metadata = True
     allow_unconditional_update = False
     namespaced = False

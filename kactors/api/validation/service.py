@@ -32,7 +32,7 @@ def validate_service(service: Object, old: Object | None = None) -> list[FieldEr
     before: Object = (old or {}).get("spec") or {}
     annotations: Object = (service.get("metadata") or {}).get("annotations") or {}
     errors: list[FieldError] = []
-    if annotations and annotations.get(_HINTS, mode := annotations.get(_MODE)) != mode and mode:
+    if (mode := annotations.get(_MODE)) is not None and annotations.get(_HINTS, mode) != mode:
         detail = f"must match annotations[{_HINTS}] when both are specified"
         errors.append(invalid(f"metadata.annotations[{_MODE}]", mode, detail))
     return errors + _SPEC(

@@ -255,6 +255,7 @@ def validate_storage_capacity_update(new: Object, old: Object) -> list[FieldErro
     known = bool(validate_label_selector(old.get("nodeTopology"), ""))
     errors = validate_storage_capacity(new, any_label_value=known)
     after, before = (shown_selector(obj.get("nodeTopology")) for obj in (new, old))
-    errors += immutable(after, before, "nodeTopology")
+    if after != before:  # an empty selector differs from a missing one
+        errors.append(invalid("nodeTopology", after, "field is immutable"))
     name = "storageClassName"
     return errors + immutable(new.get(name), old.get(name), name)

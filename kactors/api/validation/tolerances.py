@@ -70,7 +70,8 @@ def tolerances_of(spec: Object) -> Tolerances:
             validate_label_selector(constraint.get("labelSelector"), "")
             for constraint in spec.get("topologySpreadConstraints") or ()
         ),
-        any_device=any(container.get("volumeDevices") for container in containers),
+        any_device=spec.get("hostUsers") is False
+        and any(container.get("volumeDevices") for container in containers),
         comparing_tolerations=any(
             toleration.get("operator") in {"Lt", "Gt"}
             for toleration in spec.get("tolerations") or ()

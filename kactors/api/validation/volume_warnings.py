@@ -33,6 +33,11 @@ _ANNOTATIONS: Final = {
         'deprecated since v1.31; use "mountOptions" attribute instead'
     ),
 }
+_CERTIFICATE_FILES: Final = {
+    "certificateChainPath": "PodCertificate chain",
+    "keyPath": "PodCertificate key",
+    "credentialBundlePath": "PodCertificate credential bundle",
+}
 _File: TypeAlias = tuple[str, str]
 """The path of a file in a volume, and the name of its source."""
 
@@ -100,6 +105,11 @@ def _projected(source: Object) -> list[_File]:
         return _paths_with_origin(content, "DownwardAPI")
     if content := source.get("serviceAccountToken"):
         return [(content.get("path") or "", "ServiceAccountToken")]
+    if content := source.get("clusterTrustBundle"):
+        name = content.get("name") or content.get("signerName") or ""
+        return [(content.get("path") or "", f"ClusterTrustBundle {quoted(name)}")]
+    if content := source.get("podCertificate"):
+        return [(content.get(key) or "", shown) for key, shown in _CERTIFICATE_FILES.items()]
     return []
 
 

@@ -107,13 +107,14 @@ def _url_errors(text: str, path: str) -> Iterator[FieldError]:
         yield invalid(path, url.query, "query parameters are not permitted in the URL")
 
 
+_PORT: Final = k8s.pointer(
+    "port", k8s.between(1, 65535, "port is not valid: must be between 1 and 65535, inclusive")
+)
 _SERVICE: Final = k8s.table(
     # Upstream hands over name and namespace in the wrong order, so that each error names the other.
     k8s.required("namespace", at="name"),
     k8s.required("name", at="namespace"),
-    k8s.pointer(
-        "port", k8s.between(1, 65535, "port is not valid: must be between 1 and 65535, inclusive")
-    ),
+    _PORT,
 )
 
 
@@ -258,7 +259,8 @@ def _check_api_service_name(service: Object, _: str) -> list[FieldError]:
 
 
 def _forbid_bundle(bundle: str, path: str) -> list[FieldError]:
-    return [invalid(path, f"{len(bundle)} bytes", "local APIServices may not have a caBundle")]
+    size = len(bundle.rstrip("=")) * 3 // 4  # after decoding
+    return [invalid(path, f"{size} bytes", "local APIServices may not have a caBundle")]
 
 
 _LOCAL_API: Final = k8s.table(
@@ -272,13 +274,17 @@ _VERIFIED: Final = k8s.optional(
     "insecureSkipTLSVerify", k8s.rejected("may not be true if caBundle is present")
 )
 _REMOTE_API: Final = k8s.table(
-    k8s.struct("service", k8s.requires("namespace", "name")),
+    k8s.struct("service", k8s.requires("namespace", "name"), _PORT),
     k8s.when("caBundle", "", otherwise=_VERIFIED),
+)
+_HAS_GROUP: Final = k8s.required(
+    "group", detail="only v1 may have an empty group and it better be legacy kube"
 )
 validate_api_service: Final = k8s.table(
     _check_api_service_name,
     k8s.struct(
         "spec",
+        k8s.when("version", "v1", otherwise=_HAS_GROUP),
         k8s.optional("group", k8s.DNS_SUBDOMAIN),
         k8s.text("version", k8s.formatted(is_dns1035_label)),
         k8s.number(
@@ -287,6 +293,9 @@ validate_api_service: Final = k8s.table(
         k8s.number("versionPriority", k8s.between(1, 1000, "must be positive and less than 1000")),
         k8s.when("service", "", _LOCAL_API, otherwise=_REMOTE_API),
     ),
+)
+validate_api_service_status: Final = k8s.status(
+    k8s.items_of("conditions", k8s.text("status", k8s.enum("True", "False", "Unknown")))
 )
 
 

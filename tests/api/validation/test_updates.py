@@ -27,7 +27,24 @@ def _updated(
     return new
 
 
+def _claim_template(size: str) -> list[tuple[str, Any]]:
+    spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": size}}}
+    return [("spec.volumeClaimTemplates", [{"metadata": {"name": "data"}, "spec": spec}])]
+
+
 REFUSED = [
+    ("StatefulSet", _claim_template("1G"), _claim_template("1Gi"), '{"storage":"1G"}'),
+    ("Deployment", [("spec.template.spec.hostUsers", False)],
+     [(f"spec.template.{C}.volumeDevices", [{"name": "v", "devicePath": "/d"}]),
+      ("spec.template.spec.volumes", [{"name": "v", "persistentVolumeClaim": {"claimName": "a"}}])],
+     "volumeDevices: Forbidden: when `hostUsers` is false"),
+    ("Service", [("metadata.annotations", {"service.kubernetes.io/topology-aware-hints": "auto",
+                                           "service.kubernetes.io/topology-mode": ""})], [],
+     "when both are specified"),
+    ("CSIStorageCapacity", [("nodeTopology", {})], [], "{}: field is immutable"),
+    ("APIService", [("spec.caBundle", "YWJj")], [], '"3 bytes"'),
+    ("APIService", [("spec.service", {"port": 70000})], [], "port is not valid"),
+    ("APIService", [("spec.group", ...), ("spec.version", "v2")], [], "spec.group: Required"),
     ("Pod", [(f"{C}.command", ["x"])], [], "spec: Forbidden: pod updates may not change fields"),
     ("Pod", [("spec.nodeName", "n")], [], '+ "NodeName": "n"'),
     ("Pod", [("spec.containers", [])], [], "pod updates may not add or remove containers"),
@@ -116,6 +133,7 @@ def _instance(label: str) -> dict[str, Any]:
 
 
 ALLOWED = [
+    ("StatefulSet", [*_claim_template("1073741824"), ("spec.replicas", 7)], _claim_template("1Gi")),
     ("Pod", [(f"{C}.image", "nginx:2")], []),
     ("Pod", [("spec.activeDeadlineSeconds", 8)], [("spec.activeDeadlineSeconds", 9)]),
     ("Pod", [("spec.tolerations", [{"key": "a", "operator": "Exists"}])], []),
@@ -173,6 +191,7 @@ def test_annotations_of_deployments_are_a_generation() -> None:
 
 
 STATUSES = [
+    ("APIService", [("status.conditions", [{"type": "A"}])], [], "[0].status: Unsupported value"),
     ("Pod", [("status.qosClass", "Guaranteed")], [], "status.qosClass: Invalid value"),
     ("Pod", [("status.nominatedNodeName", "A")], [], "status.nominatedNodeName: Invalid value"),
     ("Pod", [("status.containerStatuses", [{"name": "c", "state": {"running": {}}}])],
