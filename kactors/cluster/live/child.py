@@ -49,6 +49,7 @@ class Child:
         self.starts = 0
         self._released: trio.Event | None = None  # while it is kept down
         self._disk_lost = False
+        self._frozen = False
         self._stopping = trio.Event()
         self._gone = trio.Event()
 
@@ -103,6 +104,8 @@ class Child:
                 process.terminate()
             elif self.held:
                 process.kill()
+            elif self._frozen:
+                process.send_signal(signal.SIGSTOP)
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(self._channel.run, here)
                 status = await process.wait()
@@ -143,6 +146,12 @@ class Child:
         """Kill the process, which is then restarted."""
         if self._process is not None:
             self._process.kill()
+
+    def freeze(self, *, frozen: bool) -> None:
+        """Suspend or resume the process; one that starts in between is suspended, too."""
+        self._frozen = frozen
+        if self._process is not None:
+            self._process.send_signal(signal.SIGSTOP if frozen else signal.SIGCONT)
 
     def hold(self) -> None:
         """Kill the process, and do not restart it until `release` is called."""

@@ -1,9 +1,6 @@
 """Live faults of hosts: kills, pauses and disconnects the processes of a cluster."""
 
-import os
-import signal
 from collections.abc import Callable
-from contextlib import suppress
 
 import attrs
 
@@ -118,11 +115,8 @@ class HostControl:
             (self.desired.paused.add if frozen else self.desired.paused.discard)(host)
             self.desired.changed()
             return
-        if self.machines is not None and self.machines.freeze(host, frozen=frozen):
-            return
-        with suppress(ProcessLookupError):
-            number = signal.SIGSTOP if frozen else signal.SIGCONT
-            os.kill(self.children[host].pid, number)
+        by_machine = self.machines is not None and self.machines.freeze(host, frozen=frozen)
+        self.children[host].freeze(frozen=frozen and not by_machine)
 
     def _notify_listeners(self, host: str, event: str) -> None:
         for listener in self.on_change:

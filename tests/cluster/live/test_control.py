@@ -68,3 +68,23 @@ async def _main(root: Path) -> None:
 
 def test_a_host_stands_still_stays_down_and_comes_up(tmp_path: Path) -> None:
     trio.run(_main, tmp_path)
+
+
+def test_a_pause_between_two_processes_stops_the_next_one(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The process ID is 0 meanwhile, which for ``kill`` means the supervisor's own group."""
+    child = Sleeper(DataDirectory(tmp_path), "m1", lambda _: None)
+    with monkeypatch.context() as patch:
+        patch.setattr(os, "kill", lambda pid, _: pytest.fail(f"{pid} got a signal"))
+        HostControl({"m1": child}).pause("m1")
+
+    async def story() -> None:
+        with trio.fail_after(180):
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(child.run)
+                while not child.pid or state_of(child.pid) != "T":
+                    await trio.sleep(0.01)
+                nursery.cancel_scope.cancel()
+
+    trio.run(story)
