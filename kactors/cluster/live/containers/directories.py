@@ -87,10 +87,12 @@ class Mounts:
                 volume_path = own / "volumes" / name
                 if name in claims:
                     volume_path = claims_root / f"{namespace_of(pod)}_{claims[name]}"
+                    if contents[path].source:
+                        _bind(volume_path, name_of(contents[path].source))
                 elif name in of_node:
                     volume_path = own.parent / _OF_NODE / of_node[name]
                 places[path] = volume_path / part_of_volume(mount, variables or {}).strip("/")
-                one_file = "" in contents[path].files
+                one_file = "" in contents[path].files or places[path].is_file()
                 (volume_path if one_file else places[path]).mkdir(parents=True, exist_ok=True)
         _link_nested(places, own)
         return cls(places, contents)
@@ -118,10 +120,11 @@ class Mounts:
 
     def translate(self, text: str) -> str:
         """Replace the paths of volumes in a text by their directories."""
-        for path in sorted(self.places, key=len, reverse=True):
-            pattern = f"{_BEFORE}{re.escape(path)}{_AFTER}"
-            text = str(self.places[path]).join(re.split(pattern, text))
-        return text
+        # A directory may itself be below a mount path, such as /tmp, and must then stay as it is.
+        places = {str(place): place for place in self.places.values()} | dict(self.places)
+        paths = "|".join(map(re.escape, sorted(places, key=len, reverse=True)))
+        pattern = f"{_BEFORE}(?:{paths}){_AFTER}"
+        return re.sub(pattern, lambda found: str(places[found[0]]), text) if places else text
 
     def translate_command(self, handler: Object) -> Object:
         """Return a probe or hook whose command uses the directories of volumes."""
@@ -129,6 +132,17 @@ class Mounts:
         if not command:
             return handler
         return {**handler, "exec": {"command": [self.translate(word) for word in command]}}
+
+
+def _bind(directory: Path, volume: str) -> None:
+    """Give a claim's directory the files of its volume; those of an earlier one are set aside."""
+    directory.mkdir(parents=True, exist_ok=True)
+    record = directory.with_name(f".{directory.name}")
+    if record.exists() and (earlier := record.read_text("utf-8")) != volume:
+        directory.rename(f"{directory}_{earlier}")
+        with suppress(FileNotFoundError):  # the volume is new
+            Path(f"{directory}_{volume}").rename(directory)
+    record.write_text(volume, "utf-8")
 
 
 def _link_nested(places: Mapping[str, Path], own: Path) -> None:

@@ -6,6 +6,7 @@ pkg/probe/exec/exec.go.
 
 import signal
 from collections.abc import Sequence
+from typing import Final
 
 import trio  # noqa: TID251 - live-only module
 
@@ -18,6 +19,8 @@ from kactors.node.runtime.port_probes import call_hook, probe_port
 from kactors.runtime.live import LiveHost
 from kactors.transport.streams import network_of
 
+_OUTPUT_MAX: Final = 10 * 1024
+
 
 async def run_probe(
     host: LiveHost,
@@ -27,8 +30,8 @@ async def run_probe(
     probe: Object,
     *,
     is_hook: bool = False,
-) -> bool:
-    """Execute a probe for a process; return whether it succeeds in time.
+) -> str:
+    """Execute a probe for a process; return its error, or an empty text if it succeeds.
 
     Args:
         host: the host from which requests are sent.
@@ -44,32 +47,37 @@ async def run_probe(
     if "exec" in probe:
         with trio.move_on_after(seconds):
             try:
-                return await _command_succeeds(command, probe["exec"].get("command") or ())
+                return await _run_command(command, probe["exec"].get("command") or ())
             except (OSError, ValueError) as problem:
                 if not is_hook:
                     raise ProbeErrored(str(problem)) from problem
-        return False
+                return str(problem)
+        return f'command timed out: "{seconds:g}s"'
     port = port_of_probe(probe, tuple(ports))
     if port is not None and port >= 0:  # a process listens only at its pod's loopback address
         kind = next(kind for kind in ("httpGet", "tcpSocket", "grpc") if kind in probe)
         probe = {kind: {**probe[kind], "host": ip, "port": port_of(port)}}
     send = call_hook if is_hook else probe_port
-    return not await send(network_of(host), ip, tuple(ports), probe, seconds)
+    return await send(network_of(host), ip, tuple(ports), probe, seconds)
 
 
-async def _command_succeeds(command: Command, words: Sequence[str]) -> bool:
+async def _run_command(command: Command, words: Sequence[str]) -> str:
+    output = bytearray()
     process = await Command(words, command.environment, command.directory).start()
     try:
         async with trio.open_nursery() as nursery:
             for stream in (process.stdout, process.stderr):
                 assert stream is not None, "it was asked for"
-                nursery.start_soon(_drain, stream)
-            return await process.wait() == 0
+                nursery.start_soon(_drain, stream, output)
+            status = await process.wait()
     finally:
         signal_group(process.pid, signal.SIGKILL)
+    if status == 0:
+        return ""
+    return output.decode(errors="replace") or f"command terminated with exit code {status}"
 
 
-async def _drain(stream: trio.abc.ReceiveStream) -> None:
-    """Read a stream to its end, discarding the data."""
-    while await stream.receive_some(65_536):
-        pass
+async def _drain(stream: trio.abc.ReceiveStream, output: bytearray) -> None:
+    """Read a stream to its end, and add its beginning to ``output``."""
+    while data := await stream.receive_some(65_536):
+        output += data[: _OUTPUT_MAX - len(output)]

@@ -46,6 +46,7 @@ from kactors.cluster.live.data_directory import DataDirectory
 from kactors.cluster.live.errors import ImagesMalformed
 from kactors.cluster.live.identities import kubeconfig
 from kactors.cluster.plan import ActorPlan, HostPlan
+from kactors.node.dns.pod_files import hostname_of
 from kactors.node.errors import ImagePullError, NoSuchContainer, SandboxFailed
 from kactors.node.machine import MakeRuntime
 from kactors.node.pods.environment import command_line, expand
@@ -91,7 +92,8 @@ class RunningProcess:
         ports: the ports that it listens on.
         ip: loopback address of the pod.
         message: the message that it leaves at its end.
-        said: the termination message after it was read.
+        cached_message: the termination message after it was read.
+        probe_errors: the latest error of each probe, by its ``repr``.
     """
 
     status: ContainerStatus
@@ -103,6 +105,7 @@ class RunningProcess:
     ip: str
     message: TerminationMessage | None = None
     cached_message: list[str] = attrs.field(factory=list)
+    probe_errors: dict[str, str] = attrs.field(factory=dict)
 
     @property
     def present(self) -> ContainerStatus:
@@ -223,6 +226,10 @@ class ProcessRuntime(SimulatedRuntime):
         except FileNotFoundError:
             return read_inside(pod_directory(self._root, pod) / "volumes" / name, path)
 
+    def service_variables(self, namespace: str) -> Mapping[str, str]:
+        """See `ContainerRuntime.service_variables`."""
+        return service_variables(self._services, namespace, client_address, port_of)
+
     def containers(self, pod_uid: str | None = None) -> tuple[ContainerStatus, ...]:
         """See `ContainerRuntime.containers`."""
         statuses = (process.present for process in self._processes.values())
@@ -341,13 +348,9 @@ class ProcessRuntime(SimulatedRuntime):
     ) -> dict[str, str]:
         """Return the environment of a process: the machine's, the image's, then the pod's."""
         inherited = {name: os.environ[name] for name in _INHERITED if name in os.environ}
-        inherited |= {"HOME": str(home), "HOSTNAME": name_of(pod), "HOST": ip}
+        inherited |= {"HOME": str(home), "HOSTNAME": hostname_of(pod), "HOST": ip}
         if ports:
             inherited["PORT"] = str(port_of(ports[0]["containerPort"]))
-        if pod["spec"].get("enableServiceLinks") is not False:
-            inherited |= service_variables(
-                self._services, namespace_of(pod), client_address, port_of
-            )
         if (account := mounts.places.get(_ACCOUNT)) is not None:
             file = home.with_name(f"{home.name}.kubeconfig")
             file.write_text(self._kubeconfig(namespace_of(pod), account / "token"), "utf-8")
@@ -420,7 +423,16 @@ class ProcessRuntime(SimulatedRuntime):
         if process.group.ended is not None:
             return False
         seen = process.mounts.translate_command(probe)
-        return await run_probe(self._host, process.command, process.ip, process.ports, seen)
+        error = await run_probe(self._host, process.command, process.ip, process.ports, seen)
+        process.probe_errors[repr(probe)] = error
+        return not error
+
+    def why_unhealthy(self, container_id: str, probe: Object) -> str:
+        """See `ContainerRuntime.why_unhealthy`."""
+        process = self._processes.get(container_id)
+        if process is None:
+            return super().why_unhealthy(container_id, probe)
+        return process.probe_errors.get(repr(probe), "")
 
     async def run_hook(self, container_id: str, handler: Object) -> bool:
         """See `ContainerRuntime.run_hook`; a command runs as a separate process."""
@@ -432,7 +444,7 @@ class ProcessRuntime(SimulatedRuntime):
             return True
         seen = process.mounts.translate_command(handler)
         patient = {**seen, "timeoutSeconds": _HOOK_SECONDS}
-        return await run_probe(
+        return not await run_probe(
             self._host, process.command, process.ip, process.ports, patient, is_hook=True
         )
 

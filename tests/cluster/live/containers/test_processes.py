@@ -17,7 +17,7 @@ from kactors.cluster.live.containers.process import ProcessTable, end_leftover
 from kactors.cluster.live.containers.runtime import ProcessRuntime
 from kactors.node.errors import ConnectionRefused, ProbeErrored
 from kactors.node.proxy.table import ServiceTable
-from kactors.node.runtime.cri import ContainerStatus, ProbeKind, VolumeDir
+from kactors.node.runtime.cri import ContainerStatus, ProbeKind, SubPath, VolumeDir
 from kactors.node.runtime.shell import CommandNotFound
 from kactors.runtime.live import LiveHost, LiveHostGroup
 from tests.node.objects import container, pod
@@ -258,3 +258,64 @@ def test_a_volume_below_another_one_is_found_from_its_parent(tmp_path: Path) -> 
         mounts = Mounts.of(pod(), spec, contents, tmp_path / "pod", tmp_path / "claims")
         mounts.refresh()
         assert (Path(mounts.translate("/conf")) / "a/tls/file").read_text() == "tls"
+
+
+def test_a_directory_below_a_mount_path_is_not_replaced_again() -> None:
+    mounts = Mounts({"/config": Path("/home/me/pod/a"), "/home": Path("/home/me/pod/b")}, {})
+    once = mounts.translate("cp /config/x /home/y")
+    assert once == "cp /home/me/pod/a/x /home/me/pod/b/y"
+    assert mounts.translate(once) == once, "as with $(NAME) in a command"
+
+
+def test_a_sub_path_may_be_a_file_that_an_init_container_wrote(tmp_path: Path) -> None:
+    (tmp_path / "volumes/v").mkdir(parents=True)
+    (tmp_path / "volumes/v/conf").write_text("written")
+    spec = {"volumeMounts": [{"name": "v", "mountPath": "/conf", "subPath": "conf"}]}
+    mounts = Mounts.of(pod(), spec, {"/conf": SubPath(VolumeDir(), "conf")}, tmp_path, tmp_path)
+    assert mounts.places["/conf"].read_text() == "written"
+
+
+def test_a_claim_that_is_created_again_has_the_files_of_its_new_volume(tmp_path: Path) -> None:
+    one = pod(volumes=[{"name": "v", "persistentVolumeClaim": {"claimName": "data"}}])
+    spec = {"volumeMounts": [{"name": "v", "mountPath": "/data", "subPath": "db"}]}
+    for volume, expected in [("a", []), ("a", ["a"]), ("b", []), ("a", ["a"]), ("b", ["b"])]:
+        contents = {"/data": SubPath(VolumeDir(source={"metadata": {"name": volume}}), "db")}
+        place = Mounts.of(one, spec, contents, tmp_path / "pod", tmp_path / "all").places["/data"]
+        assert [file.name for file in place.iterdir()] == expected
+        (place / volume).touch()
+
+
+def test_a_failed_probe_says_why(tmp_path: Path) -> None:
+    async def story(node: Node) -> None:
+        status = await node.start(command=["sleep", "100"])
+        for probe, words in [
+            ({"exec": {"command": ["sh", "-c", "echo busy; false"]}, "timeoutSeconds": 99}, "busy"),
+            ({"tcpSocket": {"port": 8080}, "timeoutSeconds": 99}, "8080"),
+        ]:
+            assert not await node.runtime.probe(status.id, ProbeKind.READINESS, probe)
+            assert words in node.runtime.why_unhealthy(status.id, probe)
+
+    on_node(tmp_path, story)
+
+
+def test_a_process_has_the_host_name_of_its_pod(tmp_path: Path) -> None:
+    async def story(node: Node) -> None:
+        node.pod = {**node.pod, "spec": {**node.pod["spec"], "hostname": "job-3"}}
+        status = await node.start(command=["test", "$(HOSTNAME)", "=", "job-3"])
+        assert (await node.until_ended(status)).exit_code == 0
+
+    on_node(tmp_path, story)
+
+
+def test_the_kubelet_gets_the_variables_of_services_to_expand_others(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(
+        "kactors.cluster.live.containers.runtime.service_variables",
+        lambda _table, _namespace, address_of, _port: {"WEB_SERVICE_HOST": address_of("10.96.0.7")},
+    )
+
+    async def story(node: Node) -> None:
+        assert node.runtime.service_variables("default") == {"WEB_SERVICE_HOST": "127.96.0.7"}
+
+    on_node(tmp_path, story)
