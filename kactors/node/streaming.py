@@ -184,7 +184,8 @@ class ContainerStreams:
             return
         pod, container = located
         now, jumped_ns = self._clock.wall_ns(), self._clock.jumped_ns
-        lines = list(self._runtime.access.log_of(pod, container).between(asked.since_ns - 1, now))
+        log = self._runtime.access.log_of(pod, container)
+        lines = list(log.between(asked.since_ns - 1, now))
         if asked.tail_lines is not None:
             lines = lines[len(lines) - min(asked.tail_lines, len(lines)) :]
         if asked.follow and not lines:
@@ -194,11 +195,13 @@ class ContainerStreams:
             located = self._container(asked.pod_uid, asked.container)
             if located is None or located[1].id != container.id:
                 return
-            log = self._runtime.access.log_of(*located)
+            was_running, log = log.end_ns == inf, self._runtime.access.log_of(*located)
             if isinstance(log, ContainerLog):  # its lines move with the clock
                 now += self._clock.jumped_ns - jumped_ns
             jumped_ns = self._clock.jumped_ns
             if log.end_ns <= now:
+                if was_running:  # a real container's log holds its latest lines back until then
+                    await self._send_lines(list(log.between(now, now)), asked, out, left)
                 return
             await sleep(min(_LOOK_SECONDS, max(0.0, (log.next_ns(now) - now) / NANOSECONDS)))
             if self._clock.jumped_ns != jumped_ns:

@@ -86,16 +86,25 @@ class ImageArchives:
             if self._known.get(archive.name) != _mtime_and_size(archive):
                 yield archive
 
-    async def have(self, image: str) -> None:
-        """Import the archives that contain an image; raises the same errors as `load`."""
-        wanted = full_reference(image)
+    async def have(self, image: str) -> list[str]:
+        """Import the archives that contain an image; raises the same errors as `load`.
+
+        Archives without readable names are tried too, but their errors are only returned.
+        """
+        wanted, errors = full_reference(image), []
         for archive in list(self.new()):
             key = f"{archive.name} {_mtime_and_size(archive)}"
             if key not in self._names:
                 self._names[key] = await trio.to_thread.run_sync(names_in, archive)
             names = self._names[key]
-            if names is None or wanted in names:
+            if names is None:
+                try:
+                    await self.load(archive)
+                except CommandFailed as problem:
+                    errors.append(f"{archive.name} cannot be imported: {problem}")
+            elif wanted in names:
                 await self.load(archive)
+        return errors
 
     async def load(self, archive: Path) -> None:
         """Import an archive, or wait for another task that does so.
@@ -229,18 +238,19 @@ class ImageTable:
         Raises:
             ImagePullError: the image cannot be pulled.
         """
+        errors: list[str] = []
         try:
             if not self.sizes.get(image):
-                await self.archives.have(image)
+                errors = await self.archives.have(image)
             if policy == "Always" or await self.find(image) is None:
                 if policy == "Never":
                     text = f'Container image "{image}" is not present with pull policy of Never'
-                    raise ImagePullError(text)
+                    raise ImagePullError("; ".join((text, *errors)))
                 await self._pull(image, secrets)
         except (CommandFailed, OSError) as problem:
             raise ImagePullError(f"an archive cannot be imported: {problem}") from problem
         except GrpcError as problem:
-            raise ImagePullError(_grpc_error_text(problem)) from problem
+            raise ImagePullError("; ".join((_grpc_error_text(problem), *errors))) from problem
         self._used[full_reference(image)] = image
         with suppress(GrpcError):
             await self.refresh()

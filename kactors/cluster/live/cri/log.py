@@ -37,9 +37,11 @@ class CriLog:
             since_ns, until_ns = since_ns - _LATE_NS, until_ns - _LATE_NS
         else:
             since_ns, until_ns = since_ns - _LATE_NS if since_ns > 0 else since_ns, inf
-        started, text = 0, ""
+        started, text = 0, b""
         with self.path.open("rb") as file:
             for line in file:
+                if not line.endswith(b"\n"):  # the runtime is still writing it
+                    break
                 moment, _, rest = line.rstrip(b"\n").partition(b" ")
                 _, _, rest = rest.partition(b" ")
                 tag, _, piece = rest.partition(b" ")
@@ -47,14 +49,14 @@ class CriLog:
                 if at > until_ns:
                     return
                 started = started or at
-                text += piece.decode(errors="replace")
+                text += piece
                 if tag == b"P":
                     continue
                 if at > since_ns:
-                    yield Line(started, text)
-                started, text = 0, ""
-        if text:
-            yield Line(started, text)
+                    yield Line(started, text.decode(errors="replace"))
+                started, text = 0, b""
+        if text and self.end_ns != inf:
+            yield Line(started, text.decode(errors="replace"))
 
     def next_ns(self, after_ns: int) -> float:
         """Return the time to check for the next line; infinite if none will come."""

@@ -89,8 +89,3 @@ class NodeFilesystem:
             error_text = done.stderr.decode(errors="replace").strip()
             raise CommandFailed(f"{words[0]} has ended with {done.returncode}: {error_text}")
         return done.stdout
-
-
-# Parts of volumes that are mounted alone: they must not lead out of their volume.
-#
-# Source: kubernetes pkg/volume/util/subpath, pkg/volume/validation.

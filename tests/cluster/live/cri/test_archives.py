@@ -5,11 +5,15 @@ import json
 import tarfile
 from pathlib import Path
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 import trio  # noqa: TID251 - archives are for real containers
 
-from kactors.cluster.live.cri.images import ImageArchives, names_in, write_image
+from kactors.cluster.live.cri.images import ImageArchives, ImageTable, names_in, write_image
+from kactors.cluster.live.cri.node_filesystem import CommandFailed
+from kactors.node.errors import ImagePullError
+from kactors.transport.grpc import GrpcError, StatusCode
 
 
 def test_an_archive_says_its_images(tmp_path: Path) -> None:
@@ -86,3 +90,16 @@ async def _wait(root: Path) -> None:
 
 def test_a_pod_waits_for_the_archive_with_its_image_alone(tmp_path: Path) -> None:
     trio.run(_wait, tmp_path)
+
+
+def test_a_broken_archive_does_not_keep_other_images_away(tmp_path: Path) -> None:
+    (tmp_path / "images").mkdir()
+    (tmp_path / "images/broken.tar").write_bytes(b"half an archive")
+    filesystem: Any = Filesystem(tmp_path)
+    filesystem.run = AsyncMock(side_effect=CommandFailed("unexpected EOF"))
+    client = AsyncMock(socket="/run/socket")
+    table = ImageTable(client, ImageArchives(client, filesystem))
+    trio.run(table.have, "web:1", "Always", ())
+    client.call.side_effect = GrpcError(StatusCode.NOT_FOUND, "no such image")
+    with pytest.raises(ImagePullError, match=r"no such image.*broken\.tar.*unexpected EOF"):
+        trio.run(table.have, "other:1", "Always", ())

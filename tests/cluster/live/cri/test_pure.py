@@ -4,10 +4,15 @@ import base64
 import json
 import struct
 from pathlib import Path
+from unittest.mock import AsyncMock, Mock
 
 import pytest
+import trio  # noqa: TID251 - these logs are of real containers
 
+from kactors.api.kubelet_requests import ContainerLogs
 from kactors.api.objects import Object
+from kactors.api.times import parse_time
+from kactors.cluster.live.cri.configurations import container_config
 from kactors.cluster.live.cri.images import credentials_for
 from kactors.cluster.live.cri.log import CriLog, tail
 from kactors.cluster.live.cri.security import container_security, namespaces_of
@@ -24,6 +29,7 @@ from kactors.node.errors import ContainerNotStarted
 from kactors.node.kube_proxy import ServiceTracker
 from kactors.node.pods.folders import FileModes, file_modes, resolve_part, write_atomically
 from kactors.node.proxy.table import ServiceTable
+from kactors.node.streaming import ContainerStreams
 from kactors.transport.http.spdy import SpdySession
 
 
@@ -304,3 +310,37 @@ def test_a_stream_that_is_opened_here_is_accepted_there() -> None:
     import trio  # noqa: TID251 - two ends at one time
 
     assert trio.run(main) == b"answer"
+
+
+@pytest.mark.parametrize("unfinished", [b"2026-01-", b"2026-01-01T00:00:02Z stdout P half\n"])
+def test_a_growing_log_shows_only_whole_lines(tmp_path: Path, unfinished: bytes) -> None:
+    path = tmp_path / "0.log"
+    split = b"2026-01-01T00:00:01Z stdout P pass\xc3\n2026-01-01T00:00:01Z stdout F \xa9\n"
+    path.write_bytes(split + unfinished)
+    assert [line.text for line in CriLog(path).between(-1, 2**63)] == ["passé"]
+
+
+def test_a_followed_log_has_the_last_words_of_its_container(tmp_path: Path) -> None:
+    path, printed = tmp_path / "0.log", parse_time("2026-01-01T00:00:01Z")
+    path.write_text("2026-01-01T00:00:01Z stdout F last words\n")
+    status, runtime, out = Mock(attempt=0), Mock(), AsyncMock()
+    status.name = "main"
+    runtime.containers.return_value = [status]
+    runtime.access.log_of.side_effect = [CriLog(path), CriLog(path, printed + 10**6)]
+    clock = Mock(jumped_ns=0, wall_ns=lambda: printed + 30 * 10**6)
+    streams = ContainerStreams(
+        runtime=runtime, clock=clock, pod_of=lambda _: pod(), past_of=lambda _: ()
+    )
+    trio.run(streams.logs, ContainerLogs("u", "main", follow=True), out)
+    assert b"".join(call.args[0].data for call in out.send.call_args_list) == b"last words\n"
+
+
+@pytest.mark.parametrize(
+    ("name", "number"), [("SIGTERM", 23), ("SIGRTMIN+3", 38), ("SIGRTMAX-14", 51), ("SIGRTMAX", 65)]
+)
+def test_stop_signals_have_the_numbers_of_the_cri(name: str, number: int) -> None:
+    main = {"name": "main", "image": "web:1", "lifecycle": {"stopSignal": name}}
+    config = container_config(
+        pod(), main, 0, "n1", image="", environment={}, mounts=(), resources={}, security={}
+    )
+    assert config["stop_signal"] == number
