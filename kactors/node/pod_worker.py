@@ -82,7 +82,7 @@ class PodWorker:
 
     Attributes:
         pod: see above; the latest.
-        admitted: the node has taken it; false again if only a stuck volume is left.
+        admitted: the node has taken it; false again if it is gone, or only a stuck volume is left.
         finished: nothing of it is left here.
         past: the final containers of a pod that has ended and is not deleted yet.
     """
@@ -142,6 +142,7 @@ class PodWorker:
     def gone(self) -> None:
         """Process the deletion of the pod from the API."""
         self._gone = True
+        self.admitted = False  # even while its containers run; source: ``GetActivePods``
         self._drop_work()
         self.wake()
 

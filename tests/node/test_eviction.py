@@ -39,3 +39,15 @@ def test_a_critical_pod_that_is_rejected_anyway_preempts_nothing() -> None:
             "Running",
             "NodeAffinity",
         )
+
+
+def test_a_pod_that_was_deleted_by_force_leaves_its_room_at_once() -> None:
+    """The scheduler gives that room away, although the containers still run."""
+    with NodeCluster(capacity=SMALL) as cluster:
+        large = [asking("600Mi")]
+        cluster.run_pod("old", behaviour=QUICK | {"stop-seconds": "20"}, containers=large)
+        cluster.until_ready("old")
+        cluster.store.write(cluster.key("Pod", "old"), None)
+        cluster.run_pod("new", behaviour=QUICK, containers=large)
+        cluster.world.run_for(10)
+        assert cluster.phase("new") == "Running"
