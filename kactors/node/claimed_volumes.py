@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from kactors import classes
 from kactors.api.errors import ApiError, Forbidden, NotFound
-from kactors.api.meta import name_of, namespace_of, uid_of
+from kactors.api.meta import is_being_deleted, name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field
 from kactors.api.quantity import value
 from kactors.api.volume_binding import attached_volume_name, attachment_name
@@ -244,7 +244,7 @@ class ClaimedVolumes:
             attachment = await self._client.resource("volumeattachments").get(name)
         except (NotFound, Forbidden):  # a node may read only the attachments that exist for it
             return False
-        return bool(field(attachment, "status", "attached"))
+        return bool(field(attachment, "status", "attached")) and not is_being_deleted(attachment)
 
     async def _requires_attachment(self, volume: Object) -> bool:
         """Return whether the driver of a volume attaches it; source: ``skipAttach``."""

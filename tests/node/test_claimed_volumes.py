@@ -239,3 +239,16 @@ def test_the_files_of_a_claim_are_no_ephemeral_storage() -> None:
         cluster.files("web").write(PATH, bytes(2000))
         cluster.world.run_for(30)
         assert cluster.phase() == "Running"
+
+
+def test_a_volume_that_is_being_detached_is_not_mounted() -> None:
+    with StorageCluster(controller_attach_detach=True) as cluster:
+        name = attachment_name("handle", "csi.example.org", "n1")
+        metadata = {"name": name, "deletionTimestamp": "2025-01-01T00:00:00Z"}
+        cluster.put({"apiVersion": "storage.k8s.io/v1", "kind": "VolumeAttachment",
+                     "metadata": metadata, "status": {"attached": True}})  # fmt: skip
+        cluster.run("web")
+        cluster.world.run_for(15)
+        assert cluster.phase() == "Pending"
+        cluster.change("VolumeAttachment", name, {"name": name}, "metadata")
+        cluster.until_ready("web")
