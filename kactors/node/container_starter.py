@@ -35,7 +35,7 @@ from kactors.node.pods.environment import environment_of
 from kactors.node.pods.mounts import mounts_of
 from kactors.node.pods.volumes import Reference, image_volumes
 from kactors.node.runtime.cri import ContainerStatus, SandboxStatus, VolumeDir
-from kactors.runtime import Random, current_time
+from kactors.runtime import Random, current_time, move_on_after
 from kactors.runtime.clock import NANOSECONDS
 
 #: The pause after a sync that has failed, before jitter. Source: ``backOffPeriod``.
@@ -264,7 +264,8 @@ class ContainerStarter:
             if name := pull_secret.get("name"):
                 reference, secrets[name] = Reference("secrets", name, optional=True), None
                 with suppress(VolumeNotReady):
-                    await volumes.read(namespace, reference)
+                    with move_on_after(volumes.timeout_for(namespace, reference)):
+                        await volumes.read(namespace, reference)
                     secrets[name] = volumes.known(namespace, reference)
         return secrets
 

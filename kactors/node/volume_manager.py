@@ -194,8 +194,12 @@ class VolumeManager:
         """
         namespace = namespace_of(pod)
         for reference in environment_references(container):
-            with move_on_after(1.0 if restarts and (namespace, reference) in self._cache else inf):
+            with move_on_after(self.timeout_for(namespace, reference) if restarts else inf):
                 await self.read(namespace, reference, again=True)
+
+    def timeout_for(self, namespace: str, reference: Reference) -> float:
+        """Return how long to wait for an object if its cached version would do as well."""
+        return 1.0 if (namespace, reference) in self._cache else inf
 
     def known(self, namespace: str, reference: Reference) -> Object | None:
         """Return an object from the cache; ``None`` if it did not exist."""
