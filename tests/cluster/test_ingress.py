@@ -39,9 +39,13 @@ def test_an_ingress_leads_from_outside_to_pods(spec: Object) -> None:
     topology = Topology.of(masters=1, nodes=2, dns_replicas=0, cloud=CloudOptions())
     web = service("web")
     web["spec"] |= spec
+    manifests = ingress_manifests(1)
+    if not spec:  # a role from an earlier release is enough for a Service with an address
+        (role,) = [obj for obj in manifests if obj["kind"] == "ClusterRole"]
+        role["rules"] = [rule for rule in role["rules"] if rule["resources"] != ["endpointslices"]]
     with SimulatedCluster(topology, seed=4) as cluster:
         cluster.wait_until_ready()
-        cluster.apply(*ingress_manifests(1), deployment("web", 2), web, SHOP)
+        cluster.apply(*manifests, deployment("web", 2), web, SHOP)
 
         def address(plural: str, name: str, namespace: str) -> str:
             found = cluster.observer.object(plural, name, namespace) or {}

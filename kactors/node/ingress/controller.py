@@ -174,7 +174,9 @@ class IngressController(Actor):
         self._ingresses = informers.informer("ingresses").lister
         self._classes = informers.informer("ingressclasses").lister
         self._services = informers.informer("services").lister
-        self._slices = informers.informer("endpointslices", label_selector=_HEADLESS).lister
+        # Only headless Services wait for these, because a stored role may not allow reading them.
+        optional = SharedInformerFactory(client, self.start_soon)
+        self._slices = optional.informer("endpointslices", label_selector=_HEADLESS)
         self._random = self.random("endpoints")
         self.start_soon(self._keep_status, name="status")
 
@@ -201,7 +203,7 @@ class IngressController(Actor):
             return Fetched(404)
         service = self._services.get(backend.service, backend.namespace)
         key, port = f"{backend.namespace}/{backend.service}", _port_of(service, backend)
-        if service is None or port is None or not (targets := self._targets(service, port)):
+        if service is None or port is None or not (targets := await self._targets(service, port)):
             return Fetched(503, key)
         try:
             connection = await self._context.network.connect(
@@ -214,11 +216,13 @@ class IngressController(Actor):
             return Fetched(504, key)
         return Fetched(200, key, connection.ip, connection.port, connection.end)
 
-    def _targets(self, service: Object, port: Object) -> list[tuple[str, int]]:
+    async def _targets(self, service: Object, port: Object) -> list[tuple[str, int]]:
         """Return the address of a Service, or its ready endpoints if it is headless."""
         if addresses := addresses_of(service):
             return [(addresses[0], port["port"])]
-        slices = [part for part in self._slices.list() if service_key_of(part) == key_of(service)]
+        await self._slices.wait_for_sync()
+        key = key_of(service)
+        slices = [part for part in self._slices.lister.list() if service_key_of(part) == key]
         endpoints = endpoints_of(slices, port.get("name") or "")
         return [(endpoint.ip, endpoint.port) for endpoint in endpoints if endpoint.ready]
 
