@@ -1,5 +1,7 @@
 """``kactors apply`` and ``kactors delete``: change many objects, and report on each."""
 
+from collections.abc import Callable
+
 from kactors.api.errors import ApiError, NotFound, PatchConflict
 from kactors.api.meta import name_of, namespace_of
 from kactors.api.redaction import Redactor
@@ -56,9 +58,13 @@ async def delete_objects(
     wait: bool,
 ) -> bool:
     """Delete the objects of files, or those that words name; return whether that succeeded."""
-    succeeded = True
+    unknown: list[BadManifest] = []
+    targets = targets_of(files, words, namespace, unknown.append)
+    for left_out in unknown:
+        terminal.error(str(left_out))
+    succeeded = not unknown
     going = []
-    for resource, name, scope in targets_of(files, words, namespace):
+    for resource, name, scope in targets:
         objects = client_of(client, resource)
         try:
             uid = await delete_object(objects, name, scope)
@@ -76,7 +82,12 @@ async def delete_objects(
     return succeeded
 
 
-def targets_of(files: tuple[str, ...], words: tuple[str, ...], namespace: str) -> list[Target]:
+def targets_of(
+    files: tuple[str, ...],
+    words: tuple[str, ...],
+    namespace: str,
+    on_unknown: Callable[[BadManifest], None],
+) -> list[Target]:
     """Return the resource, name and namespace of each object to delete, in reverse order.
 
     Raises:
@@ -85,7 +96,9 @@ def targets_of(files: tuple[str, ...], words: tuple[str, ...], namespace: str) -
     if bool(files) == bool(words):
         raise BadName("give either -f FILE or KIND NAME...")
     if files:
-        read = [manifest for file in files for manifest in read_manifests(file, namespace)]
+        read = [
+            manifest for file in files for manifest in read_manifests(file, namespace, on_unknown)
+        ]
         return [
             (manifest.resource, name_of(manifest.obj), namespace_of(manifest.obj))
             for manifest in reversed(read)

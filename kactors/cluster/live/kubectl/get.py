@@ -2,6 +2,7 @@
 
 import time  # noqa: TID251 - live only: objects have an age
 from collections.abc import Sequence
+from itertools import count
 
 import attrs
 
@@ -113,12 +114,15 @@ async def watch(client: Client, query: Query, asked: ObjectArguments) -> None:
     scope = query.where(asked)
     listed = await objects.list(scope, label_selector=query.labels, field_selector=fields)
     printer = query.printer(asked, prefix=False)
+    documents = count()
 
     def show_some(batch: list[Object]) -> None:
         if query.form.tabular:
             query.terminal.line("\n".join(printer.lines(batch, time.time_ns())))
             return
         for obj in batch:
+            if query.form is OutputFormat.YAML and next(documents):
+                query.terminal.line("---")
             named = query.form is OutputFormat.NAME
             query.terminal.write(f"{printer.name(obj)}\n" if named else document(obj, query.form))
 
@@ -137,13 +141,18 @@ async def get_objects(client: Client, query: Query, words: Sequence[str]) -> boo
     """
     asked = parse_names(words)
     named = any(arguments.names for arguments in asked)
-    if named and query.namespace is None:
+    namespaced = any(arguments.resource.namespaced for arguments in asked)
+    if named and namespaced and query.namespace is None:
         raise BadName("an object cannot be found by name in all namespaces: use -n instead of -A")
     if named and (query.labels or query.fields):
         raise BadName("give names or selectors, not both")
     if query.watches:
         if len(asked) != 1 or len(asked[0].names) > 1:
             raise BadName("only one kind, or one object, can be watched")
+        if named:
+            _, _, exists = await read(client, query, asked[0])
+            if not exists:
+                return False
         await watch(client, query, asked[0])
     listings, complete = [], True
     for requested in asked:

@@ -3,7 +3,7 @@
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 import attrs
 
@@ -15,10 +15,12 @@ from kactors.api.manifests import (
     manifest_entries,
 )
 from kactors.api.meta import name_of, namespace_of
-from kactors.api.objects import Object, replaced
+from kactors.api.objects import Object, replaced, without
 from kactors.api.registry import REGISTRY
 from kactors.api.resource import Resource
 from kactors.cluster.live.errors import LiveClusterError
+
+_ONLY_BUILT_IN: Final = "among the built-in ones: use kubectl for custom resources"
 
 
 @attrs.frozen
@@ -60,7 +62,7 @@ def _resource_named(word: str) -> Resource:
     try:
         return REGISTRY.by_name(word)
     except UnknownKind as problem:
-        raise BadName(f"there is no resource that is called {word!r}") from problem
+        raise BadName(f"there is no resource that is called {word!r} {_ONLY_BUILT_IN}") from problem
 
 
 class BadManifest(LiveClusterError, ValueError):
@@ -160,7 +162,7 @@ def _build_manifest(location: str, document: Object, namespace: str) -> Manifest
     try:
         resource = REGISTRY.of_kind(version, kind)
     except UnknownKind as problem:
-        text = f'{location}: there is no kind "{kind}" in version "{version}"'
+        text = f'{location}: there is no kind "{kind}" in version "{version}" {_ONLY_BUILT_IN}'
         raise UnknownKindInManifest(text) from problem
     if not name_of(obj):
         raise BadManifest(f"{location}: this {kind} has no metadata.name: give it one")
@@ -172,6 +174,8 @@ def _build_manifest(location: str, document: Object, namespace: str) -> Manifest
                 f'"{own_namespace}", and "{namespace}" was asked for: say one of the two'
             )
         obj = replaced(obj, own_namespace or namespace or "default", "metadata", "namespace")
+    else:
+        obj = without(obj, "metadata", "namespace")
     return Manifest(location, obj, resource, tuple(_nulls(document)))
 
 

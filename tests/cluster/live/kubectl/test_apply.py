@@ -3,8 +3,10 @@
 import json
 from collections.abc import Iterator
 from itertools import count
+from pathlib import Path
 
 import pytest
+import yaml
 
 from kactors.api.errors import ApiError, NotFound, PatchConflict
 from kactors.api.objects import Object, replaced, without
@@ -12,13 +14,15 @@ from kactors.api.registry import REGISTRY
 from kactors.client.rest import Client
 from kactors.client.watch import WatchEvent
 from kactors.cluster.live.kubectl.apply import apply_manifest, delete_object, follow, until_gone
-from kactors.cluster.live.kubectl.changes import apply_files
+from kactors.cluster.live.kubectl.changes import apply_files, delete_objects
+from kactors.cluster.live.kubectl.get import Query, get_objects
 from kactors.cluster.live.kubectl.manifests import Manifest
+from kactors.cluster.live.kubectl.output_format import OutputFormat
 from kactors.cluster.live.kubectl.terminal import Terminal
 from kactors.cluster.manifests import apply
 from kactors.cluster.simulated import SimulatedCluster
 from kactors.cluster.topology import Topology
-from kactors.runtime import open_nursery
+from kactors.runtime import move_on_after, open_nursery
 
 pytestmark = pytest.mark.own_copy
 
@@ -206,3 +210,57 @@ def test_a_refused_update_shows_neither_the_old_nor_the_new_password(cluster, tm
     [error] = errors
     assert "<redacted" in error
     assert "hunter" not in error
+
+
+def test_a_needless_namespace_and_an_unknown_kind_hinder_no_object(
+    cluster: SimulatedCluster, tmp_path: Path
+) -> None:
+    file = tmp_path / "all.yaml"
+    file.write_text(
+        "{apiVersion: v1, kind: Namespace, metadata: {name: a, namespace: b}}\n---\n"
+        "{apiVersion: example.com/v1, kind: Box, metadata: {name: a}}"
+    )
+    printed: list[str] = []
+    errors: list[str] = []
+    terminal, files = Terminal(printed.append, errors.append), (str(file),)
+
+    async def story(client: Client) -> None:
+        assert not await apply_files(client, terminal, files, "", overwrite=True)
+        assert not await delete_objects(
+            client, terminal, files, (), "", ignore_not_found=False, wait=False
+        )
+
+    cluster.call(story)
+    assert printed == ["namespace/a created\n", 'namespace "a" deleted\n']
+    assert ["use kubectl" in error for error in errors] == [True, True]
+
+
+@pytest.mark.parametrize(
+    ("names", "shown", "result"),
+    [
+        ((), {"default", "kube-system"}, None),
+        (("default",), {"default"}, None),
+        (("no",), set(), False),
+    ],
+)
+def test_a_watch_prints_a_document_for_each_object_and_ends_if_it_is_missing(
+    cluster: SimulatedCluster, names: tuple[str, ...], shown: set[str], result: bool | None
+) -> None:
+    printed: list[str] = []
+    terminal = Terminal(printed.append, lambda _: None)
+    query = Query(
+        namespace=None,
+        labels="",
+        fields="",
+        form=OutputFormat.YAML,
+        watches=True,
+        terminal=terminal,
+    )
+
+    async def story(client: Client) -> bool | None:
+        with move_on_after(1):
+            return await get_objects(client, query, ("namespaces", *names))
+        return None
+
+    assert cluster.call(story) is result
+    assert shown <= {obj["metadata"]["name"] for obj in yaml.safe_load_all("".join(printed))}
