@@ -248,7 +248,8 @@ class DataDirectory:
         grown = attrs.evolve(settings, nodes=nodes)
         missing = [name for name in grown.hosts if name not in settings.endpoints]
         added = dict(zip(missing, self._free_endpoints(settings, len(missing)), strict=False))
-        return attrs.evolve(grown, endpoints={**settings.endpoints, **added})
+        here = (*settings.here, *missing) if settings.here else ()
+        return attrs.evolve(grown, endpoints={**settings.endpoints, **added}, here=here)
 
     def _free_endpoints(self, settings: LiveSettings, count: int) -> list[str]:
         """Return at least ``count`` endpoints that no host of the cluster uses."""

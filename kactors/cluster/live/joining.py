@@ -124,8 +124,8 @@ _LINE_MAX: Final = 1 << 20
 _PATIENCE_SECONDS: Final = 30.0
 
 
-Extend = Callable[[str, tuple[str, ...]], Awaitable[None]]
-"""Connects the cluster's network with another machine, given its address and its nodes."""
+Extend = Callable[[str], Awaitable[None]]
+"""Connects the cluster's network with another machine, given its address."""
 
 
 class JoinServer:
@@ -156,9 +156,9 @@ class JoinServer:
         """Answer one request to join, and close the connection."""
         with suppress(OSError, ssl.SSLError, trio.BrokenResourceError, trio.TooSlowError):
             with trio.fail_after(_PATIENCE_SECONDS):
-                asked = await read_line(stream)
                 try:
-                    answer = await self._answer_join_request(json.loads(asked))
+                    asked = dict(json.loads(await read_line(stream)))
+                    answer = await self._answer_join_request(asked)
                 except (KactorsError, OSError, ValueError, KeyError, TypeError) as problem:
                     answer = {"problem": f"{type(problem).__name__}: {problem}"}
                 await stream.send_all(json.dumps(answer).encode() + b"\n")
@@ -173,8 +173,9 @@ class JoinServer:
         if "requests" in asked:
             return self._certify(asked["requests"])
         async with self._one_at_a_time:
+            # Only a peer that can be connected is saved, because each start connects all again.
+            await self._extend(str(asked["address"]))
             names = self._data.add_nodes(int(asked["nodes"]), str(asked["address"]))
-            await self._extend(str(asked["address"]), names)
         authority = identities.token_authority(pki)
         return {
             "nodes": names,
@@ -230,7 +231,7 @@ async def join(
     secret, digest = split_token(token)
     try:
         with trio.fail_after(_PATIENCE_SECONDS):
-            answer, own = await _ask(host, port, _any_server(), {"authority": True})
+            answer, (own, peer) = await _ask(host, port, _any_server(), {"authority": True})
             authority = answer["authority"]
             if digest_of(authority.encode()) != digest:
                 raise JoinRefused(f"the cluster at {host} is not the one that the token is for")
@@ -251,7 +252,7 @@ async def join(
     IssuedTokens.save(data.pki, joined["tokens"])
     settings = attrs.evolve(
         LiveSettings.from_json(joined["settings"]),
-        here=tuple(names), peers=(host,), address=address or own,
+        here=tuple(names), peers=(peer,), address=address or own,
     )  # fmt: skip
     data.write_settings(settings)
     return settings
@@ -267,17 +268,17 @@ def _any_server() -> ssl.SSLContext:
 
 async def _ask(
     host: str, port: int, context: ssl.SSLContext, question: dict[str, Any]
-) -> tuple[dict[str, Any], str]:
-    """Send a request; return the answer, and this machine's address on that connection."""
+) -> tuple[dict[str, Any], tuple[str, str]]:
+    """Send a request; return the answer, and the IP addresses of this end and the other."""
     raw = await trio.open_tcp_stream(host, port)
-    own = str(raw.socket.getsockname()[0])
+    ends = str(raw.socket.getsockname()[0]), str(raw.socket.getpeername()[0])
     stream = trio.SSLStream(raw, context, server_hostname=_SERVER, https_compatible=True)
     async with stream:
         await stream.send_all(json.dumps(question).encode() + b"\n")
         answer: dict[str, Any] = json.loads(await read_line(stream))
     if "problem" in answer:
         raise JoinRefused(f"the cluster refuses: {answer['problem']}")
-    return answer, own
+    return answer, ends
 
 
 def _certificate_request(name: str, key: ec.EllipticCurvePrivateKey) -> str:

@@ -200,3 +200,10 @@ def test_only_the_owner_reads_kubeconfigs(tmp_path: Path) -> None:
     made = json.loads(directory.kubeconfig_for(User("alice"), namespace="shop"))
     assert made["users"][0]["name"] == "alice"
     assert made["contexts"][0]["context"]["namespace"] == "shop"
+
+
+def test_nodes_that_are_added_after_a_join_run_on_this_machine(tmp_path: Path) -> None:
+    directory = DataDirectory(tmp_path)
+    directory.prepare(masters=1, nodes=1, knobs={}, runtime="containerd", now=NOW)
+    assert directory.add_nodes(1, "192.0.2.2") == ("n2",)
+    assert directory.prepare(masters=1, nodes=3, knobs={}, now=NOW).processes == ("m1", "n1", "n3")

@@ -103,7 +103,7 @@ class Machines:
         for peer in self._settings.peers:
             await self.extend(peer)
 
-    async def extend(self, peer: str, nodes: tuple[str, ...] = ()) -> None:
+    async def extend(self, peer: str) -> None:
         """Connect the network to that of another machine; repeated calls have no effect.
 
         Args:
@@ -112,10 +112,11 @@ class Machines:
         Raises:
             LiveClusterError: the machine cannot be connected.
         """
-        del nodes
         if peer in self._extended:
             return
-        number = crc32((self._data.pki / CA_CERTIFICATE).read_bytes()) & 0xFFFFFF
+        # The kernel refuses a second tunnel with the same identifier.
+        joined = peer if self._settings.has_masters else self._settings.address
+        number = crc32((self._data.pki / CA_CERTIFICATE).read_bytes() + joined.encode()) & 0xFFFFFF
         here, there = extension_scripts(self.switch, self._settings.address, peer, number)
         await _run(["sh", "-c", here])
         await _run_in(self.switch, there)
@@ -160,7 +161,10 @@ class Machines:
             machine.process.kill()
 
     def freeze(self, host: str, *, frozen: bool) -> bool:
-        """Freeze or resume all processes of a host; return whether its machine supports that."""
+        """Freeze or resume a host's containers; return whether that includes its own process."""
+        unified = Path(f"{_GROUPS}{self._data.groups}/{host}/cgroup.freeze")
+        if unified.exists():  # in version 2 of cgroups, the node's group holds only its pods
+            unified.write_text("1" if frozen else "0", "ascii")
         state = self._freezer_path(host) / "freezer.state"
         if not state.exists():
             return False
@@ -258,7 +262,7 @@ async def _run(command: list[str]) -> None:
 def remove_groups(name: str) -> bool:
     """Remove the cgroups of a cluster; return whether none is left."""
     clean = True
-    for top in _GROUPS.glob(f"*{name}"):
+    for top in (*_GROUPS.glob(f"*{name}"), *_GROUPS.glob(name.lstrip("/"))):  # versions 1 and 2
         for group in sorted((*top.rglob("*/"), top), key=lambda path: -len(path.parts)):
             with suppress(FileNotFoundError):
                 try:

@@ -137,7 +137,7 @@ def extension_scripts(switch: int, own: str, peer: str, number: int) -> tuple[st
         number: the VXLAN identifier, the same on both machines.
     """
     name = f"kactors{crc32(peer.encode()) % 10**8}"
-    kind = f"vxlan id {number} dstport 4789 local {own} remote {peer}"
+    kind = f"vxlan id {number} dstport 4789 local {quote(own)} remote {quote(peer)}"
     here = (
         f"ip link add {name} mtu {MTU} type {kind} && "
         f"{{ ip link set {name} netns {switch} || {{ ip link del {name}; false; }}; }}"

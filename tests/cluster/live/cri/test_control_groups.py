@@ -13,6 +13,9 @@ import pytest
 
 from kactors.api.objects import Object
 from kactors.cluster.live.cri.control_groups import PodCgroups, PodLimits, killed_for_memory
+from kactors.cluster.live.data_directory import DataDirectory
+from kactors.cluster.live.machines import machines
+from kactors.cluster.live.settings import LiveSettings
 
 MEBI: Final = 1 << 20
 
@@ -105,3 +108,27 @@ def test_the_kernels_log_says_whom_it_killed_for_memory(tmp_path: Path) -> None:
     assert killed_for_memory("container-a", log)
     assert not killed_for_memory("container-b", log)
     assert not killed_for_memory("container-a", tmp_path / "missing")
+
+
+@pytest.mark.parametrize("top", ["memory/kactors-1", "kactors-1"])
+def test_groups_of_both_versions_are_removed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, top: str
+) -> None:
+    monkeypatch.setattr(machines, "_GROUPS", tmp_path)
+    (tmp_path / top / "n1").mkdir(parents=True)
+    assert machines.remove_groups("/kactors-1")
+    assert not (tmp_path / top).exists()
+
+
+def test_a_pause_freezes_the_pods_in_version_2(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(machines, "_GROUPS", tmp_path)
+    data = DataDirectory(tmp_path)
+    state = Path(f"{tmp_path}{data.groups}/n1/cgroup.freeze")
+    state.parent.mkdir(parents=True)
+    state.touch()
+    made = machines.Machines(data, LiveSettings(), lambda _: None)
+    for frozen, written in ((True, "1"), (False, "0")):
+        assert not made.freeze("n1", frozen=frozen)  # the host's own process still needs a signal
+        assert state.read_text() == written
