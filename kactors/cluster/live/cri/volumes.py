@@ -123,7 +123,9 @@ class PodVolumes:
         if new:
             seen_path.chmod(_OPEN)
         empty = volume.get("emptyDir")
-        if new and empty is not None and empty.get("medium") == "Memory":
+        # A reboot leaves the directory, but not what was mounted on it.
+        mounted = seen_path.stat().st_dev != seen_path.parent.stat().st_dev
+        if not mounted and empty is not None and empty.get("medium") == "Memory":
             await self._mount_tmpfs(path, memory_volume_size(pod, volume))
         group = volume_group(pod)
         if group is not None and follows_group(volume, source):

@@ -4,6 +4,7 @@ Source: kubernetes pkg/kubelet/kubelet_pods_linux_test.go (TestMakeMounts, TestM
 """
 
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 import trio  # noqa: TID251 - the volumes are those of real containers
@@ -90,3 +91,14 @@ def test_a_file_is_read_from_its_volume_and_from_nowhere_else(tmp_path: Path) ->
     for path in ("out", "absolute", "../secret", "missing"):
         with pytest.raises(FileNotFoundError):
             read_inside(volume, path)
+
+
+def test_a_volume_in_memory_is_mounted_again_after_a_reboot(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    run = AsyncMock()
+    monkeypatch.setattr(NodeFilesystem, "run", run)
+    volumes, volume = volumes_in(tmp_path), {"name": "e", "emptyDir": {"medium": "Memory"}}
+    Path(volumes.path("u", volume)).mkdir(parents=True)
+    trio.run(volumes.prepare, pod({"name": "main"}, volume))
+    assert [call.args[:3] for call in run.call_args_list] == [("mount", "-t", "tmpfs")]
