@@ -62,6 +62,7 @@ def test_errors_of_owners_follow_the_release(minor, message):
 
 def test_templates_need_the_reference_of_an_image_volume_from_1_37():
     volumes = ("spec.template.spec.volumes", [{"name": "v", "image": {}}])
+    create(36, "Deployment", volumes)
     with pytest.raises(Invalid, match=r"image\.reference: Required value"):
         create(37, "Deployment", volumes)
 

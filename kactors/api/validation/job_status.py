@@ -118,10 +118,8 @@ class _Change:
         completions, per_index = spec.get("completions"), spec.get("backoffLimitPerIndex")
         done, failed = status.get("completedIndexes") or "", status.get("failedIndexes")
         errors: list[FieldError] = []
-        done_changed, failed_changed = (
-            self._changed("completedIndexes"),
-            self._changed("failedIndexes"),
-        )
+        done_changed = self._changed("completedIndexes")
+        failed_changed = failed != self._before.get("failedIndexes")  # empty is not absent here
         for name, text, checked in (
             ("completedIndexes", done, done_changed),
             ("failedIndexes", failed or "", failed_changed and per_index is not None),
@@ -224,11 +222,15 @@ def _check_uncounted(uncounted: Object, path: str) -> list[FieldError]:
 
 def _overlap(done: str, failed: str, completions: int) -> int | None:
     """Return the first index that two lists of intervals have in common; None if there is none."""
-    pairs = [
-        max(interval[0], other[0])
-        for interval in read_intervals(done, completions)
-        for other in read_intervals(failed, completions)
-        if not isinstance(interval, str) and not isinstance(other, str)
-        if interval[0] <= other[1] and other[0] <= interval[1]
-    ]
-    return min(pairs, default=None)
+    intervals = sorted(
+        (interval, side)
+        for side, text in enumerate((done, failed))
+        for interval in read_intervals(text, completions)
+        if not isinstance(interval, str)
+    )
+    highest = [-1, -1]
+    for (first, last), side in intervals:
+        if first <= highest[1 - side]:
+            return first
+        highest[side] = max(highest[side], last)
+    return None

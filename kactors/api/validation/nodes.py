@@ -63,22 +63,33 @@ def _check_taints(spec: Object) -> list[FieldError]:
     return validate_taints(taints, "metadata.taints") if taints else []
 
 
+def _member(value: object, struct: str, name: str) -> object:
+    """Return a field of a struct in an annotation, whose types no schema has checked."""
+    if not isinstance(value, dict | None):
+        raise mistyped(value, f"v1.{struct}")
+    return (value or {}).get(name)
+
+
 def _avoided_pods(text: str) -> list[FieldError]:
     """Return the errors in the annotation ``preferAvoidPods``."""
     path = "metadata.annotations"
     try:
-        avoided = read_annotation(text)
-        if not isinstance(avoided, dict | None):
-            raise mistyped(avoided, "v1.AvoidPods")
+        entries = _member(read_annotation(text), "AvoidPods", "preferAvoidPods")
+        if not isinstance(entries, list | None):
+            raise mistyped(entries, "[]v1.PreferAvoidPodsEntry")
+        signatures = [
+            _member(entry, "PreferAvoidPodsEntry", "podSignature") for entry in entries or ()
+        ]
+        owners = [_member(signature, "PodSignature", "podController") for signature in signatures]
+        controls = [_member(owner, "OwnerReference", "controller") for owner in owners]
     except BadRequest as error:
         return [invalid(f"{path}.AvoidPods", _AVOIDED, str(error))]
     errors = []
-    for index, entry in enumerate((avoided or {}).get("preferAvoidPods") or ()):
+    for index, owner in enumerate(owners):
         field_path = f"{path}.{_AVOIDED}[{index}].PodSignature"
-        controller = (entry.get("podSignature") or {}).get("podController")
-        if controller is None:
+        if owner is None:
             errors.append(required(field_path))
-        elif not controller.get("controller"):
+        elif not controls[index]:
             detail = "must point to a controller"
             errors.append(invalid(f"{field_path}.PodController.Controller", False, detail))
     return errors

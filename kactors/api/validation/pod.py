@@ -224,7 +224,7 @@ def _without_seconds(toleration: Object) -> Object:
 def _check_gate_updates(after: Sequence[Object], before: Sequence[Object]) -> list[FieldError]:
     known = [gate.get("name") for gate in before]
     detail = "only deletion is allowed, but found new scheduling gate '{}'"
-    return [forbidden(f"spec.schedulingGates[{index}].name", detail.format(gate.get("name")))
+    return [forbidden(f"spec.schedulingGates[{index}].name", detail.format(gate.get("name", "")))
             for index, gate in enumerate(after) if gate.get("name") not in known]  # fmt: skip
 
 
@@ -379,6 +379,7 @@ def _others(container: Object) -> Object:
         for kind in _AMOUNTS
         for amounts in (field(container, "resources", kind, default={}),)
     }
+    resources["claims"] = field(container, "resources", "claims")
     return {**container, "resources": resources}
 
 

@@ -3,11 +3,12 @@
 Source: kubernetes pkg/apis/core/validation/validation.go, ``ValidatePodSpec``.
 """
 
+from collections import defaultdict
 from collections.abc import Sequence
 from typing import Final
 
 from kactors.api.codec import Memo
-from kactors.api.features import validated_with
+from kactors.api.features import VALIDATED_MINOR, validated_with
 from kactors.api.field_errors import FieldError, forbidden, invalid, not_found
 from kactors.api.names import is_dns_search_domain
 from kactors.api.objects import Object
@@ -33,8 +34,8 @@ from kactors.api.validation.security import (
 from kactors.api.validation.tolerances import Tolerances, tolerances_of
 from kactors.api.validation.volumes import validate_volumes
 
-_valid_specs: Final[dict[bool, Memo[bool]]] = {True: Memo(), False: Memo()}
-"""Specs without a fault, wherever they are; those of pods apart from those of templates."""
+_valid_specs: Final[dict[tuple[int, bool], Memo[bool]]] = defaultdict(Memo)
+"""Specs without a fault, by release and by whether they are those of pods or of templates."""
 
 
 def validate_pod_spec(
@@ -46,7 +47,7 @@ def validate_pod_spec(
         old: the old spec, whose errors may remain if upstream tolerates them.
         pod: the metadata of the pod; None for a template.
     """
-    known = _valid_specs[pod is not None]
+    known = _valid_specs[VALIDATED_MINOR.get(), pod is not None]
     key = known.key_of_pod_spec(spec)
     if known.get(key):
         return []

@@ -47,7 +47,7 @@ def validate_pod_status_update(new: Object, old: Object) -> list[FieldError]:
     if "resourceClaimStatuses" in after or "extendedResourceClaimStatus" in after:
         errors += _CLAIMS(after, "status", spec=spec)
     for name, alone in (("podIPs", "podIP"), ("hostIPs", "hostIP")):
-        if len(after.get(name) or ()) > 1 or after.get(name) != before.get(name):
+        if after.get(name) != before.get(name) or after.get(alone) != before.get(alone):
             errors += _check_addresses(after, before, name, alone)
     return errors + _containers(after, spec)
 

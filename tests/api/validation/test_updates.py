@@ -29,10 +29,15 @@ def _updated(
 
 def _claim_template(size: str) -> list[tuple[str, Any]]:
     spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": size}}}
-    return [("spec.volumeClaimTemplates", [{"metadata": {"name": "data"}, "spec": spec}])]
+    claim = {"metadata": {"name": "data"}, "spec": spec, "status": {}}
+    return [("spec.volumeClaimTemplates", [claim])]
 
 
+AVOIDED = "scheduler.alpha.kubernetes.io/preferAvoidPods"
 REFUSED = [
+    ("Node", [("metadata.annotations", {AVOIDED: '{"preferAvoidPods": [null, 1]}'})], [],
+     "cannot unmarshal number"),
+    ("Pod", [("spec.schedulingGates", [{}])], [], "found new scheduling gate ''"),
     ("StatefulSet", _claim_template("1G"), _claim_template("1Gi"), '{"storage":"1G"}'),
     ("Deployment", [("spec.template.spec.hostUsers", False)],
      [(f"spec.template.{C}.volumeDevices", [{"name": "v", "devicePath": "/d"}]),
@@ -191,6 +196,14 @@ def test_annotations_of_deployments_are_a_generation() -> None:
 
 
 STATUSES = [
+    ("Job", [("status.failedIndexes", "")], [], "cannot set non-null failedIndexes"),
+    # Comparing each interval with each other would take many minutes.
+    ("Job", [("status.completedIndexes", ",".join(map(str, range(0, 30_001, 2)))),
+             ("status.failedIndexes", ",".join(map(str, range(1, 30_000, 2))) + "-30001")],
+     [("spec.completions", 40_000)], "overlap at index: 30000"),
+    ("Pod", [("status.hostIP", "10.0.0.2")],
+     [("status.hostIP", "10.0.0.1"), ("status.hostIPs", [{"ip": "10.0.0.1"}])],
+     "must be equal to `hostIP`"),
     ("APIService", [("status.conditions", [{"type": "A"}])], [], "[0].status: Unsupported value"),
     ("Pod", [("status.qosClass", "Guaranteed")], [], "status.qosClass: Invalid value"),
     ("Pod", [("status.nominatedNodeName", "A")], [], "status.nominatedNodeName: Invalid value"),
@@ -323,3 +336,10 @@ def test_addresses_go_with_the_type() -> None:
     assert not {"externalTrafficPolicy", "allocateLoadBalancerNodePorts"} & inside["spec"].keys()
     kept = _updated("Service", [("spec.ports.0.nodePort", ...)], ported)
     assert kept["spec"]["ports"][0]["nodePort"] == 30000
+
+
+def test_a_resize_cannot_change_claims() -> None:
+    old = created("Pod", ("spec.resourceClaims", [{"name": "a", "resourceClaimName": "a"}]))
+    new = changed(old, (f"{C}.resources.claims", [{"name": "a"}]))
+    with pytest.raises(Invalid, match="only cpu and memory resources are mutable"):
+        before_update(REGISTRY.by_name("Pod"), new, old, subresource="resize")
