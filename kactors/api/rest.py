@@ -86,8 +86,7 @@ def before_create(resource: Resource, obj: Object, *, is_valid: bool = False) ->
     except Invalid as refusal:
         refusal.warnings = tuple(early)
         raise
-    if resource.structure is None:
-        fill_written(resource.schema, obj, resource.minor)
+    _fill_built_in(resource, obj)
     return early + resource.strategy.warnings(obj)
 
 
@@ -121,6 +120,8 @@ def before_update(
     elif subresource:
         strategy.prepare_for_subresource_update(subresource, new, old)
     else:
+        # The old object has these fields, so their absence would count as a change.
+        _fill_built_in(resource, new)
         strategy.prepare_for_update(new, old)
     if now:
         strategy.set_times(new, old, now)
@@ -139,9 +140,14 @@ def before_update(
         )
     else:
         _raise_if_invalid(resource, new, strategy.validate_update, old)
-    if resource.structure is None:
-        fill_written(resource.schema, new, resource.minor)
+    _fill_built_in(resource, new)
     return strategy.status_warnings(new) if status else strategy.update_warnings(new, old)
+
+
+def _fill_built_in(resource: Resource, obj: Object) -> None:
+    """Add the fields that upstream always writes; custom resources have none."""
+    if resource.structure is None:
+        fill_written(resource.schema, obj, resource.minor)
 
 
 def _raise_if_invalid(

@@ -15,7 +15,7 @@ from kactors.api.rest import (
     fill_system_fields,
 )
 from kactors.api.schema.types import fill_written
-from tests.api.kinds.objects import changed, created
+from tests.api.kinds.objects import VALID, changed, created, received, sent
 
 LEASE = REGISTRY.by_name("leases")
 NODE = REGISTRY.by_name("nodes")
@@ -149,3 +149,22 @@ def test_a_docker_config_must_be_an_object() -> None:
 def test_link_local_multicast_is_refused_whatever_its_flags() -> None:
     with pytest.raises(Invalid, match="link-local multicast"):
         created("Service", ("spec.externalIPs", ["ff12::1"]))
+
+
+SOURCE = {"kind": "PersistentVolumeClaim", "name": "a"}
+CLONE = {**VALID["PersistentVolumeClaim"]["spec"], "dataSource": SOURCE}
+
+
+@pytest.mark.parametrize(
+    ("kind", "path", "value"),
+    [
+        ("PersistentVolumeClaim", "spec", CLONE),
+        ("StatefulSet", "spec.volumeClaimTemplates", [{"metadata": {"name": "a"}, "spec": CLONE}]),
+        ("Ingress", "spec.defaultBackend", {"resource": SOURCE}),
+        ("EndpointSlice", "endpoints", [{"addresses": ["10.0.0.1"]}]),
+    ],
+)
+def test_leaving_out_what_is_always_written_is_no_change(kind: str, path: str, value: Any) -> None:
+    old, new = created(kind, (path, value)), received(sent(kind, (path, value)))
+    before_update(REGISTRY.by_name(kind), new, old)
+    assert new == old
