@@ -163,12 +163,17 @@ class EvictionManager:
             for container in containers
         }
 
+    def _usage_of(self, pod: Object, resource: str) -> Usage:
+        """Return the usage of a pod's containers, and under the empty name that of its volumes."""
+        usage, uid = dict(self._usage_by_container(pod, resource)), pod["metadata"]["uid"]
+        if resource == DISK:
+            usage[""] = on_disk(pod, self._runtime.volume_sizes(uid, self._volumes.get(uid, {})))
+        return usage
+
     def _reclaim(self, shortage: Shortage) -> None:
         """Evict the first pod in the order of eviction that may be evicted."""
         resource = shortage.resource
-        for pod in rank(
-            self._active(), resource, lambda pod: self._usage_by_container(pod, resource)
-        ):
+        for pod in rank(self._active(), resource, lambda pod: self._usage_of(pod, resource)):
             if not is_critical(pod):
                 message = message_of(shortage, pod, self._usage_by_container(pod, resource))
                 self._evict(pod, PodFailure(EVICTED, message, disruption=True), GRACE_SECONDS)

@@ -14,6 +14,7 @@ from kactors.node.pods.pressure import (
     Shortage,
     admit_under,
     message_of,
+    on_disk,
     over_limit,
     rank,
     shortage_of,
@@ -424,3 +425,23 @@ def test_a_pull_fails_if_the_disk_is_filled_meanwhile(free_gib: int, *, fails: b
 
         assert cluster.phase("a") == ("Pending" if fails else "Running")
         assert ("no space left on device" in str(cluster.status("a"))) is fails
+
+
+def test_a_full_disk_first_evicts_the_pod_with_the_most_data_in_its_volumes() -> None:
+    main = container(volumeMounts=[{"name": "cache", "mountPath": "/cache"}])
+    with NodeCluster() as cluster:
+        for name in "ab":
+            cluster.run_pod(name, containers=[main], volumes=[{"name": "cache", "emptyDir": {}}])
+        cluster.until_ready("a", "b")
+        runtime = cluster.life().runtime
+        (writer,) = runtime.containers("uid-of-b")
+        runtime.files(writer.id).write("/cache/a", b"x" * 1024)
+        cluster.world.hosts["n1"].machine.disk.faults.capacity_bytes = 0
+        cluster.until(lambda: "Failed" in map(cluster.phase, "ab"), 30)
+        assert [*map(cluster.phase, "ab")] == ["Running", "Failed"]
+
+
+def test_secrets_and_tokens_use_no_disk_space() -> None:
+    kinds = ("secret", "projected", "downwardAPI", "configMap")
+    volumes = [{"name": kind, kind: {}} for kind in kinds]
+    assert on_disk(pod(volumes=volumes), dict.fromkeys(kinds, 1)) == 1

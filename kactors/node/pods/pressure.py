@@ -35,6 +35,7 @@ CONDITIONS: Final[Mapping[str, str]] = {MEMORY: "MemoryPressure", DISK: "DiskPre
 _SIGNALS: Final = {MEMORY: ("memory.available",), DISK: ("nodefs.available", "imagefs.available")}
 SYSTEM_CRITICAL: Final = 2_000_000_000
 _MEMORY_TAINT: Final[Object] = {"key": "node.kubernetes.io/memory-pressure", "effect": NO_SCHEDULE}
+_NOT_ON_DISK: Final = ("persistentVolumeClaim", "ephemeral", "secret", "projected", "downwardAPI")
 _STATIC: Final = "kubernetes.io/config.source"
 
 
@@ -139,8 +140,7 @@ def on_disk(pod: Object, written: Mapping[str, int]) -> int:
     elsewhere = {
         volume["name"]
         for volume in pod["spec"].get("volumes") or ()
-        if (volume.get("emptyDir") or {}).get("medium") == "Memory"
-        or volume.keys() & {"persistentVolumeClaim", "ephemeral"}
+        if (volume.get("emptyDir") or {}).get("medium") == "Memory" or volume.keys() & _NOT_ON_DISK
     }
     return sum(size for name, size in written.items() if name not in elsewhere)
 

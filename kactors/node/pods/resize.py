@@ -156,7 +156,7 @@ def pending_resize(
         for name in _RESIZABLE:
             used[name] += requests.get(name, 0)
     for name in _RESIZABLE:
-        if asked.get(name, 0) + used[name] > capacity[name]:
+        if asked.get(name) and asked[name] + used[name] > capacity[name]:
             text = f"requested: {asked[name]}, used: {used[name]}, capacity: {capacity[name]}"
             return PendingResize(DEFERRED, f"Node didn't have enough resource: {name}, {text}")
     return None

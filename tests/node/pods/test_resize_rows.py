@@ -75,3 +75,7 @@ def test_events_show_all_that_is_asked_for() -> None:
         'Pod resize Deferred: {"containers":[{"name":"main","resources":{"requests":'
         '{"cpu":"1","memory":"1Gi"}}}],"generation":2,"error":"Too much."}'
     )
+
+
+def test_a_resource_that_a_pod_does_not_request_never_defers_its_resize() -> None:
+    assert pending_resize(pod(), [asking("5", "1Gi")], NODE) is None
