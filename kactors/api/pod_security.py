@@ -26,7 +26,7 @@ _VOLUMES: Final = frozenset(
      "projected", "secret"}
 )  # fmt: skip
 #: The sysctls that are allowed, and the minor version from which on.
-_SYSCTLS: Final[Mapping[str, int]] = {
+SAFE_SYSCTLS: Final[Mapping[str, int]] = {
     "kernel.shm_rmid_forced": 0,
     "net.ipv4.ip_local_port_range": 0,
     "net.ipv4.tcp_syncookies": 0,
@@ -321,7 +321,7 @@ def _check_seccomp(pod: _Pod) -> str:
 
 def _sysctls(minor: int) -> Check:
     """Return the check of sysctls of a minor version."""
-    allowed = {name for name, since in _SYSCTLS.items() if since <= minor}
+    allowed = {name for name, since in SAFE_SYSCTLS.items() if since <= minor}
 
     def check_sysctls(pod: _Pod) -> str:
         names = [sysctl["name"] for sysctl in _security_context(pod.spec).get("sysctls") or ()]

@@ -17,6 +17,7 @@ from kactors.faults.services import (
     VolumeFull,
     VolumeLost,
     VolumeReadOnly,
+    VolumeStuck,
 )
 from kactors.faults.when import At, Until
 from kactors.wire import registered
@@ -151,8 +152,11 @@ def why_no_effect(fault: Fault) -> str:
         case VolumeFull() | VolumeLost() | VolumeReadOnly():
             return (
                 "it affected no call while it lasted; simulated containers do not read or write "
-                "their volumes by themselves, so run the real image to test that"
+                "their volumes by themselves, so run the real image to test that. A volume also "
+                "has to be in a container's volumeMounts"
             )
+        case VolumeStuck():
+            return "no pod with that volume in its volumeMounts ended while it lasted"
         case ServiceFault():
             return "it affected no call while it lasted"
         case Reset():

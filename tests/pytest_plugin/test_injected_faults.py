@@ -27,6 +27,7 @@ from kactors.faults import (
     Sent,
     Until,
     VolumeLost,
+    VolumeStuck,
     When,
 )
 from kactors.forks.forked_process import in_copy
@@ -128,6 +129,7 @@ ENDS = {"end": For(1)}
         (Cut(HOST, "admin", start=At(1), **ENDS), "nothing was sent over these links"),
         (DiskReadError("m1", start=At(1), **ENDS), "it affected nothing on m1"),
         (VolumeLost("default/data", start=At(1), **ENDS), "it affected no call"),
+        (VolumeStuck("default/data", start=At(1), **ENDS), "volumeMounts"),
         (Drop(Messages("api.requests"), start=At(0), **ENDS), "The nearest: 'api.request' message"),
         (Bounce(HOST, start=When(CREATED), end=Until(0)), "Until(0) was over by then"),
         (Bounce(HOST, start=When(CREATED, 3), **ENDS), "sent once, and the fault waits for number"),

@@ -257,3 +257,15 @@ def test_a_field_that_the_release_did_not_have_is_a_warning(release, warnings):
 
     assert len(outcome.warnings) == warnings
     assert all("spec.initContainers.restartPolicy of pods" in text for text in outcome.warnings)
+
+
+@pytest.mark.slow
+def test_an_unsafe_sysctl_gets_a_warning():
+    web = deployment("web", 1)
+    names = ("net.core.somaxconn", "net/ipv4/tcp_syncookies")
+    sysctls = [{"name": name, "value": "1"} for name in names]
+    web["spec"]["template"]["spec"]["securityContext"] = {"sysctls": sysctls}
+
+    (warning,) = quick(workload=(web,)).run().warnings
+
+    assert "deployments/web sets the unsafe sysctl net.core.somaxconn" in warning

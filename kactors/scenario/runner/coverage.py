@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final
 from kactors.api.gated_fields import gated_input
 from kactors.api.meta import owner_of_controller
 from kactors.api.objects import field
+from kactors.api.pod_security import SAFE_SYSCTLS
 from kactors.api.pods import all_containers
 from kactors.api.releases import FIELDS_SINCE, later_fields
 from kactors.cluster.pod_query import PodQuery
@@ -278,6 +279,7 @@ def _limits_of_objects(environment: RunEnvironment) -> Iterator[str]:
         yield from _blind_autoscalers(environment)
         yield from lenient_volumes(environment)
         yield from _undeclared_probed_ports(environment)
+        yield from _unsafe_sysctls(environment)
         yield from _fields_of_later_releases(environment)
 
 
@@ -293,6 +295,21 @@ def _undeclared_probed_ports(environment: RunEnvironment) -> Iterator[str]:
         for container in all_containers(field(obj, "spec", "template", default=obj))
         for port in ports_of(container)
         if port not in container["ports"] and container.get("image") not in environment.images.real
+    )
+
+
+def _unsafe_sysctls(environment: RunEnvironment) -> Iterator[str]:
+    """Yield a warning for each sysctl that a real kubelet refuses by default."""
+    minor, path = environment.scenario.topology.minor, ("spec", "securityContext", "sysctls")
+    safe = {name for name, since in SAFE_SYSCTLS.items() if since <= minor}
+    return (
+        f"{resource}/{name} sets the unsafe sysctl {sysctl['name']}; a real kubelet rejects such "
+        "a pod with SysctlForbidden, unless its allowedUnsafeSysctls include that name"
+        for resource in (*WORKLOADS, "pods")
+        for (_, name), obj in environment.truth.objects(resource).items()
+        if owner_of_controller(obj) is None
+        for sysctl in field(field(obj, "spec", "template", default=obj), *path) or ()
+        if sysctl["name"].replace("/", ".") not in safe
     )
 
 
