@@ -97,11 +97,11 @@ class ControllerExpectations:
         self.raise_expectations(key, -additions, -deletions)
 
     def creation_observed(self, key: str) -> None:
-        """Decrease the expected creations by one: it was observed, or it certainly failed."""
+        """Decrease the expected creations by one: it was observed, or its request failed."""
         self.lower_expectations(key, 1, 0)
 
     def deletion_observed(self, key: str) -> None:
-        """Decrease the expected deletions by one: it was observed, or it certainly failed."""
+        """Decrease the expected deletions by one: it was observed, or its request failed."""
         self.lower_expectations(key, 0, 1)
 
     def delete_expectations(self, key: str) -> None:
@@ -149,8 +149,10 @@ SLOW_START_INITIAL: Final = 1
 
 _FOUND_OUT = "pod control: a creation of unknown outcome had happened"
 _COLLISION = "pod control: a name that was drawn is taken"
+#: The oracle for Jobs reads this probe, because each such creation can cause a surplus pod.
+STAYED_UNKNOWN: Final = "pod control: the outcome of a creation stayed unknown"
 declare(_FOUND_OUT)
-declare(_COLLISION, rare=True)
+declare(_COLLISION, STAYED_UNKNOWN, rare=True)
 
 
 def pod_from_template(template: Object, owner: Object, prefix: str = "") -> Object:
@@ -277,6 +279,7 @@ class PodControl:
         try:
             created = await self._create_with_retries(pod, owner)
         except (ApiError, ClientError) as problem:
+            sometimes(STAYED_UNKNOWN, isinstance(problem, WriteOutcomeUnknown))
             if not namespace_terminates(problem):
                 self._recorder.event(owner, WARNING, "FailedCreate", f"Error creating: {problem}")
             raise

@@ -12,6 +12,7 @@ from kactors.api.objects import Object, replaced
 from kactors.api.requests import ApiRequest
 from kactors.client.config import ClientConfig
 from kactors.client.control import (
+    STAYED_UNKNOWN,
     PodControl,
     UIDTrackingControllerExpectations,
     pod_from_template,
@@ -21,6 +22,7 @@ from kactors.client.errors import Unavailable, WriteOutcomeUnknown
 from kactors.client.events import EventRecorder
 from kactors.client.rest import Client
 from kactors.runtime import open_nursery, sim, sleep, stream
+from kactors.runtime.probes import Probes
 from tests.client.fake import FakeCluster
 
 OWNER: Object = {
@@ -131,7 +133,10 @@ def test_a_creation_that_stays_unknown_is_not_waited_for() -> None:
         assert expected.satisfied_expectations(KEY)
 
     with FakeCluster() as cluster:
+        probes = cluster.world.probes = Probes(0, buggify=False)
         run(cluster, work)
+
+    assert probes.hits[STAYED_UNKNOWN] == 1
 
 
 def test_a_name_that_is_taken_is_drawn_again() -> None:

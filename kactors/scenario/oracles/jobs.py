@@ -4,6 +4,7 @@ from typing import ClassVar
 
 from kactors.api.meta import get_condition, owner_of_controller, uid_of
 from kactors.api.objects import Object, field
+from kactors.client.control import STAYED_UNKNOWN
 from kactors.scenario.oracle import Oracle, Scene
 from kactors.scenario.runner.ground_truth import Change
 
@@ -14,6 +15,9 @@ class JobCompletions(Oracle):
     A succeeded pod stays visible even if it is deleted before it is counted, because of its
     finalizer. Catches k8s#134937 (pods created twice before the first are seen) and lost or double
     counting around a restart (KEP-2307, job tracking with finalizers).
+
+    Upstream's ``manageJob`` replaces a pod whose creation got no answer, and counts both if both
+    succeed. A surplus that such creations can explain is therefore only a warning.
     """
 
     name: ClassVar[str] = "job completions"
@@ -43,12 +47,19 @@ class JobCompletions(Oracle):
         if counted > seen:
             text = f"Job {name} counts {counted} pods as succeeded, but only {seen} have succeeded"
             self.object_to("a Job counts what was not", text)
-        elif wanted is not None and counted > wanted:
+        elif wanted is not None and counted > wanted + self._unknown_creations():
             text = (
                 f"Job {name} completed too often: it counts {counted} completions, and its spec "
                 f"asks for {wanted}"
             )
             self.object_to("a Job completes too often", text)
+        elif wanted is not None and counted > wanted:
+            text = (
+                f"Job {name} has more completions than its spec asks for. Kubernetes allows that "
+                "after the creation of a pod got no answer, so its work must be safe to repeat"
+            )
+            if text not in self.scene.limits_met:
+                self.scene.limits_met.append(text)
         elif (
             wanted is not None
             and counted < wanted
@@ -60,6 +71,10 @@ class JobCompletions(Oracle):
                 f"its spec asks for {wanted}"
             )
             self.object_to("a Job completes too early", text)
+
+    def _unknown_creations(self) -> int:
+        probes = self.scene.cluster.world.probes
+        return 0 if probes is None else probes.hits[STAYED_UNKNOWN]
 
     def finish(self, *, converged: bool) -> None:
         """Do nothing, because changes are checked immediately."""

@@ -3,6 +3,8 @@
 import pytest
 
 from kactors.api.objects import Object
+from kactors.client.control import STAYED_UNKNOWN
+from kactors.runtime.probes import Probes
 from kactors.scenario.oracles.jobs import JobCompletions
 from tests.scenario.oracles.stage import Stage, pod
 
@@ -61,3 +63,17 @@ def test_a_wrong_count_is_objected_to(stage: Stage, wrong: Object, signature: st
     stage.write(wrong)
 
     assert stage.signatures == [signature]
+
+
+def test_each_unanswered_creation_turns_one_surplus_completion_into_a_warning(stage: Stage) -> None:
+    probes = stage.cluster.world.probes = Probes(0)
+    probes.sometimes(STAYED_UNKNOWN)
+    stage.write(job(2, completions=1), job(2, completions=1, complete=True))
+
+    assert stage.findings == []
+    (warning,) = stage.scene.limits_met
+    assert warning.startswith("Job count has more completions than its spec asks for.")
+
+    stage.write(done("d"), job(3, completions=1))
+
+    assert stage.signatures == ["a Job completes too often"]
