@@ -83,11 +83,14 @@ def finished_at(pod: Object) -> int:
     That is the first known of: the end of its last container, including sidecars; the time at which
     it was no longer ready; the request for its deletion; its creation.
     """
-    ends = [
-        field(status, "state", "terminated", "finishedAt")
-        for key in ("containerStatuses", "initContainerStatuses")
-        for status in field(pod, "status", key, default=())
-    ]
+    end = ("state", "terminated", "finishedAt")
+    ends = [field(status, *end) for status in field(pod, "status", "containerStatuses", default=())]
+    if not all(ends):
+        ends = []  # sidecars count even if the other containers never ran
+    initial = field(pod, "spec", "initContainers", default=())
+    sidecars = {each["name"] for each in initial if each.get("restartPolicy") == "Always"}
+    statuses = field(pod, "status", "initContainerStatuses", default=())
+    ends += [field(status, *end) for status in statuses if status["name"] in sidecars]
     if ends and all(ends):
         return max(map(parse_time, ends))
     ready = get_condition(pod, "Ready") or {}

@@ -74,6 +74,7 @@ def test_the_pause_doubles_up_to_ten_minutes(failures: int, later: float, pause:
     [
         ([99, 100, 98], [], {}, 100),
         ([98], [100], {}, 100),  # a sidecar ends after the others
+        ([None], [100], {"ready": ("False", 70)}, 100),
         ([99, None, 98], [], {"deleted": 100}, 100),
         ([None], [], {"deleted": 100, "grace": 30}, 70),
         ([None], [], {"ready": ("False", 100)}, 100),
@@ -85,7 +86,8 @@ def test_the_time_at_which_a_pod_ended(
     containers: list[float | None], init: list[float | None], facts: Object, expected: float
 ) -> None:
     """The surest sign counts: containers, readiness, deletion, creation."""
-    ended = pod(phase="Failed")
+    sidecars = [{"name": "main", "restartPolicy": "Always"}]
+    ended = replaced(pod(phase="Failed"), sidecars, "spec", "initContainers")
     status: Object = {
         "phase": "Failed",
         "containerStatuses": [container(state) for state in containers],
