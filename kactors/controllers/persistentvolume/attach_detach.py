@@ -140,6 +140,7 @@ class AttachDetachController(ObjectController):
         self.nodes = self.observes("nodes", lambda node: self._held.pop(name_of(node), ())).lister
         self.drivers = self.observes("csidrivers", self._volume_keys_of_driver).lister
         self._attached: dict[str, Object] = {}  # volumes with attachments, by name
+        self._requested: dict[str, str] = {}  # the attachment of a volume, until it is cached
         self._unused_since: dict[str, float] = {}
         self._refused: dict[str, set[str]] = {}  # nodes by the volume that they cannot have
 
@@ -171,6 +172,8 @@ class AttachDetachController(ObjectController):
 
     async def reconcile(self, key: str) -> float | None:
         """Attach a volume to the nodes that need it, and detach it from others."""
+        if await self._cache_lacks_attachment(key):
+            return _BUSY_SECONDS  # the volume looks free, and a second node would get it
         volume = self.volumes.get(key)
         attachments = self._own_attachments(key, volume)
         users = self._pods_using(volume)
@@ -196,6 +199,8 @@ class AttachDetachController(ObjectController):
                 continue
             new_attachment = attachment(volume, node)
             nodes[node] = new_attachment
+            if not may_be_shared(volume):
+                self._requested[key] = name_of(new_attachment)
             try:
                 await self.client.resource(ATTACHMENTS).create(new_attachment)
             except AlreadyExists:
@@ -207,6 +212,16 @@ class AttachDetachController(ObjectController):
         if refused:
             self._refused[key] = refused
         return wait
+
+    async def _cache_lacks_attachment(self, key: str) -> bool:
+        """Return whether the attachment that was last requested exists, but is not cached yet."""
+        name = self._requested.get(key)
+        if name is not None and self.attachments.get(name) is None:
+            with suppress(NotFound):
+                await self.client.resource(ATTACHMENTS).get(name)
+                return True
+        self._requested.pop(key, None)
+        return False
 
     def _own_attachments(self, key: str, volume: Object | None) -> list[Object]:
         """Return the VolumeAttachments of a volume that this controller has created."""
@@ -296,6 +311,8 @@ class AttachDetachController(ObjectController):
 
 class SimulatedAttacher(ObjectController):
     """A replacement for the CSI attacher: each attachment takes half a second."""
+
+    workers: ClassVar[int] = 10
 
     def setup(self) -> None:
         """Watch VolumeAttachments, volumes and StorageClasses."""

@@ -1,13 +1,18 @@
 """Tests of volumes that are attached to nodes, claims of pods' own, and volumes that grow."""
 
+from typing import cast
+
 import pytest
 
+from kactors.actors import StreamWriter, streams
 from kactors.api.errors import Forbidden
 from kactors.api.objects import Object, field, replaced
+from kactors.api.requests import ApiWatch, WatchBatch
 from kactors.controllers.persistentvolume.attach_detach import (
     UNMOUNT_SECONDS,
     AttachDetachController,
     SimulatedAttacher,
+    attachment,
     may_be_shared,
     may_detach,
     needs_volumes,
@@ -19,7 +24,8 @@ from kactors.controllers.persistentvolume.expander import (
     SimulatedResizer,
     grown,
 )
-from tests.controllers.cluster import ControlPlane
+from tests.controllers.cluster import ControlPlane, LifecycleApiServer
+from tests.controllers.job.test_controller import Late
 from tests.controllers.objects import make, node, pod
 
 MOUNTED = "kubernetes.io/csi/disks^v"
@@ -344,3 +350,35 @@ def test_a_volume_with_an_incomplete_claim_reference_is_available(reference: Obj
         plane.settle()
         assert field(plane.objects("persistentvolumes")["disk"], "status", "phase") == "Available"
         assert "list" not in {asked.verb for asked in plane.all[0].requests}, "none has restarted"
+
+
+class LateAttachments(LifecycleApiServer):
+    """Reports changes of VolumeAttachments two seconds late."""
+
+    @streams
+    async def tell(self, request: ApiWatch, out: StreamWriter[WatchBatch]) -> None:
+        """Send the events of a watch."""
+        late = cast("StreamWriter[WatchBatch]", Late(out))
+        await super().tell(request, late if request.resource == "volumeattachments" else out)
+
+
+def test_a_disk_gets_no_second_node_while_the_cache_lacks_its_attachment() -> None:
+    with ControlPlane(server=LateAttachments) as plane:
+        plane.run(AttachDetachController)
+        plane.create("persistentvolumes", volume())
+        plane.create("persistentvolumeclaims", claim())
+        plane.settle(10.0)
+        plane.create("pods", user("b", "n1"))
+        plane.settle(0.5)
+        plane.create("pods", user("a", "n2"))
+        plane.settle(10.0)
+        assert list(attached(plane)) == ["n1"]
+
+
+def test_ten_volumes_are_attached_at_the_same_time() -> None:
+    with ControlPlane() as plane:
+        for number in range(11):
+            plane.create("volumeattachments", attachment(volume(), f"n{number}"))
+        plane.run(SimulatedAttacher)
+        plane.settle(0.9)
+        assert sum(attached(plane).values()) == 10
