@@ -14,7 +14,7 @@ Source: kubernetes-sigs/sig-storage-lib-external-provisioner controller/controll
 (provisionClaimOperation, shouldDelete, deleteVolumeOperation, syncVolumeFinalizer).
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Final
 from zlib import crc32
 
@@ -53,8 +53,15 @@ _MIGRATED: Final = {
     "kubernetes.io/portworx-volume": "pxd.portworx.com",
     "kubernetes.io/vsphere-volume": "csi.vsphere.vmware.com",
 }
-#: Provisioners whose volumes are directories on the node of their first pod.
-_LOCAL: Final = frozenset({"microk8s.io/hostpath", "openebs.io/local", "rancher.io/local-path"})
+#: Provisioners whose volumes are on the disk of one node.
+_LOCAL: Final = (
+    "local.csi.openebs.io",
+    "microk8s.io/hostpath",
+    "openebs.io/local",
+    "rancher.io/local-path",
+    "topolvm.io",
+    "zfs.csi.openebs.io",
+)
 
 
 def provisioned_volume(claim: Object, storage_class: Object, place: str = "") -> Object:
@@ -93,7 +100,7 @@ def provisioned_volume(claim: Object, storage_class: Object, place: str = "") ->
     if options := storage_class.get("mountOptions"):
         spec["mountOptions"] = options
     if place:
-        key = _HOSTNAME if provisioner in _LOCAL else _ZONE
+        key = _place_label(storage_class)
         topologies = [{"matchLabelExpressions": [{"key": key, "values": [place]}]}]
     else:
         topologies = storage_class.get("allowedTopologies") or []
@@ -130,6 +137,23 @@ def zone_by_name(claim_name: str, zones: Sequence[str]) -> str:
 def _provisioner_of(storage_class: Object) -> str:
     name: str = storage_class["provisioner"]
     return _MIGRATED.get(name, name)
+
+
+def _place_label(storage_class: Object) -> str:
+    """Return the label of nodes that tells whether they can use a volume of a class."""
+    waits = storage_class.get("volumeBindingMode") == "WaitForFirstConsumer"
+    return _HOSTNAME if waits and storage_class["provisioner"] in _LOCAL else _ZONE
+
+
+def _differences(claim: Object, storage_class: Object) -> Iterator[str]:
+    """Yield a warning for each way in which a claim's volume differs from a real one."""
+    if claim["spec"].get("dataSourceRef") or claim["spec"].get("dataSource"):
+        yield f"the PVC {key_of(claim)} got an empty volume, because its dataSource is ignored"
+    if storage_class["provisioner"] in _LOCAL and _place_label(storage_class) != _HOSTNAME:
+        yield (
+            f"volumes of the StorageClass {name_of(storage_class)} can move to other nodes, unlike "
+            "real ones. To keep them on one, give it `volumeBindingMode: WaitForFirstConsumer`"
+        )
 
 
 def _label_expressions(topology: Object) -> Sequence[Object]:
@@ -200,16 +224,18 @@ class SimulatedProvisioner(ObjectController):
             return
         message = f"Successfully provisioned volume {name_of(volume)}"
         self.recorder.event(claim, NORMAL, "ProvisioningSucceeded", message)
+        if report_limit := getattr(self.host, "report_limit", None):  # only in simulations
+            for difference in _differences(claim, storage_class):
+                report_limit(difference)
 
     def _place_for(self, claim: Object, storage_class: Object) -> str:
         """Return the zone or host of a claim's new volume; empty if it is not bound to one."""
-        is_shared = any(mode.endswith("Many") for mode in claim["spec"]["accessModes"])
-        provisioner = _provisioner_of(storage_class)
-        if is_shared or annotations_of(storage_class).get(ZONAL) == "false":
+        modes, key = claim["spec"]["accessModes"], _place_label(storage_class)
+        if "ReadWriteMany" in modes or annotations_of(storage_class).get(ZONAL) == "false":
             return ""
         if node := self.nodes.get(annotations_of(claim).get(SELECTED_NODE, "")):
-            return labels_of(node).get(_HOSTNAME if provisioner in _LOCAL else _ZONE, "")
-        if "/" in provisioner:
+            return labels_of(node).get(key, "")
+        if key != _ZONE or "ReadOnlyMany" in modes or "/" in _provisioner_of(storage_class):
             return ""
         topologies = storage_class.get("allowedTopologies")
         allowed = {
