@@ -30,6 +30,9 @@ _TOKEN: Final = re.compile(
     | (&& | \|\| | >> | [;&|<>()\n] | (?:'[^']*' | "(?:\\.|[^"\\])*" | \\. | [^\s;&|<>()])+)""",
     re.VERBOSE,
 )
+_HERE_DOCUMENT: Final = re.compile(r"""(?m)(<<-? *['"]?(\w+)\b.*)\n(?:.*\n)*?\t*\2$""")
+_SEPARATORS: Final = (";", "\n", "&", "&&", "||")
+_BLOCK_STARTS: Final = ("then", "do", "(", "{")
 _SHELLS: Final = ("sh", "bash", "ash")
 _NOT_FOUND: Final = 127
 _SECONDS_MAX: Final = 1e9
@@ -148,16 +151,19 @@ class Shell:
 
     async def _script(self, text: str) -> int:
         """Run commands that are separated by ``;``, ``&&``, ``||`` and newlines."""
-        tokens = [*filter(None, _TOKEN.findall(text.replace("\\\n", ""))), ";"]
+        text = _HERE_DOCUMENT.sub(r"\1", text.replace("\\\n", ""))
+        tokens = [*filter(None, _TOKEN.findall(text)), ";"]
+        if self.is_hook and "wait" not in tokens:
+            tokens = _without_background_jobs(tokens)
         try:
-            words = [self._expand(token) for token in tokens]
+            words = ["".join(shlex.split(token)) for token in tokens]
         except ValueError as problem:
             self.is_unsure = self.is_hook
             return await self._print_error(f"sh: syntax error: {problem}", 2)
         status, wanted, command = 0, True, list[str]()
         for token, word in zip(tokens, words, strict=True):
-            if token not in {";", "\n", "&", "&&", "||"}:
-                command.append(word)
+            if token not in _SEPARATORS:
+                command.append(word if re.fullmatch("'[^']*'", token) else self._expand(word))
             elif command:
                 if self.is_unsure or (wanted and self._exited is None):
                     status = await self._run_command(command)
@@ -165,17 +171,18 @@ class Shell:
                 command = []
         return status if self._exited is None else self._exited
 
-    def _expand(self, token: str) -> str:
-        word = "".join(shlex.split(token))
-        if re.fullmatch("'[^']*'", token):
-            return word
+    def _expand(self, word: str) -> str:
         return _VARIABLE.sub(lambda m: self.environment.get(m[1] or m[3]) or m[2] or "", word)
 
     async def _run_command(self, command: list[str]) -> int:
         if not command:
             return 0
-        if command[0] == "exec" or (self.is_hook and command[0] in {"then", "do"}):
+        if command[0] == "exec" or (self.is_hook and command[0] in _BLOCK_STARTS):
+            self.is_unsure |= command[0] != "exec"
             return await self._run_command(command[1:])
+        if len(command) == 1 and (assignment := re.fullmatch(r"(\w+)=(.*)", command[0])):
+            self.environment = {**self.environment, assignment[1]: assignment[2]}
+            return 0
         if command[0] == "exit":
             digits = "".join(command[1:2])
             self._exited = int(digits) & 255 if digits.isdecimal() else 0
@@ -350,6 +357,24 @@ class Shell:
 
 
 _COMMANDS: Final = ("sh", *sorted(name[4:] for name in vars(Shell) if name.startswith("_do_")))
+
+
+def _without_background_jobs(tokens: list[str]) -> list[str]:
+    """Return a script without the commands that end with ``&``, which do not delay its end."""
+    kept: list[str] = []
+    starts = [0]  # of the current command in the script, and in each open block
+    for before, word in pairwise((";", *tokens)):
+        kept.append(word)
+        keyword = word if before in (*_SEPARATORS, *_BLOCK_STARTS, "else") else ""
+        if word == "(" or keyword in {"{", "if", "for", "while", "until"}:
+            starts.append(len(kept))
+        elif len(starts) > 1 and (word == ")" or keyword in {"}", "fi", "done"}):
+            starts.pop()
+        elif word == "&" and before not in {"<", ">", "|"}:
+            del kept[starts[-1] :]
+        elif word in {";", "\n"}:
+            starts[-1] = len(kept)
+    return kept
 
 
 @attrs.define
