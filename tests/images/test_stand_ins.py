@@ -4,8 +4,11 @@ from pathlib import Path
 
 import pytest
 
-from kactors.images import ImageError, load_images
+from kactors.images import ImageError, StandIn, load_images
+from kactors.node.runtime.programs.stand_ins import probe_error
 from kactors.operators.snapshots import Settled
+from kactors.runtime import sleep
+from kactors.runtime.sim import run
 from kactors.scenario import (
     Always,
     Apply,
@@ -222,3 +225,20 @@ def test_a_stand_in_answers_commands_and_exec_probes(tmp_path: Path) -> None:
 
     assert not outcome.violations
     assert [step.output.strip() for step in outcome.timeline.steps[1:]] == ["running", "shell"]
+
+
+@pytest.mark.parametrize("probe", [{"httpGet": {"port": 80}}, {"exec": {"command": ["check"]}}])
+def test_a_probe_of_a_slow_stand_in_times_out(probe) -> None:
+    class Slow(StandIn):
+        async def answer(self, _):
+            await sleep(2)
+            return "ok"
+
+        execute = answer
+
+    async def main() -> None:
+        slow = Slow({}, "10.0.0.1", {}, list)
+        assert await probe_error(slow, probe, 80)
+        assert not await probe_error(slow, {**probe, "timeoutSeconds": 3}, 80)
+
+    run(main)

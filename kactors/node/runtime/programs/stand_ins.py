@@ -17,7 +17,9 @@ from kactors.api.behaviour_annotations import PREFIX
 from kactors.api.meta import annotations_of, owner_of_controller
 from kactors.api.objects import Object
 from kactors.images import HttpCall, StandIn
+from kactors.node.runtime.addresses import describe_failure
 from kactors.node.runtime.shell import Terminal
+from kactors.runtime import move_on_after
 from kactors.transport.http.messages import Response
 from kactors.transport.http.server import Exchange, HttpConnection, HttpLimits
 from kactors.transport.streams import ByteStream, StreamError
@@ -96,6 +98,13 @@ async def execute(stand_in: StandIn, command: Sequence[str], terminal: Terminal)
 
 async def probe_error(stand_in: StandIn, probe: Object, port: int) -> str:
     """Return the error of an HTTP or exec probe; empty if it succeeds or is of another kind."""
+    with move_on_after(float(probe.get("timeoutSeconds") or 1)):
+        return await _ask(stand_in, probe, port)
+    probed = None if "exec" in probe else port
+    return describe_failure(probe, stand_in.ip, probed, hangs=True, listens=True)
+
+
+async def _ask(stand_in: StandIn, probe: Object, port: int) -> str:
     if "exec" in probe:
         status, output = await result_of(stand_in, probe["exec"].get("command") or ()) or (0, "")
         return (output or f"command terminated with exit code {status}") if status else ""
