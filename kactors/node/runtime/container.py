@@ -7,6 +7,7 @@ import attrs
 
 from kactors import classes
 from kactors.api.objects import Object
+from kactors.api.pods import all_containers
 from kactors.node.runtime.addresses import declares, describe_failure, port_of_probe, probed_port
 from kactors.node.runtime.behaviour import Fate
 from kactors.node.runtime.cri import (
@@ -38,6 +39,8 @@ class SimulatedContainer:
         timer: the scheduled notification about its end.
         unreachable: whether a fault of the pod's network made its latest probe time out.
         jumped_ns: how far the wall clock has jumped between its start and its end.
+        is_init: whether it is an init container, and not a sidecar.
+        foreign_ports: the ports that only other containers of its pod declare.
     """
 
     first: ContainerStatus
@@ -54,6 +57,8 @@ class SimulatedContainer:
     timer: Stoppable | None = None
     unreachable: bool = False
     jumped_ns: int = 0
+    is_init: bool = False
+    foreign_ports: tuple[tuple[int, str], ...] = ()
 
     def status(self, now: int) -> ContainerStatus:
         """Return the container's status at a time."""
@@ -141,6 +146,17 @@ class Lifetimes:
         moved_ns = self._clock.jumped_ns - before_ns
         end_ns = max(status.started_ns, (status.finished_ns or inf) - during_ns)
         return status.started_ns + moved_ns, end_ns + moved_ns
+
+
+def foreign_ports(pod: Object, container: Object) -> tuple[tuple[int, str], ...]:
+    """Return the numbers and protocols of the ports that only a pod's other containers declare."""
+    own = _declared(container)
+    return tuple(p for other in all_containers(pod) for p in _declared(other) if p not in own)
+
+
+def _declared(container: Object) -> list[tuple[int, str]]:
+    ports = container.get("ports") or ()
+    return [(port["containerPort"], port.get("protocol") or "TCP") for port in ports]
 
 
 def time_after(began: int, seconds: float) -> float:

@@ -23,7 +23,7 @@ from kactors.node.pods.security import check_user
 from kactors.node.runtime.access import ContainerAccess, SimulatedAccess
 from kactors.node.runtime.addresses import PodAddresses, declares, port_of_probe, ports_of
 from kactors.node.runtime.behaviour import behaviour_of, draw_fate, memory_limit_of
-from kactors.node.runtime.container import Lifetimes, SimulatedContainer, time_after
+from kactors.node.runtime.container import Lifetimes, SimulatedContainer, foreign_ports, time_after
 from kactors.node.runtime.cri import (
     ALL_FEATURES,
     After,
@@ -198,8 +198,10 @@ class SimulatedRuntime:
         containers = [self._containers[key] for key in self._of_pod.get(pod_uid, ())]
         holders = [c for c in containers if c.ports and declares(c.ports, port, protocol)]
         if not holders and not self.networks.has_programs(pod_uid):
-            holders = [container for container in containers if not container.ports]
+            holders = [c for c in containers if not (c.ports or c.is_init)]
         for container in holders:
+            if (port, protocol) in container.foreign_ports:
+                continue
             if container.answers(now):
                 return container
             if container.hangs(now) and container.fate.up <= container.fate.hangs:
@@ -396,6 +398,8 @@ class SimulatedRuntime:
             ends=time_after(now, fate.ends),
             exit_code=fate.exit_code,
             reason=fate.reason,
+            is_init=init and container.get("restartPolicy") != "Always",
+            foreign_ports=foreign_ports(pod, container),
         )
         self._add_peak_usage(fate.memory_bytes, fate.disk_bytes)
         self.writes = self.writes or fate.disk_bytes > 0

@@ -238,3 +238,30 @@ def test_what_was_removed_is_forgotten() -> None:
             made.read_file(one.id, "/etc/config/a")
 
     run(main)
+
+
+WEB = container("web", ports=[{"containerPort": 80}])
+PROBES_WEB = {"ports": [{"containerPort": 90}], "livenessProbe": {"tcpSocket": {"port": 80}}}
+
+
+@pytest.mark.parametrize(
+    ("first", "later", "ports"),
+    [
+        ({}, container("web"), []),
+        ({"ports": [{"containerPort": 80}]}, WEB, [80]),
+        ({"restartPolicy": "Always"}, WEB, [90]),
+        ({"restartPolicy": "Always", **PROBES_WEB}, WEB, [90]),
+    ],
+)
+def test_no_container_answers_for_one_that_has_not_started(
+    first: Object, later: Object, ports: list[int]
+) -> None:
+    async def main() -> None:
+        made, init = runtime(), container("init", **first)
+        one = pod(initContainers=[init], containers=[later], behaviour={"run-seconds": "60"})
+        sandbox = await made.run_pod_sandbox(one, 0)
+        await made.start_container(sandbox.id, one, init, 0, {})
+        await sleep(10)
+        assert [port for port in (80, 90) if made.listener(sandbox.pod_uid, port, "TCP")] == ports
+
+    run(main)
