@@ -221,6 +221,7 @@ class ServiceTracker:
 
     def sync(self, table: ServiceTable) -> int:
         """Write pending changes to a table; return the number of changed Services."""
+        table.known = self._services
         changes = self.take_changes()
         for key, rules in changes.items():
             table.replace(key, rules)

@@ -7,6 +7,7 @@ they are one function call, because the segments of the connection cross the lin
 
 from collections.abc import Callable, Iterable
 from functools import cached_property
+from itertools import chain
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kactors.api.objects import Object
@@ -172,19 +173,28 @@ class NodeRouter:
         return agent.permits(direction, own_ip, peer_ip, packet.port, packet.protocol)
 
     def lookup(self, source: TcpStack, name: str) -> list[str]:
-        """See `Router.lookup`; the first DNS server in the table that runs answers."""
+        """See `Router.lookup`; a running DNS server answers, if possible a reachable one."""
         dns, gateway = self._life.runtime.networks.dns, source.network.router
         if not dns:
             return [] if gateway is None else gateway.lookup(source, name)
         if source.node is not source:
             return []  # a pod that asks the node's resolver has ``dnsPolicy: Default``
         rule, _ = self._life.services.find((dns, _DNS_PORT, "UDP")) or (None, False)
-        for endpoint in () if rule is None else rule.categories.cluster:
-            host = self._plane.underlay.host_of(endpoint.ip)
-            router = None if host is None else self._stack.network.stack(host).router
-            if isinstance(router, NodeRouter) and (addresses := router.ask(endpoint.ip, name)):
+        servers = [
+            (endpoint.ip, self._stack.network.stack(host))
+            for endpoint in (() if rule is None else rule.categories.cluster)
+            if (host := self._plane.underlay.host_of(endpoint.ip))
+        ]
+        reached = [(ip, node) for ip, node in servers if _is_reachable(self._stack, node)]
+        for ip, node in reached or servers:
+            if isinstance(node.router, NodeRouter) and (addresses := node.router.ask(ip, name)):
                 return addresses
         return []
+
+    @property
+    def has_services(self) -> bool:
+        """True once kube-proxy has written rules since the node's boot."""
+        return bool(self._life.services)
 
     def ask(self, server_ip: str, name: str) -> list[str]:
         """Return the addresses of a name according to the DNS server in a pod of this node."""
@@ -259,5 +269,9 @@ class Gateway:
         if self._stored is not None:
             server = ForwardingServer(StoredNames(self._stored), source.network, self._random)
             return server.lookup(name)
-        router = next((node.router for node in self._nodes() if node.router is not None), None)
-        return [] if router is None else router.lookup(source, name)
+        # A host that reaches no node still gets addresses, so that its connections time out.
+        reached = (node for node in self._nodes() if _is_reachable(source, node))
+        for node in chain(reached, self._nodes()):
+            if isinstance(node.router, NodeRouter) and node.router.has_services:
+                return node.router.lookup(source, name)
+        return []

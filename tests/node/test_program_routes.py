@@ -10,7 +10,9 @@ import pytest
 from kactors.api.errors import ApiError
 from kactors.cluster import SimulatedCluster, Topology
 from kactors.cluster.traffic import TrafficTarget
+from kactors.faults import At, For, Isolate
 from kactors.forks.forked_process import in_copy
+from kactors.node.proxy.variables import variables_for
 from kactors.programs.network.datagrams import Datagrams
 from kactors.runtime import fail_after, move_on_after
 from kactors.scenario import deployment, service
@@ -380,3 +382,36 @@ def test_names_resolve_in_a_cluster_without_dns_servers():
         stack = cluster.world.network.tcp.stack("admin")
         ip = cluster.observer.object("services", "web", "default")["spec"]["clusterIP"]
         assert stack.addresses_of("web.default.svc") == [ip]
+
+
+@pytest.mark.parametrize("seconds", [1, 90])
+def test_a_host_outside_gets_no_stale_names_from_an_isolated_node(network, seconds):
+    def work(net):
+        net.world.inject(Isolate("n1", start=At(0), end=For(200)))
+        net.world.run_for(seconds)
+        net.cluster.apply(pod("web-c", "n3"))
+        net.world.run_for(10)
+        return net.address("web-c") in net.stack("admin").addresses_of("headless.default.svc")
+
+    assert network(work)
+
+
+def test_a_host_outside_resolves_names_while_a_node_boots(network):
+    def work(net):
+        net.world.crash("n1")
+        net.world.hosts["n1"].machine.restart()
+        net.world.run_until(lambda: net.stack("n1").router is not None, timeout=10)
+        return net.stack("admin").addresses_of("web.default.svc") == [net.address("web")]
+
+    assert network(work)
+
+
+def test_the_variables_of_a_service_do_not_wait_for_its_rules(network):
+    def work(net):
+        net.cluster.apply(web_service("first"), web_service("second"), pod("new", "n1"))
+        life = net.cluster.observer.machine("n1").life
+        starts = life.runtime.starts
+        net.world.run_until(lambda: life.runtime.starts > starts, timeout=10)
+        return variables_for(life.services, "default")
+
+    assert "SECOND_SERVICE_HOST" in network(work)

@@ -241,10 +241,12 @@ class ServiceTable:
     Attributes:
         changes: the number of Services that were added or removed so far.
         node_leaves: the node is about to be deleted: load balancers should send nothing new.
+        known: the Services that kube-proxy has seen, by key, even if their rules are still to come.
     """
 
     changes: int = 0
     node_leaves: bool = False
+    known: Mapping[str, Object] = attrs.field(factory=dict, init=False, repr=False)
     _rules: dict[Location, tuple[ServiceRule, bool]] = attrs.field(factory=dict, init=False)
     _of_service: dict[str, tuple[ServiceRule, ...]] = attrs.field(factory=dict, init=False)
 

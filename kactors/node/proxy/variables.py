@@ -5,7 +5,7 @@ Source: kubernetes pkg/kubelet/envvars/envvars.go.
 
 from collections.abc import Callable, Mapping
 
-from kactors.node.proxy.table import ServiceTable
+from kactors.node.proxy.table import ServiceTable, service_ports
 from kactors.transport.endpoint import join_endpoint
 
 
@@ -22,26 +22,26 @@ def service_variables(
         number_of: returns the port for clients of a Service's port.
     """
     variables: dict[str, str] = {}
-    for key in table.services:
+    for key, service in table.known.items():
         service_namespace, _, name = key.partition("/")
         if service_namespace != namespace:
             continue
         prefix = name.upper().replace("-", "_")
-        rules = table.rules_of(key)
-        main = [rule for rule in rules if rule.port.family == rules[0].port.family]
-        for index, rule in enumerate(main):
-            host, number = address_of(rule.port.cluster_ips[0]), number_of(rule.port.port)
-            port, service_namespace = str(number), join_endpoint(host, number)
+        entries = service_ports(service)
+        main = [entry for entry in entries if entry.family == entries[0].family]
+        for index, entry in enumerate(main):
+            host, number = address_of(entry.cluster_ips[0]), number_of(entry.port)
+            port, endpoint = str(number), join_endpoint(host, number)
             if index == 0:
                 variables |= {f"{prefix}_SERVICE_HOST": host, f"{prefix}_SERVICE_PORT": port}
-            if rule.port.name:
-                part = rule.port.name.upper().replace("-", "_")
+            if entry.name:
+                part = entry.name.upper().replace("-", "_")
                 variables[f"{prefix}_SERVICE_PORT_{part}"] = port
-            kind = rule.port.protocol.lower()
-            full = f"{prefix}_PORT_{rule.port.port}_{rule.port.protocol}"
+            kind = entry.protocol.lower()
+            full = f"{prefix}_PORT_{entry.port}_{entry.protocol}"
             if index == 0:
-                variables[f"{prefix}_PORT"] = f"{kind}://{service_namespace}"
-            variables |= {full: f"{kind}://{service_namespace}", f"{full}_PROTO": kind,
+                variables[f"{prefix}_PORT"] = f"{kind}://{endpoint}"
+            variables |= {full: f"{kind}://{endpoint}", f"{full}_PROTO": kind,
                      f"{full}_PORT": port, f"{full}_ADDR": host}  # fmt: skip
     return variables
 
