@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, ClassVar, Final, Protocol
 
 from kactors import classes
 from kactors.api.meta import name_of, namespace_of, uid_of
-from kactors.api.objects import Object
+from kactors.api.objects import Object, field
 from kactors.node.dns.pod_files import check_hostname, hostname_of
 from kactors.node.errors import NoSuchContainer
 from kactors.node.pods.security import check_user
@@ -518,7 +518,10 @@ class SimulatedRuntime:
                 container.first, handler["exec"].get("command") or ()
             )
         port = port_of_probe(handler, container.ports)
-        return port is None or (port > 0 and declares(container.ports, port, "TCP"))
+        if port is None or (port > 0 and field(handler, "httpGet", "host")):
+            return True
+        in_pod = (self._containers[key] for key in self._of_pod[container.first.pod_uid])
+        return port > 0 and any(declares(other.ports, port, "TCP") for other in in_pod)
 
     def resize_container(self, container_id: str, container: Object, pod: Object) -> None:
         """See `ContainerRuntime.resize_container`; a container above its memory limit is killed."""

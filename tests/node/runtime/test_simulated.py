@@ -265,3 +265,18 @@ def test_no_container_answers_for_one_that_has_not_started(
         assert [port for port in (80, 90) if made.listener(sandbox.pod_uid, port, "TCP")] == ports
 
     run(main)
+
+
+@pytest.mark.parametrize(
+    ("target", "succeeds"),
+    [({"port": 81}, True), ({"port": 82}, False), ({"port": 82, "host": "registry"}, True)],
+)
+def test_a_hook_may_call_another_container_or_host(target: Object, succeeds: bool) -> None:
+    async def main() -> None:
+        specs = [container(f"c{port}", ports=[{"containerPort": port}]) for port in (81, 80)]
+        made, both = runtime(), pod(containers=specs)
+        proxy = await started(made, both)
+        caller = await made.start_container(proxy.sandbox_id, both, specs[1], 0, {})
+        assert await made.run_hook(caller.id, {"httpGet": target}) is succeeds
+
+    run(main)
