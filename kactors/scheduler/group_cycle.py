@@ -81,6 +81,7 @@ class GroupCycle:
         self.pods = [member.pod for member in queued]
         self._best = Trial()  # of the trials that have failed, for their reasons
         self._rejected_by: set[str] = set()  # in any domain, since each may get room
+        self._may_preempt = True
         self._handle = handle = framework.handle
         pod = queued[0].pod
         self._members = handle.groups.members(pod.namespace, group_of(pod))
@@ -191,10 +192,15 @@ class GroupCycle:
         spared: Container[str],
     ) -> bool:
         """Take the victims for one pod out of the cache; return whether there are any."""
+        if not self._may_preempt:
+            return False
         try:
             result = preemption.find(state, error.pod, error.statuses) if error.may_preempt else ()
         except CycleError:
             return False
+        if isinstance(result, Status) and error.pod.needs.preempts:
+            # Its victims are still terminating, so no pod may evict more, in any domain.
+            self._may_preempt = False
         if not isinstance(result, list):
             return False
         candidate, cache = best_candidate(result), self._handle.cache

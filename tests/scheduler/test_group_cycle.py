@@ -149,3 +149,38 @@ def test_a_group_that_no_longer_fits_keeps_its_nodes_only_while_victims_terminat
     scheduler.pod_changed(None, pod("small", cpu="1"), 20 * SECOND)
 
     assert nodes(all_attempts(scheduler, 40 * SECOND)) == ["n0"]
+
+
+def terminate(scheduler, victim):
+    condition = {"type": "DisruptionTarget", "status": "True", "reason": "PreemptionByScheduler"}
+    going = replaced(victim, "2026-01-01T00:00:00Z", "metadata", "deletionTimestamp")
+    scheduler.pod_changed(victim, replaced(going, [condition], "status", "conditions"), 0)
+
+
+@pytest.mark.parametrize(("cordoned", "further"), [(False, []), (True, ["b1", "b2"])])
+def test_a_group_preempts_in_another_domain_only_if_the_first_is_lost(vector, cordoned, further):
+    old = {name: pod(name, cpu="1", node_name=name) for name in ("a1", "a2", "b1", "b2")}
+    scheduler = racks(vector, *old)
+    for victim in old.values():
+        scheduler.pod_changed(None, victim, 0)
+    add_group(scheduler, 2, key="rack", priority=10)
+    assert victims(all_attempts(scheduler)) == ["a1", "a2"]
+    slow = node("a2", cpu="1", labels={"rack": "a"})
+
+    terminate(scheduler, old["a2"])
+    scheduler.node_changed(slow, replaced(slow, cordoned, "spec", "unschedulable"), 0)
+    scheduler.pod_changed(old["a1"], None, 0)
+
+    assert victims(all_attempts(scheduler, 20 * SECOND)) == further
+
+
+def test_a_group_takes_a_new_node_while_its_victims_terminate(vector):
+    scheduler, old = full(vector, 1, 1)
+    add_group(scheduler, 2, priority=10)
+    all_attempts(scheduler)
+    for victim in old.values():
+        terminate(scheduler, victim)
+
+    scheduler.node_changed(None, node("new", cpu="2"), 0)
+
+    assert nodes(all_attempts(scheduler, 20 * SECOND)) == ["new", "new"]

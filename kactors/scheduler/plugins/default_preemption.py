@@ -153,10 +153,13 @@ class DefaultPreemption(PreEnqueuePlugin, PostFilterPlugin):
 
     def events_to_register(self) -> Sequence[PluginEvent]:
         """Subscribe to deleted pods: a pod waits until all of its victims are gone."""
-        event = ClusterEvent(EventResource.POD, Action.DELETE)
-        return (PluginEvent(event, self._hint_after_delete),)
+        pod = ClusterEvent(EventResource.POD, Action.DELETE)
+        node = ClusterEvent(EventResource.NODE, Action.ADD | Action.UPDATE_NODE_TAINT)
+        # The pods of a preempting group wait for no other plugin, so none would report new room.
+        events = (pod, node) if self._handle.profile.gangs else (pod,)
+        return [PluginEvent(event, self._unless_evicting) for event in events]
 
-    def _hint_after_delete(self, pod: PodInfo, _old: object, _new: object) -> Hint:
+    def _unless_evicting(self, pod: PodInfo, _old: object, _new: object) -> Hint:
         return Hint.SKIP if self.preemptions.goes_on(pod.uid) else Hint.QUEUE
 
     def _objection(self, pod: PodInfo, statuses: NodeStatuses) -> str:
