@@ -179,9 +179,8 @@ def _check_weights(profile: Profile) -> None:
 def _parse_extender(extender: Object) -> Extender:
     managed = extender.get("managedResources") or ()
     url: str = extender["urlPrefix"]
-    tls = extender.get("tlsConfig") or {}
-    if extender.get("enableHTTPS") and not (tls.get("caFile") or tls.get("caData")):
-        tls = {**tls, "insecure": True}  # the field's only effect in upstream's ``makeTransport``
+    # Stricter than upstream's ``makeTransport``, because existing configurations rely on it.
+    secure = extender.get("enableHTTPS") or url.startswith("https:")
     return Extender(
         url_prefix=url.rstrip("/"),
         filter_verb=extender.get("filterVerb") or "",
@@ -196,7 +195,7 @@ def _parse_extender(extender: Object) -> Extender:
             resource["name"] for resource in managed if resource.get("ignoredByScheduler")
         ),
         ignorable=bool(extender.get("ignorable")),
-        tls=tls if url.startswith("https:") else None,
+        tls=(extender.get("tlsConfig") or {}) if secure else None,
     )
 
 

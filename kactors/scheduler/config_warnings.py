@@ -64,6 +64,19 @@ def configuration_warnings(config: Object) -> Iterator[str]:
                 yield f"the arguments of {entry['name']} are ignored: it takes none"
         for point in filter((profile.get("plugins") or {}).get, GROUP_POINTS):
             yield f"the plugins at {point} are ignored: pod groups are placed by fixed rules"
+    for extender in config.get("extenders") or ():
+        if extender.get("enableHTTPS"):
+            yield from _https_warnings(extender["urlPrefix"], extender.get("tlsConfig") or {})
+
+
+def _https_warnings(url: str, tls: Object) -> Iterator[str]:
+    if not url.startswith("https:"):
+        yield f"kube-scheduler would not use TLS for {url}, unlike kactors: begin it with https://"
+    elif not any(map(tls.get, ("caFile", "caData", "insecure"))):
+        yield (
+            f"kube-scheduler would not verify the certificate of {url}, unlike kactors: "
+            "set caFile, caData or insecure in its tlsConfig"
+        )
 
 
 def tolerated_faults(config: Object) -> Iterator[FieldError]:

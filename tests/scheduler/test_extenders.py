@@ -8,6 +8,7 @@ import pytest
 
 from kactors.api.objects import Object
 from kactors.scheduler.config import SchedulerConfig
+from kactors.scheduler.config_warnings import configuration_warnings
 from kactors.scheduler.core import SchedulerCore
 from kactors.scheduler.effects import AskExtender, BindPod, EvictPod, PatchPodStatus
 from kactors.scheduler.extender import Extender
@@ -341,15 +342,22 @@ def test_an_ignorable_extender_is_asked_last_and_may_name_unknown_nodes():
 
 
 @pytest.mark.parametrize(
-    ("scheme", "settings", "tls"),
+    ("scheme", "settings", "tls", "warning"),
     [
-        ("http", {"enableHTTPS": True}, None),
-        ("https", {}, {}),
-        ("https", {"enableHTTPS": True}, {"insecure": True}),
-        ("https", {"enableHTTPS": True, "tlsConfig": {"caFile": "ca"}}, {"caFile": "ca"}),
+        ("http", {}, None, ""),
+        ("http", {"enableHTTPS": True}, {}, "would not use TLS"),
+        ("https", {}, {}, ""),
+        ("https", {"enableHTTPS": True}, {}, "would not verify"),
+        ("https", {"enableHTTPS": True, "tlsConfig": {"caFile": "ca"}}, {"caFile": "ca"}, ""),
+        ("https", {"enableHTTPS": True, "tlsConfig": {"insecure": True}}, {"insecure": True}, ""),
     ],
 )
-def test_enable_https_only_turns_off_verification_without_a_ca(scheme, settings, tls):
-    core = core_with(extender(urlPrefix=f"{scheme}://x", **settings), fails)
+def test_enable_https_means_verified_tls_and_warns_where_upstream_differs(
+    scheme, settings, tls, warning
+):
+    config = {**VERSION, "extenders": [extender(urlPrefix=f"{scheme}://x", **settings)]}
 
-    assert core.config.extenders[0].tls == tls
+    assert SchedulerConfig.from_object(config).extenders[0].tls == tls
+    assert [warning in text for text in configuration_warnings(config)] == (
+        [True] if warning else []
+    )
