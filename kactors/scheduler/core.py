@@ -84,7 +84,8 @@ class SchedulerCore:
         self.nominator = Nominator()
         self.groups = PodGroups()
         self._latest_ns = 0
-        # Earlier event handlers take the binding of a nominated pod for its deletion.
+        # Earlier event handlers take the binding of a nominated pod for its deletion, and ignore
+        # that an assumed pod is terminating.
         self._binding_frees_place = not enabled("BindingIsNoDeletion", self.config.minor)
         chosen = default_registry() if registry is None else registry
         self.frameworks: dict[str, Framework] = {}
@@ -186,6 +187,8 @@ class SchedulerCore:
                 self._assigned(known, pod, now_ns)
                 if self._binding_frees_place and old is not None and _is_nominated(old):
                     self._left_place(PodInfo.of(old), now_ns)
+            elif known is not None and pod.terminating and not self._binding_frees_place:
+                return self._gone(pod, now_ns)  # It is assumed, and can no longer be bound.
             else:
                 self._unassigned(pod, now_ns)
         elif old is not None:

@@ -183,11 +183,22 @@ class EffectRunner:
         until_ns, pause = current_time_ns() + effect.timeout_ns, 0.05
         left = list(effect.claims)
         while left := [name for name in left if not self._is_claim_bound(effect, name, versions)]:
+            self._check_static_volumes(versions)
             if current_time_ns() >= until_ns:
                 names = ", ".join(left)
                 raise VolumesNotBound(f"binding volumes: timed out waiting for the claims {names}")
             await sleep(pause)
             pause = min(2 * pause, _PAUSE_SECONDS)
+
+    def _check_static_volumes(self, versions: _Versions) -> None:
+        """Raise `VolumesNotBound` if a volume that was given to a claim is gone or free again."""
+        for (kind, name), written in versions.items():
+            if kind != "PersistentVolume":
+                continue
+            if (volume := self._storage[kind].get(name)) is None:
+                raise VolumesNotBound(f'failed to check binding: pv "{name}" is gone')
+            if written <= revision_of(volume) and not field(volume, "spec", "claimRef", "uid"):
+                raise VolumesNotBound(f'ClaimRef got reset for pv "{name}"')
 
     async def _await_devices(self, effect: AwaitDevices) -> None:
         """Wait for the binding conditions of all claims; release the devices of one that fails.

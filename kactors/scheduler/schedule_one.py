@@ -361,9 +361,10 @@ class ScheduleOne:
         """Remove the pod from its node again, which may help other pods."""
         pod = binding.pod
         binding.framework.run_unreserve(binding.state, pod, pod.node_name)
-        if not self._cache.is_assumed(pod.uid):
-            return  # The watch knew better: it is bound, or gone.
-        self._cache.forget(pod)
+        if self._cache.is_assumed(pod.uid):
+            self._cache.forget(pod)
+        elif self._cache.pod(pod.uid) is not None:
+            return  # The watch knew better: it is bound.
         happening = Happening(ASSIGNED_POD_DELETE, pod)
         self._queue.move_all(happening, now_ns, lambda other: other.uid != pod.uid)
 

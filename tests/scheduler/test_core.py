@@ -343,6 +343,33 @@ def test_a_deleted_pod_frees_its_room_even_if_the_watch_never_showed_its_binding
     assert attempted(scheduler, 20 * SECOND).binding is not None
 
 
+@pytest.mark.parametrize("labels", [{}, {"gang": "a"}])
+def test_an_assumed_pod_frees_its_room_when_its_deletion_begins(labels):
+    scheduler, first = core(node("n", cpu="1")), pod("p", cpu="1", labels=labels)
+    for obj in (first, pod("q", cpu="1")):
+        scheduler.pod_changed(None, obj, 0)
+        attempted(scheduler)
+    metadata = {**first["metadata"], "deletionTimestamp": "2026-01-01T00:00:00Z"}
+
+    scheduler.pod_changed(first, {**first, "metadata": metadata}, 0)
+
+    assert attempted(scheduler, 2 * SECOND).binding.pod.name == "q"
+
+
+def test_waiting_pods_are_tried_again_when_plugins_release_what_a_deleted_pod_reserved():
+    scheduler = core(node("n", cpu="1"))
+    scheduler.pod_changed(None, pod("p", cpu="1"), 0)
+    binding = attempted(scheduler).binding
+    scheduler.pod_changed(pod("p", cpu="1"), None, 0)
+    for name in "qr":
+        scheduler.pod_changed(None, pod(name, cpu="1"), 0)
+        attempted(scheduler)
+
+    scheduler.cycles.binding_failed(binding, "not found", 0)
+
+    assert attempted(scheduler, 2 * SECOND).pod.name == "r"
+
+
 def test_pods_of_others_and_ended_pods() -> None:
     """Pods of another scheduler are left alone; ended pods hold nothing."""
     scheduler = core(node("n"))

@@ -114,6 +114,31 @@ def test_the_wait_for_a_volume_ends_when_the_node_cannot_get_it(cluster, change,
     )
 
 
+@pytest.mark.slow
+def test_the_wait_for_a_static_volume_ends_when_its_claim_ref_is_reset(cluster):
+    spec = {
+        "capacity": {"storage": "1Gi"},
+        "accessModes": ["ReadWriteOnce"],
+        "storageClassName": "local",
+        "hostPath": {"path": "/disk"},
+    }
+    volume = {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "disk"}}
+    local = storage_class("local", "kubernetes.io/no-provisioner")
+    cluster.apply(local, {**volume, "spec": spec}, claim("data", "local"))
+    cluster.world.run_for(5)
+    cluster.world.hosts["m1"].system.kill("kube-controller-manager", "a restart")
+    cluster.apply(
+        pod("db", volumes=[{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}])
+    )
+    cluster.world.run_for(1)
+
+    reset = {"spec": {"claimRef": None}}
+    cluster.call(lambda client: client.resource("persistentvolumes").patch("disk", reset))
+    cluster.world.run_for(60)
+
+    assert place_of(cluster, "db") == ("n1", None)
+
+
 def stored_claim(cluster):
     return cluster.observer.object("resourceclaims", "c", "default")
 
