@@ -194,9 +194,13 @@ _TYPES: Final = {
 }
 
 
+def _is_map(value: Any) -> bool:
+    return isinstance(value, dict) and not isinstance(value, Computed | Made)
+
+
 def type_of(value: Any) -> Type:
     """Return the type of a value, without the types of its parts."""
-    kind = _TYPES.get(type(value))
+    kind = _TYPES.get(dict if _is_map(value) else type(value))
     if kind is None:
         name = type(value).__name__
         kind = opaque("net.CIDR" if "Interface" in name else "net.IP") if "IP" in name else DYN
@@ -227,7 +231,7 @@ def equal(left: Any, right: Any) -> bool:
         return left == right
     if isinstance(left, list) and isinstance(right, list):
         return len(left) == len(right) and _equal_items(left, right)
-    if kind is dict and other is dict:
+    if _is_map(left) and _is_map(right):
         return len(left) == len(right) and all(
             key in right and equal(value, right[key]) for key, value in left.items()
         )

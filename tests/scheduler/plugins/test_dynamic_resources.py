@@ -173,6 +173,7 @@ ROWS: list[tuple[str, list[Object], Any]] = [
             '!has(device.attributes["other.example.com"].size)',
             'device.capacity["other.example.com"].size() == 0',
             "device.attributes.other.size() == 0",
+            "device.attributes == {} && type(device.attributes) == map",
             f'!("{DRIVER}" in device.attributes)',
         )
     ),
