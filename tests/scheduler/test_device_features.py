@@ -194,3 +194,19 @@ def test_a_device_stays_taken_if_the_second_user_of_its_claim_is_not_bound():
     assert schedule(core, "other", "d") is None
     users = status_of(schedule(core, "third", "c"))["reservedFor"]
     assert [user["name"] for user in users] == ["first", "third"]
+
+
+def test_a_recreated_pod_keeps_its_device_when_the_claim_of_its_predecessor_goes():
+    core = with_one_device()
+    old = replaced(pod("db-0", requests={"a.io/gpu": "1"}), "older", "metadata", "uid")
+    core.pod_changed(None, old, 0)
+    binding = core.schedule_one(0).binding
+    write = next(effect for effect in binding.effects if isinstance(effect, WriteObject))
+    core.cycles.take_back(binding)
+    core.pod_changed(old, None, 0)
+    core.object_changed("ResourceClaim", None, released := without(write.obj, "status"))
+    assert schedule(core, "db-0", None) is not None
+
+    core.object_changed("ResourceClaim", released, None)
+
+    assert schedule(core, "other", "d") is None

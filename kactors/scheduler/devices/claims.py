@@ -252,7 +252,8 @@ def extended_requests(pod: PodInfo, resource: str) -> tuple[dict[str, int], list
 def extended_claim_name(pod: PodInfo) -> str:
     """Return the name of the claim for a pod's extended resources."""
     # Upstream generates it; here the claim is assumed under its name before it is created.
-    return f"{pod.name}-extended-resources"
+    # It depends on the UID, since the claim of an earlier pod of this name may still exist.
+    return f"{pod.name}-extended-resources-{pod.uid[-5:]}"
 
 
 def extended_claim_status(pod: PodInfo, resources: Iterable[str]) -> Object:
