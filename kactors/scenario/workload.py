@@ -3,13 +3,14 @@
 They return dicts as in Kubernetes' documentation; all other objects can be written as such dicts.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 from kactors.api.behaviour_annotations import PREFIX
-from kactors.api.objects import Object
+from kactors.api.objects import Object, field
 
 _PORT = 8080
+_MOUNT, _DEVICE = ("volumeMounts", "mountPath"), ("volumeDevices", "devicePath")
 
 
 def behaviour_annotations(behaviour: Mapping[str, object]) -> dict[str, str]:
@@ -37,16 +38,37 @@ def pod_template(
         annotations: the annotations of the pods.
         behaviour: the behaviour of the simulated containers, such as ``{"ready-seconds": 5}``.
         container: further fields of the container, such as its probes and resources.
-        spec: further fields of the pods.
+        spec: further fields of the pods. Their ``volumes`` are mounted at ``/mnt/NAME``, unless a
+            container has ``volumeMounts`` or ``volumeDevices`` of its own.
     """
     defaults = {"name": name, "image": image or f"{name}:1", "ports": [{"containerPort": _PORT}]}
     metadata: Object = {"labels": {"app": name}}
     if annotations or behaviour:
         metadata["annotations"] = {**(annotations or {}), **behaviour_annotations(behaviour or {})}
-    return {
-        "metadata": metadata,
-        "spec": {"containers": [{**defaults, **(container or {})}], **spec},
-    }
+    spec = {"containers": [{**defaults, **(container or {})}], **spec}
+    return _with_mounts({"metadata": metadata, "spec": spec})
+
+
+def _with_mounts(template: Object, claims: Iterable[Object] = ()) -> Object:
+    """Mount volumes and claims in the first container, since the kubelet ignores unused ones."""
+    spec = field(template, "spec")
+    names = [field(volume, "name") for volume in field(spec, "volumes", default=())]
+    of_volumes = [{"name": name, "mountPath": f"/mnt/{name}"} for name in names]
+    containers = field(spec, "containers", default=())
+    for container in (*containers, *field(spec, "initContainers", default=())):
+        # The mounts that `pod_template` has added are not the user's own.
+        has_own = field(container, "volumeMounts") not in (None, of_volumes or None)
+        if has_own or "volumeDevices" in container:
+            return template
+    modes = {field(c, "metadata", "name"): field(c, "spec", "volumeMode") for c in claims}
+    uses: Object = {}
+    for name, mode in (dict.fromkeys(names) | modes).items():
+        kind, path = _DEVICE if mode == "Block" else _MOUNT
+        uses.setdefault(kind, []).append({"name": name, path: f"/mnt/{name}"})
+    if not (uses and containers):
+        return template
+    first, *others = containers
+    return {**template, "spec": {**spec, "containers": [{**first, **uses}, *others]}}
 
 
 def deployment(
@@ -81,8 +103,13 @@ def stateful_set(
     container: Object | None = None,
     **spec: Any,
 ) -> Object:
-    """Return a StatefulSet, which uses the Service with its name; arguments as for `deployment`."""
+    """Return a StatefulSet, which uses the Service with its name; arguments as for `deployment`.
+
+    Its ``volumeClaimTemplates`` are mounted like the volumes of `pod_template`.
+    """
     template = pod_template(name, image, behaviour=behaviour, container=container)
+    if claims := spec.get("volumeClaimTemplates"):
+        template = _with_mounts(spec.pop("template", template), claims)
     first = {"replicas": replicas, "serviceName": name}
     return _workload_manifest("StatefulSet", name, first, template, spec)
 

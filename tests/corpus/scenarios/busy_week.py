@@ -34,7 +34,6 @@ _DISKS = {
     "metadata": {"name": "disks"},
     "provisioner": "disks.example.com",
 }
-_MOUNTING = {"volumeMounts": [{"name": "data", "mountPath": "/data"}]}
 _CLAIM = {
     "metadata": {"name": "data"},
     "spec": {
@@ -65,7 +64,7 @@ SCENARIO = Scenario(
         service("web"),
         deployment("old", replicas=2),
         service("old"),
-        stateful_set("db", replicas=2, container=_MOUNTING, volumeClaimTemplates=[_CLAIM]),
+        stateful_set("db", replicas=2, volumeClaimTemplates=[_CLAIM]),
         daemon_set("agent"),
         _in_shop(deployment("stall", replicas=1)),
         _in_shop(service("stall")),
