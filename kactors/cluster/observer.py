@@ -240,25 +240,25 @@ class Observer:
         return None if kv is None else decode(kv.value, kv.mod_revision)
 
     def is_behind(self, connection: Connection) -> bool:
-        """Return whether the pod that has answered is selected by the Service, as stored now.
+        """Return whether the pod that has answered is an endpoint of the Service, or selected.
 
-        Without a Service the endpoint must exist. If the stored objects are unknown, the pod
-        must be the one that the node's table names.
+        A former member serves its callers as long as a stale table names it. A pod that has only
+        inherited the address must be selected by the Service, as stored now.
         """
-        end = connection.end
+        end, meant = connection.end, connection.meant_uid
+        if meant == end.pod_uid or not connection.service:
+            return not connection.misrouted
+        is_heir = bool(meant) or connection.misrouted
         try:
-            # Not copies: those took 2 % of all function calls of a run with traffic.
             pod = self._shared_object("pods", end.pod, end.namespace)
             namespace, _, name = connection.service.rpartition("/")
-            service = self._shared_object("services", name, namespace) if name else None
+            service = self._shared_object("services", name, namespace)
         except NotReady:
-            return not connection.misrouted
-        if pod is None or uid_of(pod) != end.pod_uid:
+            return not is_heir
+        if service is None or pod is None or uid_of(pod) != end.pod_uid:
             return False
-        if service is None:
-            return not (name or connection.misrouted)
         selector = field(service, "spec", "selector", default={})
-        if connection.misrouted and (not selector or end.namespace != namespace):
+        if is_heir and (not selector or end.namespace != namespace):
             return False
         labels = labels_of(pod)
         return all(labels.get(key) == value for key, value in selector.items())

@@ -95,7 +95,7 @@ class CallOutcome(Enum):
 
     SERVED = "served"
     MISROUTED = "misrouted"
-    """Answered by a pod that is not behind the Service."""
+    """Answered by an unrelated pod, which has inherited the address of an endpoint."""
     REFUSED = "refused"
     TIMED_OUT = "timed out"
     NO_SUCH_HOST = "no such host"
@@ -290,15 +290,19 @@ class Traffic:
     def _window(self, began_s: float) -> Window:
         """Return the ten-second window of a time; the oldest one if it was dropped."""
         start = began_s - began_s % _WINDOW_SECONDS
+        later = 0
         for window in reversed(self.windows):
-            if window.began_s <= start:
-                if window.began_s == start:
-                    return window
+            if window.began_s == start:
+                return window
+            if window.began_s < start:
                 break
-        if self.windows and start < self.windows[-1].began_s:
+            later += 1
+        if later == self._keep:
             return self.windows[0]
-        self.windows.append(Window(start))
-        return self.windows[-1]
+        if len(self.windows) == self._keep:
+            self.windows.popleft()
+        self.windows.insert(len(self.windows) - later, window := Window(start))
+        return window
 
 
 class JointTraffic(Traffic):
@@ -508,9 +512,9 @@ class TrafficClient(Actor):
             answer = await self.request(program, asked, timeout=seconds)
         except RequestError:
             return CallOutcome.TIMED_OUT, None
-        if answer.end is None:
+        if (end := answer.end) is None:
             return CallOutcome.REFUSED, None
-        reached = Connection(answer.ip, answer.port, answer.service, answer.end)
+        reached = Connection(answer.ip, answer.port, answer.service, end, meant_uid=end.meant_uid)
         return (
             CallOutcome.SERVED if self._traffic.behind(reached) else CallOutcome.MISROUTED
         ), reached

@@ -58,3 +58,12 @@ def test_calls_are_counted_in_the_window_in_which_they_began() -> None:
     assert [(window.began_s, window.counts[CallOutcome.SERVED]) for window in traffic.windows] == [
         (10.0, 2), (20.0, 1), (30.0, 1), (40.0, 1),
     ]  # fmt: skip
+
+
+def test_a_late_call_gets_its_window_if_it_is_the_only_one_there() -> None:
+    traffic = record(keep=3)
+
+    for began_s in (1.0, 11.0, 31.0, 29.0):
+        traffic.record(call(began_s))
+
+    assert [window.began_s for window in traffic.windows] == [10.0, 20.0, 30.0]

@@ -21,10 +21,10 @@ from kactors.node.dns.server import MountedToken
 from kactors.node.errors import ConnectionRefused, ConnectionTimedOut
 from kactors.node.network import Program, ProgramContext
 from kactors.node.proxy.dataplane import Connected
-from kactors.node.proxy.endpoint import endpoints_of, service_key_of
+from kactors.node.proxy.endpoint import Endpoint, endpoints_of, service_key_of
 from kactors.runtime import sleep
 from kactors.transport.envelope import Address
-from kactors.wire import message
+from kactors.wire import evolve, message
 
 
 @message("ingress.fetched")
@@ -205,26 +205,27 @@ class IngressController(Actor):
         key, port = f"{backend.namespace}/{backend.service}", _port_of(service, backend)
         if service is None or port is None or not (targets := await self._targets(service, port)):
             return Fetched(503, key)
+        target = self._random.choice(targets)
         try:
             connection = await self._context.network.connect(
-                *self._random.choice(targets), source_ip=self._context.ip,
-                seconds=0.8 * asked.seconds,
-            )  # fmt: skip
+                target.ip, target.port, source_ip=self._context.ip, seconds=0.8 * asked.seconds
+            )
         except ConnectionRefused:
             return Fetched(503, key)
         except ConnectionTimedOut:
             return Fetched(504, key)
-        return Fetched(200, key, connection.ip, connection.port, connection.end)
+        end = evolve(connection.end, meant_uid=target.pod_uid or connection.meant_uid)
+        return Fetched(200, key, connection.ip, connection.port, end)
 
-    async def _targets(self, service: Object, port: Object) -> list[tuple[str, int]]:
+    async def _targets(self, service: Object, port: Object) -> list[Endpoint]:
         """Return the address of a Service, or its ready endpoints if it is headless."""
         if addresses := addresses_of(service):
-            return [(addresses[0], port["port"])]
+            return [Endpoint(addresses[0], port["port"])]
         await self._slices.wait_for_sync()
         key = key_of(service)
         slices = [part for part in self._slices.lister.list() if service_key_of(part) == key]
         endpoints = endpoints_of(slices, port.get("name") or "")
-        return [(endpoint.ip, endpoint.port) for endpoint in endpoints if endpoint.ready]
+        return [endpoint for endpoint in endpoints if endpoint.ready]
 
     async def _keep_status(self) -> None:
         """Write the controller's address to the status of its Ingresses."""

@@ -111,6 +111,7 @@ class Connected:
         program: address of the actor that runs in that container, if one does.
         started_ns, port: the start of that container, and the port at which it listens.
         is_datagram: whether it answers by UDP, so that a lost answer is not repeated.
+        service, meant_uid: those of the `Connection` over which it was forwarded, if it was.
     """
 
     outcome: Outcome
@@ -123,6 +124,8 @@ class Connected:
     started_ns: int = 0
     port: int = 0
     is_datagram: bool = False
+    service: str = ""
+    meant_uid: str = ""
 
 
 @message("node.connect")
@@ -172,6 +175,7 @@ class Connection:
         end: the program or container that has answered.
         misrouted: whether the address now belongs to another pod than in the table.
         resets: the number of `Reset` faults before it was established.
+        meant_uid: the pod that the Service's endpoint names; empty if that is unknown.
     """
 
     ip: str
@@ -180,6 +184,7 @@ class Connection:
     end: Connected
     misrouted: bool = False
     resets: int = 0
+    meant_uid: str = ""
 
 
 @classes.define
@@ -383,9 +388,8 @@ class DataPlane:
         if misrouted:
             sometimes(_MISROUTED)
         resets = 0 if self._tcp is None else len(self._tcp.resets)
-        return Connection(
-            destination.ip, destination.port, destination.service, end, misrouted, resets
-        )
+        service, meant = destination.service or end.service, meant or end.meant_uid
+        return Connection(destination.ip, destination.port, service, end, misrouted, resets, meant)
 
     async def _time_out(self, endpoint: str, why: str, until: float) -> Connection:
         """Wait until the deadline, then raise `ConnectionTimedOut`."""
