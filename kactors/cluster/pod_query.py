@@ -85,7 +85,9 @@ class PodQuery:
         fields: dict[str, Any] = {"namespaces": _split_at_commas(namespaces) or ("default",)}
         for name, value in parse_qsl(conditions, keep_blank_values=True):
             if name not in _CONDITIONS:
-                raise MalformedSelector(f"{name!r} is no condition: use {', '.join(_CONDITIONS)}")
+                raise MalformedSelector(
+                    f"{name!r} is not a condition: use {', '.join(_CONDITIONS)}"
+                )
             if name in {"count", "percent", "percent_floor"} and not value.isdecimal():
                 raise MalformedSelector(f"{name} is {value!r}: give a whole number")
             if name == "annotations":
@@ -98,7 +100,9 @@ class PodQuery:
             fields["names"] = _split_at_commas(pods)
         LabelSelector.parse(fields.get("labels", ""))
         LabelSelector.parse(fields.get("node_labels", ""))
-        FieldSelector.parse(fields.get("fields", ""))
+        for name in FieldSelector.parse(fields.get("fields", "")).fields():
+            if name not in _FIELDS:
+                raise MalformedSelector(f"{name!r} cannot be selected: use {', '.join(_FIELDS)}")
         return cls(**fields)
 
     def __str__(self) -> str:
@@ -116,7 +120,7 @@ class PodQuery:
         return f"{','.join(self.namespaces)}/{pods}{'?' * bool(parts)}{conditions}"
 
     def pods_of(self, objects: Callable[[str], Iterable[Object]]) -> list[Object]:
-        """Return the selected pods that have a node.
+        """Return the selected pods that have a node, the finished ones last.
 
         Args:
             objects: returns all objects of a resource, such as ``pods``.
@@ -141,6 +145,8 @@ class PodQuery:
             and self.matches(pod)
             and (not self.services or _is_selected(pod, selectors))
         ]
+        # Otherwise an evicted or completed pod could take the fault in every run.
+        matching.sort(key=lambda pod: field(pod, "status", "phase") in {"Succeeded", "Failed"})
         return matching[: self._count(len(matching))]
 
     def nodes_of(self, objects: Callable[[str], Iterable[Object]]) -> list[str]:

@@ -76,9 +76,10 @@ def test_a_query_names_the_nodes_of_pods(text: str, nodes: list[str]) -> None:
 @pytest.mark.parametrize(
     ("condition", "said"),
     [
-        ("phase=Running", "'phase' is no condition"),
+        ("phase=Running", "'phase' is not a condition"),
         ("count=-1", "give a whole number"),
         ("percent=50%", "give a whole number"),
+        ("fields=spec.nodename!=n2", "cannot be selected"),
         ("fields=x", "invalid selector"),
         ("node_labels=((", "expected"),
     ],
@@ -88,3 +89,9 @@ def test_a_scenario_refuses_a_malformed_condition(condition: str, said: str) -> 
     for fault in (DeletePods(query, start=At(1)), Crash(f"@pod:{query}#1", start=At(1))):
         with pytest.raises(InvalidScenario, match=said):
             Scenario(name="typo", faults=FaultPlan((fault,)))
+
+
+@pytest.mark.parametrize("phase", ["Succeeded", "Failed"])
+def test_finished_pods_are_chosen_last(phase: str) -> None:
+    pods = [pod("a", "n1", phase), pod("b", "n2")]
+    assert PodQuery.parse("shop/?count=1").nodes_of(lambda _: pods) == ["n2"]
