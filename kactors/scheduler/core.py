@@ -210,7 +210,10 @@ class SchedulerCore:
 
     def _unassigned(self, pod: PodInfo, now_ns: int) -> None:
         """Process a pod without a node: queue it if it belongs to this scheduler."""
-        if pod.needs.scheduler_name not in self.frameworks or self.cache.is_assumed(pod.uid):
+        if pod.needs.scheduler_name not in self.frameworks:
+            return
+        if self.cache.is_assumed(pod.uid):
+            self.queue.update_assumed(pod)
             return
         known = self.queue.find(pod.uid)
         if known is not None:

@@ -353,20 +353,17 @@ class ScheduleOne:
     def _abandon_binding(
         self, binding: Binding, failure: _Failure, now_ns: int
     ) -> SchedulingAttempt:
-        self._undo(binding, now_ns)
-        effects = self._fail(binding.queued, failure, now_ns)
-        return SchedulingAttempt(binding.pod, effects=effects)
-
-    def _undo(self, binding: Binding, now_ns: int) -> None:
-        """Remove the pod from its node again, which may help other pods."""
+        """Remove the pod from its node again, which may help other pods, and queue it."""
         pod = binding.pod
         binding.framework.run_unreserve(binding.state, pod, pod.node_name)
         if self._cache.is_assumed(pod.uid):
             self._cache.forget(pod)
-        elif self._cache.pod(pod.uid) is not None:
-            return  # The watch knew better: it is bound.
-        happening = Happening(ASSIGNED_POD_DELETE, pod)
-        self._queue.move_all(happening, now_ns, lambda other: other.uid != pod.uid)
+        # The attempt ends first, because an event during it would wake the pod itself.
+        effects = self._fail(binding.queued, failure, now_ns)
+        if self._cache.pod(pod.uid) is None:  # Otherwise the watch knew better: it is bound.
+            happening = Happening(ASSIGNED_POD_DELETE, pod)
+            self._queue.move_all(happening, now_ns, lambda other: other.uid != pod.uid)
+        return SchedulingAttempt(pod, effects=effects)
 
     # -- failures --------------------------------------------------------------------------
 

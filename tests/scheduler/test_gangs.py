@@ -217,3 +217,20 @@ def test_gangs_beside_extenders_give_a_warning() -> None:
     (warning,) = configuration_warnings({**config, "extenders": [{"urlPrefix": "http://extender"}]})
 
     assert "placed one by one" in warning
+
+
+def test_a_pod_that_leaves_its_group_during_a_failed_binding_is_retried_alone() -> None:
+    scheduler = core(node("n"))
+    scheduler.object_changed("PodGroup", None, group("g", 1))
+    scheduler.pod_changed(None, member("running", node_name="n"), 0)
+    before = pod("a", labels={"scheduling.x-k8s.io/pod-group": "g"})
+    scheduler.pod_changed(None, before, 0)
+    (first,) = all_attempts(scheduler)
+    assert first.binding is not None
+
+    scheduler.pod_changed(before, pod("a"), 0)
+    scheduler.cycles.binding_failed(first.binding, "the apiserver is away", 0)
+
+    (second,) = all_attempts(scheduler, 5_000_000_000)
+    assert second.binding is not None
+    assert not second.pod.labels

@@ -14,9 +14,11 @@ from kactors.scheduler.framework.cluster_event import (
 from kactors.scheduler.framework.plugin import (
     Code,
     FilterPlugin,
+    PermitPlugin,
     PreBindPlugin,
     ReservePlugin,
     Status,
+    Wait,
 )
 from kactors.scheduler.plugins.registry import default_registry
 from tests.scheduler.making import node, pod
@@ -35,6 +37,13 @@ class Annotated(FilterPlugin):
         return None if node.known.node["metadata"].get("annotations") else REFUSED
 
 
+class Subscribed(Annotated):
+    """Waits only for updates of nodes."""
+
+    def events_to_register(self):
+        return (PluginEvent(ClusterEvent(EventResource.NODE, Action.UPDATE)),)
+
+
 class Quota(ReservePlugin):
     """Refuses every reservation, and waits for deleted pods."""
 
@@ -48,6 +57,16 @@ class Quota(ReservePlugin):
 
     def events_to_register(self):
         return (PluginEvent(ClusterEvent(EventResource.POD, Action.DELETE)),)
+
+
+class Delaying(PermitPlugin):
+    """Lets every pod time out, and waits for deleted pods."""
+
+    name = "Delaying"
+    events_to_register = Quota.events_to_register
+
+    def permit(self, state, pod, node, /):
+        return Wait(SECOND)
 
 
 class Unprepared(PreBindPlugin):
@@ -70,8 +89,9 @@ def with_pod(plugin, vector=False):
 
 
 @pytest.mark.parametrize("vector", [False, True])
-def test_a_new_annotation_of_a_node_wakes_the_pods_that_a_custom_filter_rejected(vector):
-    core = with_pod(Annotated, vector)
+@pytest.mark.parametrize("plugin", [Annotated, Subscribed])
+def test_a_new_annotation_of_a_node_wakes_the_pods_that_a_custom_filter_rejected(plugin, vector):
+    core = with_pod(plugin, vector)
     assert core.schedule_one(0).binding is None
 
     core.node_changed(node("n"), replaced(node("n"), {"load": "low"}, "metadata", "annotations"), 0)
@@ -81,6 +101,14 @@ def test_a_new_annotation_of_a_node_wakes_the_pods_that_a_custom_filter_rejected
 
 def test_a_refused_reservation_is_no_deletion_of_a_pod():
     assert len(all_attempts(with_pod(Quota))) == 1
+
+
+def test_a_pod_that_times_out_at_permit_does_not_wake_itself():
+    core = with_pod(Delaying)
+    core.schedule_one(0)
+
+    assert core.cycles.expire(SECOND)
+    assert core.schedule_one(5 * SECOND) is None
 
 
 def test_a_pod_that_is_rejected_at_pre_bind_is_retried_after_a_backoff():

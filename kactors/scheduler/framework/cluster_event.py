@@ -6,7 +6,7 @@ Source: kubernetes staging/src/k8s.io/kube-scheduler/framework/types.go (``Actio
 
 import enum
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from kactors import classes
 
@@ -31,17 +31,6 @@ class Action(enum.IntFlag):
     UPDATE = enum.auto()
     UPDATE_NODE_DECLARED_FEATURE = enum.auto()
     UPDATE_POD_GENERATED_RESOURCE_CLAIM = enum.auto()
-
-
-#: All kinds of pod updates.
-ANY_POD_UPDATE: Final = (
-    Action.UPDATE
-    | Action.UPDATE_POD_LABEL
-    | Action.UPDATE_POD_SCALE_DOWN
-    | Action.UPDATE_POD_TOLERATION
-    | Action.UPDATE_POD_SCHEDULING_GATES_ELIMINATED
-    | Action.UPDATE_POD_GENERATED_RESOURCE_CLAIM
-)
 
 
 class EventResource(enum.StrEnum):
@@ -93,6 +82,8 @@ class ClusterEvent:
             happened.resource
         ):
             return False
+        if Action.UPDATE in self.action and happened.action & ~(Action.ADD | Action.DELETE):
+            return True  # It stands for every kind of update.
         return bool(self.action & happened.action)
 
     def _includes_pod_resource(self, resource: EventResource) -> bool:

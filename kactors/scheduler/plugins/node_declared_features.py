@@ -7,7 +7,6 @@ from collections.abc import Sequence
 from typing import Final
 
 from kactors.scheduler.framework.cluster_event import (
-    ANY_POD_UPDATE,
     Action,
     ClusterEvent,
     EventResource,
@@ -51,7 +50,7 @@ class NodeDeclaredFeatures(PreFilterPlugin, FilterPlugin):
     def events_to_register(self) -> Sequence[PluginEvent]:
         """Subscribe to new nodes, and to changes of declared and of required features."""
         node = ClusterEvent(EventResource.NODE, Action.ADD | Action.UPDATE_NODE_DECLARED_FEATURE)
-        pod = ClusterEvent(EventResource.POD, ANY_POD_UPDATE)
+        pod = ClusterEvent(EventResource.POD, Action.UPDATE)
         return (
             PluginEvent(node, _hint_after_new_features),
             PluginEvent(pod, _hint_after_new_needs),

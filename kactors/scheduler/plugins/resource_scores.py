@@ -110,7 +110,7 @@ def least_allocated(requested: int, capacity: int) -> int:
 
 
 def most_allocated(requested: int, capacity: int) -> int:
-    """Return a higher score the less of a resource is free; 0 above the capacity."""
+    """Return a higher score the less of a resource is free; the highest above the capacity."""
     if capacity == 0:
         return 0
     return min(requested, capacity) * MAX_NODE_SCORE // capacity

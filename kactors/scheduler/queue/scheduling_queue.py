@@ -101,6 +101,11 @@ class SchedulingQueue:
             return
         self.add(pod, now_ns)
 
+    def update_assumed(self, pod: PodInfo) -> None:
+        """Keep the new state of a pod that is being bound, in case it has to be tried again."""
+        if pod.uid in self._popped:
+            self._popped[pod.uid].pod = pod
+
     def find(self, uid: str) -> PodInfo | None:
         """Return the newest known state of a queued pod; None if it is not queued."""
         queued = (
