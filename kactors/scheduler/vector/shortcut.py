@@ -231,7 +231,8 @@ class RowShortcut:
                 chosen = tried.rows[tried.has_any]
                 answers.ask(chosen, partial(passes, plugin, state, pod, self.snapshot.nodes))
                 refused = answers.answers[tried.rows] == 0
-                if isinstance(plugin, _ABOUT_PODS):
+                reasons_differ = answers.reasons is None and volume_count(pod) > 1
+                if reasons_differ or isinstance(plugin, _ABOUT_PODS):
                     unsure |= refused & tried.has_any
                 else:
                     tried.helps[refused] = False

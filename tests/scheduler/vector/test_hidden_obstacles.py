@@ -90,20 +90,21 @@ def test_an_empty_zone_and_a_missing_one_are_one_domain_for_default_spreading() 
     assert twins.ranking(twins.vector, pod) == twins.ranking(twins.plain, pod)
 
 
-def test_preemption_reports_each_reason_of_the_volumes() -> None:
+@pytest.mark.parametrize("selected", [{}, {"volume.kubernetes.io/selected-node": "b"}])
+def test_preemption_reports_each_reason_of_the_volumes(selected: dict[str, str]) -> None:
     twins = Twins(0, nodes=0)
     view = twins.around.view
-    for zone in "ab":
+    for zone in "abc":
         twins.around.add_nodes(node(zone, zone=zone))
         twins.around.place(zone, info(zone, cpu="4"))
     term = {"matchExpressions": [{"key": ZONE, "operator": "In", "values": ["a"]}]}
     spec = {"nodeAffinity": {"required": {"nodeSelectorTerms": [term]}}}
     view.put("PersistentVolume", {"metadata": {"name": "pv"}, "spec": spec})
     late = {"metadata": {"name": "late"}, "volumeBindingMode": "WaitForFirstConsumer"}
-    view.put("StorageClass", late)
+    view.put("StorageClass", {**late, "provisioner": "example.com/disk" if selected else ""})
     claims = {"bound": {"volumeName": "pv"}, "waiting": {"storageClassName": "late"}}
     for name, claim in claims.items():
-        notes = {"pv.kubernetes.io/bind-completed": "yes"} if name == "bound" else {}
+        notes = {"pv.kubernetes.io/bind-completed": "yes"} if name == "bound" else selected
         metadata = {"name": name, "namespace": "default", "annotations": notes}
         view.put("PersistentVolumeClaim", {"metadata": metadata, "spec": claim})
     volumes = [{"name": name, "persistentVolumeClaim": {"claimName": name}} for name in claims]
