@@ -78,7 +78,7 @@ class Aggregator:
 
     Args:
         backend: provides the APIServices, and connects to servers behind Services.
-        on_change: called when a server becomes available or unavailable.
+        on_change: called after each check of the servers.
         certificate: the files of the client certificate, and of its key, with which the apiserver
             proves to extension servers that it is the sender.
 
@@ -158,7 +158,6 @@ class Aggregator:
         """Poll the extension servers for their resources until cancelled."""
         while True:
             services = self._remote()
-            before = self.kinds, self._backend.extension_problems
             kinds: dict[str, Object] = {}
             documents: dict[str, dict[str, str]] = {}
             problems: dict[str, str] = {}
@@ -172,9 +171,8 @@ class Aggregator:
             self.kinds, self._backend.extension_problems = kinds, problems
             self.documents = documents
             self.specs = {name: spec for name, spec in self.specs.items() if name in documents}
-            if before != (kinds, problems):
-                self._on_change()
             if services:
+                self._on_change()
                 with move_on_after(_PAUSES[len(kinds) == len(services)]):
                     await self._news.wait()
             else:

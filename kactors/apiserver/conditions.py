@@ -75,7 +75,9 @@ def _available_condition(store: ObjectStore, api: Object) -> Object | None:
         return None  # it has been available since its creation
     status, reason, message = "True", "Passed", "all checks passed"
     if not store.backend.registry.has_version(spec["group"], spec["version"]):
-        problem = store.backend.extension_problems.get(name_of(api), "its server was not asked yet")
+        problem = store.backend.extension_problems.get(name_of(api))
+        if problem is None:
+            return None  # this replica has not checked its server yet
         if problem:
             status, reason, message = "False", "FailedDiscoveryCheck", problem
     return {
@@ -106,13 +108,20 @@ class ConditionKeeper:
 
     async def run(self, store: ObjectStore) -> None:
         """Write missing or outdated conditions until cancelled."""
+        reported = None
         while True:
             await self._news.wait()
             self._news = Event()
+            # Each check of the extension servers is reported once. Replicas with different results
+            # would otherwise overwrite each other as fast as etcd can write.
+            checked = store.backend.extension_problems
             try:
                 for (group, plural), decide in _DECISIONS.items():
                     for entry in tuple(store.backend.caches.of(group, plural).select(EVERYTHING)):
+                        if group == _REGISTRATION and checked is reported and entry.name in checked:
+                            continue
                         await self._update_condition(store, (group, plural), entry.object, decide)
+                reported = checked
             except (ApiError, *ETCD_ERRORS):
                 await sleep(_PAUSE_SECONDS)
                 self._news.set()

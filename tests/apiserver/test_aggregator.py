@@ -18,6 +18,7 @@ from kactors.runtime import current_host, sleep
 from kactors.transport.http.client import HttpClient
 from kactors.transport.http.messages import Request, Response
 from kactors.transport.http.server import Exchange, HttpConnection, HttpLimits, Send
+from kactors.transport.link import LinkRule
 from kactors.transport.streams import listen, network_of
 from tests.apiserver.cluster import AUTHORITY, Cluster
 from tests.apiserver.http.fronts import Http
@@ -317,3 +318,42 @@ def test_a_server_that_is_away_is_unavailable() -> None:
 
 def test_a_name_is_forwarded_with_its_punctuation() -> None:
     assert (b"x-remote-user", b"issuer#a+b") in _identity(User("issuer#a+b"))
+
+
+async def availability(api: Any, seconds: int) -> list[str]:
+    """Return the present status of the APIService, and that after each write for some time."""
+    async with api.watch("apiservices", timeoutSeconds=seconds) as events:
+        return [service["status"]["conditions"][0]["status"] async for _, service in events]
+
+
+@pytest.fixture
+def two_replicas() -> Any:
+    """A cluster whose two replicas have found the extension server."""
+    with Cluster(replicas=2) as cluster:
+        cluster.world.add_host(HOST).deploy(Tea, "tea")
+        cluster.run(lambda api: api.create(SERVICE))
+        cluster.world.run_for(1)
+        yield cluster
+
+
+def test_a_restarted_replica_leaves_an_available_service_alone(two_replicas: Cluster) -> None:
+    async def story(api: Any) -> None:
+        two_replicas.world.crash("a2")
+        two_replicas.world.hosts["a2"].machine.restart()
+        assert await availability(api, 10) == ["True"]
+
+    two_replicas.run(story)
+
+
+def test_replicas_that_disagree_write_once_for_each_check(two_replicas: Cluster) -> None:
+    two_replicas.world.network.rules.set("cut", "a2", HOST, LinkRule(cut=True))
+    statuses = two_replicas.run(availability, 36)
+    assert statuses == ["True", "False", "True"]
+
+
+def test_a_subresource_called_proxy_is_answered_by_its_server() -> None:
+    async def story(http: Http, _api: Any) -> None:
+        path = f"/apis/{GROUP}/namespaces/default/leaves/a/proxy"
+        assert await http.ask("GET", path) == (200, leaf("proxy"))
+
+    play(story)

@@ -270,7 +270,7 @@ class HttpFront(Actor):
             answer = await self._whole_list(asked, answer)
         if target.subresource in CONNECTIONS and target.resource == "pods" and answer.code == _OK:
             return await self._containers.serve(exchange, target.subresource, decode(answer.body))
-        if target.subresource == "proxy" and answer.code == _OK:
+        if target.subresource == "proxy" and connecting is not None and answer.code == _OK:
             located = decode(answer.body)
             if target.resource == "nodes":
                 path = path_behind(request.target)
