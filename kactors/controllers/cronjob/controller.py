@@ -159,8 +159,7 @@ class CronJobController(ObjectController):
             try:
                 created = await self._create(key, cron_job, step.create)
             except (ApiError, ClientError):
-                if status != cron_job.get("status"):  # earlier Jobs may have ended
-                    await self.write_status("cronjobs", cron_job, status)
+                await self.write_status("cronjobs", cron_job, status)  # earlier Jobs may have ended
                 raise
             if created is not None:
                 active = [*status.get("active", ()), reference_to(created)]

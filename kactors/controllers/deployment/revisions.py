@@ -206,17 +206,13 @@ def rollback(deployment: Object, sets: Sequence[Object]) -> Rollback | None:
     if not re.fullmatch("[-+]?[0-9]{1,18}", text) or field(deployment, "spec", "paused"):
         return None
     satisfied = without(deployment, "metadata", "annotations", ROLLBACK_TO)
-    revision = int(text) or _previous_revision(sets)
+    new = find_new_set(deployment, sets)
+    revision = int(text) or max_revision(old for old in sets if old is not new)
     for replica_set in sets:
         if revision and revision_of_set(replica_set) == revision:
             return _roll_back_to(satisfied, replica_set, revision)
     missing = "the revision to rollback to" if revision else "last revision"
     return Rollback(satisfied, "DeploymentRollbackRevisionNotFound", f"Unable to find {missing}.")
-
-
-def _previous_revision(sets: Sequence[Object]) -> int:
-    newest = max_revision(sets)
-    return max_revision([older for older in sets if revision_of_set(older) != newest])
 
 
 def _roll_back_to(deployment: Object, replica_set: Object, revision: int) -> Rollback:

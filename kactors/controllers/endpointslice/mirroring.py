@@ -58,6 +58,7 @@ def mirrored(endpoints: Object) -> dict[Group, list[Endpoint]]:
              port.get("appProtocol") or "")
             for port in subset.get("ports") or ()
         )  # fmt: skip
+        ports = tuple(sorted(ports, key=str))  # in the order by which `plan` finds their slices
         for body in list(_endpoints_of_subset(subset))[:MAX_PER_SUBSET]:
             family = "IPv6" if ":" in body["addresses"][0] else "IPv4"
             group = wanted.setdefault((family, ports), [])

@@ -134,3 +134,19 @@ def test_scaling_is_reported_if_the_watch_is_faster_than_the_response() -> None:
         plane.set("deployments", "default/web", 2, "spec", "replicas")
         plane.settle()
         assert any("from 1 to 2" in event["message"] for event in plane.objects("events").values())
+
+
+def test_a_rollback_counts_a_template_without_a_replica_set_as_the_latest() -> None:
+    with ControlPlane() as plane:
+        plane.run(DeploymentController)
+        plane.create("deployments", deployment("web"))
+        plane.settle()
+        plane.update(
+            "deployments",
+            "default/web",
+            lambda it: with_image("web:2")(
+                replaced(it, "0", "metadata", "annotations", ROLLBACK_TO)
+            ),
+        )
+        plane.settle()
+        assert plane.objects("deployments")["default/web"]["spec"]["template"] == template("web:1")

@@ -122,3 +122,19 @@ def test_all_addresses_of_one_target_are_copied() -> None:
         plane.settle()
         (found,) = plane.objects("endpointslices").values()
         assert (len(found["endpoints"]), found["metadata"]["generation"]) == (2, 1)
+
+
+def test_a_subset_with_unsorted_ports_stays_in_its_slice() -> None:
+    subsets = [
+        {**SUBSET, "ports": [{"name": "web", "port": port}, {"name": "admin", "port": port + 1}]}
+        for port in (80, 90)
+    ]
+    with ControlPlane() as plane:
+        plane.run(EndpointSliceMirroringController)
+        plane.create("services", service())
+        plane.create("endpoints", {**endpoints(), "subsets": subsets})
+        plane.settle()
+        before = plane.objects("endpointslices")
+        plane.set("endpoints", "default/web", subsets[::-1], "subsets")
+        plane.settle()
+        assert plane.objects("endpointslices") == before
