@@ -14,11 +14,13 @@ from kactors.cluster.fast_etcd.shared_store import SharedStore
 from kactors.cluster.fast_etcd.watches import LaggingWatches
 from kactors.etcd.client import EtcdClient
 from kactors.etcd.client_errors import OutcomeUnknown
+from kactors.etcd.errors import LeaseNotFound
 from kactors.etcd.messages import Put, Range, Txn, Watch
 from kactors.etcd.server.member import MEMBER_POLICY
 from kactors.faults import FaultPlan
 from kactors.faults.disk import DiskFault, LoseDisk
 from kactors.raft.messages import Entry
+from kactors.runtime import sleep
 from kactors.testing.etcd.cluster import Cluster
 from kactors.testing.etcd.knobs import Knobs
 from kactors.testing.etcd.run import run
@@ -152,3 +154,29 @@ def test_the_checks_object_to_a_store_that_never_elects_a_second_leader(monkeypa
         lambda quorum, seat, forced: not quorum.term and wins(quorum, seat, forced=forced),
     )
     assert "after the last fault" in str(first_violation())
+
+
+def test_a_keep_alive_waits_for_a_pending_checkpoint(cluster):
+    async def story(system):
+        client = EtcdClient(HostRequester(system), cluster.addresses())
+        await client.grant(400, 1)
+        await sleep(300.2)
+        await client.keep_alive_once(1)
+        await sleep(1)
+
+    cluster.shared._sync_ns = 400_000_000
+    cluster.world.call(CLIENT_HOST, story)
+    assert cluster.shared.store.lessor.get(1).remaining_ttl == 0
+
+
+def test_a_keep_alive_waits_for_a_pending_expiry(cluster):
+    async def story(system):
+        client = EtcdClient(HostRequester(system), cluster.addresses())
+        await client.grant(3, 1)
+        await sleep(3.2)
+        with pytest.raises(LeaseNotFound):
+            await client.keep_alive_once(1)
+        assert 1 not in cluster.shared.store.lessor
+
+    cluster.shared._sync_ns = 400_000_000
+    cluster.world.call(CLIENT_HOST, story)

@@ -30,7 +30,7 @@ from kactors.etcd.server.store import Store
 from kactors.raft.configuration import Configuration
 from kactors.raft.role import Role
 from kactors.raft.status import Status as RaftStatus
-from kactors.runtime import sleep_forever
+from kactors.runtime import sleep, sleep_forever
 from kactors.runtime.clock import NANOSECONDS
 from kactors.wire import evolve
 
@@ -173,6 +173,9 @@ class FastMember(KvService, LeaseService):
         shared = self._shared
         while True:
             await self._confirm_leadership()
+            if shared.is_changing(request.id):  # as in `LeaseKeeper.keep_alive`
+                await sleep(self.config.tick_seconds)
+                continue
             renewed = shared.expiry.renew(request.id, shared.kernel.now_ns)
             if not isinstance(renewed, ClearFirst):
                 header = self.store.header(self.store.mvcc.revision)

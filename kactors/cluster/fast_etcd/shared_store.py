@@ -305,6 +305,16 @@ class SharedStore:
 
     # -- leases ------------------------------------------------------------------------------
 
+    def is_changing(self, lease: int) -> bool:
+        """Return whether the expiry or a checkpoint of a lease is not committed yet."""
+        for write in self._uncommitted:
+            match write.command:
+                case LeaseExpire(ids=ids) if lease in ids:
+                    return True
+                case LeaseCheckpoint(checkpoints=due) if any(one.id == lease for one in due):
+                    return True
+        return False
+
     def follow_leases(self) -> None:
         """Set the timer for the lease that is due next."""
         self.expiry.follow(self.kernel.now_ns)
