@@ -12,6 +12,7 @@ from urllib.parse import parse_qs, urlsplit
 from kactors.actors.actor import Actor
 from kactors.errors import KactorsError
 from kactors.etcd.grpc.backend import Backend
+from kactors.etcd.grpc.config import REQUEST_SECONDS
 from kactors.etcd.grpc.maintenance import ETCD_VERSION
 from kactors.etcd.messages.kv import Range
 from kactors.etcd.messages.maintenance import AlarmType, Status, StatusResponse
@@ -22,10 +23,6 @@ from kactors.transport.http.server import Exchange
 
 _TEXT: Final = "text/plain; charset=utf-8"
 _METRICS: Final = "text/plain; version=0.0.4; charset=utf-8"
-
-
-#: Timeout of a health check.
-_HEALTH_SECONDS: Final = 1.0
 _ALARMS: Final = tuple(alarm.name for alarm in AlarmType if alarm.name != "NONE")
 
 
@@ -92,7 +89,7 @@ class Pages:
 
     async def _check_read(self, *, serializable: bool) -> str:
         read = Range(b"/", limit=1, keys_only=True, serializable=serializable)
-        await self._actor.request(self._member, read, timeout=_HEALTH_SECONDS)
+        await self._actor.request(self._member, read, timeout=REQUEST_SECONDS)
         return ""
 
     async def _health(self, options: Query) -> Response:
@@ -126,7 +123,7 @@ class Pages:
         return Response(200, metrics_of(status).encode(), _METRICS)
 
     async def _request_status(self) -> StatusResponse:
-        return await self._actor.request(self._member, Status(), timeout=_HEALTH_SECONDS)
+        return await self._actor.request(self._member, Status(), timeout=REQUEST_SECONDS)
 
 
 async def _run_checks(checks: Mapping[str, Check], options: Query) -> Response:

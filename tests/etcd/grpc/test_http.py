@@ -7,6 +7,7 @@ from h2.connection import H2Connection
 from h2.events import DataReceived, ResponseReceived, StreamEnded
 
 from kactors.actors import System
+from kactors.faults import At, For, Pause
 from kactors.runtime import current_host
 from kactors.transport.http.client import HttpClient
 from kactors.transport.http.messages import Response
@@ -123,3 +124,12 @@ def test_the_version_promises_what_clients_look_for() -> None:
     with Store() as store:
         version = json.loads(fetch(store, "/version").body)["etcdserver"]
         assert (3, 5, 24) <= tuple(map(int, version.split("."))) < (3, 6)
+
+
+def test_a_health_check_waits_as_long_as_a_request() -> None:
+    with Store(3, election_ticks=30) as store:
+        leader = store.wait_for_leader()
+        store.world.run_for(1)
+        store.inject(Pause(leader, start=At(0), end=For(2)))
+        follower = next(name for name in store.names if name != leader)
+        assert fetch(store, "/health", follower).status == 200
