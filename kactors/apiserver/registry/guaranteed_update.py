@@ -94,6 +94,8 @@ async def guaranteed_update(
             if fresh:
                 raise
             current, fresh = await storage.get(key), True
+            if current == suggestion:
+                raise  # another attempt would give a failed webhook a second chance
             continue
         if outcome.body is None and not outcome.delete:
             if not fresh:
