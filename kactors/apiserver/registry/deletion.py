@@ -79,7 +79,7 @@ def _goes_at_once(write: Write, written: Written) -> bool:
     """Return whether a marked object can be deleted immediately."""
     obj = decode(written.body, written.revision)
     return (
-        write.resource.kind != "Namespace"
+        write.resource.qualified_name != "namespaces"
         and field(obj, "metadata", "deletionGracePeriodSeconds") == 0
         and not finalizers_of(obj)
     )
@@ -101,7 +101,7 @@ async def _delete_once(
             await store.admission.admit(request)
             await store.admission.validate(request)
         new = _own(old)
-        if write.resource.kind == "Namespace":
+        if write.resource.qualified_name == "namespaces":
             return _namespace_outcome(write, new, old, options, now_ns)
         return _decide_deletion(write, new, old, options, now_ns)
 

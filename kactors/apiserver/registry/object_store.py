@@ -460,7 +460,7 @@ class ObjectStore:
         new["metadata"]["resourceVersion"] = resource_version_of(old)
         if may_go(new, old):
             return WriteDecision(delete=True, answer=encode_checked(new))
-        if new == old or differs_in_times(new, old):
+        if (new == old or differs_in_times(new, old)) and not _status_is_retyped(write, new, old):
             return WriteDecision()
         return WriteDecision(_encode(write, new), lease=await self._lease(write) or lease)
 
@@ -473,6 +473,15 @@ class ObjectStore:
         fill_namespace(write.resource, new, write.namespace)
         if not write.is_patch:  # else validation reports that the name cannot change
             check_name(new, write.name)
+
+
+def _status_is_retyped(write: Write, new: Object, old: Object) -> bool:
+    """Return whether a custom status has a change that ``==`` misses, such as 0 to ``false``."""
+    if write.resource.structure is None:
+        return False
+    from kactors.api.expressions.values import equal  # slow to import
+
+    return not equal(new.get("status"), old.get("status"))
 
 
 def _already_exists(write: Write, current: Stored) -> AlreadyExists:

@@ -132,6 +132,7 @@ async def _mark_and_delete(store: ObjectStore, write: Write, options: DeleteOpti
             "status": "True",
             "reason": "EvictionByEvictionAPI",
             "message": "Eviction API: evicting",
+            "lastProbeTime": None,
             "lastTransitionTime": store.backend.now(),
         }
         before = get_condition(pod, "DisruptionTarget") or {}
@@ -140,6 +141,8 @@ async def _mark_and_delete(store: ObjectStore, write: Write, options: DeleteOpti
         observed = field(pod, "status", "observedGeneration") or before.get("observedGeneration")
         if observed:
             condition["observedGeneration"] = observed
+        if condition == before:
+            return WriteDecision()
         others = [
             other
             for other in field(pod, "status", "conditions", default=())
