@@ -7,7 +7,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from kactors.cluster.simulated import SimulatedCluster
-from kactors.faults import Reorder
+from kactors.cluster.topology import NodePool
+from kactors.faults import Partition, Reorder
 from kactors.faults.disk import LoseDisk, LostWrite, MisdirectedWrite
 from kactors.faults.fault import Fault
 from kactors.faults.host import Bounce, Crash, Reboot, Restart
@@ -324,3 +325,15 @@ def test_a_storm_fills_no_disk_of_a_worker_whose_pressure_would_outlast_the_run(
     full = {fault.host for plan in plans for fault in plan if fault.kind == "DiskFull"}
     assert full
     assert full.isdisjoint(THREE.node_names)
+
+
+def test_a_partition_between_zones_follows_the_label_of_a_pool() -> None:
+    topology = Topology(
+        pools=(NodePool(count=2, labels=(("topology.kubernetes.io/zone", "zone-c"),)),)
+    )
+    plans = (
+        Storm(knobs=False).draw(seed, "x", topology, 120.0, unlimited=False).plan
+        for seed in range(200)
+    )
+    cuts = [fault for plan in plans for fault in plan if isinstance(fault, Partition)]
+    assert (("m3", "n1", "n2"), ("m1", "m2")) in [cut.groups for cut in cuts]

@@ -3,6 +3,7 @@
 import pytest
 
 from kactors.cluster.simulated import SimulatedCluster
+from kactors.cluster.topology import NodePool
 from kactors.scenario import (
     AllOf,
     Always,
@@ -24,8 +25,10 @@ from kactors.scenario import (
     RemoveMember,
     Scenario,
     Topology,
+    deployment,
 )
 from kactors.scenario.errors import InvalidScenario
+from kactors.scenario.runner.run import run
 
 TOPOLOGY = Topology.of(masters=1, nodes=3, zones=("a", "b"), dns_replicas=0)
 A, B = ("m1", "n1", "n3"), ("n2",)
@@ -90,3 +93,15 @@ def test_a_running_cluster_takes_a_zone():
         cluster.world.inject(Bounce("a", **WHEN))
         cluster.world.run_for(2)
         assert tuple(name for name, host in cluster.world.hosts.items() if not host.machine.up) == A
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("target", "is_warned"), [("a", True), ("n1", False)])
+def test_a_fault_of_a_zone_warns_that_it_spares_added_nodes(target, is_warned):
+    pool = NodePool(count=1, most=2, capacity={"pods": "1"})
+    topology = Topology(masters=1, pools=(pool,), zones=("a",), dns_replicas=0, cloud=True)
+    faults = FaultPlan((Bounce(target, **WHEN),))
+    scenario = Scenario(
+        name="zones", topology=topology, workload=(deployment("web", 2),), faults=faults, chaos_s=8
+    )
+    assert any("initial hosts" in text for text in run(scenario, seed=0)[0].warnings) == is_warned

@@ -145,14 +145,9 @@ class LiveCluster:
         self._config = config
         self._nursery = nursery
         self._next = 0.0
-        numbers = {
-            name: number
-            for names in (topology.master_names, topology.node_names)
-            for number, name in enumerate(names, 1)
-        }
-        hosts: dict[str, Any] = {
-            name: _Machine(name, topology.zone(number), control) for name, number in numbers.items()
-        }
+        zones = {name: zone for zone in topology.zones for name in topology.hosts_in(zone)}
+        names = (*topology.master_names, *topology.node_names)
+        hosts: dict[str, Any] = {name: _Machine(name, zones[name], control) for name in names}
         self.world = _World(self, {**hosts, ADMIN_HOST: _Outside(machine, self.main)}, seed)
         self.truth = LiveTruth(lambda: self.world.now_ns)
         self.observer = LiveObserver(self.truth, machine.clock.monotonic_ns)

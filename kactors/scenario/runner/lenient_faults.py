@@ -34,6 +34,19 @@ def lenient_faults(environment: RunEnvironment, injectors: Iterable[Injector]) -
             "Reboot killed the containers of a node without SIGTERM, so their shutdown was not "
             "tested. Use DeletePods or Drain for that"
         )
+    if cloud := environment.cluster.cloud:
+        topology, struck = (
+            environment.scenario.topology,
+            {host for fault in faults for host in fault.hosts()},
+        )
+        spared = {
+            instance.zone for instance in cloud.instances.values() if instance.name not in struck
+        }
+        if any(hosts and struck.issuperset(hosts) for hosts in map(topology.hosts_in, spared)):
+            yield (
+                "Faults struck all initial hosts of a zone, but not the nodes that were added to "
+                "it. To test the loss of the whole zone, give its pools a fixed size"
+            )
     # The class is not imported, because few scenarios load its module.
     losses = (getattr(fault, "probability", 0) for fault in faults if fault.kind == "Loss")
     if any(_HEAVY_LOSS <= loss < 1 for loss in losses):

@@ -102,7 +102,7 @@ def _draw_partition(draw: Draw) -> tuple[Fault, ...]:
             groups = (masters, draw.pick((subset, nodes)))
         case 1 if len(draw.topology.zones) > 1:
             zone = draw.pick(draw.topology.zones)
-            inside = tuple(n for n in everybody if draw.topology.zone(int(n[1:])) == zone)
+            inside = draw.topology.hosts_in(zone)
             groups = (inside, tuple(name for name in everybody if name not in inside))
         case _:
             subset = tuple(name for name in masters if draw.chance.below(2))
