@@ -8,8 +8,9 @@ while.
 Source: kubernetes autoscaler cluster-autoscaler/core/static_autoscaler.go (RunOnce).
 """
 
-from collections.abc import Sequence, Set
+from collections.abc import Callable, Sequence, Set
 from contextlib import suppress
+from functools import partial
 from typing import Final
 
 import attrs
@@ -17,6 +18,7 @@ import attrs
 from kactors.actors import Actor, Address
 from kactors.api.errors import ApiError, NotFound
 from kactors.api.meta import (
+    annotations_of,
     creation_time_of,
     get_condition,
     is_being_deleted,
@@ -32,7 +34,7 @@ from kactors.client.errors import ClientError
 from kactors.client.events import NORMAL, EventRecorder
 from kactors.client.informer import SharedInformerFactory
 from kactors.client.leader_election import LeaderElectionConfig, LeaderElector
-from kactors.client.rest import Client
+from kactors.client.rest import Client, retry_on_conflict
 from kactors.cloud.messages import CloudCallFailed, NodeGroup
 from kactors.cloud.provider import CloudProvider
 from kactors.cluster.autoscaler.drainability import (
@@ -48,7 +50,7 @@ from kactors.cluster.autoscaler.scaling import (
     removable,
     template_node,
 )
-from kactors.runtime import current_time, sleep
+from kactors.runtime import Nursery, current_time, open_nursery, sleep
 
 #: The kinds that the scheduler's filters read besides nodes and pods.
 _OTHERS: Final = {
@@ -67,6 +69,10 @@ _OWNERS: Final = {
 }
 #: A drain may take this much longer than the grace period of its pods.
 _HEADROOM_SECONDS: Final = 30.0
+#: The pause after a node is tainted, and between two looks at its pods.
+_DRAIN_STEP_SECONDS: Final = 5.0
+_EVICTION_SECONDS: Final = 120.0
+_EVICT_DAEMON: Final = "cluster-autoscaler.kubernetes.io/enable-ds-eviction"
 _SECOND: Final = 10**9
 EXPENDABLE_PRIORITY: Final = -10
 """Pods below make no group grow, and keep no node."""
@@ -123,7 +129,7 @@ class ClusterAutoscaler(Actor):
         self._unneeded: dict[str, float] = {}
         self._grown_at = -1.0e9
         self._paused_until = 0.0  # after a node could not be removed
-        self._removal: tuple[Object, float] | None = None  # a node being drained, and until when
+        self._is_removing = False
 
     async def on_start(self) -> None:
         """Start the leader election."""
@@ -150,21 +156,17 @@ class ClusterAutoscaler(Actor):
     async def _lead(self) -> None:
         """Scale the cluster periodically while leading."""
         self.leading = True
-        self._removal, self._unneeded = None, {}  # another replica may have led meanwhile
+        self._is_removing, self._unneeded = False, {}  # another replica may have led meanwhile
         try:
-            await self._forget_removals()
-            while True:
-                with suppress(ApiError, ClientError):  # the next look finds what is left to do
-                    await self._scale_once()
-                await sleep(self._config.scan_seconds)
+            async with open_nursery() as removals:
+                for node in filter(_is_to_be_deleted, self._nodes.list()):
+                    removals.start_soon(self._give_back, name_of(node))
+                while True:
+                    with suppress(ApiError, ClientError):  # the next look finds what is left to do
+                        await self._scale_once(removals)
+                    await sleep(self._config.scan_seconds)
         finally:
             self.leading = False
-
-    async def _forget_removals(self) -> None:
-        """Remove the deletion taints that an earlier leader has left on nodes."""
-        for node in filter(_is_to_be_deleted, self._nodes.list()):
-            with suppress(ApiError, ClientError):
-                await self._set_deletion_taint(name_of(node), there=False)
 
     # -- the cluster ---------------------------------------------------------------------
 
@@ -180,7 +182,9 @@ class ClusterAutoscaler(Actor):
             and (field(pod, "spec", "priority") or 0) >= EXPENDABLE_PRIORITY
         ]
 
-    def _build_cluster_model(self, coming: Sequence[Object] = ()) -> ClusterModel:
+    def _build_cluster_model(
+        self, coming: Sequence[Object] = (), placed: Sequence[tuple[Object, str]] = ()
+    ) -> ClusterModel:
         replaced = {name_of(node) for node in coming}
         nodes = [node for node in self._nodes.list()
                  if not _is_to_be_deleted(node) and name_of(node) not in replaced]  # fmt: skip
@@ -193,11 +197,12 @@ class ClusterAutoscaler(Actor):
         model = ClusterModel(nodes, pods, others, self._owners["DaemonSet"].list())
         for node in coming:
             model.add_node(node)
+        for pod, name in placed:
+            model.put(pod, name)
         return model
 
-    async def _scale_once(self) -> None:
-        if self._removal is not None:
-            await self._continue_removal(*self._removal)
+    async def _scale_once(self, removals: Nursery) -> None:
+        was_removing = self._is_removing  # then the sizes of the groups may be outdated
         groups = await self._provider.node_groups()
         coming = await self._starting_nodes(groups)
         if not self._is_healthy():
@@ -206,10 +211,16 @@ class ClusterAutoscaler(Actor):
         waiting = [pod for pod in self._counted_pods() if _is_unschedulable(pod)]
         if waiting:
             model = self._build_cluster_model(coming)
-            left = [pod for pod in waiting if not model.place(pod)]
-            if left and await self._grow(groups, left, coming):
+            places = [(pod, model.place(pod)) for pod in waiting]
+            placed = [(pod, name) for pod, name in places if name]
+            left = [pod for pod, name in places if not name]
+            new_model = partial(self._build_cluster_model, coming, placed)
+            if left and await self._grow(groups, left, new_model):
                 return
-        await self._shrink(groups, {name_of(node) for node in coming})
+        due = self._node_to_remove(groups, {name_of(node) for node in coming})
+        if due is not None and not was_removing:
+            self._is_removing = True
+            removals.start_soon(self._remove, due)
 
     def _is_healthy(self) -> bool:
         """Return whether few enough nodes have failed to continue scaling."""
@@ -254,7 +265,7 @@ class ClusterAutoscaler(Actor):
     # -- growing -------------------------------------------------------------------------
 
     async def _grow(
-        self, groups: Sequence[NodeGroup], pods: list[Object], coming: Sequence[Object]
+        self, groups: Sequence[NodeGroup], pods: list[Object], new_model: Callable[[], ClusterModel]
     ) -> bool:
         """Enlarge the best group for unschedulable pods; return whether one was enlarged."""
         now = current_time()
@@ -263,7 +274,7 @@ class ClusterAutoscaler(Actor):
             for group in groups
             if len(group.instances) < group.most and not self.backoff.holds(group.name, now)
         ]
-        growth = best_growth(lambda: self._build_cluster_model(coming), able, pods)
+        growth = best_growth(new_model, able, pods)
         if growth is None:
             return False
         group, before = growth.group, len(growth.group.instances)
@@ -290,8 +301,8 @@ class ClusterAutoscaler(Actor):
 
         return DrainContext(self.host.clock.wall_ns(), budgets_of(self._budgets.list()), find_owner)
 
-    async def _shrink(self, groups: Sequence[NodeGroup], coming: Set[str]) -> None:
-        """Remove a node that was unneeded, or unready, for long enough."""
+    def _node_to_remove(self, groups: Sequence[NodeGroup], coming: Set[str]) -> Object | None:
+        """Return a node that was unneeded, or unready, for long enough."""
         config, now = self._config, current_time()
         nodes = {name_of(node): node for node in self._nodes.list() if not _is_to_be_deleted(node)}
         spare = {group.name: len(group.instances) - group.least for group in groups}
@@ -311,50 +322,66 @@ class ClusterAutoscaler(Actor):
             self._drain_context(),
         )
         self._unneeded = {name: self._unneeded.get(name, now) for name in unneeded}
-        if self._removal or now < max(
-            self._grown_at + config.after_growth_seconds, self._paused_until
-        ):
-            return
+        if now - self._grown_at < config.after_growth_seconds or now < self._paused_until:
+            return None
         for name, since in self._unneeded.items():
             ready = is_true(nodes[name], "Ready")
             if now - since < (config.unneeded_seconds if ready else config.unready_seconds):
                 continue
-            if pods_to_move(self._pods_of(name), self._drain_context()).awaited:
-                continue
-            seconds = config.drain_seconds + _HEADROOM_SECONDS + config.scan_seconds
-            self._removal = nodes[name], now + seconds
-            await self._continue_removal(*self._removal)
-            return
+            if not pods_to_move(self._pods_of(name), self._drain_context()).awaited:
+                return nodes[name]
+        return None
 
-    async def _continue_removal(self, node: Object, until: float) -> None:
-        """Evict the pods of a node, and delete its instance once they have ended.
-
-        Each check of the cluster does one step, so that groups can grow during a drain, and a
-        failed request is repeated. If the time runs out, the node becomes schedulable again.
-        """
-        name, is_late = name_of(node), current_time() >= until
-        context = self._drain_context()
-        # Each pod is judged alone, because one whose budget is used up must not hide the others.
-        moves = ((pod, pods_to_move([pod], context)) for pod in self._pods_of(name))
-        left = [pod for pod, move in moves if move.evicted or move.obstacle or move.awaited]
-        with suppress(NotFound):
-            await self._set_deletion_taint(name, there=not is_late)
-        if is_late:
-            self._removal, self._paused_until = None, current_time() + AFTER_FAILURE_SECONDS
-        elif left:
-            for pod in left:
-                if not is_being_deleted(pod):
-                    await self._evict_pod(pod)
-        else:
-            self._removal = node, 0.0  # if the cloud fails, the next step gives the node back
-            await self._provider.delete_instances((name,))
-            self._removal = None
+    async def _remove(self, node: Object) -> None:
+        """Drain a node and delete its instance; if that fails, make it schedulable again."""
+        name, is_gone = name_of(node), False
+        with suppress(ApiError, ClientError):
+            await retry_on_conflict(partial(self._set_deletion_taint, name, there=True))
+            await sleep(_DRAIN_STEP_SECONDS)  # pods may have been on their way to the node
+            if await self._drain(name):
+                await self._provider.delete_instances((name,))
+                is_gone = True
+        if is_gone:
             self._recorder.event(node, NORMAL, "ScaleDown", "node removed by cluster autoscaler")
+        else:
+            self._paused_until = current_time() + AFTER_FAILURE_SECONDS
+            await self._give_back(name)
+        self._is_removing = False
+
+    async def _give_back(self, node: str) -> None:
+        while True:
+            with suppress(ApiError, ClientError):
+                with suppress(NotFound):
+                    await self._set_deletion_taint(node, there=False)
+                return
+            await sleep(self._config.scan_seconds)
+
+    async def _drain(self, node: str) -> bool:
+        """Evict the pods that a node has now; return whether they have ended in time."""
+        move = pods_to_move(self._pods_of(node), self._drain_context())
+        if move.obstacle or move.awaited:
+            return False
+        by_default = "true" if move.evicted else "false"
+        for pod in move.daemons:  # which are not waited for
+            if annotations_of(pod).get(_EVICT_DAEMON, by_default) == "true":
+                await self._evict_pod(pod)
+        leaving = {uid_of(pod) for pod in move.evicted}
+        began = evicted_at = current_time()
+        while left := [pod for pod in self._pods_of(node) if uid_of(pod) in leaving]:
+            if running := [pod for pod in left if not is_being_deleted(pod)]:
+                if (evicted_at := current_time()) - began >= _EVICTION_SECONDS:
+                    return False
+                for pod in running:
+                    await self._evict_pod(pod)
+            elif current_time() - evicted_at >= self._config.drain_seconds + _HEADROOM_SECONDS:
+                return False
+            await sleep(_DRAIN_STEP_SECONDS)
+        return True
 
     async def _evict_pod(self, pod: Object) -> None:
         grace = field(pod, "spec", "terminationGracePeriodSeconds", default=30)
         options = {"gracePeriodSeconds": int(min(grace, self._config.drain_seconds))}
-        with suppress(ApiError):  # gone, or its budget does not allow it yet
+        with suppress(ApiError, ClientError):  # gone, or its budget does not allow it yet
             await self._client.resource("pods").evict(
                 name_of(pod), namespace_of(pod), options=options
             )
@@ -366,7 +393,9 @@ class ClusterAutoscaler(Actor):
                   if taint["key"] != TO_BE_DELETED]  # fmt: skip
         if there:
             taints.append({"key": TO_BE_DELETED, "effect": "NoSchedule"})
-        await nodes.update({**node, "spec": {**node["spec"], "taints": taints}})
+        if there != _is_to_be_deleted(node):
+            spec = {**node["spec"], "taints": taints, "unschedulable": there}
+            await nodes.update({**node, "spec": spec})
 
 
 def _is_to_be_deleted(node: Object) -> bool:

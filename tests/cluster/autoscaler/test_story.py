@@ -4,6 +4,7 @@ import pytest
 
 from kactors.api.meta import name_of
 from kactors.api.objects import Object, deep_copy, put
+from kactors.api.placement import TO_BE_DELETED
 from kactors.cloud.messages import NodeGroup
 from kactors.cluster.cloud import launch
 from kactors.cluster.simulated import SimulatedCluster
@@ -158,3 +159,93 @@ def test_a_node_that_arrives_does_not_end_a_backoff(monkeypatch: pytest.MonkeyPa
             cluster.apply(workload("web", replicas, "3"))
             cluster.world.run_for(seconds)
         assert len(cluster.observer.objects("nodes")) == 2
+
+
+def test_pods_that_await_a_node_count_for_the_anti_affinity_of_others() -> None:
+    """Only one of them can run in the group's zone, so further nodes would not help."""
+    with cluster_of(NodePool(count=1, most=9, labels=tuple(ZONE_C.items()))) as cluster:
+        cluster.apply(workload("filler", 1, "3"))
+        run_until(cluster, lambda: len(ready_pods(cluster)) == 1, 60)
+        selector = workload("web", 2, "3")["spec"]["selector"]
+        term = {"labelSelector": selector, "topologyKey": "topology.kubernetes.io/zone"}
+        apart = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
+        cluster.apply(workload("web", 2, "3", affinity=apart))
+        cluster.world.run_for(150)
+        assert len(cluster.observer.objects("nodes")) == 2
+
+
+def leaving(cluster: SimulatedCluster) -> list[Object]:
+    """Return the nodes with the autoscaler's taint."""
+    return [
+        node for node in cluster.observer.objects("nodes") if TO_BE_DELETED in str(node["spec"])
+    ]
+
+
+def draining(*objects: Object) -> SimulatedCluster:
+    """Return a cluster in which the removal of one of two nodes has just begun."""
+    cluster = cluster_of(NodePool(count=2, most=2), unneeded=40)
+    cluster.world.run_for(15)
+    cluster.apply(*objects)
+    run_until(cluster, lambda: bool(leaving(cluster)), 90)
+    return cluster
+
+
+def slow_pods(replicas: int) -> Object:
+    """Return a Deployment whose pods take 25 seconds to end."""
+    made = workload("web", replicas, "500m")
+    annotations = {"behaviour.kactors.dev/stop-seconds": "25"}
+    put(made, annotations, "spec", "template", "metadata", "annotations")
+    return made
+
+
+def test_a_drain_ends_although_pods_tolerate_its_taint_and_return() -> None:
+    with draining(workload("web", 2, "1", tolerations=[{"operator": "Exists"}])) as cluster:
+        run_until(cluster, lambda: len(cluster.observer.objects("nodes")) == 1, 100)
+
+
+def test_a_pod_that_must_stay_and_arrives_with_the_taint_ends_the_removal() -> None:
+    with draining(slow_pods(2)) as cluster:
+        late = workload("late", 1, "1", nodeName=name_of(leaving(cluster)[0]))
+        unsafe = {"cluster-autoscaler.kubernetes.io/safe-to-evict": "false"}
+        put(late, unsafe, "spec", "template", "metadata", "annotations")
+        cluster.apply(late)
+        run_until(cluster, lambda: not leaving(cluster), 10)
+
+
+def test_a_drain_cordons_its_node_and_evicts_the_daemons() -> None:
+    agent = workload("agent", 1, "100m")
+    spec = {key: agent["spec"][key] for key in ("selector", "template")}
+    with draining(slow_pods(2), {**agent, "kind": "DaemonSet", "spec": spec}) as cluster:
+        cluster.world.run_for(15)
+        assert sum("agent" in name_of(pod) for pod in cluster.observer.objects("pods")) == 1
+        assert leaving(cluster)[0]["spec"]["unschedulable"]
+
+
+def test_evictions_that_a_budget_refuses_are_given_up_after_two_minutes() -> None:
+    web = slow_pods(4)
+    spec = {"selector": web["spec"]["selector"], "maxUnavailable": 1}
+    with draining(
+        web, {**web, "apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "spec": spec}
+    ) as cluster:
+        cluster.apply(workload("filler", 1, "3"))  # which leaves no room for a replacement
+        cluster.world.run_for(100)
+        assert leaving(cluster)
+        run_until(cluster, lambda: not leaving(cluster), 40)
+
+
+@pytest.mark.parametrize("failure", ["cloud", "leader"])
+def test_a_node_whose_removal_fails_is_given_back(failure: str) -> None:
+    with draining(slow_pods(2)) as cluster:
+        cluster.world.run_for(8)
+        if failure == "cloud":
+            cluster.world.inject(FaultPlan((CloudOutage(start=At(0), end=For(60)),)))
+        else:
+            metadata = {"name": "cluster-autoscaler", "namespace": "kube-system"}
+            lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": metadata}
+            spec = {"holderIdentity": "another", "leaseDurationSeconds": 30}
+            cluster.apply({**lease, "spec": spec})
+        run_until(cluster, lambda: not leaving(cluster), 60)
+        nodes = cluster.observer.objects("nodes")
+        assert [node["spec"].get("unschedulable") for node in nodes] == [None, None]
+        assert cluster.cloud is not None
+        assert len(cluster.cloud.instances) == 2
