@@ -33,6 +33,7 @@ class CloudControllerManagerConfig:
         node_prefix: length of a node's range.
         routes: whether routes for pods are kept in the cloud.
         election: the Lease for leader election.
+        exits: whether the manager stops when it loses its Lease, to be restarted by its supervisor.
     """
 
     client: ClientConfig
@@ -40,6 +41,7 @@ class CloudControllerManagerConfig:
     cluster_cidr: str = ""
     node_prefix: int = 24
     routes: bool = True
+    exits: bool = False
     election: LeaderElectionConfig = attrs.field(
         factory=lambda: LeaderElectionConfig(
             name="cloud-controller-manager", release_on_cancel=False
@@ -79,6 +81,9 @@ class CloudControllerManager(Actor):
         await self.informers.wait_for_cache_sync()
         while True:
             await self.elector.run(self._lead)
+            if self._config.exits:
+                self.stop()
+                return
 
     async def _lead(self) -> None:
         """Run the controllers for one term of leadership."""

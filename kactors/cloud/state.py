@@ -159,7 +159,7 @@ class CloudState:
             raise NotFound(f"node group {name}")
         if len(group.instances) + count > group.most:
             raise QuotaExceeded(f"instances of {name}")
-        if len(self.instances) + count > self.outages.quota():
+        if self.outages.refuses(len(self.instances) + count):
             raise QuotaExceeded("instances")
         for _ in range(count):
             instance_id = self.on_launch(group)
@@ -318,9 +318,6 @@ class CloudState:
         return None
 
 
-_UNLIMITED: Final = 1 << 31
-
-
 @attrs.define
 class _Trouble:
     fault: Any
@@ -341,15 +338,18 @@ class CloudTroubles:
             default=0.0,
         )
 
-    def quota(self) -> int:
-        """Return the maximum number of instances."""
-        return min(
-            (trouble.fault.instances for trouble in self._active_troubles(CloudQuota)),
-            default=_UNLIMITED,
-        )
+    def refuses(self, instances: int) -> bool:
+        """Return whether a quota forbids so many instances."""
+        return bool(self._active_troubles(CloudQuota, lambda quota: instances > quota.instances))
 
-    def _active_troubles(self, kind: type) -> list[_Trouble]:
-        met = [trouble for trouble in self._troubles.values() if type(trouble.fault) is kind]
+    def _active_troubles(
+        self, kind: type, applies: Callable[[Any], bool] = lambda _: True
+    ) -> list[_Trouble]:
+        met = [
+            trouble
+            for trouble in self._troubles.values()
+            if type(trouble.fault) is kind and applies(trouble.fault)
+        ]
         for trouble in met:
             trouble.felt = True
         return met

@@ -27,6 +27,7 @@ from kactors.cluster.plan import (
     Blueprint,
     HostPlan,
 )
+from kactors.cluster.processes import MANAGER_START, process_policy
 from kactors.cluster.topology import CloudOptions, NodePool, Topology
 from kactors.node.capacity import DEFAULT_CAPACITY
 from kactors.node.kube_proxy import ZONE_LABEL
@@ -58,7 +59,7 @@ def launched(topology: Topology) -> CloudState | None:
                 "kubernetes.io/os": "linux",
                 "kubernetes.io/arch": "amd64",
                 "topology.kubernetes.io/region": options.region,
-                ZONE_LABEL: state.find("", instances[0]).zone if instances else topology.zones[0],
+                ZONE_LABEL: state.find("", instances[0]).zone,
                 _TYPE_LABEL: options.instance_type,
                 **({"node-pool": pool.name} if pool.default_labels else {}),
                 **dict(pool.labels),
@@ -116,8 +117,10 @@ def cloud_controller_manager(blueprint: Blueprint) -> Iterator[ActorPlan]:
         api=Address(CLOUD_HOST, _API),
         cluster_cidr=pods_cidr(blueprint.topology),
         election=blueprint.election(CLOUD_MANAGER),
+        exits=blueprint.has_upstream_delays,
     )
-    yield ActorPlan(CLOUD_MANAGER, lambda: CloudControllerManager(config))
+    policy = process_policy(blueprint, MANAGER_START)
+    yield ActorPlan(CLOUD_MANAGER, lambda: CloudControllerManager(config), policy)
 
 
 PERIOD_SECONDS: Final = 5.0

@@ -13,6 +13,8 @@ from kactors.cloud.node_ipam import free_range
 from kactors.cloud.node_lifecycle import has_shutdown_taint, is_ready, with_shutdown_taint
 from kactors.cloud.route_controller import plan_routes
 from kactors.cloud.service_controller import balanced_nodes, balancer_name, wants_balancer
+from kactors.cloud.state import CloudTroubles
+from kactors.faults import At, CloudQuota, For
 
 INSTANCE = Instance("i-1", "n1", "z1", "r1", "m1", "192.168.0.1", "5.6.7.8")
 
@@ -116,3 +118,10 @@ def test_which_services_have_a_load_balancer_and_what_it_is_called() -> None:
 
 def test_the_search_for_a_range_wraps_around() -> None:
     assert free_range("10.0.0.0/22", 24, ["10.0.3.0/24"], after="10.0.2.0/24") == "10.0.0.0/24"
+
+
+@pytest.mark.parametrize(("instances", "is_refused"), [(3, False), (4, True)])
+def test_a_quota_has_an_effect_only_if_it_refuses(instances: int, is_refused: bool) -> None:
+    troubles = CloudTroubles()
+    troubles.begin_fault("quota", CloudQuota(3, start=At(0), end=For(1)))
+    assert troubles.refuses(instances) == troubles.felt("quota") == is_refused

@@ -6,7 +6,7 @@ from contextlib import contextmanager
 import pytest
 
 from kactors.api.meta import labels_of, name_of, uid_of
-from kactors.api.objects import field
+from kactors.api.objects import Object, field
 from kactors.cloud.node_controllers import is_uninitialised
 from kactors.cluster.errors import ClusterError
 from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
@@ -189,3 +189,17 @@ def test_a_load_balancer_without_healthy_nodes_lets_no_program_in(small):
     small.cloud.unhealthy |= {name: {"n1", "n2"} for name in small.cloud.load_balancers}
 
     assert outside.route(ingress(small), 80).target is None
+
+
+def test_a_cloud_controller_manager_that_loses_its_lease_starts_anew() -> None:
+    with in_the_cloud(1, 1, 1) as made:
+
+        def lease() -> Object:
+            leases = made.observer.objects("leases", "kube-system")
+            return next(found for found in leases if name_of(found) == "cloud-controller-manager")
+
+        first = lease()["spec"]["holderIdentity"]
+        metadata = {"name": name_of(lease()), "namespace": "kube-system"}
+        spec = {"holderIdentity": "another", "leaseDurationSeconds": 20}
+        made.apply({**lease(), "metadata": metadata, "spec": spec})
+        run_until(made, lambda: lease()["spec"]["holderIdentity"] not in {first, "another"}, 60)
