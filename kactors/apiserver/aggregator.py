@@ -30,7 +30,7 @@ from kactors.apiserver.handlers.watch import Sink
 from kactors.apiserver.messages import ExtensionDocument
 from kactors.apiserver.openapi_conversion import v2_to_v3
 from kactors.errors import KactorsError
-from kactors.runtime import Event, move_on_after
+from kactors.runtime import Event, move_on_after, open_nursery, sleep
 
 if TYPE_CHECKING:
     from kactors.transport.http.client import HttpClient
@@ -45,6 +45,8 @@ _METHODS: Final = {
 _JSON: Final = "application/json"
 _ANSWER_SECONDS: Final = 60.0
 _CHECK_SECONDS: Final = 5.0
+#: When the attempts of a check begin. Upstream starts all at once, but the first usually suffices.
+_ATTEMPT_DELAYS: Final = (0.0, 0.1, 0.1, 0.1, 0.1)
 #: Between two checks of servers that do not answer, and of those that do.
 _PAUSES: Final = (2.0, 30.0)
 #: The user who reads the documents of aggregated servers.
@@ -164,7 +166,7 @@ class Aggregator:
             for service in services:
                 name = name_of(service)
                 try:
-                    kinds[name], problems[name] = await self._kinds_of(service), ""
+                    kinds[name], problems[name] = await self._check(service), ""
                     documents[name] = await self._documents_of(service)
                 except ApiError as problem:
                     problems[name] = str(problem)
@@ -178,6 +180,27 @@ class Aggregator:
             else:
                 await self._news.wait()
             self._news = Event()
+
+    async def _check(self, service: Object) -> Object:
+        """Try `_kinds_of` several times, so that one dead pod does not fail the whole Service."""
+        answers: list[Object] = []
+        problems: list[ApiError] = []
+
+        async def attempt(delay: float) -> None:
+            await sleep(delay)
+            try:
+                answers.append(await self._kinds_of(service))
+            except ApiError as problem:
+                problems.append(problem)
+            else:
+                nursery.cancel_scope.cancel("the server has answered")
+
+        async with open_nursery() as nursery:
+            for delay in _ATTEMPT_DELAYS:
+                nursery.start_soon(attempt, delay)
+        if not answers:
+            raise problems[-1]
+        return answers[0]
 
     async def _kinds_of(self, service: Object) -> Object:
         """Return the ``APIResourceList`` of a server, or raise `ServiceUnavailable`."""

@@ -357,3 +357,25 @@ def test_a_subresource_called_proxy_is_answered_by_its_server() -> None:
         assert await http.ask("GET", path) == (200, leaf("proxy"))
 
     play(story)
+
+
+class HalfDeadTea(Tea):
+    """Leaves every other check unanswered, like two pods of which one has lost its node."""
+
+    checks = 0
+
+    async def handle(self, exchange: Exchange) -> Response | None:
+        """Answer one request, or hang."""
+        if exchange.request.target == f"/apis/{GROUP}":
+            self.checks += 1
+            if self.checks % 2:
+                await sleep(60)
+        return await super().handle(exchange)
+
+
+def test_one_unanswered_attempt_does_not_make_a_server_unavailable() -> None:
+    async def story(_http: Http, api: Any) -> None:
+        await sleep(1)
+        assert await availability(api, 40) == ["True"]
+
+    play(story, HalfDeadTea)
