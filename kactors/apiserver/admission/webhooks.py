@@ -339,7 +339,13 @@ class ValidatingAdmissionWebhook(_Webhooks):
 
 
 _EXPECTED: Final = "admission.k8s.io/v1, Kind=AdmissionReview"
-_TYPES: Final = {"status": dict, "status.code": int, "warnings": list, "patch": str}
+_TYPES: Final = {
+    "status": dict,
+    "status.code": int,
+    "warnings": list,
+    "patch": str,
+    "auditAnnotations": dict,
+}
 
 
 def verified(review: Object, uid: str, version: str, *, mutating: bool) -> Object:

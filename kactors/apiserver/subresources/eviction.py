@@ -61,9 +61,9 @@ async def evict(store: ObjectStore, write: Write, eviction: Object) -> None:
         NotFound: the pod does not exist.
         Conflict: a precondition failed.
     """
-    options = _options_of(write, eviction)
     request = write.admission(Operation.CREATE, eviction, None)
     await store.admission.admit(request)
+    options = _options_of(write, eviction)
     await store.admission.validate(request)
     deletion = attrs.evolve(write, subresource="", dry_run=write.dry_run or options.dry_run)
     for attempt in range(_ATTEMPTS):

@@ -53,13 +53,15 @@ async def create_token(
             f"service account ({uid_of(account)})",
             group=_GROUP,
         )
+    request.setdefault("spec", {}).setdefault("expirationSeconds", DEFAULT_SECONDS)
+    admission = write.admission(Operation.CREATE, request, None)
+    await store.admission.admit(admission)
+    # A webhook may have changed or removed these.
     spec = request.setdefault("spec", {})
     seconds = spec.setdefault("expirationSeconds", DEFAULT_SECONDS)
     audiences = spec.get("audiences") or [authority.issuer]
     if faults := _expiration_errors(seconds):
         raise Invalid("TokenRequest", "", faults, group=_GROUP)
-    admission = write.admission(Operation.CREATE, request, None)
-    await store.admission.admit(admission)
     await store.admission.validate(admission)
     bound, node = await _bound(store, write, spec.get("boundObjectRef"))
     now_s = store.backend.wall_ns() // _SECOND_NS

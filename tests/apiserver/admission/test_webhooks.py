@@ -477,6 +477,7 @@ def adding(path: str, value: Any) -> Object:
     [
         (adding("/metadata/namespace", "other"), "does not match the namespace"),
         ({"status": "no"}, "response.status has the wrong type"),
+        ({"auditAnnotations": ["a"]}, "response.auditAnnotations has the wrong type"),
         ({"status": {"code": "403"}}, "response.status.code has the wrong type"),
     ],
 )
@@ -509,5 +510,31 @@ def test_a_webhook_for_scaling_sees_and_changes_a_scale_without_labels() -> None
             patch = {"spec": {"replicas": 0}}
             scale = await api.patch("replicationcontrollers", "default", "a", patch, "scale")
         assert scale["spec"] == {"replicas": 3}
+
+    run(story)
+
+
+def test_a_webhook_changes_a_token_request() -> None:
+    async def story(api: Api) -> None:
+        await api.create(service_account())
+        rule = {**RULE, "resources": ["serviceaccounts/token"]}
+        await api.create(configuration("MutatingWebhookConfiguration", rules=[rule]))
+        async with webhook(lambda _: adding("/spec/expirationSeconds", 700)):
+            made = await api.post("serviceaccounts", "default", "default", "token", {"spec": {}})
+        assert made["spec"]["expirationSeconds"] == 700
+
+    run(story)
+
+
+def test_a_webhook_changes_the_grace_period_of_an_eviction() -> None:
+    async def story(api: Api) -> None:
+        await api.create(service_account())
+        await api.create(pod("p", nodeName="n"))
+        rule = {**RULE, "resources": ["pods/eviction"]}
+        await api.create(configuration("MutatingWebhookConfiguration", rules=[rule]))
+        async with webhook(lambda _: adding("/deleteOptions", {"gracePeriodSeconds": 7})):
+            await api.post("pods", "default", "p", "eviction", {"metadata": {"name": "p"}})
+        evicted = await api.get("pods", "default", "p")
+        assert evicted["metadata"]["deletionGracePeriodSeconds"] == 7
 
     run(story)
