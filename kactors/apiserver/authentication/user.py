@@ -98,9 +98,18 @@ def service_account_name(namespace: str, name: str) -> str:
 
 
 def account_of(name: str) -> tuple[str, str] | None:
-    """Return the namespace and name of a service account from its user name; None for others."""
+    """Return the namespace and name of a service account from its user name; None for others.
+
+    Example:
+        >>> account_of("system:serviceaccount:a:b"), account_of("system:serviceaccount:a:b:c")
+        (('a', 'b'), None)
+    """
     namespace, colon, account = name.removeprefix(_ACCOUNT_PREFIX).partition(":")
-    if not name.startswith(_ACCOUNT_PREFIX) or not (namespace and colon and account):
+    if (
+        not name.startswith(_ACCOUNT_PREFIX)
+        or not (namespace and colon and account)
+        or ":" in account
+    ):
         return None
     return namespace, account
 
