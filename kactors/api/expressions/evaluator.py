@@ -7,7 +7,7 @@ Source: github.com/google/cel-go ``interpreter``; kubernetes
 staging/src/k8s.io/apiserver/pkg/cel/library/cost.go, `CallCost`.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Hashable, Mapping
 from functools import partial
 from typing import Any, Final, TypeAlias
 
@@ -215,12 +215,13 @@ def _compile_call(node: Call) -> Step:
                 )
         try:
             result = function(*values)
+            cost = 1 if expensive is None else expensive(values, result)
         except ExpressionError:
             run.spend(1)
             raise
         except (TypeError, AttributeError, ValueError, ArithmeticError, IndexError):
             raise ExpressionError("no such overload") from None
-        run.spend(1 if expensive is None else expensive(values, result))
+        run.spend(cost)
         return result
 
     if len(operands) != 2 or expensive is not None or node.function != "_[_]":
@@ -284,6 +285,8 @@ def _growth(node: Call) -> Step:
         if isinstance(collected, list):
             collected += values[0]
             return collected
+        if len(values) == 1 and not isinstance(values[0], dict):
+            raise ExpressionError("no such overload")
         for key, value in [values] if len(values) == 2 else values[0].items():
             if key in collected:
                 raise ExpressionError(f"insert failed: key {key} already exists")
@@ -377,6 +380,13 @@ _SPECIAL: Final[Mapping[str, Callable[..., Step]]] = {
 # -- lists, maps and loops ------------------------------------------------------------------------
 
 
+def _is_present(value: Any) -> bool:
+    """Return whether a part of a literal that is marked with ``?`` has a value."""
+    if not isinstance(value, Optional):
+        raise ExpressionError("cannot initialize optional entry from non-optional value")
+    return value.present
+
+
 def _compile_list(node: CreateList) -> Step:
     items = [(compile_node(item), at in node.optional) for at, item in enumerate(node.items)]
 
@@ -387,7 +397,7 @@ def _compile_list(node: CreateList) -> Step:
             value = item(run)
             if not optional:
                 values.append(value)
-            elif value.present:
+            elif _is_present(value):
                 values.append(value.value)
         return values
 
@@ -405,9 +415,11 @@ def _compile_map(node: CreateMap) -> Step:
         mapping = {}
         for key, value, optional in entries:
             name, item = key(run), value(run)
+            if not isinstance(name, Hashable):
+                raise ExpressionError(f"unsupported key type: {type_of(name)}")
             if not optional:
                 mapping[name] = item
-            elif item.present:
+            elif _is_present(item):
                 mapping[name] = item.value
         return mapping
 
@@ -424,7 +436,7 @@ def _structure(node: CreateStruct) -> Step:
         present = {
             name: value.value if optional else value
             for name, (value, optional) in evaluated.items()
-            if not optional or value.present
+            if not optional or _is_present(value)
         }
         return Made(node.name, present)
 

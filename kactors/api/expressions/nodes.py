@@ -235,7 +235,7 @@ def constant_of(node: Node, functions: Mapping[str, Callable[..., Any]]) -> Cons
             mapping = {}
             for entry in node.entries:
                 key, value = (constant_of(part, functions) for part in (entry.key, entry.value))
-                if key is None or value is None or key.value in mapping:
+                if key is None or value is None or isinstance(key.value, list | dict):
                     return None
                 mapping[key.value] = value.value
             return Constant(mapping)

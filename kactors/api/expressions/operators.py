@@ -191,7 +191,7 @@ def _optional_index(value: Any, key: Any) -> Optional:
             return NONE
         value = value.value
     if isinstance(value, dict):
-        return Optional(value[key]) if key in value else NONE
+        return Optional(value[key]) if _is_member(key, value) else NONE
     if not isinstance(value, list):
         return NONE  # such as ``oldObject``, which is null when an object is created
     if isinstance(key, int):

@@ -112,7 +112,8 @@ def _make_token(source: str, kind: str, text: str, offset: int) -> Token:
     if kind == "text":
         return Token("value", text, offset, _unquote(source, text, offset))
     digits = text.rstrip("uU")
-    number = int(digits, 16 if digits[:2] == "0x" else 10)
+    # Python refuses to convert thousands of digits, and 21 are out of range already.
+    number = int(digits, 16) if digits[:2] == "0x" else int(digits.lstrip("0")[:21] or 0)
     if digits != text:
         if number > _UINT_MAX:
             raise CompilationError(source, [Issue(offset, "invalid uint literal")])
@@ -130,15 +131,15 @@ def _unquote(source: str, text: str, offset: int) -> str | bytes:
     if "b" not in prefix:
         return inside if "r" in prefix else _ESCAPE.sub(_letter(source, offset), inside)
     if "r" in prefix:
-        return inside.encode()
+        return inside.encode(errors="replace")
     parts, last = [], 0
     for match in _ESCAPE.finditer(inside):
-        parts.append(inside[last : match.start()].encode())
+        parts.append(inside[last : match.start()].encode(errors="replace"))
         if match[3] or match[4]:
             raise CompilationError(source, [Issue(offset, "unable to unescape string")])
         parts.append(bytes([ord(_letter(source, offset)(match))]))
         last = match.end()
-    return b"".join((*parts, inside[last:].encode()))
+    return b"".join((*parts, inside[last:].encode(errors="replace")))
 
 
 def _letter(source: str, offset: int) -> Any:

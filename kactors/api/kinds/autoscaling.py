@@ -120,8 +120,8 @@ def _flat_name(source: str, value: str, amount: str) -> str:
 
 def nested_metric(metric: Object, value: str) -> Object:
     """Return a metric in the nested form of ``autoscaling/v2``; see `flat_metric`."""
-    name = _SOURCES.get(metric.get("type", ""))
-    if name is None:
+    name = _SOURCES.get(str(metric.get("type")))
+    if name is None or not isinstance(metric.get(name), dict | None):
         return metric  # validation names the wrong type
     source = dict(metric.get(name) or {})
     amounts: Object = {}

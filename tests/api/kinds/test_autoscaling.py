@@ -1,5 +1,7 @@
 """Autoscalers in ``autoscaling/v1``."""
 
+import json
+
 import pytest
 
 from kactors.api.kinds.autoscaling import cpu_metric, to_newer, to_older
@@ -25,3 +27,9 @@ def test_a_round_trip_keeps_the_first_cpu_target_and_puts_it_last() -> None:
 def test_unreadable_annotations_are_ignored(name: str, text: str) -> None:
     annotations = {f"autoscaling.alpha.kubernetes.io/{name}": text}
     assert to_newer({"metadata": {"annotations": annotations}}) == to_newer({"metadata": {}})
+
+
+@pytest.mark.parametrize("metric", [{"type": []}, {"type": "Pods", "pods": 3}])
+def test_a_mistyped_metric_is_left_for_validation(metric: object) -> None:
+    annotations = {"autoscaling.alpha.kubernetes.io/metrics": json.dumps([metric])}
+    assert to_newer({"metadata": {"annotations": annotations}})["spec"]["metrics"] == [metric]
