@@ -55,7 +55,8 @@ class Allowed:
         unpruned_defaults: defaults with unknown fields.
         sets_of_structures: lists of type ``set`` whose items are not atomic.
         loose_keys: lists of type ``map`` whose keys may be missing.
-        dear_rules: rules that are too expensive.
+        any_rules: rules that are too expensive or no longer compile, which would prevent even
+            the removal of a finalizer.
     """
 
     any_type: bool = False
@@ -63,7 +64,7 @@ class Allowed:
     unpruned_defaults: bool = False
     sets_of_structures: bool = False
     loose_keys: bool = False
-    dear_rules: bool = False
+    any_rules: bool = False
 
 
 def validate_schema(
@@ -89,7 +90,8 @@ def validate_schema(
                 validate_defaults(schema, path, pruned=not allowed.unpruned_defaults)
             )
             errors += structural_errors
-            scope = None if structural_errors else RuleScope(schema, is_object=True)
+            if not structural_errors and not allowed.any_rules:
+                scope = RuleScope(schema, is_object=True)
     checker = _Checker(allowed)
     checker.check(schema, path, _Place(is_root=True), scope)
     errors += [*checker.errors, *checker.rule_errors]
@@ -282,7 +284,7 @@ class _Checker:
             subject = "estimated messageExpression cost"
             costs.append(("messageExpression", subject, compiled.message_cost))
         for name, subject, cost in costs:
-            if cost > PER_RULE and not self._allowed.dear_rules:
+            if cost > PER_RULE:
                 detail = over_budget(subject, cost, PER_RULE)
                 self.rule_errors.append(forbidden(f"{rule_path}.{name}", detail))
             scope.total.add(f"{rule_path}.{name}", cost)

@@ -6,7 +6,6 @@ Source: k8s.io/kube-openapi ``pkg/validation/validate``; ``pkg/apiserver/validat
 k8s.io/apiextensions-apiserver.
 """
 
-import json
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any, Final, TypeAlias
 
@@ -25,7 +24,7 @@ from kactors.api.field_errors import (
     type_invalid,
 )
 from kactors.api.formats import FORMATS, MalformedPattern, is_known, matches
-from kactors.api.go_text import printed, quoted
+from kactors.api.go_text import json_text, printed, quoted
 from kactors.api.objects import Object
 
 _INT32_MAX: Final = 2**31 - 1
@@ -206,7 +205,8 @@ class Validator:
         if self._enum and not any(_is_same(value, choice) for choice in self._enum):
             path = text_of(location)
             shown = [
-                choice if isinstance(choice, str) else json.dumps(choice) for choice in self._enum
+                choice if isinstance(choice, str) else json_text(choice, sort_keys=True)
+                for choice in self._enum
             ]
             message = f"{path} in body should be one of {shown}"
             result.add(message, not_supported(path, value, shown))

@@ -112,7 +112,7 @@ class VersionChecker:
         unchanged = (before.get("schema") or {}).get("openAPIV3Schema") == schema
         if not unchanged:
             return self._allowed
-        return attrs.evolve(self._allowed, dear_rules=True)
+        return attrs.evolve(self._allowed, any_rules=True)
 
 
 def _path_errors(path: str, field_path: str) -> list[FieldError]:

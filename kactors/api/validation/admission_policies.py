@@ -47,6 +47,8 @@ def _validate_policy(
 ) -> list[FieldError]:
     spec: Object = policy.get("spec") or {}
     before: Object = (old or {}).get("spec") or {}
+    if before and spec == before:
+        return []  # a stored policy that no longer compiles must be able to lose its finalizers
     return rules(
         spec,
         "spec",

@@ -14,6 +14,7 @@ from kactors.api.expressions import (
 from kactors.api.expressions.admission import Environment
 from kactors.api.expressions.cost import estimate_cost
 from kactors.api.expressions.types import DYN, Declared
+from kactors.api.validation.admission_policies import validate_validating_policy
 
 POD = {
     "metadata": {"name": "web", "labels": {"a/b": "c"}},
@@ -143,6 +144,15 @@ def test_variables_that_there_are_not_are_found() -> None:
     ("expression", "message"),
     [
         ("rb'a'", "Syntax error"),
+        pytest.param("9" * 5000, "invalid int literal", id="many digits"),
+        pytest.param("dyn(b'\ud800').a", "no such key", id="surrogate"),
+        ("[?dyn(1)]", "non-optional value"),
+        ("{?'a': dyn(1)}", "non-optional value"),
+        ("Object{?a: dyn(1)}", "non-optional value"),
+        ("{[1]: 1}", "unsupported key type"),
+        ("optional.of({'a': 1})[dyn([1])].value()", "optional.none"),
+        ("[1].transformMapEntry(k, v, dyn(1))", "no such overload"),
+        ("sets.contains(dyn(1u), [])", "no such overload"),
         (r"b'\u0041'", "unable to unescape string"),
         ("1e999", "invalid double literal"),
         ("double('1e999')", "type conversion error"),
@@ -155,3 +165,10 @@ def test_variables_that_there_are_not_are_found() -> None:
 def test_values_that_do_not_exist_are_errors(expression: str, message: str) -> None:
     with pytest.raises(ExpressionError, match=message):
         evaluate(expression, {})
+
+
+def test_a_stored_policy_that_does_not_compile_may_stay_as_it_is() -> None:
+    spec = {"validations": [{"expression": "cel.bind(x, true, x)"}]}
+    policy = {"metadata": {"name": "a"}, "spec": spec}
+    assert any("undeclared" in str(error) for error in validate_validating_policy(policy))
+    assert not validate_validating_policy(policy, policy)
