@@ -267,6 +267,8 @@ def parse_openapi_duration(text: str) -> int:
     try:
         return parse_duration(text)
     except MalformedDuration:
+        if re.search("[1-9][0-9]{19}|0{99}", text):  # too long for an integer
+            raise
         amounts = [
             int(number) * nanos
             for number, unit in _DURATION.findall(text)

@@ -8,6 +8,7 @@ from kactors.api.formats import FORMATS
 @pytest.mark.parametrize(
     ("name", "valid", "invalid"),
     [
+        ("duration", "3 days", "9" * 20 + "h"),
         ("email", "a@b (c)", "a @b"),
         ("ipv4", "01.2.3.4", "1.2.3"),
         ("ipv6", "::ffff:1.2.3.4", "::ffff:01.2.3.4"),
