@@ -17,6 +17,7 @@ from kactors.api.meta import name_of
 from kactors.api.names import generate_name
 from kactors.api.objects import Object, take_field
 from kactors.api.resource import Resource
+from kactors.api.schema.notation import in_notation_of
 from kactors.api.schema.types import fill_written
 from kactors.api.times import format_time
 
@@ -25,6 +26,12 @@ _OF_THE_SYSTEM = (
     "resourceVersion",
 )  # fmt: skip
 _GRACE = "deletionGracePeriodSeconds"
+#: Kinds without a pod spec whose updates compare quantities. Frequent writes, as of Leases, have
+#: none, and are spared the search for them.
+_WITH_QUANTITIES = frozenset({
+    "HorizontalPodAutoscaler", "PersistentVolumeClaim", "ResourceClaim", "ResourceClaimTemplate",
+    "ResourceSlice",
+})  # fmt: skip
 
 
 def fill_namespace(resource: Resource, obj: Object, namespace: str) -> None:
@@ -122,6 +129,8 @@ def before_update(
     else:
         # The old object has these fields, so their absence would count as a change.
         _fill_built_in(resource, new)
+        if strategy.pod_spec or (resource.kind in _WITH_QUANTITIES and resource.structure is None):
+            old = in_notation_of(new, old, f"@{resource.schema}")
         strategy.prepare_for_update(new, old)
     if now:
         strategy.set_times(new, old, now)

@@ -168,3 +168,20 @@ def test_leaving_out_what_is_always_written_is_no_change(kind: str, path: str, v
     old, new = created(kind, (path, value)), received(sent(kind, (path, value)))
     before_update(REGISTRY.by_name(kind), new, old)
     assert new == old
+
+
+@pytest.mark.parametrize(
+    ("kind", "path", "name"),
+    [
+        ("Pod", "spec.containers.0.resources", "memory"),
+        ("Job", "spec.template.spec.containers.0.resources", "memory"),
+        ("DaemonSet", "spec.template.spec.containers.0.resources", "memory"),
+        ("PersistentVolumeClaim", "spec.resources", "storage"),
+    ],
+)
+def test_another_notation_of_a_quantity_is_no_change(kind: str, path: str, name: str) -> None:
+    old = created(kind, (path, {"requests": {name: "1Gi"}}))
+    new = changed(old, (path, {"requests": {name: "1073741824"}}))
+    before_update(REGISTRY.by_name(kind), new, old)
+    assert new["metadata"] == old["metadata"]
+    assert new["spec"] != old["spec"]

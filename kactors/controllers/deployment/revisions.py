@@ -18,6 +18,7 @@ from kactors.api.meta import (
     namespace_of,
 )
 from kactors.api.objects import Object, deep_copy, field, replaced, without
+from kactors.api.schema.notation import in_notation_of
 from kactors.controllers.deployment.rolling import Limits, SetCount
 from kactors.controllers.history import compute_hash, same_template
 
@@ -89,8 +90,9 @@ def find_new_set(deployment: Object, sets: Sequence[Object]) -> Object | None:
         if equal_ignoring_hash(replica_set["spec"]["template"], template):
             return replica_set
     wanted = _tidy(_without_hash(template))
-    for replica_set in oldest_first:  # another release may have stored it
-        if same_template(_tidy(_without_hash(replica_set["spec"]["template"])), wanted):
+    for replica_set in oldest_first:  # it may have another notation, or another release's defaults
+        stored = _tidy(_without_hash(replica_set["spec"]["template"]))
+        if same_template(in_notation_of(wanted, stored, "@core.v1.PodTemplateSpec"), wanted):
             return replica_set
     return None
 

@@ -349,3 +349,14 @@ def test_a_paused_deployment_trims_its_history_unless_it_is_being_deleted() -> N
     assert plan(cluster.deployment, sets, {}, T0).delete
     deleted = replaced(cluster.deployment, "2026-01-01T00:00:00Z", "metadata", "deletionTimestamp")
     assert not plan(deleted, sets, {}, T0).delete
+
+
+def test_another_notation_of_a_quantity_makes_no_new_replica_set() -> None:
+    cluster = Cluster(deployment())
+    for memory, count in (("1Gi", 1), ("1073741824", 1), ("1G", 2)):
+        containers = [{"name": "a", "image": "a", "resources": {"limits": {"memory": memory}}}]
+        spec = cluster.deployment["spec"]
+        wanted = spec["template"] | {"spec": {"containers": containers}}
+        cluster.deployment = cluster.deployment | {"spec": spec | {"template": wanted}}
+        cluster.step()
+        assert len(cluster.sets) == count
