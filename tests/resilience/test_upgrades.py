@@ -5,11 +5,12 @@ import pytest
 from click.testing import CliRunner
 
 from kactors.api.objects import deep_copy
+from kactors.api.patch import apply_strategic_patch
 from kactors.cli.main import main
 from kactors.resilience.check import Check
 from kactors.resilience.diagnosis.installs import diagnose_install
 from kactors.resilience.diagnosis.upgrade_losses import losses_between
-from kactors.resilience.diagnosis.upgrades import diagnose_upgrades
+from kactors.resilience.diagnosis.upgrades import _kept, diagnose_upgrades
 from kactors.resilience.fixes.proposals import fix_for
 from kactors.resilience.inputs.intake import take_in
 from kactors.resilience.inputs.lifecycle import Lifecycle, read_lifecycle
@@ -858,3 +859,11 @@ def test_a_workload_that_moves_to_another_namespace_loses_only_its_own_data():
     assert [diagnosis.title for diagnosis in losses_between(old, new, "helm-upgrade")] == [
         "store replaces StatefulSet store of the namespace a, and gets other PVCs"
     ]
+
+
+def test_the_fix_restores_an_immutable_map_that_the_new_release_lacks() -> None:
+    new = {"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": "a"}}
+    old = new | {"parameters": {"type": "ssd"}}
+    fix = _kept(new, old, ["parameters"])
+    assert fix is not None
+    assert apply_strategic_patch(new, fix.changes[0].document, "storage.v1.StorageClass") == old

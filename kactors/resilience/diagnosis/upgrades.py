@@ -127,7 +127,9 @@ def _kept(new: Object, old: Object, fields: list[str]) -> Fix | None:
         if path[-1] in {"spec", "data"} or field(old, *path) == field(new, *path):
             return None  # a patch would show a whole object, or the values of a Secret
         value = deep_copy(field(old, *path))
-        put(patch, value | {"$patch": "replace"} if isinstance(value, dict) else value, *path)
+        if isinstance(value, dict) and field(new, *path) is not None:
+            value["$patch"] = "replace"  # with this directive, an absent map would stay absent
+        put(patch, value, *path)
     if "spec.selector" in fields and template_of(new):
         labels = field(old, "spec", "selector", "matchLabels", default={})
         put(patch, labels, "spec", "template", "metadata", "labels")
