@@ -31,6 +31,7 @@ def apply_json_patch(obj: Any, patch: Any) -> Any:
         PatchFailed: a test failed, a path does not exist, or an operation is unknown.
         RequestEntityTooLarge: there are more than 10,000 operations.
     """
+    patch = [] if patch is None else patch
     if not isinstance(patch, list):
         kind = _KINDS.get(type(patch), "object")
         raise MalformedPatch(

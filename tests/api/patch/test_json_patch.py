@@ -89,3 +89,7 @@ def test_any_operations_apply_or_fail(old: Object, patch: list[Object]) -> None:
 def test_round_trip(old: Object, new: Object) -> None:
     """The patch that was made of two objects leads from one to the other."""
     assert apply_json_patch(old, create_json_patch(old, new)) == new
+
+
+def test_null_is_a_patch_without_operations() -> None:
+    assert apply_json_patch({"a": 1}, None) == {"a": 1}
