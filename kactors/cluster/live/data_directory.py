@@ -66,6 +66,11 @@ class DataDirectory:
         """The kubeconfig file for kubectl."""
         return self.root / "kubeconfig"
 
+    @property
+    def later_join(self) -> Path:
+        """A file that exists if this machine joined its cluster after another one."""
+        return self.root / "later-join"
+
     def disk_of(self, host: str) -> Path:
         """Return the root of a host's disk."""
         return self.root / "hosts" / host

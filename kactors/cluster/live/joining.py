@@ -250,10 +250,10 @@ async def join(
         replace_file(data.pki / f"{name}.crt", signed["certificates"][name], mode=0o644)
         replace_file(data.pki / f"{name}.key", private_key_pem(key), mode=_MODE)
     IssuedTokens.save(data.pki, joined["tokens"])
-    settings = attrs.evolve(
-        LiveSettings.from_json(joined["settings"]),
-        here=tuple(names), peers=(peer,), address=address or own,
-    )  # fmt: skip
+    cluster = LiveSettings.from_json(joined["settings"])
+    settings = attrs.evolve(cluster, here=tuple(names), peers=(peer,), address=address or own)
+    if cluster.peers[0] != settings.address:
+        data.later_join.touch()
     data.write_settings(settings)
     return settings
 

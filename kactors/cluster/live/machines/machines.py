@@ -114,8 +114,13 @@ class Machines:
         """
         if peer in self._extended:
             return
-        # The kernel refuses a second tunnel with the same identifier.
-        joined = peer if self._settings.has_masters else self._settings.address
+        # The kernel refuses a second tunnel with the same identifier. That of the first one has no
+        # address in it, because its other end may run an older kactors.
+        if self._settings.has_masters:
+            first, *_ = (*self._data.settings().peers, peer)
+            joined = "" if peer == first else peer
+        else:
+            joined = self._settings.address if self._data.later_join.exists() else ""
         number = crc32((self._data.pki / CA_CERTIFICATE).read_bytes() + joined.encode()) & 0xFFFFFF
         here, there = extension_scripts(self.switch, self._settings.address, peer, number)
         await _run(["sh", "-c", here])

@@ -7,6 +7,7 @@ from datetime import UTC, datetime
 from ipaddress import ip_address
 from pathlib import Path
 from unittest.mock import AsyncMock
+from zlib import crc32
 
 import pytest
 import trio  # noqa: TID251 - machines are live
@@ -105,3 +106,5 @@ def test_each_tunnel_has_an_identifier_that_only_its_two_ends_share(
     trio.run(story)
     numbers = [call.args[0][-1].split(" id ")[1].split()[0] for call in run.call_args_list]
     assert numbers[0] == numbers[1] != numbers[2] == numbers[3]
+    released = crc32((data.pki / "ca.crt").read_bytes()) & 0xFFFFFF
+    assert int(numbers[0]) == released, "the first machine may run an older kactors"
