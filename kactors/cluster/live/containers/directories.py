@@ -19,6 +19,7 @@ from kactors.api.objects import Object
 from kactors.cluster.live.containers.process import LogFile
 from kactors.node.pods.mounts import part_of_volume
 from kactors.node.runtime.cri import VolumeDir
+from kactors.safe_output import replace_file
 
 #: The directory that replaces the node's file system for hostPath volumes.
 _OF_NODE: Final = "host-path"
@@ -136,13 +137,17 @@ class Mounts:
 
 def _bind(directory: Path, volume: str) -> None:
     """Give a claim's directory the files of its volume; those of an earlier one are set aside."""
-    directory.mkdir(parents=True, exist_ok=True)
+    directory.parent.mkdir(parents=True, exist_ok=True)
     record = directory.with_name(f".{directory.name}")
-    if record.exists() and (earlier := record.read_text("utf-8")) != volume:
-        directory.rename(f"{directory}_{earlier}")
+    earlier = record.read_text("utf-8") if record.exists() else ""
+    # In this order, the next call completes the work of a process that was killed at any step.
+    if earlier != volume:
+        if earlier and directory.exists():
+            directory.rename(f"{directory}_{earlier}")
+        replace_file(record, volume)
+    if not directory.exists():
         with suppress(FileNotFoundError):  # the volume is new
             Path(f"{directory}_{volume}").rename(directory)
-    record.write_text(volume, "utf-8")
 
 
 def _link_nested(places: Mapping[str, Path], own: Path) -> None:

@@ -300,6 +300,11 @@ class ProcessRuntime(SimulatedRuntime):
         )  # fmt: skip
         ip = loopback_of(sandbox.ip)
         variables = self._variables(pod, image, home, ip, ports, environment or {}, seen)
+        # The file of images overrides the variables of Services, but not the container's own.
+        declared = {variable["name"] for variable in container.get("env") or ()}
+        for key, text in self.service_variables(namespace_of(pod)).items():
+            if key in image.environment and key not in declared and variables[key] == text:
+                variables[key] = image.environment[key]
         command = Command(
             _command_line(container, image, variables, seen),
             variables,

@@ -319,3 +319,35 @@ def test_the_kubelet_gets_the_variables_of_services_to_expand_others(
         assert node.runtime.service_variables("default") == {"WEB_SERVICE_HOST": "127.96.0.7"}
 
     on_node(tmp_path, story)
+
+
+@pytest.mark.parametrize(("declared", "expected"), [([], "hi"), ([{"name": "GREETING"}], "hello")])
+def test_the_file_of_images_overrides_the_variables_of_services(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, declared: list[Object], expected: str
+) -> None:
+    monkeypatch.setattr(ProcessRuntime, "service_variables", lambda *_: {"GREETING": "hello"})
+
+    async def story(node: Node) -> None:
+        image = {"command": ["true"], "environment": {"GREETING": "hi"}}
+        (tmp_path / "images.yaml").write_text(json.dumps({"images": {"example.org/web": image}}))
+        status = await node.start(command=["test", "$(GREETING)", "=", expected], env=declared)
+        assert (await node.until_ended(status)).exit_code == 0
+
+    on_node(tmp_path, story)
+
+
+@pytest.mark.parametrize(
+    ("record", "folder"), [(None, "data"), ("", "data"), ("a", "data_b"), ("b", "data_b")]
+)
+def test_a_claim_has_its_files_after_an_upgrade_or_a_killed_start(
+    tmp_path: Path, record: str | None, folder: str
+) -> None:
+    for path in (f"default_{folder}/mine", "default_data_a/other"):
+        (tmp_path / path).mkdir(parents=True)
+    if record is not None:
+        (tmp_path / ".default_data").write_text(record)
+    one = pod(volumes=[{"name": "v", "persistentVolumeClaim": {"claimName": "data"}}])
+    spec = {"volumeMounts": [{"name": "v", "mountPath": "/data"}]}
+    contents = {"/data": VolumeDir(source={"metadata": {"name": "b"}})}
+    place = Mounts.of(one, spec, contents, tmp_path / "pod", tmp_path).places["/data"]
+    assert [file.name for file in place.iterdir()] == ["mine"]
