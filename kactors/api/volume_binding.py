@@ -234,9 +234,8 @@ def default_storage_class(classes: Iterable[Object]) -> str | None:
 
 def names_storage_class(claim: Object) -> bool:
     """Return whether a claim specifies a storage class; an empty name means no class."""
-    return field(claim, "spec", "storageClassName") is not None or _OLD_CLASS in annotations_of(
-        claim
-    )
+    name = field(claim, "spec", "storageClassName")
+    return name is not None or _OLD_CLASS in annotations_of(claim)
 
 
 def attachment_name(handle: str, driver: str, node: str) -> str:
