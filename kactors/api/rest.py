@@ -134,13 +134,7 @@ def before_update(
         strategy.prepare_for_update(new, old)
     if now:
         strategy.set_times(new, old, now)
-    if not after.get("uid"):
-        take_field(after, before, "uid")
-    for name in ("creationTimestamp", "deletionTimestamp"):
-        if name in before:
-            after[name] = before[name]
-    if (grace := before.get(_GRACE)) is not None:
-        after.setdefault(_GRACE, grace)
+    _keep_system_fields(after, before)
     if status:
         _raise_if_invalid(resource, new, strategy.validate_status_update, old)
     elif subresource:
@@ -149,8 +143,20 @@ def before_update(
         )
     else:
         _raise_if_invalid(resource, new, strategy.validate_update, old)
-    _fill_built_in(resource, new)
+    if status or subresource or strategy.has_status:  # the others are still complete
+        _fill_built_in(resource, new)
     return strategy.status_warnings(new) if status else strategy.update_warnings(new, old)
+
+
+def _keep_system_fields(after: Object, before: Object) -> None:
+    """Copy the fields that only the system sets from the old metadata to the new."""
+    if not after.get("uid"):
+        take_field(after, before, "uid")
+    for name in ("creationTimestamp", "deletionTimestamp"):
+        if name in before:
+            after[name] = before[name]
+    if (grace := before.get(_GRACE)) is not None:
+        after.setdefault(_GRACE, grace)
 
 
 def _fill_built_in(resource: Resource, obj: Object) -> None:

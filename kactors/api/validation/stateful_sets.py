@@ -8,8 +8,7 @@ from typing import Final
 
 from kactors.api.features import validated_with
 from kactors.api.field_errors import FieldError, forbidden, invalid, required
-from kactors.api.objects import Object, field, replaced
-from kactors.api.quantity import parse_quantity
+from kactors.api.objects import Object
 from kactors.api.schema.types import as_internal
 from kactors.api.validation import rules as k8s
 from kactors.api.validation.common import (
@@ -28,7 +27,6 @@ from kactors.api.validation.workloads import (
 )
 
 _TEMPLATE: Final = "spec.template"
-_CLAIMS: Final = "volumeClaimTemplates"
 _MUTABLE: Final = (
     "replicas", "ordinals", "template", "updateStrategy", "revisionHistoryLimit",
     "persistentVolumeClaimRetentionPolicy", "minReadySeconds",
@@ -54,10 +52,8 @@ def validate_stateful_set_update(new: Object, old: Object) -> list[FieldError]:
     errors = validate(after, "spec")
     if errors and validate(before, "spec"):
         errors = validate(after, "spec", any_template=True)
-    if (claims := after.get(_CLAIMS)) and _by_size(claims) == _by_size(before.get(_CLAIMS) or []):
-        before = {**before, _CLAIMS: claims}
     if validated_with("DeclarativeMessages"):
-        return errors + _IMMUTABLE(new, {"spec": before})
+        return errors + _IMMUTABLE(new, old)
     names = [name for name in {**before, **after} if name not in _MUTABLE]
     if any((after.get(name) or None) != (before.get(name) or None) for name in names):
         detail = (
@@ -67,15 +63,6 @@ def validate_stateful_set_update(new: Object, old: Object) -> list[FieldError]:
         )
         errors.append(forbidden("spec", detail))
     return errors
-
-
-def _by_size(claims: list[Object]) -> list[Object]:
-    """Return claim templates in a form in which two notations of a size are equal."""
-    path = ("spec", "resources", "requests", "storage")
-    return [
-        replaced(claim, parse_quantity(field(claim, *path, default="0")).nanos, *path)
-        for claim in claims
-    ]
 
 
 def _check_selected_template(
