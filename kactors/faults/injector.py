@@ -22,10 +22,11 @@ from typing import Any
 import attrs
 
 from kactors import classes
+from kactors.actors.world_host import zones_of
 from kactors.evidence.trace import Level, Recorder
 from kactors.faults.errors import InvalidFaultError, UnsupportedFaultError
 from kactors.faults.fault import SYMBOL, Effect, Fault, FaultTarget, Overlaps
-from kactors.faults.host import KillActor
+from kactors.faults.host import Crash, KillActor
 from kactors.faults.network_fault import NetworkFault
 from kactors.faults.plan import FaultPlan, sort_key
 from kactors.faults.reasons import needs_one_of
@@ -33,6 +34,7 @@ from kactors.faults.untested import InjectionReport, users_place
 from kactors.faults.watcher import AwaitedTrigger, TriggerWatcher
 from kactors.faults.when import ActorStarted, At, For, Until, When
 from kactors.faults.worlds import WorldTarget
+from kactors.faults.zones import Zones, without_zones
 
 _ENDS_FIRST = 0
 _THEN_STARTS = 1
@@ -117,6 +119,9 @@ class _Course:
         due: its time or trigger has come, whether or not it could begin then.
         watch: while it waits for a trigger.
         down: the incarnations of those of its hosts that were down at its start, and at its end.
+        of_zone: the fault of a zone, if this is the first of the faults that it stands for.
+        parts: all of those faults, for the hosts that there were at its start.
+        outgrown: whether further hosts had joined its zones at its end.
     """
 
     fault: Fault
@@ -133,6 +138,9 @@ class _Course:
     due: bool = False
     watch: AwaitedTrigger | None = None
     down: dict[str, int] = attrs.field(factory=dict)
+    of_zone: Fault | None = None
+    parts: tuple[Fault, ...] = ()
+    outgrown: bool = False
 
 
 class ActionSchedule:
@@ -180,7 +188,7 @@ class Injector:
 
     Args:
         target: the world.
-        plan: the faults to inject.
+        plan: the faults to inject. A zone stands for the hosts that it has when a fault begins.
         recorder: traces every beginning and end.
 
     Raises:
@@ -196,7 +204,8 @@ class Injector:
         self._watcher = TriggerWatcher(target)
         self._schedule = ActionSchedule(target.call_at)
         self._overlaps = target.overlaps if isinstance(target, WorldTarget) else Overlaps()
-        self.plan = plan
+        self._first_zones = self._zones()
+        self.plan = plan.of_hosts(self._first_zones)
         self._courses = self._courses_of(plan)
         self._started_ns = 0
         self._closed = self._reported = False
@@ -225,7 +234,7 @@ class Injector:
         """Arm the faults that begin until a time, if they are not armed yet."""
         for course in self._courses:
             start = course.fault.start
-            if course.armed or (isinstance(start, At) and start.seconds > until_s):
+            if course.armed or course.due or (isinstance(start, At) and start.seconds > until_s):
                 continue
             course.armed = True
             if isinstance(start, At):
@@ -239,11 +248,16 @@ class Injector:
         """Replace the plan by another one that has the same armed faults."""
         armed = {course.owner: course for course in self._courses if course.armed}
         courses = self._courses_of(plan)
-        self.plan = plan
-        self._courses = [armed.pop(course.owner, course) for course in courses]
+        self.plan = plan.of_hosts(self._first_zones)
+        added = [course for course in self._courses if course.due and not course.armed]
+        self._courses = [armed.pop(course.owner, course) for course in courses] + added
         assert not armed, f"the other plan lacks {', '.join(armed)}"
 
-    def _courses_of(self, plan: FaultPlan) -> list[_Course]:
+    def _zones(self) -> Zones:
+        return zones_of(self._target.world_hosts) if isinstance(self._target, WorldTarget) else {}
+
+    def _courses_of(self, given: FaultPlan) -> list[_Course]:
+        plan = given.of_hosts(self._first_zones)
         plan.check(self._target.hosts())
         for fault in plan:
             if check_fault := getattr(self._target, "check_fault", None):  # those of worlds have it
@@ -254,10 +268,15 @@ class Injector:
                     "or derive it from a fault that has one"
                 )
         owners = _random_stream_names(plan)
-        return [
+        courses = [
             _Course(fault, owner, (*sort_key(fault), owner))
             for fault, owner in zip(plan.faults, owners, strict=True)
         ]
+        for fault in given:
+            if (parts := without_zones(fault, self._first_zones)) != (fault,):
+                first = next(one for one in courses if one.fault == parts[0] and not one.parts)
+                first.of_zone, first.parts = fault, parts
+        return courses
 
     def heal(self, core: Collection[str] | None = None) -> None:
         """End every fault and bring up every host that one has brought down.
@@ -352,9 +371,37 @@ class Injector:
         """Return the faults that have begun and not ended, in the order of the plan."""
         return tuple(course.fault for course in self._courses if course.active)
 
+    def outgrown(self) -> tuple[Fault, ...]:
+        """Return the faults of zones that have spared hosts which joined while they lasted."""
+        return tuple(
+            course.of_zone
+            for course in self._courses
+            if course.of_zone and (course.outgrown or self._spares_hosts(course))
+        )
+
+    def _spares_hosts(self, course: _Course) -> bool:
+        if course.of_zone is None or not (course.active or isinstance(course.fired, Crash)):
+            return False
+        return without_zones(course.of_zone, self._zones()) != course.parts
+
     def _begin_fault(self, course: _Course) -> None:
+        if course.of_zone is None:
+            self._begin_as(course, course.fault)
+            return
+        # Hosts are only ever appended, so the first parts are those that have courses already.
+        planned, course.parts = len(course.parts), without_zones(course.of_zone, self._zones())
+        self._begin_as(course, course.parts[0])
+        for fault in course.parts[planned:]:
+            host = fault.hosts()[0]
+            if (host, self._target.incarnation(host)) not in self._overlaps.switched_off:
+                added = _Course(fault, fault.key, (*sort_key(fault), fault.key))
+                self._begin_as(added, fault)
+                if added.effect is not None:
+                    self._courses.append(added)
+
+    def _begin_as(self, course: _Course, of_hosts: Fault) -> None:
         course.due = True
-        fault = self._resolved(course.fault)
+        fault = self._resolved(of_hosts)
         if self._closed or fault is None:
             return
         now_ns = self._target.now_ns()
@@ -389,6 +436,7 @@ class Injector:
 
     def _mark_ended(self, course: _Course) -> None:
         course.down = self._still_down(course)
+        course.outgrown = self._spares_hosts(course)
         course.active = False
         course.ended_ns = self._target.now_ns()
         self._record_event("fault ends", course)

@@ -84,8 +84,7 @@ class FaultPlan:
                 with_own_names(fault, lambda name: name if name in zones else world.host_name(name))
                 for fault in self
             )
-        plan = plan.of_hosts(zones)
-        plan.check((*world.hosts, *zones))
+        plan.of_hosts(zones).check((*world.hosts, *zones))
         target = SimTarget(world) if isinstance(world, World) else LiveTarget(world)
         injector = Injector(target, plan, recorder=world.recorder)
         injector.start()

@@ -11,6 +11,7 @@ import attrs
 
 from kactors.cluster.detail import exact_fault, exact_knobs, exact_setting, parts_of
 from kactors.cluster.topology import EXACT, FAST, Topology
+from kactors.scenario.zones import initial_plan
 
 if TYPE_CHECKING:
     from kactors.scenario.scenario import Scenario
@@ -85,7 +86,7 @@ def _made_exact(scenario: "Scenario", reason: str) -> "Scenario":
 def _exact_parts(scenario: "Scenario", oracles: Iterable[object]) -> Iterator[str]:
     """Yield a name for each fault, step, goal and oracle that needs ``exact``."""
     masters = scenario.topology.master_names
-    yield from filter(None, (exact_fault(fault, masters) for fault in scenario.plan))
+    yield from filter(None, (exact_fault(fault, masters) for fault in initial_plan(scenario)))
     for step in scenario.script:
         if getattr(step, "needs_exact", False):
             yield f"the step {type(step).__name__}"

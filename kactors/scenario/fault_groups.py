@@ -6,6 +6,7 @@ from kactors.cluster.topology import Topology
 from kactors.faults.fault import Fault
 from kactors.faults.when import End, Messages, Start
 from kactors.scenario.errors import InvalidScenario
+from kactors.scenario.zones import can_grow
 
 if TYPE_CHECKING:
     from kactors.faults.network import Partition
@@ -34,6 +35,9 @@ def cut_zone(topology: Topology, zone: str, *, start: Start, end: End) -> "Parti
             f"zone {zone!r} cannot be cut off: use one of several zones with hosts; zones: {zones}",
             literal=zone,
         )
+    if can_grow(topology):
+        inside = (zone,)
+        outside = tuple(name for name in topology.zones if name != zone and topology.hosts_in(name))
     return Partition((inside, outside), start=start, end=end)
 
 

@@ -43,7 +43,13 @@ from kactors.scenario.script.etcd_steps import AnyStep
 from kactors.scenario.script.steps import step_text
 from kactors.scenario.size_limits import check_sizes
 from kactors.scenario.storms.storm import Storm, controller_faults
-from kactors.scenario.zones import condition_of_hosts, for_each_host, zones_of
+from kactors.scenario.zones import (
+    can_grow,
+    condition_of_hosts,
+    for_each_host,
+    initial_plan,
+    zones_of,
+)
 
 if TYPE_CHECKING:
     from kactors.images import Image
@@ -332,8 +338,9 @@ class Scenario:
             attrs.evolve(goal, predicate=condition_of_hosts(goal.predicate, nodes))
             for goal in self.goals
         )
-        if isinstance(self.faults, FaultPlan):
-            fields["faults"] = self.faults.of_hosts(zones_of(topology, self.hosts))
+        # The hosts of a zone that can grow are known only when its fault begins.
+        if isinstance(self.faults, FaultPlan) and not can_grow(topology):
+            fields["faults"] = initial_plan(self)
         return {name: value for name, value in fields.items() if value != getattr(self, name)}
 
     def _check_kinds(self) -> None:

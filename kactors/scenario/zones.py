@@ -1,15 +1,19 @@
 """Replaces the names of zones in the steps, calls and goals of a scenario by their hosts."""
 
 from collections.abc import Iterator, Sequence
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import attrs
 
 from kactors.cluster.topology import Topology
+from kactors.faults.plan import FaultPlan
 from kactors.faults.zones import Zones, hosts_of
 from kactors.scenario.assertions.absence import Gone
 from kactors.scenario.assertions.predicates import AllOf, AnyOf, Not, Predicate
 from kactors.scenario.errors import InvalidScenario
+
+if TYPE_CHECKING:
+    from kactors.scenario.scenario import Scenario
 
 
 def zones_of(topology: Topology, hosts: Sequence[str]) -> dict[str, tuple[str, ...]]:
@@ -20,6 +24,16 @@ def zones_of(topology: Topology, hosts: Sequence[str]) -> dict[str, tuple[str, .
         for zone in topology.zones
         if zone not in taken
     }
+
+
+def can_grow(topology: Topology) -> bool:
+    """Return whether a cluster autoscaler can add nodes to the zones."""
+    return topology.cloud is not None and any(pool.most for pool in topology.pools)
+
+
+def initial_plan(scenario: "Scenario") -> FaultPlan:
+    """Return the plan of a scenario with the initial hosts of each zone in its place."""
+    return scenario.plan.of_hosts(zones_of(scenario.topology, scenario.hosts))
 
 
 def for_each_host(value: Any, nodes: Zones, masters: Zones) -> Iterator[Any]:

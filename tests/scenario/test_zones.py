@@ -23,12 +23,13 @@ from kactors.scenario import (
     Not,
     Partition,
     RemoveMember,
+    Scale,
     Scenario,
     Topology,
+    cut_zone,
     deployment,
 )
 from kactors.scenario.errors import InvalidScenario
-from kactors.scenario.runner.run import run
 
 TOPOLOGY = Topology.of(masters=1, nodes=3, zones=("a", "b"), dns_replicas=0)
 A, B = ("m1", "n1", "n3"), ("n2",)
@@ -95,13 +96,71 @@ def test_a_running_cluster_takes_a_zone():
         assert tuple(name for name, host in cluster.world.hosts.items() if not host.machine.up) == A
 
 
+GROWING = Topology(
+    masters=1,
+    pools=(
+        NodePool(
+            count=1, most=2, capacity={"pods": "1"}, labels={"topology.kubernetes.io/zone": "b"}
+        ),
+    ),
+    zones=("a", "b"),
+    dns_replicas=0,
+    cloud=True,
+)
+LONG = {"start": At(1), "end": For(70)}
+
+
+def test_a_fault_of_a_zone_strikes_the_machines_that_it_has_at_the_start():
+    with SimulatedCluster(GROWING) as cluster:
+        injector = cluster.world.inject(Bounce("b", **WHEN))
+        added, gone = cluster.add_node(), cluster.add_node()
+        cluster.terminate_instance(gone)
+        cluster.world.run_for(2)
+        assert injector.active() == (Bounce("n1", **WHEN), Bounce(added, **WHEN))
+        cluster.world.run_for(6)
+        assert [name for name, host in cluster.world.hosts.items() if not host.machine.up] == [gone]
+        cluster.add_node()
+        assert not injector.outgrown()
+
+
+def test_another_plan_keeps_the_faults_of_added_hosts():
+    with SimulatedCluster(GROWING) as cluster:
+        plan = FaultPlan((Bounce("b", **WHEN),))
+        injector = cluster.world.inject(plan)
+        added = cluster.add_node()
+        cluster.world.run_for(2)
+        injector.replace_unarmed(plan)
+        injector.arm(10)
+        injector.heal()
+        assert cluster.world.hosts[added].machine.up
+
+
 @pytest.mark.slow
-@pytest.mark.parametrize(("target", "is_warned"), [("a", True), ("n1", False)])
-def test_a_fault_of_a_zone_warns_that_it_spares_added_nodes(target, is_warned):
-    pool = NodePool(count=1, most=2, capacity={"pods": "1"})
-    topology = Topology(masters=1, pools=(pool,), zones=("a",), dns_replicas=0, cloud=True)
-    faults = FaultPlan((Bounce(target, **WHEN),))
-    scenario = Scenario(
-        name="zones", topology=topology, workload=(deployment("web", 2),), faults=faults, chaos_s=8
-    )
-    assert any("initial hosts" in text for text in run(scenario, seed=0)[0].warnings) == is_warned
+@pytest.mark.parametrize(
+    "fault",
+    [Bounce("b", **LONG), cut_zone(GROWING, "b", **LONG), Drop(Messages(source="b"), **LONG)],
+)
+def test_a_fault_of_a_zone_strikes_the_nodes_that_the_autoscaler_has_added(fault):
+    outcome = Scenario(
+        name="zones",
+        topology=GROWING,
+        workload=(deployment("web", 2),),
+        faults=FaultPlan((fault,)),
+        goals=(Eventually("both are lost", Not(NodesReady(1, zone="b")), after=2),),
+        chaos_s=72,
+    ).run()
+    assert (outcome.verdict, list(outcome.warnings)) == ("held", [])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("target", "is_warned"), [("b", True), ("n1", False)])
+def test_a_fault_of_a_zone_warns_that_it_spares_nodes_that_join_later(target, is_warned):
+    outcome = Scenario(
+        name="zones",
+        topology=GROWING,
+        workload=(deployment("web", 1),),
+        script=(Scale("web", replicas=2, at_s=0),),
+        faults=FaultPlan((Bounce(target, start=At(15), end=For(70)),)),
+        chaos_s=86,
+    ).run()
+    assert any("spared nodes" in text for text in outcome.warnings) == is_warned

@@ -20,6 +20,7 @@ from kactors.scenario.assertions.load_predicates import LoadServed, NoOutOfMemor
 from kactors.scenario.assertions.predicates import parts_of
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.script.etcd_steps import EtcdStep
+from kactors.scenario.zones import initial_plan
 
 #: The predicates that read the state of simulated components.
 _SIMULATED_ONLY = {kind.__name__ for kind in (NoTwoLead, NoOutOfMemory, LoadServed, Logged)}
@@ -64,7 +65,7 @@ def live_scenario(scenario: Scenario, *, containers: bool) -> tuple[Scenario, li
     """
     left_out = []
     faults = []
-    for fault in scenario.plan:
+    for fault in initial_plan(scenario):
         why = _why_no_fault(fault, () if containers else scenario.topology.node_names)
         if not why:
             faults.append(fault)

@@ -29,6 +29,7 @@ from kactors.scenario.assertions.predicates import AllOf, Pending
 from kactors.scenario.runner.ground_truth import GroundTruth
 from kactors.scenario.runner.view import View
 from kactors.scenario.scenario import Scenario
+from kactors.scenario.zones import initial_plan
 
 _FINAL = ("Succeeded", "Failed")
 #: Probability with which each further master belongs to a random core.
@@ -234,7 +235,7 @@ def core_of(scenario: Scenario, seed: int) -> tuple[str, ...]:
     chance = stream(seed, "core", scenario.name)
     from kactors.faults.disk import LoseDisk
 
-    emptied = [fault.host for fault in scenario.plan if isinstance(fault, LoseDisk)]
+    emptied = [fault.host for fault in initial_plan(scenario) if isinstance(fault, LoseDisk)]
     sound = [name for name in masters if name not in emptied and "@leader" not in emptied]
     quorum = len(masters) // 2 + 1
     if len(sound) < quorum:

@@ -1,6 +1,6 @@
 """Finds the faults of a run that do more to a real node than to a simulated one."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 from kactors.faults.injector import Injector
@@ -11,7 +11,7 @@ _OF_DISKS: Final = ("DiskReadError", "DiskSyncError", "DiskWriteError", "SlowDis
 _HEAVY_LOSS: Final = 0.2
 
 
-def lenient_faults(environment: RunEnvironment, injectors: Iterable[Injector]) -> Iterator[str]:
+def lenient_faults(environment: RunEnvironment, injectors: Sequence[Injector]) -> Iterator[str]:
     """Yield a warning for each kind of the injectors' faults whose effect is incomplete."""
     tcp: object = environment.world.network.tcp  # which a live cluster lacks
     if tcp is None:
@@ -34,19 +34,11 @@ def lenient_faults(environment: RunEnvironment, injectors: Iterable[Injector]) -
             "Reboot killed the containers of a node without SIGTERM, so their shutdown was not "
             "tested. Use DeletePods or Drain for that"
         )
-    if cloud := environment.cluster.cloud:
-        topology, struck = (
-            environment.scenario.topology,
-            {host for fault in faults for host in fault.hosts()},
+    if any(injector.outgrown() for injector in injectors):
+        yield (
+            "The fault of a zone spared nodes that joined after it had begun. To keep the "
+            "autoscaler from adding any meanwhile, add a CloudOutage"
         )
-        spared = {
-            instance.zone for instance in cloud.instances.values() if instance.name not in struck
-        }
-        if any(hosts and struck.issuperset(hosts) for hosts in map(topology.hosts_in, spared)):
-            yield (
-                "Faults struck all initial hosts of a zone, but not the nodes that were added to "
-                "it. To test the loss of the whole zone, give its pools a fixed size"
-            )
     # The class is not imported, because few scenarios load its module.
     losses = (getattr(fault, "probability", 0) for fault in faults if fault.kind == "Loss")
     if any(_HEAVY_LOSS <= loss < 1 for loss in losses):
