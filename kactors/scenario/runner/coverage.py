@@ -23,6 +23,7 @@ from kactors.node.runtime.addresses import ports_of
 from kactors.scenario.manifest_files import texts_in
 from kactors.scenario.runner.early_goals import early_goals
 from kactors.scenario.runner.goal_checker import GoalChecker
+from kactors.scenario.runner.ignored_input import ignored_input
 from kactors.scenario.runner.known_objects import WORKLOADS, KnownObjects, did_you_mean
 from kactors.scenario.runner.lenient_faults import lenient_faults
 from kactors.scenario.runner.lenient_volumes import lenient_volumes
@@ -280,6 +281,7 @@ def _limits_of_objects(environment: RunEnvironment) -> Iterator[str]:
         yield from lenient_volumes(environment)
         yield from _undeclared_probed_ports(environment)
         yield from _unsafe_sysctls(environment)
+        yield from ignored_input(environment)
         yield from _fields_of_later_releases(environment)
 
 
