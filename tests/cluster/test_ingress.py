@@ -2,7 +2,7 @@
 
 import pytest
 
-from kactors.api.objects import Object, field
+from kactors.api.objects import Object, field, replaced
 from kactors.cluster.manifests import ingress_manifests
 from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
 from kactors.cluster.topology import CloudOptions, Topology
@@ -33,8 +33,11 @@ SHOP: Object = {
 }
 
 
-@pytest.mark.parametrize("spec", [{}, {"clusterIP": "None"}])
-def test_an_ingress_leads_from_outside_to_pods(spec: Object) -> None:
+@pytest.mark.parametrize(
+    ("spec", "annotations"),
+    [({}, {}), ({"clusterIP": "None"}, {"kubernetes.io/ingress.class": "kactors"})],
+)
+def test_an_ingress_leads_from_outside_to_pods(spec: Object, annotations: Object) -> None:
     """By the host of the request; another host finds nothing."""
     topology = Topology.of(masters=1, nodes=2, dns_replicas=0, cloud=CloudOptions())
     web = service("web")
@@ -45,7 +48,8 @@ def test_an_ingress_leads_from_outside_to_pods(spec: Object) -> None:
         role["rules"] = [rule for rule in role["rules"] if rule["resources"] != ["endpointslices"]]
     with SimulatedCluster(topology, seed=4) as cluster:
         cluster.wait_until_ready()
-        cluster.apply(*manifests, deployment("web", 2), web, SHOP)
+        ingress = replaced(SHOP, annotations, "metadata", "annotations")
+        cluster.apply(*manifests, deployment("web", 2), web, ingress)
 
         def address(plural: str, name: str, namespace: str) -> str:
             found = cluster.observer.object(plural, name, namespace) or {}
@@ -65,3 +69,5 @@ def test_an_ingress_leads_from_outside_to_pods(spec: Object) -> None:
         assert len(served.served_by) == 2
         assert refused.counts[CallOutcome.REFUSED] >= refused.calls - 1 > 20
         run_until(cluster, lambda: address("ingresses", "shop", "default") == balancer, 20)
+        cluster.apply(replaced(manifests[-1], "ClusterIP", "spec", "type"))
+        run_until(cluster, lambda: not address("ingresses", "shop", "default"), 20)

@@ -10,9 +10,10 @@ from kactors import classes
 from kactors.actors import Actor, serves
 from kactors.actors.request import Request
 from kactors.api.errors import ApiError
-from kactors.api.meta import creation_time_of, key_of, name_of, namespace_of
+from kactors.api.meta import annotations_of, creation_time_of, key_of, name_of, namespace_of
 from kactors.api.objects import Object, field
 from kactors.api.service_addresses import addresses_of
+from kactors.api.validation.ingress import INGRESS_CLASS
 from kactors.client.config import ClientConfig
 from kactors.client.errors import ClientError
 from kactors.client.informer import SharedInformerFactory
@@ -87,6 +88,11 @@ def _host_rank(wanted: str, host: str) -> int:
     return 2 if wanted == host else -1
 
 
+def _best_host_rank(ingress: Object, host: str) -> int:
+    rules = field(ingress, "spec", "rules", default=()) or ()
+    return max((_host_rank(rule.get("host") or "", host) for rule in rules), default=0)
+
+
 def _path_rank(entry: Object, path: str) -> tuple[int, int]:
     """Return the length of a matching path, and whether it is exact; (-1, 0) if none matches."""
     wanted = entry.get("path") or "/"
@@ -122,18 +128,21 @@ def find_backend(ingresses: Iterable[Object], host: str, path: str) -> IngressBa
     matches, hostname wildcards).
 
     Args:
-        host: the host in the request, without a port.
-        path: the path in the request, without a query.
+        host: the host in the request; a port is ignored.
+        path: the path in the request; a query is ignored.
     """
+    host, path = host.partition(":")[0].lower(), path.partition("?")[0] or "/"
     ordered = sorted(
         ingresses, key=lambda candidate: (creation_time_of(candidate), key_of(candidate))
     )
     best: tuple[tuple[int, int, int], IngressBackend] | None = None
-    for rank, backend in _matching_backends(ordered, host.lower(), path or "/"):
+    for rank, backend in _matching_backends(ordered, host, path):
         if best is None or rank > best[0]:
             best = rank, backend
     if best is not None:
         return best[1]
+    # The default backend of the Ingress that has this host comes before those of the others.
+    ordered.sort(key=lambda candidate: -_best_host_rank(candidate, host))
     defaults = (
         _service_backend(candidate, field(candidate, "spec", "defaultBackend"))
         for candidate in ordered
@@ -192,6 +201,7 @@ class IngressController(Actor):
             ingress
             for ingress in ingresses
             if field(ingress, "spec", "ingressClassName") in own_classes
+            or annotations_of(ingress).get(INGRESS_CLASS) in own_classes
         ]
 
     @serves
@@ -232,10 +242,10 @@ class IngressController(Actor):
         await self._informers.wait_for_cache_sync()
         while True:
             own = self._services.get(SERVICE, self._context.namespace) or {}
-            status: Object = {"loadBalancer": field(own, "status", "loadBalancer", default={})}
+            points = _addresses_in_status(own)
             for ingress in self._served():
-                if status["loadBalancer"] != field(ingress, "status", "loadBalancer", default={}):
-                    await self._patch_status(ingress, status)
+                if points != _addresses_in_status(ingress):
+                    await self._patch_status(ingress, {"loadBalancer": {"ingress": points}})
             await sleep(_STATUS_SECONDS)
 
     async def _patch_status(self, ingress: Object, status: Object) -> None:
@@ -244,6 +254,12 @@ class IngressController(Actor):
             await self._resource.patch(name, patch, namespace_of(ingress), subresource="status")
         except (ApiError, ClientError):
             return  # the next turn tries again
+
+
+def _addresses_in_status(obj: Object) -> list[Object]:
+    """Return the addresses of a load balancer, without the field that only Services have."""
+    points = field(obj, "status", "loadBalancer", "ingress", default=()) or ()
+    return [{key: value for key, value in point.items() if key != "ipMode"} for point in points]
 
 
 def _port_of(service: Object | None, backend: IngressBackend) -> Object | None:

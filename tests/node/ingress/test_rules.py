@@ -29,6 +29,7 @@ def ingress(*paths: Object, host: str = "", name: str = "web", **spec: Any) -> O
         ("Prefix", "/", "/anything", True),
         ("Exact", "/foo", "/foo", True),
         ("Exact", "/foo", "/bar", False),
+        ("Exact", "/foo", "/foo?id=1", True),
         ("Exact", "/foo", "/foo/", False),
         ("Exact", "/foo/", "/foo", False),
         ("Prefix", "/foo", "/foo", True),
@@ -56,6 +57,7 @@ def test_paths_match_by_their_elements(kind: str, wanted: str, asked: str, match
         ("*.foo.com", "baz.bar.foo.com", False),
         ("*.foo.com", "foo.com", False),
         ("foo.com", "FOO.com", True),
+        ("foo.com", "foo.com:80", True),
         ("", "anything", True),
     ],
 )
@@ -85,3 +87,12 @@ def test_the_most_precise_rule_counts() -> None:
     assert service("x.foo.com", "/a/b") == "prefix"
     assert find_backend(rules[3:], "x", "/") == IngressBackend("default", "rest", "http")
     assert find_backend([], "x", "/") is None
+
+
+@pytest.mark.parametrize(("host", "service"), [("a", "a"), ("b", "b"), ("other", "a")])
+def test_a_host_gets_the_default_backend_of_its_own_ingress(host: str, service: str) -> None:
+    rules = [
+        ingress(path("api", "/api"), host=name, name=name, defaultBackend=path(name)["backend"])
+        for name in ("a", "b")
+    ]
+    assert find_backend(rules, host, "/") == IngressBackend("default", service, 80)
