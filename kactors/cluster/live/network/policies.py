@@ -128,20 +128,26 @@ class _PolicyRuleWriter:
 
     def rules(self, pod: Object, direction: str, policies: Iterable[Object]) -> Iterator[str]:
         """Yield nftables matches for the connections that a pod's policies allow."""
+        for ip in _ips_of(pod, self.family):  # a Service may lead a pod back to itself
+            yield f"{self.ip} {_OTHER[direction]} {ip} "
         for policy in policies:
             for rule in field(policy, "spec", direction.lower(), default=()) or ():
                 peers, ports = rule.get(_PEERS[direction]) or (), rule.get("ports") or ()
                 places = self._peer_matches(direction, policy, peers)
                 named = [port for port in ports if isinstance(port.get("port"), str)]
                 if direction == EGRESS and named:  # each pod has its own meaning of a name
-                    candidates = self._peers(policy, peers) if peers else iter(self.pods)
-                    for peer in candidates:
-                        yield from self._rules_for_ports(
-                            self._address_set_match(direction, [peer]), named, peer
-                        )
+                    selected = self._peers(policy, peers) if peers else self.pods
+                    yield from self._named_port_matches(named, selected)
+                    for block in self._block_matches(direction, peers):
+                        for match in self._named_port_matches(named, self.pods):
+                            yield f"{block}{match}"
                     if not (ports := [port for port in ports if port not in named]):
                         continue
                 yield from self._rules_for_ports(places, ports, pod)
+
+    def _named_port_matches(self, ports: Sequence[Object], pods: Iterable[Object]) -> Iterator[str]:
+        for pod in pods:
+            yield from self._rules_for_ports(self._address_set_match(EGRESS, [pod]), ports, pod)
 
     def _rules_for_ports(
         self, places: Iterable[str], ports: Sequence[Object], pod: Object
@@ -150,7 +156,7 @@ class _PolicyRuleWriter:
             if not ports:
                 yield address_match
             for port in ports:
-                if (text := _port_match(port, pod)) is not None:
+                for text in _port_matches(port, pod):
                     yield f"{address_match}{text}"
 
     def _peer_matches(
@@ -161,6 +167,9 @@ class _PolicyRuleWriter:
             yield ""
             return
         yield from self._address_set_match(direction, self._peers(policy, peers))
+        yield from self._block_matches(direction, peers)
+
+    def _block_matches(self, direction: str, peers: Sequence[Object]) -> Iterator[str]:
         word = f"{self.ip} {_OTHER[direction]}"
         for peer in peers:
             block = peer.get("ipBlock")
@@ -197,31 +206,21 @@ class _PolicyRuleWriter:
                     yield pod
 
 
-def _port_match(port: Object, pod: Object) -> str | None:
-    """Return the match for a port of a rule; ``None`` if the pod has no port with that name."""
+def _port_matches(port: Object, pod: Object) -> list[str]:
+    """Return the matches for a port of a rule; any number of a pod's containers may use a name."""
     protocol = port.get("protocol") or "TCP"
     number = port.get("port")
     if isinstance(number, str):
-        known = (
-            declared
+        return [
+            f"{protocol.lower()} dport {declared['containerPort']} "
             for container in pod["spec"]["containers"]
             for declared in container.get("ports") or ()
-        )
-        number = next(
-            (
-                declared["containerPort"]
-                for declared in known
-                if declared.get("name") == number
-                and (declared.get("protocol") or "TCP") == protocol
-            ),
-            None,
-        )
-        if number is None:
-            return None
+            if declared.get("name") == number and (declared.get("protocol") or "TCP") == protocol
+        ]
     if number is None:
-        return f"meta l4proto {protocol.lower()} "
+        return [f"meta l4proto {protocol.lower()} "]
     last = port.get("endPort")
-    return f"{protocol.lower()} dport {number}{f'-{last}' if last else ''} "
+    return [f"{protocol.lower()} dport {number}{f'-{last}' if last else ''} "]
 
 
 def _applying_policies(pod: Object, direction: str, policies: Iterable[Object]) -> list[Object]:

@@ -240,6 +240,9 @@ def test_a_malformed_pull_secret_counts_as_none(text: str) -> None:
 def egress_rules(phase: str, *rules: Object) -> str:
     """Return the rules of a node with one pod, which a policy with these rules selects."""
     selected = {**pod(nodeName="n1"), "status": {"phase": phase, "podIPs": [{"ip": "10.0.0.2"}]}}
+    selected["spec"]["containers"] = [
+        {"ports": [{"name": "http", "containerPort": number}]} for number in (80, 81)
+    ]
     policy = {"metadata": {"namespace": "b"}, "spec": {"egress": list(rules)}}
     return policy_rules([policy], [selected], "n1", "IPv4", lambda _: {})
 
@@ -252,6 +255,20 @@ def test_policies_forget_the_address_of_a_finished_pod(phase: str) -> None:
 def test_a_numbered_port_beside_a_named_one_is_open_towards_a_block() -> None:
     rule = {"to": [{"ipBlock": {"cidr": "192.0.2.0/24"}}], "ports": [{"port": "a"}, {"port": 443}]}
     assert "ip daddr 192.0.2.0/24 tcp dport 443 return" in egress_rules("Running", rule)
+
+
+@pytest.mark.parametrize("peers", [[], [{"ipBlock": {"cidr": "10.0.0.0/8"}}]])
+def test_a_name_opens_each_port_that_has_it(peers: list[Object]) -> None:
+    text = egress_rules("Running", {"to": peers, "ports": [{"port": "http"}]})
+    block = "ip daddr 10.0.0.0/8 " if peers else ""
+    for number in (80, 81):
+        assert f"{block}ip daddr {{ 10.0.0.2 }} tcp dport {number} return" in text
+
+
+def test_an_isolated_pod_reaches_itself_through_a_service() -> None:
+    text = egress_rules("Running")
+    assert "egress-10-0-0-2 ip daddr 10.0.0.2 return" in text
+    assert "ingress-10-0-0-2 ip saddr 10.0.0.2 return" in text
 
 
 def test_chains_keep_their_names_and_go_with_their_endpoints() -> None:
