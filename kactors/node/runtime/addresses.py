@@ -6,10 +6,12 @@ outdated tables lead to no pod rather than to a wrong one.
 Source: containernetworking plugins, plugins/ipam/host-local/backend/allocator.
 """
 
+import json
 from collections.abc import Iterable
 from ipaddress import ip_network
 
-from kactors.api.objects import Object
+from kactors.api.objects import Object, field
+from kactors.api.times import format_duration
 from kactors.node.errors import NetworkNotReady, ProbeErrored
 from kactors.transport.endpoint import join_endpoint
 
@@ -169,6 +171,12 @@ def probed_port(probe: Object, ports: tuple[Object, ...]) -> int | None:
     return port
 
 
+def describe_timeout(command: Iterable[str], seconds: float) -> str:
+    """Return the error message of a probe whose command takes too long, in upstream's words."""
+    quoted = json.dumps(" ".join(command), ensure_ascii=False)
+    return f"command timed out: {quoted} timed out after {format_duration(round(seconds * 1e9))}"
+
+
 def describe_failure(
     probe: Object, ip: str, port: int | None, *, hangs: bool, listens: bool
 ) -> str:
@@ -182,10 +190,10 @@ def describe_failure(
     Source: kubernetes pkg/probe/http/http.go, pkg/probe/tcp/tcp.go, pkg/probe/exec/exec.go.
     """
     if port is None:
-        seconds = probe.get("timeoutSeconds") or 1
-        return (
-            f'command timed out: "{seconds}s"' if hangs else "command terminated with exit code 1"
-        )
+        if not hangs:
+            return "command terminated with exit code 1"
+        command = field(probe, "exec", "command") or ()
+        return describe_timeout(command, probe.get("timeoutSeconds") or 1)
     endpoint = join_endpoint(ip, port)
     refused = f"dial tcp {endpoint}: connect: connection refused"
     if "httpGet" not in probe:

@@ -342,4 +342,4 @@ def test_a_probe_that_hangs_is_killed(tell):
     processes, status, messages = tell(story)
     assert processes.count("sleep 77") <= 1
     assert not status["ready"]
-    assert 'Readiness probe failed: command timed out: "1s"' in messages
+    assert 'Readiness probe failed: command timed out: "sleep 77" timed out after 1s' in messages

@@ -20,7 +20,8 @@ HTTP: Object = {"httpGet": {"port": 80, "path": "/ready"}}
         ({"tcpSocket": {"port": 80}}, 80, False, False,
          "dial tcp 10.0.1.2:80: connect: connection refused"),
         ({"tcpSocket": {"port": 80}}, 80, True, False, "dial tcp 10.0.1.2:80: i/o timeout"),
-        ({"exec": {}, "timeoutSeconds": 3}, None, True, False, 'command timed out: "3s"'),
+        ({"exec": {"command": ["cat", "a"]}, "timeoutSeconds": 90}, None, True, False,
+         'command timed out: "cat a" timed out after 1m30s'),
         ({"exec": {}}, None, False, True, "command terminated with exit code 1"),
     ],
 )  # fmt: skip

@@ -14,7 +14,7 @@ from kactors.api.objects import Object
 from kactors.cluster.live.containers.process import Command, signal_group
 from kactors.cluster.live.containers.services import port_of
 from kactors.node.errors import ProbeErrored
-from kactors.node.runtime.addresses import port_of_probe
+from kactors.node.runtime.addresses import describe_timeout, port_of_probe
 from kactors.node.runtime.port_probes import call_hook, probe_port
 from kactors.runtime.live import LiveHost
 from kactors.transport.streams import network_of
@@ -52,7 +52,7 @@ async def run_probe(
                 if not is_hook:
                     raise ProbeErrored(str(problem)) from problem
                 return str(problem)
-        return f'command timed out: "{seconds:g}s"'
+        return describe_timeout(probe["exec"].get("command") or (), seconds)
     port = port_of_probe(probe, tuple(ports))
     if port is not None and port >= 0:  # a process listens only at its pod's loopback address
         kind = next(kind for kind in ("httpGet", "tcpSocket", "grpc") if kind in probe)

@@ -15,6 +15,7 @@ from kactors.cluster.live.cri.client import CriClient
 from kactors.cluster.live.cri.table import ContainerTable
 from kactors.cluster.live.cri.volumes import PodVolumes
 from kactors.node.errors import ProbeErrored
+from kactors.node.runtime.addresses import describe_timeout
 from kactors.node.runtime.port_probes import call_hook, probe_port
 from kactors.runtime.live import LiveHost
 from kactors.transport.grpc import GrpcError, StatusCode
@@ -73,7 +74,7 @@ class Prober:
             )  # fmt: skip
         except GrpcError as problem:
             if problem.code is StatusCode.DEADLINE_EXCEEDED or "timed out" in str(problem):
-                return f'command timed out: "{seconds:g}s"'
+                return describe_timeout(command, seconds)
             raise ProbeErrored(str(problem)) from problem
         if answer.exit_code == 0:
             return ""

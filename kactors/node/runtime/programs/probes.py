@@ -4,7 +4,7 @@ from typing import Final
 
 from kactors.api.objects import Object
 from kactors.node.errors import ProbeErrored
-from kactors.node.runtime.addresses import ports_of
+from kactors.node.runtime.addresses import describe_timeout, ports_of
 from kactors.node.runtime.cri import SandboxStatus
 from kactors.node.runtime.pod_networks import PodNetworks
 from kactors.node.runtime.programs.container import ProgramContainer
@@ -64,7 +64,7 @@ async def _execute(program: ProgramContainer, action: Object, seconds: float) ->
         if timed_out := not command.ended.is_set():
             command.kill()
     if timed_out:
-        return f'command timed out: "{seconds:g}s"'
+        return describe_timeout(action.get("command") or (), seconds)
     if command.start_error and program.is_alive:
         raise ProbeErrored(f"OCI runtime exec failed: {command.start_error}")
     if not command.exit_code:
