@@ -12,7 +12,7 @@ import attrs
 from kactors import classes
 from kactors.actors import Actor, serves
 from kactors.actors.supervision import at_least
-from kactors.api.meta import is_being_deleted, key_of, labels_of
+from kactors.api.meta import is_being_deleted, key_of, labels_of, uid_of
 from kactors.api.objects import Object, field
 from kactors.api.placement import TO_BE_DELETED
 from kactors.api.timing import Duration, Timing
@@ -155,6 +155,10 @@ class KubeProxy(Actor):
         self._schedule_sync()
 
 
+def _rule_inputs(service: Object) -> tuple[object, ...]:
+    return uid_of(service), service.get("spec"), service.get("status")
+
+
 class ServiceTracker:
     """The Services and endpoints known to kube-proxy, with the pending changes of the table.
 
@@ -180,8 +184,11 @@ class ServiceTracker:
     def set_service(self, service: Object) -> None:
         """Record a new or changed Service."""
         key = key_of(service)
+        old = self._services.get(key)
         self._services[key] = service
-        self._dirty[key] = None
+        # An update without effect would delay the next one.
+        if old is None or _rule_inputs(old) != _rule_inputs(service):
+            self._dirty[key] = None
 
     def remove_service(self, service: Object) -> None:
         """Record a deleted Service."""

@@ -94,3 +94,16 @@ def test_a_node_s_zone_changes_all() -> None:
     assert tracker.sync(table) == 1
     tracker.set_zone("z")
     assert tracker.sync(table) == 0
+
+
+def test_an_annotation_of_a_service_causes_no_update() -> None:
+    """An update would make the next change of endpoints wait for a second."""
+    tracker = ServiceTracker("n1")
+    metadata = {"name": "a", "namespace": "default", "uid": "u"}
+    spec = {"clusterIP": "10.96.0.9", "ports": [{"port": 80}]}
+    tracker.set_service({"metadata": metadata, "spec": spec})
+    tracker.take_changes()
+    tracker.set_service({"metadata": {**metadata, "annotations": {"a": "b"}}, "spec": spec})
+    assert not tracker.take_changes()
+    tracker.set_service({"metadata": {**metadata, "uid": "new"}, "spec": spec})
+    assert tracker.dirty == ("default/a",)
