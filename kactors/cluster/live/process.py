@@ -239,7 +239,11 @@ class Hosts:
         self._plans[plan.name] = plan
         for actor in plan.actors:
             host.deploy_process(actor.factory, actor.name, policy=actor.policy)
-        host.machine.on_crash.append(lambda: self._ended[0].send_nowait(plan.name))
+        host.machine.on_crash.append(partial(self._on_crash, plan.name))
+
+    def _on_crash(self, name: str) -> None:
+        if name not in self._kept_down:  # decided now, because the fault may end before `run` looks
+            self._ended[0].send_nowait(name)
 
     def _on_actor_died(self, address: Address) -> None:
         cell = self._world.hosts[address.host].system.cells.get(address.name)
@@ -257,9 +261,7 @@ class Hosts:
         async with open_nursery() as nursery:
             nursery.start_soon(await_order)
             async for name in self._ended[1]:
-                if name in self._kept_down:
-                    continue
-                reason = self._world.given_up[-1][1]
+                reason = dict(self._world.given_up)[name]
                 if self._reboot_seconds is None:
                     why = reason
                     nursery.cancel_scope.cancel()
@@ -280,9 +282,10 @@ class Hosts:
         self._world.hosts[name].machine.restart()
 
     async def _start_again(self, host: WorldHost, pause: float) -> None:
-        """Restart a host after a pause."""
+        """Restart a host after a pause, unless a fault has stopped or restarted it meanwhile."""
         await sleep(pause)
-        host.machine.restart()
+        if host.name not in self._kept_down and not host.machine.up:
+            host.machine.restart()
 
     async def stop(self) -> None:
         """Stop all actors, on each host in reverse order of their start."""

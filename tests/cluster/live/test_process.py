@@ -3,7 +3,7 @@
 from pathlib import Path
 
 import pytest
-import trio  # noqa: TID251 - hosts in real time
+import trio.testing  # noqa: TID251 - hosts in real time
 
 from kactors.actors import Actor, RestartPolicy
 from kactors.actors.live_world import LiveWorld
@@ -115,3 +115,24 @@ def test_a_node_is_started_again(tmp_path: Path) -> None:
     assert lives.count == 2
     assert lives.said[1].endswith("starting it again")
     assert lives.said[-1] == "enough: stopping"
+
+
+@pytest.mark.live
+def test_a_fault_that_ends_at_once_is_no_failure_of_its_host(tmp_path: Path) -> None:
+    said: list[str] = []
+
+    async def story() -> None:
+        with LiveDisk(tmp_path) as disk:
+            async with LiveWorld() as world:
+                hosts = Hosts(world, said.append, 0.001)
+                hosts.add(HostPlan("n1", "", ()), transport, disk)
+                hosts.keep_down("n1")
+                hosts.start_again("n1")
+                assert await hosts.run(idle) is None
+
+    async def idle() -> str:
+        await trio.testing.wait_all_tasks_blocked()
+        return "enough"
+
+    trio.run(story)
+    assert said == ["enough: stopping"]
