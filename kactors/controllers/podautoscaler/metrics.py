@@ -8,6 +8,7 @@ metrics, of the namespace. They can be changed at any time.
 Source: kubernetes pkg/controller/podautoscaler/metrics/client.go.
 """
 
+import re
 from collections.abc import Mapping
 from typing import Final
 
@@ -31,6 +32,8 @@ from kactors.controllers.pods import SECOND
 
 METRIC: Final = "behaviour.kactors.dev/metric."
 _SERVICE_NAME: Final = "kubernetes.io/service-name"
+#: Names of metrics may have characters, such as ``|`` and ``:``, that those of annotations may not.
+_NOT_IN_KEYS: Final = re.compile(r"[^A-Za-z0-9._-]")
 _WINDOW_SECONDS: Final = 15
 _MISSING: Final = "the server could not find the requested resource (get {})"
 
@@ -127,6 +130,8 @@ class Metrics:
         resource = self._kinds.find(reference.get("apiVersion") or "v1", reference["kind"])
         if resource is None:
             raise MetricsError(f'{context}: no matches for kind "{reference["kind"]}"')
+        if reference["kind"] == "Namespace" and not resource.names.group:
+            reference = {**reference, "name": namespace}  # an autoscaler sees only its own
         client = self._reader.resource(resource.names)
         try:
             # A list, because the manager may list all kinds, but get only a few.
@@ -175,7 +180,7 @@ def pod_usage(metrics: Object, resource: str, container: str) -> int | None:
 
 
 def _annotated_metric(obj: Object, metric: str) -> int | None:
-    text = annotations_of(obj).get(METRIC + metric)
+    text = annotations_of(obj).get(METRIC + _NOT_IN_KEYS.sub("_", metric))
     if text is None:
         return None
     try:
