@@ -3,7 +3,7 @@
 from collections.abc import AsyncIterator
 from typing import Final, TypeVar
 
-from kactors.api.errors import AlreadyExists, Conflict, NotFound
+from kactors.api.errors import AlreadyExists, Conflict, MalformedPatch, NotFound
 from kactors.api.meta import name_of, namespace_of, uid_of
 from kactors.api.objects import Object
 from kactors.api.patch.three_way import create_three_way_patch, last_applied, with_last_applied
@@ -46,11 +46,14 @@ async def apply_manifest(
         redactor: learns the values of the stored object, which a refusal may quote.
 
     Raises:
+        MalformedPatch: the annotations or a list of the manifest cannot be merged.
         PatchConflict: others have changed the same fields, and overwriting is not permitted.
         ApiError: the request was refused, for example because of an unknown field.
         ClientError: no apiserver has responded, or the outcome is unknown after several attempts.
     """
     objects = client_of(client, manifest.resource)
+    if not isinstance(manifest.obj["metadata"].get("annotations") or {}, dict):
+        raise MalformedPatch("metadata.annotations must be a mapping of names to values")
     wanted = with_last_applied(manifest.obj)
     unknown = False  # whether an earlier try may have created it
     for number in range(1, _TRIES_MAX + 1):
@@ -91,6 +94,8 @@ async def _patch_existing(
     after = await objects.patch(
         name_of(wanted), patch, namespace_of(wanted), field_validation="Strict"
     )
+    if "stringData" in patch and current.get("data") != after.get("data"):
+        return CONFIGURED  # a Secret stores these values in another field
     return CONFIGURED if _changed(patch, current, after) else UNCHANGED
 
 
@@ -130,10 +135,10 @@ async def delete_object(objects: ResourceClient, name: str, namespace: str) -> s
         try:
             await objects.delete(name, namespace, options=options)
             break
-        except NotFound:
+        except (NotFound, Conflict):
             if number == 1:
                 raise
-            break  # an earlier try has done it
+            break  # an earlier try has done it, and another object may have the name by now
         except WriteOutcomeUnknown:
             if number == _TRIES_MAX:
                 raise

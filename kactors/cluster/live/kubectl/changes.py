@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 
-from kactors.api.errors import ApiError, NotFound, PatchConflict
+from kactors.api.errors import ApiError, MalformedPatch, NotFound, PatchConflict
 from kactors.api.meta import name_of, namespace_of
 from kactors.api.redaction import Redactor
 from kactors.api.resource import Resource
@@ -39,7 +39,7 @@ async def apply_files(
         redactor = Redactor(manifest.obj)
         try:
             done = await apply_manifest(client, manifest, overwrite=overwrite, redactor=redactor)
-        except (ApiError, ClientError, PatchConflict) as problem:
+        except (ApiError, ClientError, MalformedPatch, PatchConflict) as problem:
             terminal.error(f"{manifest.location}: {redactor.mask(refusal(problem))}")
             succeeded = False
         else:

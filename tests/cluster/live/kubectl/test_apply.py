@@ -11,6 +11,7 @@ import yaml
 from kactors.api.errors import ApiError, NotFound, PatchConflict
 from kactors.api.objects import Object, replaced, without
 from kactors.api.registry import REGISTRY
+from kactors.client.errors import WriteOutcomeUnknown
 from kactors.client.rest import Client
 from kactors.client.watch import WatchEvent
 from kactors.cluster.live.kubectl.apply import apply_manifest, delete_object, follow, until_gone
@@ -264,3 +265,51 @@ def test_a_watch_prints_a_document_for_each_object_and_ends_if_it_is_missing(
 
     assert cluster.call(story) is result
     assert shown <= {obj["metadata"]["name"] for obj in yaml.safe_load_all("".join(printed))}
+
+
+def test_a_secret_that_string_data_restores_is_configured(cluster: SimulatedCluster) -> None:
+    secret = {"apiVersion": "v1", "kind": "Secret", "stringData": {"key": "mine"}}
+    wanted = manifest({**secret, "metadata": {"name": "restored", "namespace": "default"}})
+
+    async def story(client: Client) -> list[str]:
+        await apply_manifest(client, wanted)
+        theirs = {"stringData": {"key": "theirs"}}
+        await client.resource("secrets").patch("restored", theirs, "default")
+        return [await apply_manifest(client, wanted) for _ in range(2)]
+
+    assert cluster.call(story) == ["configured", "unchanged"]
+
+
+def test_a_repeated_deletion_succeeds_and_spares_a_successor(cluster, monkeypatch):
+    obj = replaced(WEB, "replaced", "metadata", "name")
+
+    async def replace_unanswered(objects, *arguments, **options):
+        monkeypatch.undo()
+        await objects.delete(*arguments, **options)
+        await objects.create(obj)
+        raise WriteOutcomeUnknown
+
+    async def story(client: Client) -> None:
+        deployments = client.resource("deployments")
+        await deployments.create(obj)
+        monkeypatch.setattr(type(deployments), "delete", replace_unanswered)
+        uid = await delete_object(deployments, "replaced", "default")
+        assert (await deployments.get("replaced", "default"))["metadata"]["uid"] != uid
+
+    cluster.call(story)
+
+
+@pytest.mark.parametrize(
+    "path", [("metadata", "annotations"), ("spec", "template", "spec", "containers")]
+)
+def test_a_manifest_that_cannot_be_merged_is_named_and_hinders_no_other(cluster, tmp_path, path):
+    file, printed, errors = tmp_path / "all.yaml", [], []
+    file.write_text(yaml.safe_dump_all([WEB, replaced(WEB, [{"image": "web"}], *path), WEB]))
+    terminal = Terminal(printed.append, errors.append)
+
+    async def story(client):
+        return await apply_files(client, terminal, (str(file),), "", overwrite=True)
+
+    assert not cluster.call(story)
+    assert len(printed) == 2
+    assert ["all.yaml:" in error for error in errors] == [True]
