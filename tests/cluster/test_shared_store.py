@@ -4,6 +4,8 @@ The checks are those of ``kactors.testing.etcd``: linearizability, the guarantee
 that end neither early nor late, and progress after the faults.
 """
 
+from contextlib import closing
+
 import attrs
 import pytest
 
@@ -26,6 +28,7 @@ from kactors.testing.etcd.knobs import Knobs
 from kactors.testing.etcd.run import run
 from kactors.testing.etcd.schedule import CLIENT_HOST, Work
 from kactors.testing.etcd.subject import nth_schedule
+from kactors.transport.latency import Constant
 from kactors.transport.link import LinkRule
 from kactors.wire import encode
 
@@ -180,3 +183,22 @@ def test_a_keep_alive_waits_for_a_pending_expiry(cluster):
 
     cluster.shared._sync_ns = 400_000_000
     cluster.world.call(CLIENT_HOST, story)
+
+
+@pytest.mark.parametrize("kind", [Cluster, FastCluster])
+def test_a_follower_behind_a_slow_link_keeps_its_leader_and_learns_of_writes(kind):
+    with closing(kind(Knobs(), seed=1)) as cluster:
+        cluster.world.run_for(5)
+        leader = cluster.leader()
+        name, slow = next(pair for pair in cluster.running() if pair[0] != leader)
+        cluster.world.network.rules.set("test", leader, name, LinkRule(latency=Constant(3)))
+        cluster.world.run_for(5)
+        before = slow.raft_status.applied_index
+
+        async def write(system):
+            await EtcdClient(HostRequester(system), cluster.addresses()).put(b"key", b"")
+
+        cluster.world.call(CLIENT_HOST, write)
+        cluster.world.run_for(5)
+        assert slow.raft_status.leader is not None
+        assert slow.raft_status.applied_index > before

@@ -257,10 +257,21 @@ class Quorum:
                     follower.received = leader.received
                     self._listener.reached(follower, there_ns)
                 answers += back_ns is not None and there_ns + back_ns < 2 * self.election_ns
+            else:
+                self._kernel.call_at(now_ns + there_ns, self._hear, (follower, leader, leader.term))
+                if leader is self.leader:
+                    self._listener.reached(follower, there_ns)
         if answers >= self._others_needed:
             self._restart_timeout(leader)
         elif now_ns >= leader.due_ns:
             self._step_down(leader)
+
+    def _hear(self, heartbeat: tuple[Seat, Seat, int]) -> None:
+        """Deliver a late heartbeat: a slow link delays them, but they arrive as often as before."""
+        follower, leader, term = heartbeat
+        if follower.runs and follower.term <= term:
+            follower.term, follower.leader = term, leader
+            self._restart_timeout(follower)
 
     def _wins(self, candidate: Seat, *, forced: bool) -> bool:
         """Return whether a majority would vote for a candidate.
