@@ -84,19 +84,19 @@ class DeploymentController(ObjectController):
             self.recorder.event(deployment, WARNING, "SelectingAll", message)
             return None
         sets = await self._claim_replica_sets(deployment, selector)
-        if not is_being_deleted(deployment):
-            wish = rollback(deployment, sets)
-            if wish is not None:
-                await self.client.resource("deployments").update(wish.deployment)
-                kind = NORMAL if wish.done else WARNING
-                self.recorder.event(deployment, kind, wish.reason, wish.message)
-                return None
         pods = {
             uid: [pod for pod in self.pods.controlled_by(uid) if selector.matches(labels_of(pod))]
             for uid in map(uid_of, sets)
             if field(deployment, "spec", "strategy", "type") == "Recreate"
         }
         step = plan(deployment, sets, pods, self.now_ns())
+        # A template that comes with a rollback request first gets its ReplicaSet and revision.
+        may_roll_back = step.create is None and not is_being_deleted(deployment)
+        if may_roll_back and (wish := rollback(deployment, sets)) is not None:
+            await self.client.resource("deployments").update(wish.deployment)
+            kind = NORMAL if wish.done else WARNING
+            self.recorder.event(deployment, kind, wish.reason, wish.message)
+            return None
         await self._execute_plan(key, deployment, step)
         return step.check_in
 

@@ -150,3 +150,5 @@ def test_a_rollback_counts_a_template_without_a_replica_set_as_the_latest() -> N
         )
         plane.settle()
         assert plane.objects("deployments")["default/web"]["spec"]["template"] == template("web:1")
+        sets = plane.objects("replicasets").values()
+        assert sorted(annotations_of(found)[REVISION] for found in sets) == ["2", "3"]
