@@ -10,6 +10,7 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from kactors.actors import Actor
+from kactors.api.errors import ApiError
 from kactors.api.objects import Object, field
 from kactors.apiserver.authentication.user import ANONYMOUS, User, node_user
 from kactors.apiserver.http.containers import Containers
@@ -22,6 +23,7 @@ from kactors.apiserver.http.requests import (
     without_token,
 )
 from kactors.client.config import ClientConfig
+from kactors.client.errors import ClientError
 from kactors.client.rest import Client
 from kactors.cluster.http_front import serving_context
 from kactors.cluster.plan import Blueprint
@@ -98,7 +100,7 @@ class KubeletHttps:
             return Response(401, b"Unauthorized", _TEXT)
         wanted = attributes_of(request, self._node)
         if not await self._is_allowed(user, wanted):
-            subresources = ", ".join(attributes["subresource"] for attributes in wanted)
+            subresources = " ".join(attributes["subresource"] for attributes in wanted)
             text = (
                 f"Forbidden (user={user.name}, verb={wanted[0]['verb']}, resource=nodes, "
                 f"subresource(s)=[{subresources}])\n"
@@ -108,13 +110,16 @@ class KubeletHttps:
         return await self._front.serve(exchange, self._node, request.target)
 
     async def _user_of(self, request: Request, certificate: bytes | None) -> User | None:
-        """Return the user of a request; ``None`` if the token is invalid."""
+        """Return the user of a request; ``None`` if the token is invalid or cannot be checked."""
         if certificate is not None and (user := user_in(certificate)) is not None:
             return user
         token = bearer_token_in(request)
         if not token:
             return ANONYMOUS
-        status = await self._review("tokenreviews", {"token": token})
+        try:
+            status = await self._review("tokenreviews", {"token": token})
+        except (ApiError, ClientError):
+            return None
         if not status.get("authenticated"):
             return None
         name: str = field(status, "user", "username", default="")

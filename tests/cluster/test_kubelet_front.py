@@ -82,6 +82,7 @@ def test_a_request_needs_a_valid_token_and_the_permission_for_its_page(cluster):
     assert get(cluster, "", "/metrics").status == 401
     assert get(cluster, "proxied", "/metrics").status == 403
     assert get(cluster, "direct", "/pods").status == 403
+    assert get(cluster, "direct", "/pods").body.endswith(b"subresource(s)=[pods proxy])\n")
 
 
 def test_scrapes_resume_after_a_reboot_and_outlast_a_short_outage_of_the_apiservers(cluster):
@@ -95,7 +96,7 @@ def test_scrapes_resume_after_a_reboot_and_outlast_a_short_outage_of_the_apiserv
     cluster.world.crash("m1")
     assert get(cluster, "direct", "/metrics").status == 200
     cluster.world.run_for(120)
-    assert get(cluster, "direct", "/metrics").status == 500
+    assert get(cluster, "direct", "/metrics").status == 401
 
 
 @pytest.mark.parametrize("stopped", [None, "kubelet", NETWORK_ACTOR])
