@@ -222,6 +222,7 @@ class ProcessGroup:
         pid: the process ID of the first process; 0 before it was started.
         ended: the exit status; ``None`` while it runs.
         cpu_milli, memory_bytes: the present resource usage.
+        cpu_nanos: the processor time since the start.
     """
 
     def __init__(
@@ -234,7 +235,7 @@ class ProcessGroup:
     ) -> None:
         self.pid = 0
         self.ended: Ended | None = None
-        self.cpu_milli = self.memory_bytes = 0
+        self.cpu_milli = self.memory_bytes = self.cpu_nanos = 0
         self._command = command
         self._log = log
         self._table = table
@@ -297,6 +298,7 @@ class ProcessGroup:
             usage = self._table.usage(self.pid)
             self.memory_bytes = usage.memory_bytes
             self.cpu_milli = max(0, round((usage.cpu_seconds - before) * 1000 / _LOOK_SECONDS))
+            self.cpu_nanos += max(0, round((usage.cpu_seconds - before) * NANOSECONDS))
             before = usage.cpu_seconds
             if self.memory_limit is not None and self.memory_bytes > self.memory_limit:
                 self._out_of_memory = True

@@ -257,6 +257,11 @@ class ProcessRuntime(SimulatedRuntime):
             return super().usage(container_id)
         return process.group.cpu_milli, process.group.memory_bytes
 
+    def cpu_nanos(self, container_id: str) -> int:
+        """See `ContainerRuntime.cpu_nanos`."""
+        process = self._processes.get(container_id)
+        return super().cpu_nanos(container_id) if process is None else process.group.cpu_nanos
+
     # -- what is done --------------------------------------------------------------------
 
     async def run_pod_sandbox(self, pod: Object, attempt: int, handler: str = "") -> SandboxStatus:

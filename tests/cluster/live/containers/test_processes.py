@@ -351,3 +351,14 @@ def test_a_claim_has_its_files_after_an_upgrade_or_a_killed_start(
     contents = {"/data": VolumeDir(source={"metadata": {"name": "b"}})}
     place = Mounts.of(one, spec, contents, tmp_path / "pod", tmp_path).places["/data"]
     assert [file.name for file in place.iterdir()] == ["mine"]
+
+
+def test_the_processor_time_of_a_process_is_counted(tmp_path: Path) -> None:
+    async def story(node: Node) -> None:
+        status = await node.start()
+        with trio.fail_after(180):
+            while not node.runtime.usage(status.id)[0]:
+                await trio.sleep(0.02)
+        assert node.runtime.cpu_nanos(status.id) > 0
+
+    on_node(tmp_path, story)
