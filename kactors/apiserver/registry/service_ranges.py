@@ -181,6 +181,7 @@ class _Gift:
         self._service = service
         self._new = old is None
         self._held = () if old is None else _keys(old)
+        self._held_health_port = field(old or {}, "spec", "healthCheckNodePort")
         self._refused = refused
 
     def give(self) -> None:
@@ -230,16 +231,25 @@ class _Gift:
             )
 
     def _allocate_node_ports(self) -> None:
+        ports = field(self._service, "spec", "ports", default=())
         shared: dict[int, int] = {}
-        for index, port in enumerate(field(self._service, "spec", "ports", default=())):
+        for port in ports:
             if chosen := port.get("nodePort"):
-                self._check_port(chosen, f"spec.ports[{index}].nodePort")
                 shared.setdefault(port["port"], chosen)
         for port in ports_without_node_port(self._service):
             # What is one port for two protocols is so on nodes, too, if both begin together.
             known = shared.get(port["port"]) if self._new else None
             port["nodePort"] = known or next(self._free_ports())
             shared.setdefault(port["port"], port["nodePort"])
+        users: dict[int, int] = {}
+        for index, port in enumerate(ports):
+            if chosen := port.get("nodePort"):
+                path = f"spec.ports[{index}].nodePort"
+                self._check_port(chosen, path)
+                # Upstream lets two port numbers share a node port only in an update.
+                is_used = self._new and users.setdefault(chosen, port["port"]) != port["port"]
+                if is_used or chosen == self._held_health_port:
+                    raise _invalid_service_error(self._service, invalid(path, chosen, _ALLOCATED))
 
     def _give_health_check_port(self) -> None:
         spec = self._service["spec"]

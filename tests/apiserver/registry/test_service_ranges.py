@@ -400,3 +400,29 @@ def test_what_is_taken_is_what_is_held(history: list[Object], drawn: int) -> Non
         before = after
     assert before is not None
     assert sorted(ranges.claims(before, None, "", dict).release) == sorted(held)
+
+
+def test_two_port_numbers_share_a_node_port_only_by_an_update(cluster: Cluster) -> None:
+    first = {"name": "a", "port": 1, "nodePort": 30_001}
+    both = [first, {"name": "b", "port": 2, "nodePort": 30_001, "protocol": "UDP"}]
+
+    async def story(api: Api) -> None:
+        problem = await refusal(api.create(service(type="NodePort", ports=both)))
+        assert "[1].nodePort: Invalid value: 30001: provided port is already" in str(problem)
+        await api.create(service(type="NodePort", ports=[first]))
+        await change(api, "web", ports=both)
+        late = [{"name": "b", "port": 1, "protocol": "UDP"}, first]
+        problem = await refusal(api.create(service("other", type="NodePort", ports=late)))
+        assert "spec.ports[0].nodePort" in str(problem)
+
+    cluster.run(story)
+
+
+def test_a_health_check_port_is_not_free_in_the_update_that_ends_it(cluster: Cluster) -> None:
+    async def story(api: Api) -> None:
+        await api.create(service(**LOCAL, healthCheckNodePort=30_001))
+        ports = [{"port": 80, "nodePort": 30_001}]
+        problem = await refusal(change(api, "web", type="NodePort", ports=ports))
+        assert "provided port is already allocated" in str(problem)
+
+    cluster.run(story)
