@@ -31,7 +31,7 @@ from kactors.api.validation.metadata import (
 _KEPT_FOR_STATUS = ("labels", "annotations", "finalizers", "ownerReferences", "deletionTimestamp")
 
 
-OWN_PARTS = ("approval", "ephemeralcontainers", "resize")
+OWN_PARTS = ("approval", "ephemeralcontainers", "finalize", "resize")
 """Subresources through which an object of the kind itself is changed by rules of their own."""
 
 

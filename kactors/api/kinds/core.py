@@ -10,6 +10,7 @@ import base64
 import attrs
 
 from kactors.api.defaults import fill, part
+from kactors.api.field_errors import FieldError
 from kactors.api.kinds.entry import served
 from kactors.api.meta import name_of, uid_of
 from kactors.api.names import is_dns1123_label, is_path_segment_name
@@ -36,6 +37,7 @@ from kactors.api.validation.core import (
     validate_new_event,
     validate_new_event_update,
 )
+from kactors.api.validation.metadata import FINALIZERS
 from kactors.api.validation.nodes import (
     node_warnings,
     validate_node,
@@ -148,6 +150,17 @@ class NamespaceStrategy(Strategy):
         """Restore the finalizers of the spec, which only the subresource ``finalize`` changes."""
         super().prepare_for_update(new, old)
         new["spec"] = deep_copy(old.get("spec") or {})
+
+    def prepare_for_subresource_update(self, name: str, new: Object, old: Object) -> None:
+        """Restore the status: ``finalize`` changes the metadata and the finalizers of the spec."""
+        del name
+        super().prepare_for_update(new, old)
+
+    def validate_subresource_update(self, name: str, new: Object, old: Object) -> list[FieldError]:
+        """Return the errors in a change by ``finalize``."""
+        del name
+        errors = self.validate_meta_update(new, old, self.rules.rechecked)
+        return errors + FINALIZERS(field(new, "spec", "finalizers", default=[]), "spec.finalizers")
 
 
 NAMESPACE = served(

@@ -28,7 +28,6 @@ from kactors.apiserver.registry.write import Write
 from kactors.apiserver.storage import Planned
 from kactors.apiserver.subresources.binding import bind, plan_binding
 from kactors.apiserver.subresources.eviction import evict
-from kactors.apiserver.subresources.finalize import finalize
 from kactors.apiserver.subresources.scale import apply_scale, read_scale, update_scale
 from kactors.apiserver.subresources.token import create_token
 from kactors.wire import maker
@@ -154,18 +153,15 @@ class Writes:
                 return await self._handle_scale(write, request, verb)
             case "binding" | "eviction" | "token", "create":
                 return await self._handle_subresource_create(write, request)
-            case "finalize", "update":
-                options = WriteOptions.parse(request.query, "UpdateOptions")
-                _follow(write, options)
-                sent = _object(write, request, options)
-                check_name(sent, write.name)
-                return _write_response(write, await finalize(self.store, write, sent))
             case (("status" | "approval" | "ephemeralcontainers" | "resize"), "get"):
                 target = (write.resource, write.namespace, write.name)
                 return await get(self.store.backend, *target, request.query)
             case (("status" | "approval" | "ephemeralcontainers" | "resize"), "patch"):
                 return await self.patch(write, request)
-            case (("status" | "approval" | "ephemeralcontainers" | "resize"), "update"):
+            case (
+                ("status" | "approval" | "ephemeralcontainers" | "finalize" | "resize"),
+                "update",
+            ):
                 return await self.update(write, request)
         raise UnknownPath
 

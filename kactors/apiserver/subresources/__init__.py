@@ -1,4 +1,4 @@
-"""The subresources of objects: scale, binding, eviction, token, finalize.
+"""The subresources of objects: scale, binding, eviction, token.
 
 ``status`` is an update like that of the object, with other rules of its kind.
 """

@@ -598,3 +598,21 @@ def test_a_policy_against_deletions_does_not_stop_an_eviction() -> None:
 
     with Cluster() as cluster:
         cluster.run(story)
+
+
+def test_finalize_records_its_manager_and_ignores_the_status() -> None:
+    async def story(api: Api) -> None:
+        bare = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "a"}}
+        await api.create(bare)
+        sent = bare | {
+            "spec": {"finalizers": ["example.com/held"]},
+            "status": {"phase": "Terminating"},
+        }
+        after = await api.update(sent, "finalize")
+        assert (after["spec"], after["status"]) == (sent["spec"], {"phase": "Active"})
+        entries = after["metadata"]["managedFields"]
+        fields = [entry["fieldsV1"] for entry in entries if entry.get("subresource") == "finalize"]
+        assert fields == [{"f:spec": {"f:finalizers": {}}}]
+
+    with Cluster(manage_fields=True) as cluster:
+        cluster.run(story)
