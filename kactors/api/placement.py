@@ -248,13 +248,17 @@ def with_label_keys(spec: Object, labels: Mapping[str, str], *, new: bool = Fals
     too, ``mismatchLabelKeys`` that they must not.
 
     Source: kubernetes pkg/registry/core/pod/strategy.go
-    (``applyMatchLabelKeysAndMismatchLabelKeys``).
+    (``applyMatchLabelKeysAndMismatchLabelKeys``, ``mutateTopologySpreadConstraints``).
 
     Args:
         new: whether the pod is being created. Then all keys are merged, as upstream does, and
             validation rejects keys that the client has already merged; otherwise only missing ones
-            are merged.
+            of affinities are merged, since the scheduler itself adds those of spread constraints.
     """
+    if new and (constraints := spec.get("topologySpreadConstraints")):
+        spread = [_term_with_label_keys(term, labels, new=True) for term in constraints]
+        if spread != constraints:
+            spec = {**spec, "topologySpreadConstraints": spread}
     affinity: Object = spec.get("affinity") or {}
     if "podAffinity" not in affinity and "podAntiAffinity" not in affinity:
         return spec

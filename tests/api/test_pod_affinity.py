@@ -31,3 +31,13 @@ def test_nothing_to_merge() -> None:
 
     assert with_label_keys(spec, {"other": "1"}) is spec
     assert with_label_keys({}, {"v": "1"}) == {}
+
+
+def test_the_keys_of_spread_constraints_are_merged_only_on_creation() -> None:
+    spec = {"topologySpreadConstraints": [TERM]}
+
+    (merged,) = with_label_keys(spec, {"v": "1"}, new=True)["topologySpreadConstraints"]
+
+    expected = {"key": "v", "operator": "In", "values": ["1"]}
+    assert merged["labelSelector"] == {"matchExpressions": [expected]}
+    assert with_label_keys(spec, {"v": "1"}) is spec
