@@ -100,6 +100,21 @@ def forbid_pods() -> Action:
     return create("resourcequotas", "web", spec={"hard": {"pods": "0"}})
 
 
+def admission_policy(operation: str, resource: str, expression: str) -> Step:
+    """Create and bind a ValidatingAdmissionPolicy for the story's namespace."""
+    rule = {"apiGroups": ["*"], "apiVersions": ["*"], "operations": [operation]}
+    matching = {
+        "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": "$NS"}},
+        "resourceRules": [rule | {"resources": [resource]}],
+    }
+    policy = {"matchConstraints": matching, "validations": [{"expression": expression}]}
+    binding = {"policyName": "$NS", "validationActions": ["Deny"]}
+    return [
+        create("validatingadmissionpolicies", "$NS", spec=policy),
+        create("validatingadmissionpolicybindings", "$NS", spec=binding),
+    ]
+
+
 def node(number: int, cpu: int = 64, memory: int = 64, zone: str = "a") -> Action:
     """Create a ready node."""
     room, name = {"cpu": str(cpu), "memory": f"{memory}Gi", "pods": "110"}, f"$NS-node{number}"

@@ -120,6 +120,7 @@ def cronjob(dice: Dice) -> Steps:
         "cronjobs", "cron", sub="status", status={"lastScheduleTime": "2024-01-01T00:00:00Z"}
     )
     for minute in count(1):
+        odd = dice.one("@every 0s", "@every  1m", "+5 * * * *", "5-1 * * * *", "*/0 * * * *")
         due = [
             patch("cronjobs", "cron", spec={"schedule": f"{minute % 60} 12 29 2 *"}),
             # After a change of the schedule alone, the controller sleeps until the next run.
@@ -129,6 +130,7 @@ def cronjob(dice: Dice) -> Steps:
             (7, due),
             (6, kubelet(dice.one("exit 0", "exit 0", "exit 1"), dice.pick("live"))),
             (2, advance()),
+            (1, patch("cronjobs", "cron", spec={"schedule": odd}) | {"query": {"dryRun": "All"}}),
             (2, patch("cronjobs", "cron", spec=options())),
             (1.5, patch("cronjobs", "cron", spec={"suspend": dice.chance(0.4)})),
             (1, cascade(dice, "jobs", dice.pick())),

@@ -28,7 +28,13 @@ _PORT: Final = {
     "required": ["name"],
     "properties": {"name": _TEXT, "port": {**_NUMBER, "default": 80}},
 }
+_PORTS: Final = [{"name": "b", "port": 90}, {"name": "a", "port": 81}]
 _IMMUTABLE: Final = {"rule": "self == oldSelf", "message": "is immutable"}
+_RULES: Final = (
+    "!has(self.replicas) || self.replicas != 3 || has(self.image)",
+    "self.?mode.orValue('a') == 'a'",
+    "!has(self.ratio) || [self.ratio].filter(r, r > 0.7).sum() + 0.5 < 1.0",
+)
 #: For each field: its schema, additions to that, ordinary values, and a doubtful value.
 _FIELDS: Final[Mapping[str, tuple[Object, list[Object], list[Any], Any]]] = {
     "replicas": (_NUMBER, [{"default": 1}, {"minimum": 0, "maximum": 3}], [0, 2, 3], 7),
@@ -47,7 +53,7 @@ _FIELDS: Final[Mapping[str, tuple[Object, list[Object], list[Any], Any]]] = {
     "ports": (
         {"type": "array", "items": _PORT},
         [{"x-kubernetes-list-type": "map", "x-kubernetes-list-map-keys": ["name"]}],
-        [[{"name": "a"}], [{"name": "b", "port": 90}, {"name": "a", "port": 81}]],
+        [[{"name": "a"}], _PORTS, _PORTS[::-1]],
         [{"port": 80}],
     ),
     "labels": (
@@ -56,6 +62,7 @@ _FIELDS: Final[Mapping[str, tuple[Object, list[Object], list[Any], Any]]] = {
         [{}, {"a": "1"}, {"b": "2"}],
         {"a": 1},
     ),
+    "free": ({"x-kubernetes-preserve-unknown-fields": True}, [], [1, False, "a"], [None]),
     "config": (
         {"type": "object", "properties": {"level": {**_NUMBER, "default": 3}}},
         [{"x-kubernetes-preserve-unknown-fields": True}, {"default": {}}],
@@ -71,12 +78,14 @@ def _definition(dice: Dice, subresources: Object) -> Action:
         for addition in additions:
             schema = schema | dice.one(addition, {})
         properties[name] = schema
-    rule = {"rule": "!has(self.replicas) || self.replicas != 3 || has(self.image)"}
-    spec = {"type": "object", **dice.some(**{"x-kubernetes-validations": [rule]})}
+    rule = {"rule": dice.one(*_RULES)}
+    spec = {"type": "object", **dice.some(0.6, **{"x-kubernetes-validations": [rule]})}
     status = {"type": "object", "properties": {"replicas": _NUMBER, "phase": _TEXT}}
     stored, versions = dice.one("v1", "v1", "v2"), []
     for name in ("v1", "v2"):
-        parts = {"spec": spec | {"properties": dice.some(0.99, **properties)}, "status": status}
+        # A rule on an undeclared field would make the definition invalid.
+        declared = dice.some(1 if "x-kubernetes-validations" in spec else 0.98, **properties)
+        parts = {"spec": spec | {"properties": declared}, "status": status}
         version = {
             "name": name,
             "served": True,
@@ -100,6 +109,8 @@ def _request(dice: Dice, name: str, *, is_first: bool = False) -> Any:
     metadata = {"name": name, **dice.some(0.25, labels=APP, finalizers=["example.com/hold"])}
     applied = rival_apply(dice, "widgets", metadata=metadata, **body)
     created = create("widgets", name, metadata, **body)
+    size: Object = {"apiVersion": "autoscaling/v1", "kind": "Scale", "metadata": {"name": name}}
+    size["spec"] = dice.some(0.8, replicas=2)
     validation = {"fieldValidation": dice.one("Strict", "Warn", "Ignore")}
     later = dice.weighted(
         (6, applied),
@@ -108,6 +119,7 @@ def _request(dice: Dice, name: str, *, is_first: bool = False) -> Any:
         (2, patch("widgets", name, sub=dice.one("status", "status", ""), status=status)),
         (1, patch("widgets", name, metadata={"finalizers": None})),
         (1.5, scale("widgets", dice.one(0, 2, 7), name)),
+        (1, action("update", "widgets", name, sub="scale", body=size)),
         (2, action("get", "widgets", name)),
         (1, delete("widgets", name)),
     )

@@ -43,6 +43,15 @@ _HOLD: Final = "example.com/hold"
 _OF_LATER_RELEASES: Final = re.compile(
     r'"(image|fileKeyRef|podCertificate)": {|"RestartAllContainers"|"[GL]t", "value"'
 )
+#: These leave out fields that the API server always writes, which is no change in an update.
+_SPARSE_SPECS: Final = {
+    "persistentvolumeclaims": claim_spec(dataSource={"kind": "PersistentVolumeClaim", "name": "a"}),
+    "ingresses": {"defaultBackend": {"resource": {"kind": "Bucket", "name": "a"}}},
+    "cronjobs": {
+        "schedule": "0 12 29 2 *",
+        "jobTemplate": {"spec": {"template": {"spec": pod_spec(restartPolicy="Never")}}},
+    },
+}
 _RUNNING_KINDS: Final = (
     "Pod",
     "Deployment",
@@ -83,6 +92,8 @@ def _contested(dice: Dice, resource: str) -> Object:
         return {"metadata": metadata, "data": texts()}
     if resource == "services":
         return {"metadata": metadata, "spec": service_spec(dice)}
+    if resource in _SPARSE_SPECS:
+        return {"metadata": metadata, "spec": _SPARSE_SPECS[resource]}
     pod = pod_options(dice)
     pod["containers"][0]["image"] = dice.one("web:1", "web:1", "web:2")
     if dice.chance(0.3):
@@ -104,7 +115,8 @@ def server_side_apply(dice: Dice) -> Steps:
             (resource == "deployments", scale(resource, dice.one(1, 3))),
         )
 
-    resources = "configmaps", dice.one("services", "deployments", "deployments")
+    main = dice.one("services", "deployments", "deployments")
+    resources = "configmaps", main, dice.one(*_SPARSE_SPECS)
     yield [apply(resource, **_contested(dice, resource)) for resource in resources]
     while True:
         yield [write(resource) for resource in resources]

@@ -12,6 +12,7 @@ from tools.stories.actions import (
     REQUIRED,
     ZONE,
     Steps,
+    admission_policy,
     advance,
     apply,
     budget,
@@ -46,11 +47,14 @@ def _demanding_pod(dice: Dice, name: str) -> Action:
         return dice.one({REQUIRED: [term()]}, {PREFERRED: [preference]})
 
     disk = {"key": "disk", "operator": dice.one("In", "NotIn"), "values": [dice.one("ssd", "hdd")]}
+    bound = {"key": "disk", "operator": dice.one("Gt", "Lt"), "values": [dice.one("1", "1.5")]}
     node_affinity = dice.one(
         {REQUIRED: {"nodeSelectorTerms": [{"matchExpressions": [disk]}]}},
+        {REQUIRED: {"nodeSelectorTerms": [{"matchExpressions": [rule]} for rule in (bound, disk)]}},
         {PREFERRED: [{"weight": 50, "preference": {"matchExpressions": [disk]}}]},
     )
     spread = term() | {"maxSkew": 1, **dice.some(nodeTaintsPolicy="Honor")}
+    spread |= dice.some(0.2, matchLabelKeys=["track"])
     spread |= dice.one(
         {"whenUnsatisfiable": "ScheduleAnyway"},
         {"whenUnsatisfiable": "DoNotSchedule", **dice.some(minDomains=3)},
@@ -73,7 +77,7 @@ def _demanding_pod(dice: Dice, name: str) -> Action:
         **dice.some(0.6, priorityClassName=dice.one("low", "high", "polite")),
         **dice.some(tolerations=tolerations(dice), topologySpreadConstraints=spreads),
     )
-    return create("pods", name, {"labels": labels()}, spec=spec)
+    return create("pods", name, {"labels": labels() | dice.some(0.7, track="a")}, spec=spec)
 
 
 def scheduling(dice: Dice) -> Steps:
@@ -88,6 +92,7 @@ def scheduling(dice: Dice) -> Steps:
             (3, [node_change(dice), *wake]),
             (3 * (number > 4), kubelet("gone", dice.pick("leaving"))),
             (2, pod_event(dice)),
+            (1, [patch("pods", dice.pick(), metadata={"labels": {"track": "b"}}), *wake]),
             (1, budget(dice)),
         )
 
@@ -119,6 +124,7 @@ def quota(dice: Dice) -> Steps:
 
     def sizes() -> Object:
         requests = dice.some(0.8, cpu=dice.one("100m", "0.5"), memory=dice.one("0.25Gi", "300M"))
+        requests = dice.weighted((5, requests), (1, dice.some(0.7, cpu="0", memory="0")))
         limits = dice.some(0.8, cpu=dice.one("500m", "1"), memory=dice.one("512Mi", "1G"))
         return {"resources": dice.some(0.8, requests=requests, limits=limits)}
 
@@ -151,7 +157,10 @@ def quota(dice: Dice) -> Steps:
 
 def endpoints(dice: Dice) -> Steps:
     """A Service changes while its pods come and go in two zones."""
-    yield [node(0), node(1, 32, zone="b"), apply("services", spec=service_spec(dice))]
+    # The policy stops users' deletions, but not evictions or the kubelet.
+    guard = admission_policy("DELETE", "pods", "has(oldObject.metadata.deletionTimestamp)")
+    nodes = node(0), node(1, 32, zone="b")
+    yield [*nodes, apply("services", spec=service_spec(dice)), *dice.one([], [], guard)]
     for number in count():
         spec = pod_spec(
             {"ports": [{"name": "http", "containerPort": dice.one(8080, 8080, 8081)}]},
@@ -161,6 +170,8 @@ def endpoints(dice: Dice) -> Steps:
         change = dice.one(
             {"selector": dice.one(APP, {"app": "debug"}, None)},
             {"type": dice.one("ClusterIP", "NodePort")},
+            {"type": "LoadBalancer", "loadBalancerSourceRanges": ["192.0.2.0/24"]},
+            {"externalIPs": ["192.0.2.1"]},
             {"type": "ExternalName", "externalName": "db.example"},
             service_spec(dice),
         )

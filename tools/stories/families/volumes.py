@@ -25,12 +25,15 @@ _CLAIMS: Final = "persistentvolumeclaims"
 
 def _access(dice: Dice) -> Object:
     mode = dice.weighted((10, "ReadWriteOnce"), (1, "ReadWriteMany"), (1, "ReadWriteOncePod"))
-    return {"storageClassName": "$NS", "accessModes": [mode], **dice.some(0.05, volumeMode="Block")}
+    modes = dice.weighted((7, [mode]), (1, ["ReadWriteOnce", "ReadOnlyMany"]))
+    return {"storageClassName": "$NS", "accessModes": modes, **dice.some(0.05, volumeMode="Block")}
 
 
 def _volume(dice: Dice, number: int) -> Action:
     zone = {"key": ZONE, "operator": "In", "values": [dice.one("$NS-a", "$NS-b")]}
-    zonal = {"nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [zone]}]}}}
+    named = {"key": "metadata.name", "operator": "In", "values": ["$NS-node0"]}
+    term = {"matchExpressions": [zone], **dice.some(0.15, matchFields=[named])}
+    zonal = {"nodeAffinity": {"required": {"nodeSelectorTerms": [term]}}}
     csi = {"csi": {"driver": "$NS.example.com", "volumeHandle": f"$NS-{number}"}}
     nfs = {"nfs": {"server": "nfs.example", "path": "/data"}}
     spec = {
@@ -39,21 +42,25 @@ def _volume(dice: Dice, number: int) -> Action:
         **dice.one({"local": {"path": "/data"}, **zonal}, csi | zonal, csi, nfs),
         **dice.some(persistentVolumeReclaimPolicy="Delete"),
         **dice.some(0.1, claimRef={"namespace": "$NS", "name": f"c{number}"}),
-        **dice.some(0.03, claimRef={"name": f"c{number}"}),
+        **dice.some(0.06, claimRef=dice.one({"name": f"c{number}"}, {"namespace": "$NS"})),
     }
-    return create(_VOLUMES, f"$NS-v{number}", {"labels": {"tier": dice.one("a", "b")}}, spec=spec)
+    labels = {"tier": dice.one("a", "b"), **dice.some(0.15, **{ZONE: "$NS-a"})}
+    metadata = {"labels": labels, **dice.some(finalizers=["example.com/hold"])}
+    return create(_VOLUMES, f"$NS-v{number}", metadata, spec=spec)
 
 
 def _claim(dice: Dice, number: int) -> Action:
     spec = claim_spec(dice.one("1Gi", "1Gi", "2Gi", "3Gi"), **_access(dice))
-    spec |= dice.some(0.12, selector={"matchLabels": {"tier": "a"}}, volumeName=f"$NS-v{number}")
+    spec |= dice.some(0.12, selector={"matchLabels": {"tier": "a"}})
+    spec |= dice.some(0.25, volumeName=f"$NS-v{number}")
     return create(_CLAIMS, f"c{number}", spec=spec)
 
 
 def _consumer(dice: Dice, name: str, claim: int) -> Action:
-    template = {"spec": claim_spec(storageClassName="$NS")}
+    original = {"kind": "PersistentVolumeClaim", "name": f"c{claim}"}
+    template = {"spec": claim_spec(storageClassName="$NS", **dice.some(0.5, dataSource=original))}
     source = dice.weighted(
-        (6, {"persistentVolumeClaim": {"claimName": f"c{claim}"}}),
+        (4, {"persistentVolumeClaim": {"claimName": f"c{claim}"}}),
         (1, {"ephemeral": {"volumeClaimTemplate": template}}),
     )
     main = {"resources": {"requests": {"cpu": "500m", "memory": "500Mi"}}}
@@ -75,6 +82,8 @@ def volumes(dice: Dice) -> Steps:
     nodes = node(0, 2, 2), node(1, zone="b")
     yield [*nodes, storage_class, driver, _volume(dice, 0), _volume(dice, 1)]
     for number in count():
+        if dice.chance(0.2):
+            yield delete(_VOLUMES, f"$NS-v{number}")
         yield _claim(dice, number)
         yield _consumer(dice, f"p{number}", number)
         for turn in range(dice.one(1, 2, 3)):

@@ -10,6 +10,7 @@ from tools.stories.actions import (
     REQUIRED,
     Steps,
     action,
+    admission_policy,
     advance,
     apply,
     budget,
@@ -93,7 +94,11 @@ def _workload(
     # A pod that blocks its name is retried after a backoff, whose end is a matter of timing.
     has_fixed_names = resource == "statefulsets"
     service = [apply("services", spec=service_spec(dice))] if dice.chance(0.3) else []
-    yield [apply(resource, spec=spec | options()), *service]
+    guard = admission_policy("UPDATE", f"{resource}/scale", "!has(object.spec.template)")
+    if dice.chance(0.15):
+        rule = {"key": "app", "operator": "In", "values": ["web"]}
+        spec = spec | {"selector": {"matchExpressions": [rule]}}
+    yield [apply(resource, spec=spec | options()), *service, *dice.weighted((6, []), (1, guard))]
     # DaemonSets have no scale, so a relative budget keeps whichever counts it last happened to see.
     yield advance() + dice.one([], [budget(dice, may_be_relative=resource != "daemonsets")])
     for number in count():
@@ -133,9 +138,12 @@ def deployment(dice: Dice) -> Steps:
         return {"replicas": dice.one(1, 2, 3, 4, 6), "strategy": strategy}
 
     def step() -> Any:
+        rollback = {"annotations": {"deprecated.deployment.rollback.to": dice.one("0", "0", "1")}}
+        newer = dice.some(0.5, template={"metadata": {"annotations": {"release": "next"}}})
         return dice.weighted(
             (6, scale("deployments", dice.one(*range(8)))),
             (3, patch("deployments", spec={"paused": dice.chance(0.35)})),
+            (1.5, patch("deployments", metadata=rollback, spec=newer)),
             (1, cascade(dice, "replicasets", dice.pick())),
             (0.7, patch("deployments", spec={"progressDeadlineSeconds": 1})),
             (0.7, scale("replicasets", dice.one(0, 2), dice.pick())),
@@ -172,7 +180,8 @@ def statefulset(dice: Dice) -> Steps:
             (0.5, delete("persistentvolumeclaims", dice.pick())),
         )
 
-    claim = {"metadata": {"name": "data"}, "spec": claim_spec()}
+    clone = dice.some(dataSource={"kind": "PersistentVolumeClaim", "name": "seed"})
+    claim = {"metadata": {"name": "data"}, "spec": claim_spec(**clone)}
     spec = workload_spec(pod_spec(), serviceName="web")
     spec |= dice.some(0.5, podManagementPolicy="Parallel", volumeClaimTemplates=[claim])
     yield node(0)
