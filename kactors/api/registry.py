@@ -41,7 +41,7 @@ class Registry:
         self._by_path[path] = resource
         self._by_kind[kind] = resource
         words = (resource.plural, resource.singular, *resource.short_names, resource.qualified_name)
-        for word in words:
+        for word in (*words, resource.kind.lower()):
             self._by_word.setdefault(word, resource)
 
     def __iter__(self) -> Iterator[Resource]:
@@ -125,7 +125,7 @@ _ORDER: Final = (
 )  # fmt: skip
 
 
-_VERSION: Final = re.compile(r"v([1-9]\d*)(?:(alpha|beta)([1-9]\d*))?")
+_VERSION: Final = re.compile(r"v([0-9]+)(?:(alpha|beta)([0-9]+))?")
 _STAGES: Final = ("", "beta", "alpha")
 
 

@@ -144,6 +144,7 @@ class Resource:
             those that are, and
             the selector, as simple JSON paths.
         deprecated: the warning with every answer, if the version is on its way out.
+        custom_singular, custom_list_kind: the names that the definition of a custom kind gives.
         api_version: group and version as objects say them: ``apps/v1``, ``v1``.
     """
 
@@ -164,6 +165,8 @@ class Resource:
     columns: tuple[Any, ...] = ()
     scale_paths: tuple[str, ...] = ()
     deprecated: str = ""
+    custom_singular: str = attrs.field(default="", repr=False)
+    custom_list_kind: str = attrs.field(default="", repr=False)
     api_version: str = attrs.field(init=False)
     namespaced: bool = attrs.field(init=False)
 
@@ -196,12 +199,12 @@ class Resource:
     @property
     def singular(self) -> str:
         """The singular name, in lower case."""
-        return self.kind.lower()
+        return self.custom_singular or self.kind.lower()
 
     @property
     def list_kind(self) -> str:
         """The kind of lists of these objects."""
-        return f"{self.kind}List"
+        return self.custom_list_kind or f"{self.kind}List"
 
     @property
     def qualified_name(self) -> str:

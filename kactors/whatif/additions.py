@@ -120,7 +120,8 @@ def _check_acceptable(location: str, obj: Object) -> None:
     except ApiError as problem:
         faults = [str(problem)]
     if faults:
-        label = f"{resource.singular}{'.' if resource.group else ''}{resource.group}/{name_of(obj)}"
+        group = f".{resource.group}" if resource.group else ""
+        label = f"{resource.kind.lower()}{group}/{name_of(obj)}"
         raise WhatIfError(f"{location}: {label}: {Redactor(obj).mask('; '.join(faults))}")
 
 

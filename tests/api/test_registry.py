@@ -3,7 +3,7 @@
 import pytest
 
 from kactors.api.errors import UnknownKind
-from kactors.api.registry import REGISTRY
+from kactors.api.registry import REGISTRY, version_rank
 from kactors.api.resource import VERBS, Resource, text_at
 
 SERVED = """
@@ -190,3 +190,8 @@ def test_field_labels_with_defaults() -> None:
     event = {"source": {}, "reportingComponent": "kubelet"}
     assert REGISTRY.by_name("ev").fields_of(event)["source"] == "kubelet"
     assert text_at("a", "b")({"a": 1}) == ""
+
+
+def test_versions_may_have_the_number_zero() -> None:
+    order = ["v1", "v0", "v1beta0", "v1alpha1", "other"]
+    assert sorted(order, key=version_rank) == order

@@ -108,6 +108,8 @@ def _resource_of_version(
         columns=columns_of(version.get("additionalPrinterColumns") or ()),
         scale_paths=_scale_paths(parts.get("scale")),
         deprecated=_deprecation(spec, version),
+        custom_singular=names.get("singular") or "",
+        custom_list_kind=names.get("listKind") or "",
     )
 
 

@@ -142,7 +142,8 @@ class SelectedEvents:
 @lru_cache(maxsize=256)  # the writer and all watchers receive the same object
 def _served_body(resource: Resource, body: bytes, revision: int) -> bytes:
     obj = decode(body, revision)
-    if obj.get("kind") != resource.kind:  # a Status or a Scale
+    group = obj.get("apiVersion", "").rpartition("/")[0]
+    if obj.get("kind") != resource.kind or group != resource.group:  # a Status or a Scale
         return body
     served = to_served(resource, obj)
     if resource.structure is None and obj["spec"]["type"] == "ExternalName":

@@ -86,9 +86,9 @@ class Rows:
                 f"\"{include}\": must be 'Metadata', 'Object', 'None', or empty"
             )
         self._columns: Table = columns or columns_of(resource, wide=True)
-        #: Upstream's rows of these have a cell more than there are columns.
-        self._unnamed: Table = (AGE,) if resource.plural == "ipaddresses" else ()
         self._resource = resource.qualified_name
+        #: Upstream's rows of these have a cell more than there are columns.
+        self._unnamed: Table = (AGE,) if self._resource == "ipaddresses.networking.k8s.io" else ()
         self._version = version
         self._include = include
 
@@ -127,7 +127,7 @@ class Rows:
         elif self._include != "None" or INITIAL_EVENTS_END in annotations_of(obj):
             shown = partial(obj, self._version)
         row: Object = {"cells": cells, "object": shown}
-        if conditions := row_conditions(obj):
+        if self._resource == "pods" and (conditions := row_conditions(obj)):
             row["conditions"] = conditions
         return row
 
@@ -148,9 +148,9 @@ def transformed(
         NotAcceptable: the conversion is for lists and there is one object, or the reverse.
         BadRequest: the query is malformed.
     """
-    items: list[Object] | None = obj["items"] if "items" in obj and _is_list(obj) else None
+    items: list[Object] | None = obj.get("items") if obj.get("kind") == resource.list_kind else None
     if form.transform == "Table":
-        is_scale = obj["kind"] == "Scale"
+        is_scale = obj["kind"] == "Scale" and obj.get("apiVersion") != resource.api_version
         columns = SCALE if is_scale else columns_of(resource, wide=True, listed=items or ())
         rows = Rows(resource, form.version, query.get("includeObject", ""), columns)
         if items is not None:
@@ -173,7 +173,3 @@ def transformed(
         "metadata": obj["metadata"],
         "items": partials or None,  # as Go writes a list that was never made
     }
-
-
-def _is_list(obj: Object) -> bool:
-    return str(obj.get("kind", "")).endswith("List")

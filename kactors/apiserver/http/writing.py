@@ -123,7 +123,7 @@ def response_of(answer: ApiResponse, asked: AnswerOptions) -> Response:
         status = decode(answer.body)
         return response_in(asked.refused, status, answer.code, headers + _retry_after(status))
     obj = _object_of(answer, asked.resource, alone=not asked.form.transform)
-    if asked.form.transform and obj.get("kind") != "Status":
+    if asked.form.transform and (obj.get("apiVersion"), obj.get("kind")) != ("v1", "Status"):
         obj = transformed(obj, asked.resource, asked.form, asked.query, asked.now_ns)
     return response_in(asked.form, obj, answer.code, headers)
 

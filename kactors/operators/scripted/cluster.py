@@ -520,6 +520,7 @@ class Cluster:
                 names = (
                     resource.plural,
                     resource.singular,
+                    resource.kind.lower(),
                     resource.qualified_name,
                     *resource.short_names,
                 )

@@ -130,7 +130,7 @@ class RenderingApi:
         self.lookups.append(Lookup(resource.kind, namespace, name, objects))
         if name:
             return next(iter(objects), None)
-        kind = f"{resource.kind}List"
+        kind = resource.list_kind
         return {"apiVersion": resource.api_version, "kind": kind, "metadata": {}, "items": objects}
 
     def _extended(self, resources: Sequence[Resource], types: Iterable[str]) -> list[Resource]:

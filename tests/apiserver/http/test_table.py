@@ -1,7 +1,18 @@
 """Tests of objects as rows of a table, and as their metadata alone."""
 
-from kactors.api.registry import REGISTRY
+import json
+
+import pytest
+
+from kactors.api.codec import encode
+from kactors.api.custom.definition import resources_of
+from kactors.api.registry import REGISTRY, Registry
+from kactors.api.requests import ApiResponse
+from kactors.api.resource import Resource
+from kactors.apiserver.handlers.served_fields import _served_body
+from kactors.apiserver.http.media_types import Form
 from kactors.apiserver.http.table import Rows, partial
+from kactors.apiserver.http.writing import AnswerOptions, response_of
 
 GENERATION = "deprecated.daemonset.template.generation"
 
@@ -31,3 +42,37 @@ def test_columns_say_what_they_show() -> None:
     assert nodes["Name"].startswith("Name must be unique within a namespace.")
     assert all(text for resource in REGISTRY for name, text in said(resource.plural).items()
                if (resource.plural, name) != ("runtimeclasses", "Handler"))  # fmt: skip
+
+
+def _custom(**names: str) -> Resource:
+    version = {"name": "v1", "served": True, "storage": True}
+    spec = {"group": "e.io", "names": names, "versions": [version]}
+    return resources_of({"spec": spec, "status": {"acceptedNames": names}})[0]
+
+
+@pytest.mark.parametrize(
+    ("kind", "plural"),
+    [("IPAddress", "ipaddresses"), ("Scale", "scales"), ("Pod", "pods"), ("Status", "statuses")],
+)
+def test_the_table_of_a_custom_kind_does_not_depend_on_its_name(kind: str, plural: str) -> None:
+    obj = {"apiVersion": "e.io/v1", "kind": kind, "metadata": {}, "status": {"phase": "Failed"}}
+    asked = AnswerOptions(_custom(kind=kind, plural=plural), Form(transform="Table"), {}, 0)
+    [row] = json.loads(response_of(ApiResponse(200, encode(obj)), asked).body)["rows"]
+    assert len(row["cells"]) == 2
+    assert "conditions" not in row
+
+
+def test_a_custom_kind_has_the_singular_and_list_kind_of_its_definition() -> None:
+    resource = _custom(kind="Web", plural="sites", singular="site", listKind="Webs")
+    registry = Registry([resource])
+    assert registry.by_name("site") is registry.by_name("Web")
+    plain, table = (
+        json.loads(response_of(ApiResponse(200), AnswerOptions(resource, form, {}, 0)).body)
+        for form in (Form(), Form(transform="Table"))
+    )
+    assert (plain["kind"], table["rows"]) == ("Webs", [])
+
+
+def test_the_scale_of_a_custom_kind_called_scale_keeps_its_version() -> None:
+    body = encode({"apiVersion": "autoscaling/v1", "kind": "Scale", "metadata": {}})
+    assert _served_body(_custom(kind="Scale", plural="scales"), body, 1) == body

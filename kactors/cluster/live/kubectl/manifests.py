@@ -102,7 +102,7 @@ class UnknownKindInManifest(BadManifest):
 def label_of(resource: Resource, name: str) -> str:
     """Return an object's name as kubectl prints it: ``deployment.apps/web``, ``pod/web``."""
     group = f".{resource.group}" if resource.group else ""
-    return f"{resource.singular}{group}/{name}"
+    return f"{resource.kind.lower()}{group}/{name}"
 
 
 def read_manifests(
