@@ -194,8 +194,8 @@ def _optional_index(value: Any, key: Any) -> Optional:
         return Optional(value[key]) if _is_member(key, value) else NONE
     if not isinstance(value, list):
         return NONE  # such as ``oldObject``, which is null when an object is created
-    if isinstance(key, int):
-        return Optional(value[key]) if 0 <= key < len(value) else NONE
+    if _is_number(key) and key % 1 == 0:
+        return Optional(value[int(key)]) if 0 <= key < len(value) else NONE
     raise no_overload()
 
 
@@ -215,7 +215,7 @@ def _as_text(value: Any) -> str:
 
 _WHOLE: Final = re.compile(r"[-+]?[0-9]{1,40}")
 _NUMBER: Final = re.compile(
-    r"[-+]?(([0-9]++\.?[0-9]*|\.[0-9]+)([eE][-+]?[0-9]+)?|inf|infinity|nan)", re.IGNORECASE
+    r"[-+]?(([0-9]++\.?[0-9]*|\.[0-9]+)([eE][-+]?[0-9]+)?|inf|infinity)|nan", re.IGNORECASE
 )
 
 

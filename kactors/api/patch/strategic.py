@@ -130,18 +130,16 @@ def _set_orders(original: Object, patch: Object, definition: Definition | None) 
         order = _list(patch.pop(directive))
         name = directive.removeprefix(SET_ORDER)
         field = _field(definition, name)
-        before, change = original.get(name), patch.pop(name, None)
-        unwanted = patch.pop(DELETE_FROM_LIST + name, None)
+        before = original.get(name)
+        change = _list(patch.pop(name)) if name in patch else None
         if before is not None:
             before = _list(before)
-            if isinstance(unwanted, list):
-                before = _without_items(before, unwanted)
         if change is None and before is None:
             continue
         if change is None:
             merged = list(before or ())
         else:
-            _check_order(_list(change), order, field.merge_key)
+            _check_order(change, order, field.merge_key)
             merged = _merge_value(before, change, field)
             if before and field.merge_key:
                 before = _live_order(before, change, field.merge_key)

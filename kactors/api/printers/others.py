@@ -58,7 +58,8 @@ def _address_cell(kind: str) -> Cell:
         del now_ns
         addresses = field(node, "status", "addresses", default=())
         return next(
-            (str(address["address"]) for address in addresses if address["type"] == kind), NONE
+            (str(entry.get("address", "")) for entry in addresses if entry.get("type") == kind),
+            NONE,
         )
 
     return address_cell
@@ -74,7 +75,7 @@ def _data_count_cell(obj: Object, now_ns: int) -> int:
 
 
 def _last_seen_cell(event: Object, now_ns: int) -> str:
-    if series := event.get("series"):
+    if (series := event.get("series")) is not None:
         return since(series.get("lastObservedTime"), now_ns)
     latest = event.get("lastTimestamp") or event.get("deprecatedLastTimestamp")
     return since(latest, now_ns) if latest else _first_seen_cell(event, now_ns)
@@ -158,6 +159,10 @@ def _class(volume: Object, now_ns: int) -> str:
         if annotated is None
         else annotated
     )
+
+
+def _attributes_class_cell(volume: Object, _now_ns: int) -> str:
+    return str(field(volume, "spec", "volumeAttributesClassName", default="<unset>"))
 
 
 def _if_bound(of_claim: Cell) -> Cell:
@@ -250,7 +255,7 @@ PERSISTENT_VOLUME: Table = (
     Column("Status", _phase),
     Column("Claim", _claim_cell),
     Column("StorageClass", _class),
-    Column("VolumeAttributesClass", at("spec", "volumeAttributesClassName", default="<unset>")),
+    Column("VolumeAttributesClass", _attributes_class_cell),
     Column("Reason", at("status", "reason", default="")),
     AGE,
     wide("VolumeMode", at("spec", "volumeMode", default="<unset>")),
@@ -264,7 +269,7 @@ PERSISTENT_VOLUME_CLAIM: Table = (
     Column("Capacity", _if_bound(at("status", "capacity", "storage", default="0"))),
     Column("Access Modes", _if_bound(_access_modes_cell("status", "accessModes"))),
     Column("StorageClass", _class),
-    Column("VolumeAttributesClass", at("spec", "volumeAttributesClassName", default="<unset>")),
+    Column("VolumeAttributesClass", _attributes_class_cell),
     AGE,
     wide("VolumeMode", at("spec", "volumeMode", default="<unset>")),
 )
@@ -320,7 +325,7 @@ def _boolean_column(name: str, *path: str) -> Column:
 def _audiences_cell(driver: Object, now_ns: int) -> str:
     del now_ns
     requests = field(driver, "spec", "tokenRequests", default=())
-    return ",".join(request.get("audience", "") for request in requests) or "<unset>"
+    return ",".join(request.get("audience", "") for request in requests) if requests else "<unset>"
 
 
 def _lifecycle_modes_cell(driver: Object, now_ns: int) -> str:

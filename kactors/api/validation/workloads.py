@@ -296,10 +296,10 @@ def _within_replicas(*names: str, ready: str = "readyReplicas") -> k8s.Check:
 
 
 def _check_collisions(status: Object, path: str, old: Object) -> list[FieldError]:
-    count, known = status.get("collisionCount") or 0, field(old, "status", "collisionCount")
-    if known is None or count >= known:
+    count, known = status.get("collisionCount"), field(old, "status", "collisionCount")
+    if known is None or (count is not None and count >= known):
         return []
-    return [invalid(f"{path}.collisionCount", count, "cannot be decremented")]
+    return [invalid(f"{path}.collisionCount", count or 0, "cannot be decremented")]
 
 
 validate_replica_set_status: Final = k8s.status(

@@ -28,6 +28,7 @@ POD = {
         ('object.?metadata.?labels["a/b"].orValue("none")', "c"),
         ('object.metadata.?annotations["x"].orValue("none")', "none"),
         (r"size(br'a\') + size(b'\xff\n')", 4),
+        ("[1, 2][?dyn(1.0)].value()", 2),
         ("object.?status.phase.hasValue()", False),
         ('object.spec.containers[?0].image.orValue("")', "img"),
         ('object.spec.containers[?7].image.orValue("")', ""),
@@ -172,3 +173,9 @@ def test_a_stored_policy_that_does_not_compile_may_stay_as_it_is() -> None:
     policy = {"metadata": {"name": "a"}, "spec": spec}
     assert any("undeclared" in str(error) for error in validate_validating_policy(policy))
     assert not validate_validating_policy(policy, policy)
+
+
+@pytest.mark.parametrize("expression", ["[1, 2][?dyn(true)]", "double('+nan')"])
+def test_what_only_python_takes_for_a_number_is_an_error(expression: str) -> None:
+    with pytest.raises(ExpressionError):
+        evaluate(expression, {})

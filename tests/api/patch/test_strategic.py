@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kactors.api.errors import MalformedPatch
+from kactors.api.errors import MalformedPatch, UnmergeablePatch
 from kactors.api.objects import Object, deep_copy
 from kactors.api.patch import apply_strategic_patch, create_strategic_patch
 
@@ -279,3 +279,11 @@ def test_a_directive_does_not_create_an_absent_map(spec, expected) -> None:
 def test_a_directive_that_is_a_list_is_left_out_of_a_new_item() -> None:
     patch = {"spec": {"containers": [{"name": "a", "$patch": []}]}}
     assert "$patch" not in str(apply_strategic_patch({}, patch, "core.v1.Pod"))
+
+
+def test_null_beside_an_order_is_not_ignored() -> None:
+    old, order = {"metadata": {"finalizers": ["a"]}}, {"$setElementOrder/finalizers": ["a"]}
+    deletion = {**order, "$deleteFromPrimitiveList/finalizers": None}
+    assert _patched(old, {"metadata": deletion}) == {"metadata": {}}
+    with pytest.raises(UnmergeablePatch):
+        _patched(old, {"metadata": {**order, "finalizers": None}})

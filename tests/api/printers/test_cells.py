@@ -14,6 +14,10 @@ from kactors.api.registry import REGISTRY
 GONE = {"metadata": {"name": "x", "deletionTimestamp": "2006-01-02T15:04:05Z"}}
 CASES: list[tuple[str, Object, dict[str, Any]]] = [
     ("cronjobs", {"spec": {"suspend": False}}, {"Suspend": "False", "Active": 0}),
+    ("nodes", {"status": {"addresses": [{}, {"type": "InternalIP"}]}}, {"Internal-IP": ""}),
+    ("csidrivers", {"spec": {"tokenRequests": [{"audience": ""}]}}, {"TokenRequests": ""}),
+    ("pvc", {"spec": {"volumeAttributesClassName": ""}}, {"VolumeAttributesClass": ""}),
+    ("events", {"series": {}, "lastTimestamp": "1970-01-01T00:00:00Z"}, {"Last Seen": "<unknown>"}),
     ("cronjobs", {"spec": {}}, {"Suspend": "<unset>"}),
     (
         "storageclasses",

@@ -221,6 +221,7 @@ STATUSES = [
     ("StatefulSet", [("status", {"replicas": -1})], [], "status.replicas: Invalid value: -1"),
     ("DaemonSet", [("status", {"numberReady": -1})], [], "status.numberReady: Invalid value: -1"),
     ("Deployment", [("status", {})], [("status", {"collisionCount": 1})], "cannot be decremented"),
+    ("Deployment", [("status", {})], [("status", {"collisionCount": 0})], "cannot be decremented"),
 ]  # fmt: skip
 
 
