@@ -1,7 +1,8 @@
-"""A Deployment is scaled by its load from 3 to 30 pods, on nodes that the cloud adds, a zone lost.
+"""A Deployment grows with its load from 3 to 30 pods on new cloud nodes, while two hosts fail.
 
-What must hold: the autoscaler of pods follows the load, the one of nodes the pods; when a zone is
-lost in the middle of that, and the cloud refuses every third call, all thirty pods run in the end.
+What must hold: the pod autoscaler follows the load, and the cluster autoscaler follows the pods.
+All thirty pods run in the end, although a control plane node and a worker node lose power
+meanwhile, and the cloud refuses 30% of its calls.
 
 Why it is interesting: four control loops feed each other (metrics, replicas, places, machines), and
 each acts on what the others did a while ago.

@@ -139,10 +139,11 @@ class _Start(Effect[HostFault]):
     """Starts a host that is down."""
 
     def begin(self) -> bool:
-        """Start the host, unless it is up."""
-        if self._target.up(self._fault.host):
+        """Start the host, unless it is up or the cloud has switched it off."""
+        target, host = self._target, self._fault.host
+        if target.up(host) or (host, target.incarnation(host)) in self._overlaps.switched_off:
             return False
-        self._target.restart(self._fault.host)
+        target.restart(host)
         return True
 
     def felt(self) -> bool:

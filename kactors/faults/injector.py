@@ -142,6 +142,11 @@ class _Course:
     parts: tuple[Fault, ...] = ()
     outgrown: bool = False
 
+    @property
+    def shown(self) -> Fault:
+        """The fault as in the plan, but with the hosts that its zones had at its start."""
+        return self.parts[0] if self.parts else self.fault
+
 
 class ActionSchedule:
     """Runs actions at instants of true time, those of one instant in a fixed order.
@@ -369,7 +374,7 @@ class Injector:
 
     def active(self) -> tuple[Fault, ...]:
         """Return the faults that have begun and not ended, in the order of the plan."""
-        return tuple(course.fault for course in self._courses if course.active)
+        return tuple(course.shown for course in self._courses if course.active)
 
     def outgrown(self) -> tuple[Fault, ...]:
         """Return the faults of zones that have spared hosts which joined while they lasted."""
@@ -478,7 +483,7 @@ class Injector:
                 event,
                 Level.FAULT,
                 kind=course.fault.kind,
-                fault=repr(course.fault),
+                fault=repr(course.shown),
                 owner=course.owner,
             )
 

@@ -125,7 +125,8 @@ def why_not_started(missed: "WithoutEffect", hosts: Mapping[str, WorldHost]) -> 
             others = f"; there are {', '.join(near)}" if near else ""
             return f"{opening} when no actor {name} ran on {host}{others}"
         case Restart(host=host):
-            return f"{opening} when {host} was up"
+            is_down = host in hosts and not hosts[host].machine.up
+            return f"{opening} when {host} was up" + ", or switched off by a cloud" * is_down
         case _ if is_of_host(fault):
             return f"{opening} when {fault.hosts()[0]} was down"
         case ServiceFault():

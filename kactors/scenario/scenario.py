@@ -48,6 +48,7 @@ from kactors.scenario.zones import (
     condition_of_hosts,
     for_each_host,
     initial_plan,
+    names_nodes_of,
     zones_of,
 )
 
@@ -192,6 +193,8 @@ class Scenario:
             replaces the previous one, including for the later faults of a storm.
         is_drawn: whether a storm has drawn the faults; `drawn` sets it.
         exact_because: why the run is exact although ``fast`` was asked for; `drawn` sets it.
+        replaced_zones: the zones that steps, calls or goals have named in a cluster that can grow;
+            `drawn` sets it when it replaces them by their initial nodes.
 
     Raises:
         InvalidScenario: the scenario is contradictory or too large, or names an unknown host.
@@ -232,6 +235,7 @@ class Scenario:
     )
     is_drawn: bool = attrs.field(default=False, repr=False, eq=False)
     exact_because: str = attrs.field(default="", repr=False, eq=False)
+    replaced_zones: tuple[str, ...] = attrs.field(default=(), repr=False, eq=False)
 
     def __attrs_post_init__(self) -> None:
         self._check_kinds()
@@ -338,8 +342,10 @@ class Scenario:
             attrs.evolve(goal, predicate=condition_of_hosts(goal.predicate, nodes))
             for goal in self.goals
         )
-        # The hosts of a zone that can grow are known only when its fault begins.
-        if isinstance(self.faults, FaultPlan) and not can_grow(topology):
+        if can_grow(topology):  # then the hosts of a zone are known only when its fault begins
+            named = tuple(zone for zone in nodes if names_nodes_of(self, {zone: nodes[zone]}))
+            fields["replaced_zones"] = named or self.replaced_zones
+        elif isinstance(self.faults, FaultPlan):
             fields["faults"] = initial_plan(self)
         return {name: value for name, value in fields.items() if value != getattr(self, name)}
 

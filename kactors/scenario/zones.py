@@ -36,6 +36,14 @@ def initial_plan(scenario: "Scenario") -> FaultPlan:
     return scenario.plan.of_hosts(zones_of(scenario.topology, scenario.hosts))
 
 
+def names_nodes_of(scenario: "Scenario", nodes: Zones) -> bool:
+    """Return whether a step, calls or a goal names one of these zones to mean its nodes."""
+    values = (*scenario.script, *scenario.calls)
+    return any([*for_each_host(value, nodes, {})] != [value] for value in values) or any(
+        condition_of_hosts(goal.predicate, nodes) != goal.predicate for goal in scenario.goals
+    )
+
+
 def for_each_host(value: Any, nodes: Zones, masters: Zones) -> Iterator[Any]:
     """Yield a step or calls with hosts instead of a zone: one step for each, if it takes only one.
 

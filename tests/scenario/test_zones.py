@@ -23,9 +23,11 @@ from kactors.scenario import (
     Not,
     Partition,
     RemoveMember,
+    Restart,
     Scale,
     Scenario,
     Topology,
+    Uncordon,
     cut_zone,
     deployment,
 )
@@ -164,3 +166,46 @@ def test_a_fault_of_a_zone_warns_that_it_spares_nodes_that_join_later(target, is
         chaos_s=86,
     ).run()
     assert any("spared nodes" in text for text in outcome.warnings) == is_warned
+
+
+def test_an_active_partition_of_a_zone_names_the_added_hosts():
+    with SimulatedCluster(GROWING) as cluster:
+        injector = cluster.world.inject(cut_zone(GROWING, "b", **WHEN))
+        added = cluster.add_node()
+        cluster.world.run_for(2)
+        assert injector.active() == (Partition((("n1", added), ("m1",)), **WHEN),)
+
+
+def test_a_restart_of_a_zone_does_not_revive_a_terminated_instance():
+    with SimulatedCluster(GROWING) as cluster:
+        cluster.terminate_instance("n1")
+        cluster.world.inject(Restart("b", start=At(0)))
+        cluster.world.run_for(0.1)
+        assert not cluster.world.hosts["n1"].machine.up
+
+
+@pytest.mark.parametrize(
+    ("fields", "zones"),
+    [
+        ({"script": (Drain("b", at_s=1),)}, ("b",)),
+        ({"script": (Drain("n1", at_s=1), RemoveMember("a", at_s=1))}, ()),
+        ({"goals": (Eventually("gone", Gone("nodes", "b")),)}, ("b",)),
+    ],
+)
+def test_a_drawn_scenario_remembers_the_zones_that_stood_for_nodes(fields, zones):
+    assert Scenario(name="zones", topology=GROWING, **fields).drawn(0).replaced_zones == zones
+
+
+@pytest.mark.slow
+def test_an_added_node_is_in_the_timeline_and_a_step_that_misses_it_warns():
+    outcome = Scenario(
+        name="zones",
+        topology=GROWING,
+        workload=(deployment("web", 2),),
+        script=(Uncordon("b", at_s=0),),
+        faults=FaultPlan((Bounce("b", **WHEN),)),
+        chaos_s=8,
+    ).run()
+    assert [span.host for span in outcome.timeline.host_spans] == ["default-1", "n1"]
+    assert "default-1" in outcome.timeline.hosts
+    assert any("the zone b leave out" in text for text in outcome.warnings)

@@ -32,6 +32,7 @@ def ignored_input(environment: RunEnvironment) -> Iterator[str]:
     """Yield a warning for each ignored setting or field that could change the result."""
     yield from _idle_settings(environment.scenario)
     yield from _guessed_hooks(environment)
+    yield from _missed_nodes(environment)
     yield from (
         f"horizontalpodautoscalers/{name} has a selector for the metric {metric['name']}, which "
         "was ignored: a simulated metric has one value. Give each series a name of its own"
@@ -57,6 +58,16 @@ def _idle_settings(scenario: Scenario) -> Iterator[str]:
     for name, _ in topology.knobs:
         if (need := needs.get(name.partition(".")[0])) and not (is_drawn and name in extreme):
             yield f"the knob {name} was ignored: give the topology {need}"
+
+
+def _missed_nodes(environment: RunEnvironment) -> Iterator[str]:
+    scenario, zones = environment.scenario, environment.timeline.zones
+    for zone in scenario.replaced_zones:
+        if any(zones[host] == zone for host in zones.keys() - scenario.hosts):
+            yield (
+                f"steps, Calls and Gone that name the zone {zone} leave out the nodes that the "
+                "autoscaler has added to it. To include all, give its pools a fixed size"
+            )
 
 
 def _guessed_hooks(environment: RunEnvironment) -> Iterator[str]:

@@ -41,7 +41,7 @@ from kactors.scenario.noisy_client import NoisyClient
 from kactors.scenario.oracle import Finding, Oracle, Scene
 from kactors.scenario.runner.component_failures import ProcessRestarter, bug_of
 from kactors.scenario.runner.convergence import Awaited, core_of, unready, unsettled
-from kactors.scenario.runner.ground_truth import GroundTruth
+from kactors.scenario.runner.ground_truth import Change, GroundTruth
 from kactors.scenario.runner.images import RunImages
 from kactors.scenario.runner.known_objects import KnownObjects
 from kactors.scenario.runner.logs import Logs
@@ -58,6 +58,7 @@ from kactors.scenario.why.overload import REMEDIES, overload_causes
 from kactors.scenario.why.pods import Explanation, explain, pods_named
 from kactors.scenario.why.records import FaultPeriod, Records
 from kactors.scenario.why.unready import not_created, problem_of
+from kactors.scenario.zones import can_grow
 from kactors.search.signatures import refined, without_details
 
 if TYPE_CHECKING:
@@ -156,6 +157,8 @@ class RunEnvironment:
         masters, hardware = scenario.topology.master_names, self.world.hardware
         self._usage = UsageSampler({name: hardware[name] for name in masters if name in hardware})
         self.host_spans = HostSpans(self.world, self.clock, scenario.hosts)
+        if can_grow(scenario.topology):
+            truth.on_change.append(self._follow_added_node)
         self.records = self._make_records()
         self.redactor = self.records.redactor
         self.redactor.add([program.pod for program in scenario.programs])
@@ -261,6 +264,14 @@ class RunEnvironment:
             runner = LoadRunner(load, self.view, self.seed, self._refuse)
             self.load[load.name] = runner.log
             runner.start()
+
+    def _follow_added_node(self, change: Change) -> None:
+        """Include a node that the autoscaler has added in reports and explanations."""
+        name, timeline = change.name, self.timeline
+        if change.resource == "nodes" and name not in timeline.zones and name in self.world.hosts:
+            timeline.hosts = (*timeline.hosts, name)
+            timeline.zones = {**timeline.zones, name: self.world.hosts[name].machine.zone}
+            self.host_spans.follow(name)
 
     def _fault_periods(self) -> list[FaultPeriod]:
         seconds = self.clock.seconds
