@@ -61,7 +61,7 @@ def test_an_autoscaler_is_the_same_in_both_versions() -> None:
         assert conform("autoscaling.v1.HorizontalPodAutoscaler", changed).unknown == ()
 
         stored = opened(await ask(api, "get", new, "web"))
-        assert stored["spec"]["metrics"] == [metric, memory]
+        assert stored["spec"]["metrics"] == [memory, metric], "a write as v1 puts CPU last"
         assert stored["spec"]["maxReplicas"] == 5
 
     with Cluster() as cluster:
