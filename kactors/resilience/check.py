@@ -345,7 +345,8 @@ def _untested_workloads(
         elif not workload.replicas or (not row and workload.rolls_out and "drain" in events):
             yield f"{label} was not tested, because it has no pods"
         elif not workload.rolls_out and workload.kind != "Pod":
-            yield f"{label} had no rollout, because a change does not replace all its pods"
+            why = workload.rollout_obstacle
+            yield f"{label} had no rollout, because a change does not replace all its pods: {why}"
         elif "bad-rollout" in events and "bad-rollout" not in row and workload.rolls_out:
             yield f"{label} had no bad rollout: without a probe or a Service, nothing notices one"
         is_unprotected = workload.kind != "DaemonSet" and not release.budgets_of(workload)

@@ -266,3 +266,12 @@ spec:
     change = patch_of(release.workload("web").autoscaler, {"spec": bounds})
     search.find(list(patch_goals(change, release, changed(release, [change], 37))), release_of)
     assert search.found == {"minReplicaCount": 3, "maxReplicaCount": 3}
+
+
+@pytest.mark.parametrize("wanted", [False, True])
+def test_a_boolean_field_is_set_by_a_boolean_value(chart, wanted):
+    template = WEB.replace("  replicas:", "  paused: {{ .Values.paused }}\n  replicas:")
+    files = {"templates/web.yaml": template, "values.yaml": f"{VALUES}paused: {not wanted}"}
+    search, release = search_in(write_chart(chart, files))
+    find(search, release, {"paused": wanted})
+    assert search.found == {"paused": wanted}

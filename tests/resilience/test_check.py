@@ -11,6 +11,8 @@ from kactors.resilience.check import Check
 from kactors.resilience.diagnosis.limits import Baseline
 from kactors.resilience.patches import patch_of
 from kactors.resilience.report import wording
+from kactors.resilience.runs.chain import _first_outage
+from kactors.resilience.runs.events import BEGIN_S
 from kactors.resilience.runs.impact import Impact, Second
 from kactors.resilience.terms import Fix
 from kactors.scenario.errors import InvalidScenario
@@ -244,3 +246,27 @@ def test_a_workload_without_a_budget_that_survives_by_its_speed_gets_a_warning()
     result = check_at_full_size(web.objects[:2], events=("upgrade",), assume=["start=0s"])
     assert result.findings == ()
     assert any("survived drain-all only because" in warning for warning in result.warnings)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("events", [("rollout",), ("rollout", "drain")])
+def test_advice_to_give_up_the_surge_is_verified_only_with_a_second_replica(events):
+    web = Web()
+    web.spec["replicas"] = 1
+    web.keep_apart(HOSTNAME)
+    result = check(web.objects, events=events, fixes=True)
+    (advice,) = (f for f in result.findings if f.cause == "no-room-for-surge")
+    assert advice.verified == (advice in result.fix_search.fixed) == ("drain" in events)
+
+
+def test_the_chain_mentions_later_outages():
+    _, end = _first_outage([False] * int(BEGIN_S) + [True, False, True, False, True])
+    assert end.text.endswith("another 2 s of outage follow, beginning at 3.0 s")
+
+
+def test_the_warning_about_a_missing_rollout_names_the_strategy():
+    web = Web()
+    web.as_kind("StatefulSet")
+    web.spec["updateStrategy"] = {"type": "OnDelete"}
+    warnings = check(web.objects, events=("rollout",)).judgement.warnings
+    assert any(text.endswith("its updateStrategy is OnDelete") for text in warnings)

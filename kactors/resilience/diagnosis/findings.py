@@ -47,7 +47,7 @@ class Finding:
         values: the values with which the chart makes that change; empty if it has none.
         verified: whether the trouble was gone when the events were run again with the patch.
         fixed_by: the earlier finding whose patch has removed this one, too.
-        brings: the new finding that its patch causes in the installation or the upgrade.
+        brings: the new finding that its patch causes, for which the patch was taken back.
         was_hidden: whether it showed only when other findings had been fixed.
         is_mistake: whether no author intends it; otherwise it is a choice, or advice.
         is_known: whether the baseline has it.

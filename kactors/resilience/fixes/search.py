@@ -4,7 +4,8 @@ The fixes of one workload are applied one after another, so that each has to rem
 finding; those of different workloads are tried together. A fix often uncovers the next diagnosis: a
 second replica shows that nothing keeps the two apart. That is a hidden finding with a fix of its
 own, and those of a workload are tried together. A fix that breaks the installation or the upgrade
-is taken back. At the end all events are run with all fixes.
+is taken back, and so is one that trades mere advice for an outage in each rollout. At the end all
+events are run with all fixes.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
@@ -64,6 +65,12 @@ def changed(release: Release, changes: Iterable[Change], minor: int) -> Release:
             document = apply_strategic_patch(objects[identity], document, resource.schema)
         objects[identity], _ = validated(document, resource, minor)
     return attrs.evolve(release, objects=tuple(objects.values()), left_out=tuple(left_out.values()))
+
+
+def _rank(finding: Finding) -> tuple[bool, bool, int]:
+    """Return the place of a fix; giving up the surge may be harmless once replicas were added."""
+    can_wait = finding.cause is Cause.NO_ROOM_FOR_SURGE and finding.severity is Severity.ADVICE
+    return finding.was_hidden, can_wait, _ORDER.index(finding.cause)
 
 
 class FixSearch:
@@ -137,7 +144,7 @@ class FixSearch:
         """Apply the next fix to each workload that has one left; return their findings."""
         batch: list[Finding] = []
         waiting = self._pending.values()
-        for finding in sorted(waiting, key=lambda f: (f.was_hidden, _ORDER.index(f.cause))):
+        for finding in sorted(waiting, key=_rank):
             is_taken = any(f.workload == finding.workload and not f.was_hidden for f in batch)
             if is_taken or finding in batch:
                 continue
@@ -288,6 +295,10 @@ class FixSearch:
 
     def _culprits(self, trouble: Finding, batch: Sequence[Finding]) -> list[Finding]:
         """Return the findings whose fixes have caused a new one, and not merely uncovered it."""
+        gaps = [f for f in batch if f.cause in _NEED_A_GAP and f.workload == trouble.workload]
+        advised = [finding for finding in gaps if finding.severity is Severity.ADVICE]
+        if advised and trouble.severity is Severity.OUTAGE and "rollout" in trouble.events:
+            return advised
         # The causes that any rollout has, such as a lack of replicas, come without a diagnosis.
         is_unusual = trouble.diagnosis or trouble.severity is Severity.BROKEN
         is_of_helm = INSTALL in trouble.events or (UPGRADE in trouble.events and is_unusual)

@@ -82,7 +82,8 @@ def patch_goals(change: Change, before: Release, after: Release) -> Iterator[Goa
         old, new = (_field_in(release, target, path) for release in (before, after))
         wanted = patch if isinstance(patch, dict) else new  # a list of values replaces the whole
         needed = wanted if old is not None else _essence_of(path[-1], wanted)
-        guesses = [(_NAMES.get(path[-1], re.escape(path[-1])), wanted)]
+        given = False if patch is False else wanted  # the API server may omit a false field
+        guesses = [(_NAMES.get(path[-1], re.escape(path[-1])), given)]
         guesses += [(f"^{re.escape(key[-1])}", part) for key, part in _keys_of(wanted)]
         if old != new:
             yield Goal([change.document], guesses, partial(_has, target, path, needed))
@@ -148,7 +149,7 @@ def _forms_of(wanted: Any, present: Any) -> Iterator[Any]:
             yield wanted[0]
         elif wanted:
             yield yaml_text(wanted)
-    elif isinstance(present, bool):
+    elif isinstance(present, bool) and not isinstance(wanted, bool):
         yield from [True] * isinstance(wanted, dict)
     elif isinstance(present, dict) and isinstance(wanted, dict):
         switch = {key: True for key in _SWITCHES if present.get(key) is False}

@@ -122,12 +122,19 @@ class Workload:
     @property
     def rolls_out(self) -> bool:
         """Whether a change of its template replaces all its pods."""
+        return not self.rollout_obstacle
+
+    @property
+    def rollout_obstacle(self) -> str:
+        """Why a change of its template leaves some pods as they are; empty if it does not."""
         spec = self.manifest["spec"]
         if self.kind == "Deployment":
-            return not spec.get("paused")
+            return "it is paused" if spec.get("paused") else ""
         strategy = spec.get("updateStrategy") or {}
-        is_partial = field(strategy, "rollingUpdate", "partition")
-        return strategy.get("type") == "RollingUpdate" and not is_partial
+        if (kind := strategy.get("type")) != "RollingUpdate":
+            return f"its updateStrategy is {kind}" if kind else f"it is a {self.kind}"
+        partition = field(strategy, "rollingUpdate", "partition")
+        return f"its updateStrategy has the partition {partition}" if partition else ""
 
     def nested(self, spec: Object) -> Object:
         """Return fields of a pod spec at the place that they have in its manifest."""

@@ -266,7 +266,11 @@ def outlook(result: Result) -> str:
         fixes = "the values and the patches" if has_both else "all fixes"
         events = "all events" if _has_all_events(fix_search.final) else "the selected events"
         return f"With {fixes} together, {events} were run again without a finding."
-    titles = "; ".join(finding.title for finding in fix_search.remaining)
+    hidden = {finding.key for finding in result.findings if finding.was_hidden}
+    titles = "; ".join(
+        finding.title + " (not found without the fixes)" * (finding.key in hidden)
+        for finding in fix_search.remaining
+    )
     return f"With all fixes together, this remains: {titles}."
 
 

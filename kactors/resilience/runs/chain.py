@@ -72,7 +72,11 @@ def _first_outage(down: Sequence[bool]) -> Iterator[Cause]:
         begin = down.index(True)
         yield Cause(begin + 1.0, "too few pods serve: the outage has begun", "outage")
         if False in down[begin:]:
-            yield Cause(down.index(False, begin) + 1.0, "the outage has ended", "outage")
+            end, text = down.index(False, begin), "the outage has ended"
+            if later_s := sum(down[end:]):
+                again_s = down.index(True, end) + 1.0 - BEGIN_S
+                text += f"; another {later_s} s of outage follow, beginning at {again_s:.1f} s"
+            yield Cause(end + 1.0, text, "outage")
 
 
 def _nodes_marked(records: Records, event: Event) -> Iterator[Cause]:
