@@ -35,13 +35,13 @@ class Pace:
         speed: virtual seconds per real second, or `IDLE`.
         stopped: whether time is stopped, except to answer requests.
         until_ns: the time up to which the simulation runs as fast as possible, even if stopped.
-        busy: clients are known to compute, though they are silent.
+        busy: clients are known to compute, though they are silent; None if no command is observed.
     """
 
     speed: float = 1.0
     stopped: bool = False
     until_ns: int = 0
-    busy: bool = False
+    busy: bool | None = None
     _anchor_s: float = 0.0
     _anchor_ns: int = 0
     _heard_s: float = 0.0
@@ -71,7 +71,9 @@ class Pace:
             if waits:
                 return now_ns + _ANSWER_NS
             quiet = real_s - self._heard_s >= _QUIET_S and not self.busy
-            if self.stopped or not connections or not quiet:
+            # A script has no connection while it sleeps between two calls of kubectl.
+            has_client = connections or (self.busy is not None and self._heard_s)
+            if self.stopped or not has_client or not quiet:
                 return now_ns
             return now_ns + round(_NS)
         goal = self._anchor_ns + round((real_s - self._anchor_s) * self.speed * _NS)

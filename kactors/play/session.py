@@ -157,6 +157,7 @@ class Session:
                 nursery.start_soon(look)
                 status = await process.wait()
                 nursery.cancel_scope.cancel()
+            server.worlds.send({"kind": "busy", "busy": None})
         finally:
             _end_session(process)
         self._status = status if status >= 0 else 128 - status

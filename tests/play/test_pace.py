@@ -52,3 +52,11 @@ def test_idle_time_waits_for_clients_that_think() -> None:
     pace.busy = True
     assert goal(pace, 12, 0) == 0
     assert goal(pace, 12, 0, waits=True) > 0
+
+
+def test_idle_time_runs_while_a_command_sleeps_between_its_connections() -> None:
+    pace = Pace(speed=IDLE, busy=False)
+
+    assert goal(pace, 9, 0, connections=0) == 0
+    pace.heard(10)
+    assert goal(pace, 11, 0, connections=0) == S
