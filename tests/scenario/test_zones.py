@@ -32,6 +32,7 @@ from kactors.scenario import (
     deployment,
 )
 from kactors.scenario.errors import InvalidScenario
+from kactors.scenario.yaml_format.files import scenarios_to_yaml
 
 TOPOLOGY = Topology.of(masters=1, nodes=3, zones=("a", "b"), dns_replicas=0)
 A, B = ("m1", "n1", "n3"), ("n2",)
@@ -209,3 +210,11 @@ def test_an_added_node_is_in_the_timeline_and_a_step_that_misses_it_warns():
     assert [span.host for span in outcome.timeline.host_spans] == ["default-1", "n1"]
     assert "default-1" in outcome.timeline.hosts
     assert any("the zone b leave out" in text for text in outcome.warnings)
+
+
+def test_the_file_of_a_drawn_scenario_names_only_the_hosts():
+    of_zone, of_host = (
+        Scenario(name="zones", topology=GROWING, script=(Drain(target, at_s=1),)).drawn(0)
+        for target in ("b", "n1")
+    )
+    assert scenarios_to_yaml(of_zone) == scenarios_to_yaml(of_host)

@@ -98,8 +98,7 @@ def _claims_to_be_scenario(value: Any) -> bool:
 @cache
 def _document_form() -> Record:
     """Return the form of a whole document."""
-    scenario = record_of(Scenario, is_drawn=None)
-    name, *others = scenario.fields
+    name, *others = _scenario_form().fields
     replay = record_of(Replay, seed=Count(signed=True), reference=Flag())
     fields = (
         Field("apiVersion", "apiVersion", Choice([API_VERSION]), True, description=API_VERSION),
@@ -278,7 +277,7 @@ def document_text(document: ScenarioDocument, references: Sequence[ManifestRefer
 
 @cache
 def _scenario_form() -> Record:
-    return record_of(Scenario, is_drawn=None)
+    return record_of(Scenario, is_drawn=None, replaced_zones=None)
 
 
 def _with_references(
