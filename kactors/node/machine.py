@@ -70,13 +70,13 @@ class Life:
 
     runtime: SimulatedRuntime
     volumes: dict[str, dict[str, VolumeDir]] = attrs.field(factory=dict)
-    claims: dict[str, dict[str, MountedClaim]] = attrs.field(factory=dict)
     services: ServiceTable = attrs.field(factory=ServiceTable)
     affinity: AffinityTable = attrs.field(factory=AffinityTable)
     counts: dict[str, int] = attrs.field(factory=dict)
     policies: PolicyAgent | None = None
     cpu_time: CpuTime = attrs.field(factory=CpuTime)
     disk: DiskSpace = attrs.Factory(lambda life: DiskSpace(life.runtime, None), takes_self=True)
+    claims: dict[str, dict[str, MountedClaim]] = attrs.field(factory=dict)
 
 
 class NodeMachine:
