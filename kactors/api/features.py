@@ -23,6 +23,7 @@ SINCE: Final = {
     "HPAScaleToZero": 37,
     "HugepageAwareEviction": 37,
     "InPlacePodVerticalScalingInitContainers": 36,
+    "MatchLabelKeysInPodTopologySpreadSelectorMerge": 34,
     "MaxUnavailableStatefulSet": 37,
     "MutableSchedulingDirectivesForSuspendedJobs": 36,
     "NodeControllerLeaseCircuitBreaker": 37,

@@ -248,17 +248,13 @@ def with_label_keys(spec: Object, labels: Mapping[str, str], *, new: bool = Fals
     too, ``mismatchLabelKeys`` that they must not.
 
     Source: kubernetes pkg/registry/core/pod/strategy.go
-    (``applyMatchLabelKeysAndMismatchLabelKeys``, ``mutateTopologySpreadConstraints``).
+    (``applyMatchLabelKeysAndMismatchLabelKeys``).
 
     Args:
         new: whether the pod is being created. Then all keys are merged, as upstream does, and
             validation rejects keys that the client has already merged; otherwise only missing ones
-            of affinities are merged, since the scheduler itself adds those of spread constraints.
+            are merged.
     """
-    if new and (constraints := spec.get("topologySpreadConstraints")):
-        spread = [_term_with_label_keys(term, labels, new=True) for term in constraints]
-        if spread != constraints:
-            spec = {**spec, "topologySpreadConstraints": spread}
     affinity: Object = spec.get("affinity") or {}
     if "podAffinity" not in affinity and "podAntiAffinity" not in affinity:
         return spec
@@ -269,6 +265,16 @@ def with_label_keys(spec: Object, labels: Mapping[str, str], *, new: bool = Fals
         if merged is not terms:
             changed[kind] = merged
     return {**spec, "affinity": {**affinity, **changed}} if changed else spec
+
+
+def with_spread_label_keys(spec: Object, labels: Mapping[str, str]) -> Object:
+    """Return a new pod's spec with ``matchLabelKeys`` merged into its spread constraints.
+
+    Source: kubernetes pkg/registry/core/pod/strategy.go (``mutateTopologySpreadConstraints``).
+    """
+    constraints = spec.get("topologySpreadConstraints") or []
+    merged = [_term_with_label_keys(term, labels, new=True) for term in constraints]
+    return spec if merged == constraints else {**spec, "topologySpreadConstraints": merged}
 
 
 def _affinity_with_label_keys(kind: Object, labels: Mapping[str, str], *, new: bool) -> Object:

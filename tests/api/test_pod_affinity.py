@@ -1,6 +1,7 @@
 """Label keys of pod affinity are merged into the selectors, once."""
 
 from kactors.api.placement import with_label_keys
+from kactors.api.releases import internal_registry
 
 TERM = {"topologyKey": "zone", "labelSelector": {}, "matchLabelKeys": ["v"]}
 
@@ -33,11 +34,15 @@ def test_nothing_to_merge() -> None:
     assert with_label_keys({}, {"v": "1"}) == {}
 
 
-def test_the_keys_of_spread_constraints_are_merged_only_on_creation() -> None:
+def test_the_keys_of_spread_constraints_are_merged_only_on_creation_since_1_34() -> None:
     spec = {"topologySpreadConstraints": [TERM]}
 
-    (merged,) = with_label_keys(spec, {"v": "1"}, new=True)["topologySpreadConstraints"]
+    pods = {minor: {"metadata": {"labels": {"v": "1"}}, "spec": spec} for minor in (33, 34)}
+    for minor, pod in pods.items():
+        internal_registry(minor).by_name("pods").strategy.prepare_for_create(pod)
+    (merged,) = pods[34]["spec"]["topologySpreadConstraints"]
 
+    assert pods[33]["spec"] is spec
     expected = {"key": "v", "operator": "In", "values": ["1"]}
     assert merged["labelSelector"] == {"matchExpressions": [expected]}
     assert with_label_keys(spec, {"v": "1"}) is spec

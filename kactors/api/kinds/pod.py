@@ -8,7 +8,7 @@ from kactors.api.field_errors import FieldError
 from kactors.api.kinds.entry import served
 from kactors.api.meta import annotations_of, labels_of, owners_of
 from kactors.api.objects import Object, deep_copy, field
-from kactors.api.placement import with_label_keys
+from kactors.api.placement import with_label_keys, with_spread_label_keys
 from kactors.api.qos import qos_class
 from kactors.api.resource import PROXIED, Subresource, text_at
 from kactors.api.strategy import Rules, Strategy
@@ -69,6 +69,8 @@ class PodStrategy(Strategy):
         """Set the phase Pending, and a condition if the pod has scheduling gates."""
         super().prepare_for_create(obj)
         spec = with_label_keys(obj.get("spec") or {}, labels_of(obj), new=True)
+        if enabled("MatchLabelKeysInPodTopologySpreadSelectorMerge", self.minor):
+            spec = with_spread_label_keys(spec, labels_of(obj))
         for _, container, profile in _profiles_to_take(obj):
             if profile is not None:
                 part(container, "securityContext")["appArmorProfile"] = profile
