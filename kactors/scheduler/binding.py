@@ -25,8 +25,6 @@ class Binding:
         state: the state of the scheduling cycle.
         effects: the steps that bind the pod, in order; empty while Permit plugins delay it.
         pre_bind_count: the number of these steps that come before Bind.
-        pre_binder: the PreBind plugin whose steps are being executed, or have failed.
-        authors: the PreBind plugins and then the Bind plugin, each with the number of its steps.
         waits_for: plugins whose approval is missing, with the time at which they reject.
         nominated: whether the pod's status names the node, because the binding takes a while.
     """
@@ -39,16 +37,6 @@ class Binding:
     waits_for: dict[str, int] = attrs.field(factory=dict)
     nominated: bool = False
     pre_bind_count: int = 0
-    authors: list[tuple[str, int]] = attrs.field(factory=list)
-    pre_binder: str = ""
-
-    def failure_message(self, problem: Exception) -> str:
-        """Return the message for an error of the present step."""
-        point, plugin = (
-            "PreBind" if self.pre_binder else "Bind",
-            self.pre_binder or self.authors[-1][0],
-        )
-        return f'running {point} plugin "{plugin}": {problem}' if plugin else str(problem)
 
 
 class WaitingPods:

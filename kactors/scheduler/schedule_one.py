@@ -284,18 +284,17 @@ class ScheduleOne:
     def _prepare(self, binding: Binding) -> Status | None:
         """Collect the effects that bind the pod; return the rejection if there is one."""
         framework, state, pod = binding.framework, binding.state, binding.pod
-        before = framework.run_pre_bind(state, pod, pod.node_name, binding.authors)
+        before = framework.run_pre_bind(state, pod, pod.node_name)
         if isinstance(before, Status):
             return attrs.evolve(before, plugin="")  # The pod backs off, and waits for no event.
         binder = None if self._extended is None else self._extended.extenders.binder(pod)
         if binder is None:
-            bind = framework.run_bind(state, pod, pod.node_name, binding.authors)
+            bind = framework.run_bind(state, pod, pod.node_name)
         else:
             body = {"PodName": pod.name, "PodNamespace": pod.namespace, "PodUID": pod.uid}
             question = ExtenderRequest(binder, binder.bind_verb, {**body, "Node": pod.node_name})
             own = framework.run_bind(state, pod, pod.node_name) if binder.ignorable else ()
             bind = (AskExtender(question, () if isinstance(own, Status) else own),)
-            binding.authors.append(("", 1))  # an extender is no plugin
         if isinstance(bind, Status):
             return attrs.evolve(bind, plugin="")
         if before:

@@ -499,7 +499,7 @@ class Scheduler(Actor):
             except (ApiError, ClientError, ExtenderFailed, NotReady) as problem:
                 sometimes(_REFUSED)
                 self._tally.binding_errors += 1
-                message = binding.failure_message(problem)
+                message = f"binding rejected: {problem}"
                 effects = core.cycles.binding_failed(binding, message, current_time_ns())
                 self._woken.set()
             else:
@@ -513,14 +513,7 @@ class Scheduler(Actor):
         """Execute the effects of the PreBind plugins; return False if the pod is preempted."""
         try:
             with scope:
-                plugins = binding.authors[:-1]
-                # The nomination, if there is one, goes with the steps of the first plugin.
-                begin, end = 0, binding.pre_bind_count - sum(count for _, count in plugins)
-                for plugin, count in plugins:
-                    binding.pre_binder, end = plugin, end + count
-                    await self._runner.bind(binding.effects[begin:end], slots)
-                    begin = end
-                binding.pre_binder = ""
+                await self._runner.bind(binding.effects[: binding.pre_bind_count], slots)
         except (ApiError, ClientError, NotReady):
             if not scope.cancel_called:
                 raise

@@ -185,7 +185,7 @@ def test_a_failure_condition_releases_the_device_for_another_attempt(cluster):
     cluster.world.run_for(20)
 
     messages = [event["message"] for event in cluster.observer.objects("events", "default")]
-    assert 'running PreBind plugin "DynamicResources": device binding failed' in messages
+    assert "binding rejected: device binding failed" in messages
     assert not stored_claim(cluster)["status"].get("devices")
     assert place_of(cluster, "p") == (None, "n1")
 

@@ -346,17 +346,9 @@ class Framework:
     # -- binding ---------------------------------------------------------------------------
 
     def run_pre_bind(
-        self,
-        state: CycleState,
-        pod: PodInfo,
-        node: str,
-        authors: list[tuple[str, int]] | None = None,
+        self, state: CycleState, pod: PodInfo, node: str
     ) -> tuple[Effect, ...] | Status:
-        """Return the effects required before binding, or the first rejection.
-
-        Args:
-            authors: gets the name of each plugin that has effects, and their number.
-        """
+        """Return the effects required before binding, or the first rejection."""
         plugins = self.plugins.pre_bind if state.written else self._always_pre_bind
         if not plugins:
             return ()
@@ -366,23 +358,13 @@ class Framework:
             if isinstance(answer, Status):
                 return answer.named(plugin.name)
             effects += answer
-            if answer and authors is not None:
-                authors.append((plugin.name, len(answer)))
         return tuple(effects)
 
-    def run_bind(
-        self,
-        state: CycleState,
-        pod: PodInfo,
-        node: str,
-        authors: list[tuple[str, int]] | None = None,
-    ) -> tuple[Effect, ...] | Status:
+    def run_bind(self, state: CycleState, pod: PodInfo, node: str) -> tuple[Effect, ...] | Status:
         """Return the effects that bind the pod, from the first plugin that does not return Skip."""
         for plugin in self.plugins.bind:
             answer = plugin.bind(state, pod, node)
             if not isinstance(answer, Status):
-                if authors is not None:
-                    authors.append((plugin.name, len(answer)))
                 return tuple(answer)
             if answer.code is not Code.SKIP:
                 return answer.named(plugin.name)
