@@ -144,6 +144,7 @@ WORKERS = {
     "resourceclaim-controller": 10,
     "root-ca-certificate-publisher-controller": 1,
     "serviceaccount-controller": 1,
+    "simulated-volume-attacher": 10,
     "taint-eviction-controller": 8,
 }
 

@@ -159,7 +159,8 @@ class CronJobController(ObjectController):
             try:
                 created = await self._create(key, cron_job, step.create)
             except (ApiError, ClientError):
-                await self.write_status("cronjobs", cron_job, status)  # earlier Jobs may have ended
+                if status != cron_job.get("status"):  # earlier Jobs may have ended
+                    await self.write_status("cronjobs", cron_job, status)
                 raise
             if created is not None:
                 active = [*status.get("active", ()), reference_to(created)]
