@@ -1,4 +1,4 @@
-"""What happens to custom objects and their watches when the definition changes or goes."""
+"""Custom objects and their watches after a change or the deletion of their definition."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""When the kubelet ends pods to make room, and which ones."""
+"""Evictions by the kubelet: their causes, and the choice of pods."""
 
 from kactors.node.pods.pressure import SYSTEM_CRITICAL
 from tests.node.cluster import NodeCluster

@@ -1,4 +1,4 @@
-"""When a rejected or gated pod gets its next attempt."""
+"""The next attempts of rejected and gated pods."""
 
 import pytest
 

@@ -88,7 +88,7 @@ def finished_at(pod: Object) -> int:
     if not all(ends):
         ends = []  # sidecars count even if the other containers never ran
     initial = field(pod, "spec", "initContainers", default=())
-    sidecars = {each["name"] for each in initial if each.get("restartPolicy") == "Always"}
+    sidecars = {spec["name"] for spec in initial if spec.get("restartPolicy") == "Always"}
     statuses = field(pod, "status", "initContainerStatuses", default=())
     ends += [field(status, *end) for status in statuses if status["name"] in sidecars]
     if ends and all(ends):

@@ -1,4 +1,4 @@
-"""Where autoscalers find the values of simulated metrics."""
+"""The sources of the simulated metrics that autoscalers read."""
 
 import pytest
 

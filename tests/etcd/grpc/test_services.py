@@ -1,4 +1,4 @@
-"""What the gRPC services answer to unusual requests, and when something fails halfway.
+"""The answers of the gRPC services to unusual requests, and to those that fail halfway.
 
 Source: ``server/etcdserver/api/v3rpc`` and ``client/v3/concurrency`` of etcd.
 """
