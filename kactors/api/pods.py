@@ -184,6 +184,11 @@ def all_containers(pod: Object) -> list[Object]:
     return [*(spec.get("initContainers") or ()), *(spec.get("containers") or ())]
 
 
+def is_terminal(pod: Object) -> bool:
+    """Return whether a pod's containers have ended and will not be started again."""
+    return field(pod, "status", "phase") in {"Succeeded", "Failed"}
+
+
 def restart_policy(pod: Object) -> str:
     """Return ``Always``, ``OnFailure`` or ``Never``."""
     return (pod.get("spec") or {}).get("restartPolicy") or "Always"

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final
 
 from kactors.api.objects import Object, field
-from kactors.api.pods import has_pod_resources, is_native, total_quantities
+from kactors.api.pods import has_pod_resources, is_native, is_terminal, total_quantities
 from kactors.api.qos import qos_class
 from kactors.api.quantity import Quantity, parse_quantity
 from kactors.api.times import parse_time
@@ -122,7 +122,7 @@ def counts_until(pod: Object) -> int | None:
 
     Source: ``QuotaV1Pod``.
     """
-    if field(pod, "status", "phase") in {"Failed", "Succeeded"}:
+    if is_terminal(pod):
         return -1
     deleted = field(pod, "metadata", "deletionTimestamp")
     grace = field(pod, "metadata", "deletionGracePeriodSeconds")

@@ -26,12 +26,6 @@ _OF_THE_SYSTEM = (
     "resourceVersion",
 )  # fmt: skip
 _GRACE = "deletionGracePeriodSeconds"
-#: Kinds without a pod spec whose updates compare quantities. Frequent writes, as of Leases, have
-#: none, and are spared the search for them.
-_WITH_QUANTITIES = frozenset({
-    "HorizontalPodAutoscaler", "PersistentVolumeClaim", "ResourceClaim", "ResourceClaimTemplate",
-    "ResourceSlice",
-})  # fmt: skip
 
 
 def fill_namespace(resource: Resource, obj: Object, namespace: str) -> None:
@@ -129,7 +123,7 @@ def before_update(
     else:
         # The old object has these fields, so their absence would count as a change.
         _fill_built_in(resource, new)
-        if strategy.pod_spec or (resource.kind in _WITH_QUANTITIES and resource.structure is None):
+        if strategy.pod_spec or strategy.has_quantities:
             old = in_notation_of(new, old, f"@{resource.schema}")
         strategy.prepare_for_update(new, old)
     if now:

@@ -187,8 +187,8 @@ class Controller(Actor):
                 return ()
             # A reference does not say whether its object has a namespace, but the caches do.
             for informer in self._reconciled:
-                found = informer.indexer.get(owner["name"])
-                if found is not None and uid_of(found) == owner.get("uid"):
+                cached_owner = informer.indexer.get(owner["name"])
+                if cached_owner is not None and uid_of(cached_owner) == owner.get("uid"):
                     return (owner["name"],)
             owner_namespace = namespace_of(obj)
             return (f"{owner_namespace}/{owner['name']}" if owner_namespace else owner["name"],)

@@ -231,9 +231,7 @@ class LeaderElector:
         with move_on_after(self.config.renew_deadline):
             while not await self._try_acquire_or_renew():
                 if self.leader not in {"", self.identity}:
-                    # Only a simulated host keeps such warnings.
-                    if report_limit := getattr(current_host(), "report_limit", None):
-                        report_limit(_FORMER_LEADER)
+                    current_host().report_limit(_FORMER_LEADER)
                     break
                 # A ticker keeps one tick, so a slow attempt is repeated at once.
                 tick += period * max(1.0, (current_time() - tick) // period)

@@ -18,6 +18,7 @@ from kactors.api.fields import FieldSelector
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import annotations_of, labels_of, name_of, namespace_of, owner_of_controller
 from kactors.api.objects import Object, field
+from kactors.api.pods import is_terminal
 
 #: A selector of labels has one of these, a name of a pod has none.
 _SIGNS: Final = "=!("
@@ -146,7 +147,7 @@ class PodQuery:
             and (not self.services or _is_selected(pod, selectors))
         ]
         # Otherwise an evicted or completed pod could take the fault in every run.
-        matching.sort(key=lambda pod: field(pod, "status", "phase") in {"Succeeded", "Failed"})
+        matching.sort(key=is_terminal)
         return matching[: self._count(len(matching))]
 
     def nodes_of(self, objects: Callable[[str], Iterable[Object]]) -> list[str]:

@@ -22,13 +22,14 @@ from kactors.api.meta import (
     with_condition,
 )
 from kactors.api.objects import Object, field, replaced
+from kactors.api.pods import is_terminal
 from kactors.api.times import format_time, parse_time
 from kactors.client.events import NORMAL, WARNING
 from kactors.client.informer import ResourceEventHandlerFuncs
 from kactors.controllers.fields import scaled_value, selector_text
 from kactors.controllers.kinds import DEFINITIONS, Kinds
 from kactors.controllers.object_controller import ObjectController
-from kactors.controllers.pods import DISRUPTION_TARGET, SECOND, is_ready, is_terminal
+from kactors.controllers.pods import DISRUPTION_TARGET, SECOND, is_ready
 
 DELETION_TIMEOUT: Final = 120.0
 """Seconds within which an evicted pod must begin to go; then it counts as healthy again."""

@@ -21,6 +21,7 @@ from kactors.api.meta import (
     with_condition,
 )
 from kactors.api.objects import Object, field, replaced
+from kactors.api.pods import is_terminal
 from kactors.api.registry import REGISTRY
 from kactors.api.times import format_time
 from kactors.client.errors import ClientError
@@ -134,7 +135,7 @@ def grace_left(pods: Iterable[Object], deleted_ns: int, now_ns: int) -> int:
         (
             field(pod, "spec", "terminationGracePeriodSeconds") or 0
             for pod in pods
-            if field(pod, "status", "phase") not in {"Succeeded", "Failed"}
+            if not is_terminal(pod)
         ),
         default=0,
     )

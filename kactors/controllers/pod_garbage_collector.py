@@ -18,10 +18,11 @@ from kactors.api.meta import (
     uid_of,
 )
 from kactors.api.objects import Object, field
+from kactors.api.pods import is_terminal
 from kactors.api.times import format_time
 from kactors.client.errors import ClientError
 from kactors.controllers.object_controller import ObjectController
-from kactors.controllers.pods import disruption_condition, is_terminal, node_of
+from kactors.controllers.pods import disruption_condition, node_of
 from kactors.runtime import current_time, open_nursery, sleep
 
 PERIOD_SECONDS: Final = 20.0

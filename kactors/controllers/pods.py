@@ -22,6 +22,7 @@ from kactors.api.meta import (
     uid_of,
 )
 from kactors.api.objects import Object, field
+from kactors.api.pods import is_terminal
 from kactors.api.times import parse_time
 from kactors.client.control import UIDTrackingControllerExpectations
 
@@ -43,11 +44,6 @@ def node_of(pod: Object) -> str:
     """Return the name of the pod's node; empty if it is not scheduled."""
     name: str = (pod.get("spec") or {}).get("nodeName") or ""  # `field`, without its call
     return name
-
-
-def is_terminal(pod: Object) -> bool:
-    """Return whether its containers have ended and will not be started again."""
-    return phase_of(pod) in {"Succeeded", "Failed"}
 
 
 def is_active(pod: Object) -> bool:

@@ -19,10 +19,11 @@ from kactors.api.meta import (
     uid_of,
 )
 from kactors.api.objects import Object, deep_copy, field, replaced
+from kactors.api.pods import is_terminal
 from kactors.client.errors import ClientError
 from kactors.client.events import WARNING
 from kactors.controllers.object_controller import ObjectController, OwnWrites
-from kactors.controllers.pods import is_terminal, node_of
+from kactors.controllers.pods import node_of
 
 CLAIMS: Final = "resourceclaims"
 CLAIM_NAME: Final = "resource.kubernetes.io/pod-claim-name"

@@ -20,11 +20,12 @@ from kactors.api.meta import (
     uid_of,
 )
 from kactors.api.objects import Object, field, replaced
+from kactors.api.pods import is_terminal
 from kactors.api.service_addresses import canonical_ip
 from kactors.api.times import format_time
 from kactors.client.indexer import Lister
 from kactors.client.workqueue import WorkQueue
-from kactors.controllers.pods import is_ready, is_terminal, node_of, ready_changed
+from kactors.controllers.pods import is_ready, node_of, ready_changed
 
 HEADLESS: Final = "service.kubernetes.io/headless"
 

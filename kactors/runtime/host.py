@@ -56,6 +56,10 @@ class Host(Protocol):
         """The length of the latest pause that has ended; 0 if there was none."""
         ...
 
+    def report_limit(self, text: str) -> None:
+        """Warn that a limit of the simulation was met. Only simulated hosts keep the warning."""
+        ...
+
     def random(self, *key: str | int) -> Random:
         """Return a random stream for ``key`` and this incarnation, from its beginning."""
         ...

@@ -70,6 +70,10 @@ class HostState(ABC):
         """Return a random stream for ``key`` and this incarnation, from its beginning."""
         return small_stream(self.seed, "host", self.name, self.incarnation, *key)
 
+    def report_limit(self, text: str) -> None:
+        """Ignore a limit of the simulation; `SimHost` keeps it as a warning."""
+        del text
+
     def when_resumed(self, hook: Hook) -> None:
         """Call ``hook`` once when the host resumes; discarded if the host crashes."""
         self._on_resume.append(hook)

@@ -455,11 +455,10 @@ class Scheduler(Actor):
             self._tally.scheduled += 1
             turn = self._turns.take(attempt.pod.uid)
             if binding.waits_for:
-                if report_limit := getattr(self.host, "report_limit", None):  # only in simulations
-                    report_limit(
-                        "a Permit plugin has delayed a pod, but nothing can approve it in a "
-                        "simulated cluster, so it is rejected when its time is over"
-                    )
+                self.host.report_limit(
+                    "a Permit plugin has delayed a pod, but nothing can approve it in a "
+                    "simulated cluster, so it is rejected when its time is over"
+                )
                 nursery.start_soon(self._tell, attempt.effects, turn, self.core)
             else:
                 # The very next attempt may preempt the pod, before this task has begun.

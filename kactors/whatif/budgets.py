@@ -16,8 +16,8 @@ from kactors.api.meta import (
     uid_of,
 )
 from kactors.api.objects import Object, field, replaced
+from kactors.api.pods import is_terminal
 from kactors.controllers.disruption import budget, rule_of
-from kactors.controllers.pods import is_terminal
 
 _STATIC: Final = "kubernetes.io/config.mirror"
 

@@ -10,8 +10,8 @@ import attrs
 from kactors.api.dumps.dump import Dump
 from kactors.api.meta import key_of, labels_of, name_of, namespace_of, owner_of_controller, uid_of
 from kactors.api.objects import Object, replaced
+from kactors.api.pods import is_terminal
 from kactors.bench.traces.results.fragmentation import fragmentation
-from kactors.controllers.pods import is_terminal
 from kactors.scheduler.config import SchedulerConfig
 from kactors.scheduler.framework.framework import Registry
 from kactors.scheduler.node_info import NodeInfo

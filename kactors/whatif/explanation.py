@@ -11,7 +11,7 @@ import attrs
 from kactors.api.meta import key_of, uid_of
 from kactors.api.objects import Object, replaced
 from kactors.api.placement import find_untolerated
-from kactors.controllers.pods import is_terminal
+from kactors.api.pods import is_terminal
 from kactors.scheduler.core import SchedulerCore
 from kactors.scheduler.framework.cycle_state import CycleState
 from kactors.scheduler.framework.framework import Framework

@@ -20,8 +20,8 @@ from kactors.api.meta import (
     owner_of_controller,
 )
 from kactors.api.objects import Object, replaced
+from kactors.api.pods import is_terminal
 from kactors.client.errors import ClientError
-from kactors.controllers.pods import is_terminal
 from kactors.scheduler.node_info import NodeInfo
 from kactors.whatif import forecast, simulation
 from kactors.whatif.assumptions import Assumptions

@@ -18,8 +18,8 @@ from kactors.api.meta import (
     owner_of_controller,
 )
 from kactors.api.objects import Object, deep_copy, field
+from kactors.api.pods import is_terminal
 from kactors.cluster.topology import NodePool, Topology
-from kactors.controllers.pods import is_terminal
 from kactors.resilience.inputs.release import HOSTNAME
 from kactors.resilience.runs.sizing import pool_for_node
 from kactors.scheduler.resources import Resources, pod_requests

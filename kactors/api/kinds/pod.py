@@ -9,6 +9,7 @@ from kactors.api.kinds.entry import served
 from kactors.api.meta import annotations_of, labels_of, owners_of
 from kactors.api.objects import Object, deep_copy, field
 from kactors.api.placement import with_label_keys, with_spread_label_keys
+from kactors.api.pods import is_terminal
 from kactors.api.qos import qos_class
 from kactors.api.resource import PROXIED, Subresource, text_at
 from kactors.api.strategy import Rules, Strategy
@@ -121,8 +122,7 @@ class PodStrategy(Strategy):
         period: int = field(obj, "spec", "terminationGracePeriodSeconds", default=0)
         if asked_s is not None:
             period = asked_s
-        finished = field(obj, "status", "phase") in {"Failed", "Succeeded"}
-        if finished or not field(obj, "spec", "nodeName"):
+        if is_terminal(obj) or not field(obj, "spec", "nodeName"):
             period = 0
         return 1 if period < 0 else period
 

@@ -82,6 +82,7 @@ class PersistentVolumeClaimStrategy(Strategy):
         warnings=claim_warnings,
     )
     returns_deleted = True
+    has_quantities = True
 
     def default(self, obj: Object) -> None:
         """Set the volume mode to Filesystem."""

@@ -29,6 +29,7 @@ from kactors.api.meta import (
 )
 from kactors.api.objects import Object, field
 from kactors.api.placement import TO_BE_DELETED
+from kactors.api.pods import is_terminal
 from kactors.client.config import ClientConfig
 from kactors.client.errors import ClientError
 from kactors.client.events import NORMAL, EventRecorder
@@ -178,8 +179,7 @@ class ClusterAutoscaler(Actor):
         return [
             pod
             for pod in self._pods.list()
-            if field(pod, "status", "phase") not in {"Succeeded", "Failed"}
-            and (field(pod, "spec", "priority") or 0) >= EXPENDABLE_PRIORITY
+            if not is_terminal(pod) and (field(pod, "spec", "priority") or 0) >= EXPENDABLE_PRIORITY
         ]
 
     def _build_cluster_model(

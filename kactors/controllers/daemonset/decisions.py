@@ -18,9 +18,10 @@ from kactors.api.meta import (
 )
 from kactors.api.objects import Object, deep_copy, field, put, without
 from kactors.api.placement import NO_EXECUTE, RequiredNodeAffinity, find_untolerated
+from kactors.api.pods import is_terminal
 from kactors.controllers.fields import scaled_value
 from kactors.controllers.history import HASH_LABEL
-from kactors.controllers.pods import is_available, is_ready, is_terminal, node_of, phase_of
+from kactors.controllers.pods import is_available, is_ready, node_of, phase_of
 
 # On which nodes a daemon belongs, and how its pods are tied to them.
 #

@@ -14,6 +14,7 @@ from kactors.api.meta import (
     uid_of,
 )
 from kactors.api.objects import Object, field, replaced
+from kactors.api.pods import is_terminal
 from kactors.client.events import NORMAL, WARNING
 from kactors.client.indexer import BY_CONTROLLER, index_by_controller
 from kactors.controllers.deployment.plan import Plan, plan
@@ -27,7 +28,6 @@ from kactors.controllers.object_controller import (
     adopters,
     candidates,
 )
-from kactors.controllers.pods import is_terminal
 from kactors.runtime.probes import declare, sometimes
 
 _COLLISION = "deployment: another template has the same hash"

@@ -19,10 +19,10 @@ from kactors.api.meta import (
     uid_of,
 )
 from kactors.api.objects import Object, field, replaced
+from kactors.api.pods import is_terminal
 from kactors.controllers.deployment import revisions, rolling, status
 from kactors.controllers.deployment.rolling import Limits, limits_of
 from kactors.controllers.object_controller import without_empty_counts
-from kactors.controllers.pods import is_terminal
 
 
 @classes.frozen

@@ -12,6 +12,7 @@ from kactors import classes
 from kactors.api.features import MINOR, enabled
 from kactors.api.meta import get_condition, is_being_deleted, uid_of
 from kactors.api.objects import Object, field
+from kactors.api.pods import is_terminal
 from kactors.api.times import format_time, parse_time
 from kactors.client.events import NORMAL, WARNING
 from kactors.controllers.job.backoff import (
@@ -39,7 +40,7 @@ from kactors.controllers.job.tracking import (
     is_tracked,
     replaces_only_failed,
 )
-from kactors.controllers.pods import SECOND, is_active, is_ready, is_terminal, progress_of
+from kactors.controllers.pods import SECOND, is_active, is_ready, progress_of
 
 PODS_MAX: Final = 500
 """Maximum pods created or deleted in one sync."""

@@ -17,6 +17,7 @@ from kactors.api.meta import (
     uid_of,
 )
 from kactors.api.objects import Object, field, replaced, without
+from kactors.api.pods import is_terminal
 from kactors.api.volume_binding import (
     BIND_COMPLETED,
     BOUND_BY_CONTROLLER,
@@ -36,7 +37,7 @@ from kactors.client.events import NORMAL, WARNING
 from kactors.client.informer import ResourceEventHandlerFuncs
 from kactors.controllers.object_controller import ObjectController, OwnWrites
 from kactors.controllers.persistentvolume.protection import claims_of_pod
-from kactors.controllers.pods import is_terminal, node_of
+from kactors.controllers.pods import node_of
 from kactors.runtime import current_time
 
 NO_PROVISIONER: Final = "kubernetes.io/no-provisioner"

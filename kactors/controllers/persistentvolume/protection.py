@@ -17,9 +17,10 @@ from kactors.api.meta import (
     with_condition,
 )
 from kactors.api.objects import Object, field, replaced
+from kactors.api.pods import is_terminal
 from kactors.api.times import format_time
 from kactors.controllers.object_controller import ObjectController
-from kactors.controllers.pods import is_terminal, node_of
+from kactors.controllers.pods import node_of
 
 CLAIM_FINALIZER: Final = "kubernetes.io/pvc-protection"
 VOLUME_FINALIZER: Final = "kubernetes.io/pv-protection"

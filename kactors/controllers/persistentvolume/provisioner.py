@@ -30,7 +30,7 @@ from kactors.api.meta import (
     uid_of,
 )
 from kactors.api.objects import Object, field, replaced
-from kactors.api.volume_binding import SELECTED_NODE, class_of
+from kactors.api.volume_binding import MIGRATED_DRIVERS, SELECTED_NODE, class_of
 from kactors.client.events import NORMAL
 from kactors.controllers.object_controller import ObjectController
 from kactors.controllers.persistentvolume.controller import PROVISIONED_BY, PROVISIONER
@@ -44,15 +44,6 @@ ZONAL: Final = "behaviour.kactors.dev/zonal"
 _DEFAULT_SECONDS: Final = 1.0
 _ZONE: Final = "topology.kubernetes.io/zone"
 _HOSTNAME: Final = "kubernetes.io/hostname"
-#: The CSI drivers that serve the classes of disks that Kubernetes once had built in.
-_MIGRATED: Final = {
-    "kubernetes.io/aws-ebs": "ebs.csi.aws.com",
-    "kubernetes.io/azure-disk": "disk.csi.azure.com",
-    "kubernetes.io/cinder": "cinder.csi.openstack.org",
-    "kubernetes.io/gce-pd": "pd.csi.storage.gke.io",
-    "kubernetes.io/portworx-volume": "pxd.portworx.com",
-    "kubernetes.io/vsphere-volume": "csi.vsphere.vmware.com",
-}
 #: Provisioners whose volumes are on the disk of one node.
 _LOCAL: Final = (
     "local.csi.openebs.io",
@@ -68,7 +59,7 @@ def provisioned_volume(claim: Object, storage_class: Object, place: str = "") ->
     """Return the volume that a driver makes for a claim.
 
     Provisioners with a slash in their name, such as ``rancher.io/local-path``, are not drivers.
-    Their volumes are directories, which need not be attached. Those of `_MIGRATED` are disks.
+    Their volumes are directories, which need not be attached. In-tree provisioners give disks.
 
     Args:
         claim: the claim, with the provisioner in an annotation.
@@ -136,7 +127,7 @@ def zone_by_name(claim_name: str, zones: Sequence[str]) -> str:
 
 def _provisioner_of(storage_class: Object) -> str:
     name: str = storage_class["provisioner"]
-    return _MIGRATED.get(name, name)
+    return MIGRATED_DRIVERS.get(name, name)
 
 
 def _place_label(storage_class: Object) -> str:
@@ -224,9 +215,8 @@ class SimulatedProvisioner(ObjectController):
             return
         message = f"Successfully provisioned volume {name_of(volume)}"
         self.recorder.event(claim, NORMAL, "ProvisioningSucceeded", message)
-        if report_limit := getattr(self.host, "report_limit", None):  # only in simulations
-            for difference in _differences(claim, storage_class):
-                report_limit(difference)
+        for difference in _differences(claim, storage_class):
+            self.host.report_limit(difference)
 
     def _place_for(self, claim: Object, storage_class: Object) -> str:
         """Return the zone or host of a claim's new volume; empty if it is not bound to one."""

@@ -17,6 +17,7 @@ from kactors.api.meta import (
     uid_of,
 )
 from kactors.api.objects import Object, field, replaced
+from kactors.api.pods import is_terminal
 from kactors.client.control import PodControl
 from kactors.client.errors import ClientError, StaleCache
 from kactors.client.events import NORMAL, WARNING
@@ -30,7 +31,6 @@ from kactors.controllers.history import (
     sync_history,
 )
 from kactors.controllers.object_controller import ObjectController, OwnWrites, adopters, candidates
-from kactors.controllers.pods import is_terminal
 from kactors.controllers.statefulset.claim_retention import (
     ClaimLeaves,
     has_conflict,

@@ -25,9 +25,10 @@ from kactors import classes
 from kactors.api.features import MINOR, enabled
 from kactors.api.meta import generation_of, is_being_deleted, name_of
 from kactors.api.objects import Object, field
+from kactors.api.pods import is_terminal
 from kactors.controllers.fields import scaled_value
 from kactors.controllers.history import is_made_of
-from kactors.controllers.pods import available_at, is_available, is_ready, is_terminal, phase_of
+from kactors.controllers.pods import available_at, is_available, is_ready, phase_of
 from kactors.controllers.statefulset.identity import first_ordinal, ordinal_of
 
 

@@ -162,6 +162,7 @@ CONTROLLER: Final = "kactors.dev/ingress"
 SERVICE: Final = "ingress"
 _STATUS_SECONDS: Final = 10.0
 _HEADLESS: Final = "service.kubernetes.io/headless"
+_BY_SERVICE: Final = "service"
 
 
 class IngressController(Actor):
@@ -185,7 +186,9 @@ class IngressController(Actor):
         self._services = informers.informer("services").lister
         # Only headless Services wait for these, because a stored role may not allow reading them.
         optional = SharedInformerFactory(client, self.start_soon)
-        self._slices = optional.informer("endpointslices", label_selector=_HEADLESS)
+        self._slices = optional.informer(
+            "endpointslices", label_selector=_HEADLESS, indexes={_BY_SERVICE: _index_by_service}
+        )
         self._random = self.random("endpoints")
         self.start_soon(self._keep_status, name="status")
 
@@ -232,8 +235,7 @@ class IngressController(Actor):
         if addresses := addresses_of(service):
             return [Endpoint(addresses[0], port["port"])]
         await self._slices.wait_for_sync()
-        key = key_of(service)
-        slices = [part for part in self._slices.lister.list() if service_key_of(part) == key]
+        slices = self._slices.indexer.by_index(_BY_SERVICE, key_of(service))
         endpoints = endpoints_of(slices, port.get("name") or "")
         return [endpoint for endpoint in endpoints if endpoint.ready]
 
@@ -254,6 +256,10 @@ class IngressController(Actor):
             await self._resource.patch(name, patch, namespace_of(ingress), subresource="status")
         except (ApiError, ClientError):
             return  # the next turn tries again
+
+
+def _index_by_service(endpoint_slice: Object) -> tuple[str, ...]:
+    return (service_key_of(endpoint_slice),)
 
 
 def _addresses_in_status(obj: Object) -> list[Object]:

@@ -15,6 +15,7 @@ from kactors import classes
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import is_being_deleted, labels_of, namespace_of
 from kactors.api.objects import Object, field
+from kactors.api.pods import is_terminal
 from kactors.client.config import ClientConfig
 from kactors.client.informer import ResourceEventHandlerFuncs, SharedInformer, SharedInformerFactory
 from kactors.client.rest import Client
@@ -215,7 +216,6 @@ class PolicyAgent:
 
 def _own_ips(pod: Object) -> tuple[str, ...]:
     """Return the addresses that identify a pod; a finished one may have passed its own on."""
-    status = pod.get("status") or {}
-    if status.get("phase") in {"Succeeded", "Failed"} or field(pod, "spec", "hostNetwork"):
+    if is_terminal(pod) or field(pod, "spec", "hostNetwork"):
         return ()
-    return tuple([address["ip"] for address in status.get("podIPs") or ()])
+    return tuple([address["ip"] for address in field(pod, "status", "podIPs") or ()])

@@ -12,9 +12,8 @@ from kactors.api.dumps.dump import Dump
 from kactors.api.meta import labels_of, name_of, namespace_of
 from kactors.api.objects import Object, field
 from kactors.api.placement import RequiredNodeAffinity, find_untolerated
-from kactors.api.pods import Amounts, amounts_of, total_requests
+from kactors.api.pods import Amounts, amounts_of, is_terminal, total_requests
 from kactors.cluster.topology import NodePool, Topology
-from kactors.controllers.pods import is_terminal
 from kactors.resilience.inputs.release import HOSTNAME, REQUIRED, ZONE, Release, Workload
 from kactors.scenario.manifest_files import leaves_of
 from kactors.scheduler.resources import Resources, pod_requests, resources_of

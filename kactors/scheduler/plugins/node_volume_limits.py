@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 from kactors.api.objects import Object, field
-from kactors.api.volume_binding import class_of
+from kactors.api.volume_binding import MIGRATED_DRIVERS, class_of
 from kactors.scheduler.cluster_view import ClusterView
 from kactors.scheduler.framework.cluster_event import (
     Action,
@@ -31,15 +31,15 @@ from kactors.scheduler.pod_info import PodInfo, not_owner
 # staging/src/k8s.io/csi-translation-lib/plugins.
 
 
-#: For each kind of built-in disk: its provisioner, its driver, and the field that names it.
+#: For each kind of built-in disk: its provisioner, and the field that names it.
 _BUILT_IN: Final = {
-    "awsElasticBlockStore": ("kubernetes.io/aws-ebs", "ebs.csi.aws.com", "volumeID"),
-    "azureDisk": ("kubernetes.io/azure-disk", "disk.csi.azure.com", "diskURI"),
-    "cinder": ("kubernetes.io/cinder", "cinder.csi.openstack.org", "volumeID"),
-    "gcePersistentDisk": ("kubernetes.io/gce-pd", "pd.csi.storage.gke.io", "pdName"),
-    "portworxVolume": ("kubernetes.io/portworx-volume", "pxd.portworx.com", "volumeID"),
+    "awsElasticBlockStore": ("kubernetes.io/aws-ebs", "volumeID"),
+    "azureDisk": ("kubernetes.io/azure-disk", "diskURI"),
+    "cinder": ("kubernetes.io/cinder", "volumeID"),
+    "gcePersistentDisk": ("kubernetes.io/gce-pd", "pdName"),
+    "portworxVolume": ("kubernetes.io/portworx-volume", "volumeID"),
 }
-_BY_PROVISIONER: Final = {name: driver for name, driver, _ in _BUILT_IN.values()}
+_BY_PROVISIONER: Final = {name: MIGRATED_DRIVERS[name] for name, _ in _BUILT_IN.values()}
 
 
 #: The annotation of a CSINode that names the built-in kinds of disks which drivers serve there.
@@ -48,9 +48,10 @@ MIGRATED: Final = "storage.alpha.kubernetes.io/migrated-plugins"
 
 def driver_of(disk: Object) -> str:
     """Return the CSI driver that replaces an in-tree volume type; empty if there is none."""
-    return next(
-        (driver for kind, (_, driver, _) in _BUILT_IN.items() if disk.get(kind) is not None), ""
-    )
+    for kind, (provisioner, _) in _BUILT_IN.items():
+        if disk.get(kind) is not None:
+            return MIGRATED_DRIVERS[provisioner]
+    return ""
 
 
 def limits_of(node: Object | None) -> Mapping[str, int]:
@@ -115,10 +116,10 @@ def still_attached(view: ClusterView, node: str) -> Iterator[tuple[str, str]]:
 
 
 def _migrated_csi_volumes(source: Object) -> Iterator[tuple[str, str]]:
-    for kind, (_, driver, handle) in _BUILT_IN.items():
+    for kind, (provisioner, handle) in _BUILT_IN.items():
         disk = source.get(kind)
         if disk is not None and disk.get(handle):
-            yield driver, disk[handle]
+            yield MIGRATED_DRIVERS[provisioner], disk[handle]
 
 
 def _to_come(claim: Object, view: ClusterView, migrated: bool) -> Iterator[tuple[str, str]]:

@@ -10,6 +10,7 @@ from kactors.actors import Actor
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import labels_of, namespace_of
 from kactors.api.objects import Object, field
+from kactors.api.pods import is_terminal
 from kactors.api.service_addresses import IPV4, IPV6, family_of
 from kactors.client.config import ClientConfig
 from kactors.client.informer import ResourceEventHandlerFuncs, SharedInformer, SharedInformerFactory
@@ -105,7 +106,7 @@ Labels = Callable[[str], Mapping[str, str]]
 
 def _ips_of(pod: Object, family: str) -> list[str]:
     """Return a pod's own addresses of one IP family; empty in the host network."""
-    if field(pod, "status", "phase") in {"Succeeded", "Failed"}:
+    if is_terminal(pod):
         return []  # another pod may have them by now
     hosts = {address["ip"] for address in field(pod, "status", "hostIPs", default=())}
     hosts.add(field(pod, "status", "hostIP", default=""))
