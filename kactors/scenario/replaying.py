@@ -42,9 +42,8 @@ class Repetition:
             raise UnknownToken(f"there is no file {source!r}, and it is not a replay token")
         token = Token.parse(source)
         loaded = _load_by_name(folder, token.scenario, images)
-        return cls(
-            attrs.evolve(loaded, scenario=token.applied_to(loaded.scenario)), token.seed, token
-        )
+        scenario, reference = token.applied_to(loaded.scenario), token.reference or loaded.reference
+        return cls(attrs.evolve(loaded, scenario=scenario, reference=reference), token.seed, token)
 
     @classmethod
     def named(cls, source: str, images: Sequence[str]) -> "Repetition":
@@ -99,7 +98,6 @@ def image_warnings(loaded: LoadedScenario) -> Iterator[str]:
 
 
 def _load_by_name(folder: Path, name: str, images: Sequence[str]) -> LoadedScenario:
-
     path = folder if split_selector(folder)[0].is_file() else named_in(folder, name)
     if path is not None and len(find_files([path])) > 1:
         path = Path(f"{path}:{name}")

@@ -9,10 +9,12 @@ begins with 7, and goes on with 345 from second 12 on, and with 678 from second 
 
 PLAN ends with ``.fast`` or ``.lean``, or both, if the run's topology had these settings. A token
 without them is of an exact run. A timing other than the ideal one adds its name, such as
-``.stalls``. Each fault that ``--fault`` has named adds ``.only-NAME``.
+``.stalls``. Each fault that ``--fault`` has named adds ``.only-NAME``. ``.reference`` says that
+the run failed the comparison of its end with that of the run without faults.
 """
 
 import hashlib
+import re
 
 import attrs
 
@@ -30,6 +32,7 @@ __all__ = ["Token", "digest_of", "token_for", "with_fault_names"]
 _SCHEMA = "kactors-1"
 _LEAN = "lean"
 _ONLY = "only-"
+_REFERENCE = "reference"
 
 
 @classes.frozen
@@ -45,6 +48,7 @@ class Token:
         detail, lean: as in the scenario's topology.
         faults: the names of the faults that have replaced those of the scenario.
         timing: of the run.
+        reference: whether the end must be compared with that of the run without faults.
     """
 
     build: str
@@ -56,11 +60,12 @@ class Token:
     lean: bool = False
     faults: tuple[str, ...] = ()
     timing: TimingName = "ideal"
+    reference: bool = False
 
     def __str__(self) -> str:
         seeds = "".join((str(self.seed), *(f"+{at_s}.{seed}" for at_s, seed in self.later_seeds)))
         plan = self.plan + f".{FAST}" * (self.detail == FAST) + f".{_LEAN}" * self.lean
-        plan += f".{self.timing}" * (self.timing != "ideal")
+        plan += f".{self.timing}" * (self.timing != "ideal") + f".{_REFERENCE}" * self.reference
         plan += "".join(f".{_ONLY}{name}" for name in self.faults)
         return f"{_SCHEMA}:{self.build}:{self.scenario}:{seeds}:{plan}"
 
@@ -98,7 +103,7 @@ class Token:
             raise UnknownToken(f"{text!r} has the seed {seeds!r}: give a number") from None
         plan, *marks = plan_with_marks.split(".")
         faults = tuple(mark.removeprefix(_ONLY) for mark in marks if mark.startswith(_ONLY))
-        known = {FAST, _LEAN, *TIMINGS, *(_ONLY + name for name in storm_fault_names())}
+        known = {FAST, _LEAN, _REFERENCE, *TIMINGS, *(_ONLY + one for one in storm_fault_names())}
         if unknown := [mark for mark in marks if mark not in known]:
             raise UnknownToken(
                 f"{text!r} has the level of detail {unknown[0]!r}: this version of kactors knows "
@@ -106,7 +111,8 @@ class Token:
             )
         detail = FAST if FAST in marks else EXACT
         timing: TimingName = next((one for one in TIMINGS if one in marks), "ideal")
-        return cls(build, name, seed, plan, tuple(pairs), detail, _LEAN in marks, faults, timing)
+        lean, reference = _LEAN in marks, _REFERENCE in marks
+        return cls(build, name, seed, plan, tuple(pairs), detail, lean, faults, timing, reference)
 
 
 def with_fault_names(token: str, names: tuple[str, ...]) -> str:
@@ -114,11 +120,16 @@ def with_fault_names(token: str, names: tuple[str, ...]) -> str:
     return str(attrs.evolve(Token.parse(token), faults=names)) if names else token
 
 
+def stable_repr(value: object) -> str:
+    """Return the ``repr`` of a value without the addresses in it, which differ between runs."""
+    return re.sub(r" at 0x[0-9a-fA-F]+>", ">", repr(value))
+
+
 def digest_of(scenario: Scenario) -> str:
     """Return twelve digits of a hash of the scenario, without its timing."""
     if scenario.timing:  # so that tokens which name no timing keep their hash
         scenario = attrs.evolve(scenario, timing=None)
-    return hashlib.blake2b(repr(scenario).encode(), digest_size=6).hexdigest()
+    return hashlib.blake2b(stable_repr(scenario).encode(), digest_size=6).hexdigest()
 
 
 def token_for(scenario: Scenario, seed: int) -> Token:

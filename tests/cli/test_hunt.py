@@ -268,3 +268,51 @@ def test_continuous_integration_can_read_the_runs(tmp_path: Path) -> None:
     assert (suite.get("tests"), suite.get("failures")) == ("2", "2")
     assert [case.get("name") for case in suite] == ["seed 0", "seed 1"]
     assert "kactors replay" in str(suite[0][0].text)
+
+
+@pytest.mark.slow
+def test_files_whose_scenarios_share_a_name_are_told_apart(tmp_path: Path) -> None:
+    failing, passing, out = tmp_path / "a.py", tmp_path / "b.py", tmp_path / "out.json"
+    failing.write_text(FAILING)
+    passing.write_text(QUICK_LINES)
+
+    call("hunt", failing, passing, failing, "--seeds", "0:1", "--jobs", 1,
+         "--replays", tmp_path / "replays", "--json", out)  # fmt: skip
+
+    found = json.loads(out.read_text())
+    held = {name: (row["held"], row["runs"]) for name, row in found["scenarios"].items()}
+    assert held == {f"tiny ({failing})": (0, 1), f"tiny ({passing})": (1, 1)}
+    assert str(failing) in found["failures"][0]["commands"]["0"]
+
+
+#: Nothing creates the pod again, which only the comparison of the ends notices.
+BARE_POD = """
+from kactors.scenario import At, DeletePods, FaultPlan, Scenario, Topology
+
+POD = {
+    "apiVersion": "v1",
+    "kind": "Pod",
+    "metadata": {"name": "bare", "labels": {"app": "bare"}},
+    "spec": {"containers": [{"name": "c", "image": "c:1"}]},
+}
+SCENARIO = Scenario(
+    name="bare",
+    topology=Topology.of(1, 1, dns_replicas=0, detail="fast"),
+    workload=(POD,),
+    faults=FaultPlan((DeletePods("default/app=bare", start=At(1)),)),
+    chaos_s=2,
+    converge_s=30,
+)
+"""
+
+
+@pytest.mark.slow
+def test_the_token_of_an_end_that_differs_repeats_the_comparison(tmp_path: Path) -> None:
+    path, out = tmp_path / "bare.py", tmp_path / "out.json"
+    path.write_text(BARE_POD)
+    call("hunt", path, "--reference", "--seeds", "0:1", "--jobs", 1,
+         "--replays", tmp_path / "replays", "--json", out)  # fmt: skip
+    (failure,) = json.loads(out.read_text())["failures"]
+    assert failure["signature"].startswith("end state: ")
+
+    assert call("replay", failure["replay"], "--scenarios", path).exit_code == 1

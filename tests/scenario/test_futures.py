@@ -14,7 +14,7 @@ from kactors.scenario.campaigns.branches import Branches
 from kactors.scenario.campaigns.futures import COPIES_MAX, run_with_futures
 from kactors.scenario.campaigns.seed_runs import run_file
 from kactors.scenario.campaigns.shrink import shrink
-from kactors.scenario.campaigns.shrink_file import shrink_seeds
+from kactors.scenario.campaigns.shrink_file import shrink_failure
 from kactors.scenario.detail import with_detail
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.loader import load
@@ -158,7 +158,7 @@ def test_a_hunt_counts_a_run_and_its_futures_as_one(tmp_path: Path) -> None:
     assert found.virtual_s > alone.virtual_s
     assert Token.parse(found.replay).later_seeds
 
-    (small,) = shrink_seeds(path, False, found.replay, [found.seed])
+    (small,) = shrink_failure(path, found.replay, "", [found.seed])
     assert isinstance(small, Smaller)
     assert small.signature == found.signature
     Path(path).write_text(small.source)

@@ -26,7 +26,7 @@ from kactors.scenario import (
     Topology,
 )
 from kactors.scenario.build import build_id
-from kactors.scenario.campaigns import verify
+from kactors.scenario.campaigns import seed_runs, verify
 from kactors.scenario.campaigns.branches import Branches
 from kactors.scenario.campaigns.seed_runs import run_file
 from kactors.scenario.campaigns.shrink import shrink
@@ -310,3 +310,16 @@ def test_a_run_of_a_campaign_is_a_value(stormy: Path) -> None:
     assert isinstance(failed, Run)
     assert failed.signature == "liveness: step Scale"
     assert MARK in failed.source
+
+
+@pytest.mark.slow
+def test_a_run_of_a_campaign_has_the_warnings_of_its_file(
+    stormy: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    loaded = attrs.evolve(load(stormy), warnings=("the chart renders differently each time",))
+    monkeypatch.setattr(seed_runs, "load", lambda *_: loaded)
+
+    (held,) = run_file(str(stormy), (0,))
+
+    assert isinstance(held, Run)
+    assert loaded.warnings[0] in held.coverage.warnings

@@ -1,7 +1,8 @@
 """The hunt in scenario files: many seeds of each, and then the shrinking of the failures."""
 
 import re
-from collections.abc import Collection, Iterator, Sequence
+from collections import Counter
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import partial
 from itertools import groupby, takewhile
 from math import inf
@@ -13,7 +14,7 @@ import attrs
 
 from kactors.evidence.verdict import Judgement
 from kactors.safe_output import shell_command
-from kactors.scenario.campaigns.seed_runs import further_signature, run_file, spread_seeds
+from kactors.scenario.campaigns.seed_runs import further_signature, run_group, spread_seeds
 from kactors.scenario.campaigns.shrink_file import shrink_failure
 from kactors.scenario.detail import is_exact_seed
 from kactors.scenario.loader import find_files, load
@@ -77,10 +78,17 @@ class ScenarioHunt:
             BrokenFile: a scenario cannot be run.
         """
         runner, campaign, until = self.runner, self._campaign, self.runner.until
-        files = find_files(paths)
+        files = list(dict.fromkeys(find_files(paths)))
         with runner.enforced():  # a broken one is found now
             scenarios = {path: load(path).scenario for path in files}
-        names = {scenario.name: path for path, scenario in scenarios.items()}
+        # Results are grouped by name, so scenarios that share one are told apart by their files.
+        uses = Counter(scenario.name for scenario in scenarios.values())
+        labels = {
+            path: f"{scenario.name} ({path})"
+            for path, scenario in scenarios.items()
+            if uses[scenario.name] > 1
+        }
+        names = {labels.get(path, scenario.name): path for path, scenario in scenarios.items()}
         fast = {
             path for path in files if (self.detail or scenarios[path].topology.detail) == "fast"
         }
@@ -88,8 +96,8 @@ class ScenarioHunt:
         runner.wanted = None if open_ended else total
         settings = {name: getattr(self, name) for name in _SETTINGS}
         runner.make_runs(
-            partial(run_file, **settings),
-            _groups(files, fast, seeds, runner.group_size(total, SHARED)),
+            partial(run_group, **settings),
+            _groups(files, fast, labels, seeds, runner.group_size(total, SHARED)),
             partial(self._add, names),
             kind=Run,
             activity="running scenarios",
@@ -126,12 +134,11 @@ class ScenarioHunt:
 
     def _save_at_once(self, until: float, group: Group, run: Run) -> None:
         for failed in run.by_failure():
-            self._save_if_new(until, group, failed)
+            if self.files.add(failed):
+                self._announce(until, group, failed)
 
-    def _save_if_new(self, until: float, group: Group, run: Run) -> None:
-        """Save a new kind of failure and announce it; keep some of the time for shrinking it."""
-        if not self.files.add(run):
-            return
+    def _announce(self, until: float, group: Group, run: Run) -> None:
+        """Announce a new kind of failure; keep some of the time for shrinking it."""
         runner = self.runner
         if self.shrinks and runner.until == until < inf:
             runner.until -= _FOR_SHRINKING * (runner.wall_s + until - monotonic())
@@ -149,12 +156,7 @@ class ScenarioHunt:
         groups = {
             Group(
                 signature,
-                (
-                    further_signature(failure.run.source),
-                    str(files[name]),
-                    self.reference,
-                    failure.run.replay,
-                ),
+                (str(files[name]), failure.run.replay, further_signature(failure.run.source)),
                 (failure.run.seed,),
             ): failure
             for (name, signature), failure in self._campaign.failures.items()
@@ -170,7 +172,7 @@ class ScenarioHunt:
         until = time() + runner.until - monotonic()
         shrinking = attrs.evolve(runner, resume=None, until=runner.until + GRACE_S, lost=[])
         shrinking.make_runs(
-            partial(shrink_failure, images=self.images, until=until),
+            partial(shrink_failure, reference=self.reference, images=self.images, until=until),
             takewhile(lambda _: time() < until, groups), lambda _: None,
             kind=Smaller, activity="shrinking failures", total=len(groups), preload=_PRELOAD,
             at_once=replace_with_smaller,
@@ -196,7 +198,11 @@ def _journal_options(settings: dict[str, Any]) -> str:
 
 
 def _groups(
-    files: Sequence[Path], fast: Collection[Path], seeds: Sequence[int], size: int
+    files: Sequence[Path],
+    fast: Collection[Path],
+    labels: Mapping[Path, str],
+    seeds: Sequence[int],
+    size: int,
 ) -> Iterator[Group]:
     """Yield neighbouring seeds, which begin alike, of each file.
 
@@ -210,4 +216,5 @@ def _groups(
         for first in range(0, len(alike), size):
             for path in files:
                 ordered = exact_last if path in fast else alike
-                yield Group(str(path), (str(path),), ordered[first : first + size])
+                arguments = (str(path), labels[path]) if path in labels else (str(path),)
+                yield Group(str(path), arguments, ordered[first : first + size])

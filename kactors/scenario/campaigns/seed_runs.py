@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterator, Sequence
 from contextlib import closing, suppress
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import attrs
 
@@ -18,7 +18,7 @@ from kactors.scenario.replay import replay_source
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.run import Options
 from kactors.scenario.runner.run_environment import SHARED
-from kactors.scenario.token import with_fault_names
+from kactors.scenario.token import Token, with_fault_names
 from kactors.search.campaign import Campaign, FurtherViolation, Run
 
 if TYPE_CHECKING:
@@ -96,6 +96,13 @@ def run_file(
             yield run
 
 
+def run_group(path: str, *arguments: Any, **settings: Any) -> "Iterator[Run | Death]":
+    """Call `run_file`; an argument before the seeds replaces the scenario's name in the results."""
+    *label, seeds = arguments
+    for run in run_file(path, seeds, **settings):
+        yield attrs.evolve(run, scenario=label[0]) if label and isinstance(run, Run) else run
+
+
 def _combine_results(runs: "Iterator[Run | Death]") -> "Run | Death":
     """Return the first failed run, or else the first run, with the totals so far."""
     from kactors.forks.forked_process import Death
@@ -128,14 +135,18 @@ def _run_with_page(
     from kactors.scenario.report.page import draw
 
     outcome = attrs.evolve(outcome, replay=with_fault_names(outcome.replay, faults))
+    outcome = of_file(outcome, loaded)
     run = run_of(loaded, outcome)
     if all(failed.signature in drawn for failed in run.by_failure()):
         return run
-    return attrs.evolve(run, page=draw(of_file(outcome, loaded)))
+    return attrs.evolve(run, page=draw(outcome))
 
 
 def of_file(outcome: Outcome, loaded: LoadedScenario) -> Outcome:
-    """Return an outcome with the file of its scenario, and its docstring and warnings."""
+    """Return an outcome with what its file adds, and with a token that repeats its failure."""
+    if any(violation.by == SameEnd.name for violation in outcome.violations):
+        token = attrs.evolve(Token.parse(outcome.replay), reference=True)
+        outcome = attrs.evolve(outcome, replay=str(token))
     return attrs.evolve(outcome, file=loaded.path, about=loaded.about).with_warnings(
         loaded.warnings
     )

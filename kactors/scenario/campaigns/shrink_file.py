@@ -116,33 +116,13 @@ def shrink_file(
     return attrs.evolve(smallest, complete=shrunk.complete)
 
 
-def shrink_seeds(
-    path: str,
-    reference: bool,
-    token: str,
-    seeds: Sequence[int],
-    images: Sequence[str] = (),
-    until: float = inf,
-    *,
-    further: str = "",
+def shrink_failure(
+    path: str, token: str, further: str, seeds: Sequence[int], **options: Any
 ) -> Iterator[Smaller | Death]:
-    """Shrink runs of a scenario file, in a worker."""
+    """Shrink runs of a scenario file in a worker; for the arguments see `shrink_file`."""
     for seed in seeds:
-        shrunk = shrink_file(
-            path,
-            seed,
-            reference=reference,
-            token=token,
-            images=images,
-            until=until,
-            further=further,
-        )
+        shrunk = shrink_file(path, seed, token=token, further=further, **options)
         yield shrunk or Death("did not fail again")
-
-
-def shrink_failure(further: str, *arguments: Any, **options: Any) -> Iterator[Smaller | Death]:
-    """Call `shrink_seeds` for a group of runs, whose own arguments come before the seeds."""
-    return shrink_seeds(*arguments, further=further, **options)
 
 
 def _shrunk_case(
@@ -170,11 +150,7 @@ def _has_secrets(scenario: Scenario) -> bool:
 
 def _attempt(branches: Branches, further: str, scenario: Scenario, seed: int) -> Outcome:
     """Run a scenario, reusing the started cluster if possible."""
-    outcome = branches.run(scenario, seed, _identity)
+    outcome = branches.run(scenario, seed, lambda whole: whole)
     if isinstance(outcome, Death):
         raise ScenarioError(f"the process of the run {outcome.why}")
     return outcome.beginning_with(further)
-
-
-def _identity(outcome: Outcome) -> Outcome:
-    return outcome
