@@ -6,7 +6,20 @@ import attrs
 import pytest
 
 from kactors.testing.mutants import Edit, edited
-from kactors.testing.raft import AIMED, OURS, Calm, HarnessError, Schedule, Trait, nth_schedule, run
+from kactors.testing.raft import (
+    AIMED,
+    OURS,
+    Calm,
+    Fault,
+    HarnessError,
+    Kind,
+    Knobs,
+    Schedule,
+    Target,
+    Trait,
+    nth_schedule,
+    run,
+)
 from kactors.testing.raft.adapters.ours import Ours
 from kactors.testing.raft.checks.adapter_check import check_adapter, elects_alone
 from kactors.testing.raft.checks.rules import Rule
@@ -209,12 +222,9 @@ def test_leases_lost_disks_and_snapshots_excuse_no_more_than_they_need(rule, num
 
 
 def test_a_rule_applies_only_if_its_trait_is_declared():
-    class WithoutPreVote(Ours):
-        traits = OURS.traits - {Trait.PRE_VOTE}
-
     with planted(Rule.ASKS_FIRST):
         assert broken_rule(Schedule()) == Rule.ASKS_FIRST.text
-        assert broken_rule(Schedule(), WithoutPreVote()) is None
+        assert broken_rule(Schedule(), without(Trait.PRE_VOTE)) is None
 
 
 def test_a_rule_that_is_broken_without_faults_fails_a_first_check():
@@ -257,3 +267,67 @@ def test_a_leader_that_was_stopped_need_not_send_a_snapshot_to_a_member_that_see
 
 def test_a_candidate_that_is_told_to_campaign_may_ignore_the_votes_that_it_has_yet_to_ask_for():
     assert broken_rule(nth_schedule(1229, 3447, scope=AIMED)) is None
+
+
+def without(*undeclared):
+    class Declaring(Ours):
+        traits = OURS.traits - set(undeclared)
+
+    return Declaring()
+
+
+HEARS = "(raft.leader is not None and raft.elapsed < raft.config.election_ticks)"
+#: For each legal variation: a schedule that shows it, the traits that it lacks, and its edit.
+VARIATIONS = {
+    "a pre-vote is refused for a leader without check-quorum": (
+        Schedule(
+            Knobs(check_quorum=False, load_ms=0),
+            (Fault(Kind.DEAF, Target.MOST_BEHIND, span_ms=3000),),
+        ),
+        (),
+        ("election", "on_pre_vote", "and entitled", f"and not {HEARS} and entitled"),
+    ),
+    "a leader is protected from itself": (
+        nth_schedule(0, 8, scope=AIMED),
+        (),
+        ("check_quorum", "protects", "not in (None, requester)", "is not None"),
+    ),
+    "a candidate of the leader's term is ignored": (
+        Schedule(Knobs(pre_vote=False), (Fault(Kind.REPLAY, pick=1),)),
+        (),
+        (
+            "election",
+            "on_request_vote",
+            "granted = grants",
+            f"if {HEARS}:\n        return\n    granted = grants",
+        ),
+    ),
+    "a transfer has no flag without check-quorum": (
+        Schedule(Knobs(check_quorum=False)),
+        (),
+        ("election", "_open_term", "transfer=transfer,", "transfer=False,"),
+    ),
+    "only the leader reads": (
+        Schedule(Knobs(ask_any=True)),
+        (Trait.READ_INDEX,),
+        ("read_index", "ask", "raft.leader is None", "raft.leader != raft.member"),
+    ),
+}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", VARIATIONS)
+def test_no_rule_objects_to_a_legal_variation(name):
+    schedule, undeclared, (module, *rest) = VARIATIONS[name]
+
+    with edited(Edit(f"kactors.raft.{module}", *rest))():
+        assert broken_rule(schedule, without(*undeclared)) is None
+
+
+@pytest.mark.parametrize("number", [1, 29])
+def test_a_leader_without_an_empty_entry_gets_a_write_before_it_has_to_change_the_members(number):
+    opening = "append(raft, (Entry(raft.opening_index, raft.term),), 0)"
+    raft = without(Trait.PROMPT)
+
+    with edited(Edit("kactors.raft.replication", "append_opening", opening, "pass"))():
+        assert broken_rule(nth_schedule(0, number, raft, AIMED), raft) is None

@@ -205,6 +205,8 @@ class ProgressPhase:
             leader = self._leader()
             if state != (self._term(), leader):
                 state, since_ns, is_asked = (self._term(), leader), world.now_ns, False
+            if not self._is_prompt:
+                open_term(world, leader)
             if not is_asked or not self._is_prompt:
                 is_asked = request()
             bound_ns = _ELECTION_BOUND * self._timeout_ns
@@ -258,13 +260,7 @@ class ProgressPhase:
             last_index = leader.view.last_index
             return all(process.machine.index == last_index for process in self._members(leader))
 
-        def commit_older_entries() -> bool:
-            if not self._is_prompt:
-                open_term(self._world, self._leader())
-            return True
-
-        problem = "did not all apply their leader's log"
-        self._wait(Progress.CATCHES_UP, has_caught_up, problem, commit_older_entries)
+        self._wait(Progress.CATCHES_UP, has_caught_up, "did not all apply their leader's log")
         leader = self._leader()
         if leader is not None and Capability.MEMBERSHIP in self._offered:
             compare_configurations(self._world, self._members(leader))
@@ -296,8 +292,6 @@ class ProgressPhase:
 
         def read() -> bool:
             leader = self._leader()
-            if not self._is_prompt:
-                open_term(self._world, leader)
             if leader is not None:
                 batches.append(list(map(clients.read, clients.readers(self._members(leader)))))
             return leader is not None and all(map(clients.was_accepted, batches[-1]))

@@ -84,7 +84,8 @@ def report(world: "World", goal: str, problem: str) -> None:
 def open_term(world: "World", leader: "Process | None") -> None:
     """Send a write to a leader that has no entry of its term.
 
-    By the paper, it need not append one by itself, but it commits and reads only after one.
+    By the paper, it need not append one by itself, but only after one does it commit, read and
+    change the members.
     """
     if leader is not None and leader.view is not None and leader.view.last_term < leader.view.term:
         world.clients.write(leader)
@@ -208,10 +209,6 @@ class RecoveryPhase:
         leader = self.world.leader()
         return f"member {leader.member}, the leader," if leader is not None else "the leader"
 
-    def pass_timeouts(self, count: int) -> None:
-        """Run for a number of election timeouts."""
-        self.world.run_for(count * self.timeout_ns)
-
     # Goals
 
     def serves(self) -> bool:
@@ -236,12 +233,12 @@ class RecoveryPhase:
         leader = world.leader()
         if leader is None or leader.view is None:
             return False
+        open_term(world, leader)
         view = leader.view
         if view.outgoing:
             self.operator.propose(leader, Change())
             return False
         if view.commit_index < view.last_index:
-            self.serves()
             return False
         members = (*view.voters, *view.learners)
         for process in world.running:
@@ -343,23 +340,13 @@ class RecoveryPhase:
             self._probes.clear()
             self.wait(Goal.SERVES, self.serves, self.not_served)
 
-    def rests(self) -> None:
-        """Check that no new term begins after all old messages have arrived."""
-        for _ in range(4):
+    def rests(self, timeouts: int, tries: int) -> None:
+        """Check that no new term begins for some election timeouts, in one of several tries."""
+        for _ in range(tries):
             before = self.terms()
-            self.pass_timeouts(4)
+            self.world.run_for(timeouts * self.timeout_ns)
             if self.terms() == before:
                 return
-        self._report_needless_election(before)
-
-    def stays(self) -> None:
-        """Check that a leader keeps its role if only one member cannot reach it."""
-        before = self.terms()
-        self.pass_timeouts(6)
-        if self.terms() != before:
-            self._report_needless_election(before)
-
-    def _report_needless_election(self, before: list[int]) -> None:
         report(
             self.world,
             Goal.RESTS,
@@ -398,7 +385,7 @@ def run_recovery_phase(world: "World", calm: Calm) -> None:
             phase.hand_over()
     phase.wait(Goal.CONVERGES, phase.converged, phase.not_converged)
     if phase.hears_in_time():
-        phase.rests()
+        phase.rests(timeouts=4, tries=4)  # old messages may still arrive during the first tries
         if phase.calm is Calm.BRIDGE:
             phase.cut_one_link()
-            phase.stays()
+            phase.rests(timeouts=6, tries=1)

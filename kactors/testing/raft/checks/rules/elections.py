@@ -205,7 +205,9 @@ class ElectionRules:
                     self._report(objection[0], f"voted for member {sender}, {objection[1]}")
         elif view.term > before.term and objection and objection[0] is Rule.PROTECTS:
             self._report(Rule.PROTECTS, f"adopted the term of candidate {sender}, {objection[1]}")
-        if is_newer and not request.forced and self._may_protect(sender, before):
+        # A pre-vote may be refused for a leader's sake even without check-quorum (thesis, 9.6).
+        is_sticky = self._book.check_quorum or request.pre_vote
+        if is_sticky and not request.forced and self._may_protect(before):
             return
         if is_newer and not request.pre_vote and view.term < request.term:
             self._report(Rule.TERMS, f"ignored term {request.term} of candidate {sender}")
@@ -237,20 +239,18 @@ class ElectionRules:
             return Rule.VOTES_FOR_CURRENT_LOG, "although it has lost its disk"
         return None
 
-    def backs_lease(self, sender: int, before: MemberView) -> bool:
+    def backs_lease(self, before: MemberView) -> bool:
         """Return whether a follower may ignore a newer term to keep its leader's lease safe."""
         is_bound = self._book.knobs.lease_reads and before.role is Role.FOLLOWER
-        return is_bound and self._may_protect(sender, before)
+        return is_bound and self._book.check_quorum and self._may_protect(before)
 
-    def _may_protect(self, sender: int, before: MemberView) -> bool:
-        if not self._book.check_quorum:
-            return False
+    def _may_protect(self, before: MemberView) -> bool:
+        """Return whether the member may drop requests for votes, even those of its own leader."""
         if before.role is Role.LEADER:
             return True
         if self._book.knobs.lease_reads and self.ticks < self._timeout:
             return True
-        is_recent = self.ticks - self._may_wait_from < self._timeout
-        return is_recent and self.leader not in (None, sender)
+        return self.leader is not None and self.ticks - self._may_wait_from < self._timeout
 
     def replied(self, to: int, reply: VoteReply) -> None:
         """Check an answer in the member's output."""
@@ -270,7 +270,9 @@ class ElectionRules:
         is_fresh = self.ticks - self._must_wait_from < self._timeout and not self._may_be_replaced
         if is_current and (request.pre_vote or is_fresh):
             self._asked = request
-        if not request.pre_vote and request.forced != (request.term in self._forced_terms):
+        # The flag only overrides the protection of a leader, so a Raft without that needs none.
+        is_mislabelled = request.forced != (request.term in self._forced_terms)
+        if is_mislabelled and self._book.check_quorum and not request.pre_vote:
             self._report(
                 Rule.TRANSFERS,
                 f"{'claimed' if request.forced else 'did not say'} that its leader had asked for "

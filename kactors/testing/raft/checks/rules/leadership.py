@@ -87,20 +87,17 @@ class LeaderRules:
             own_reads: the number of reads of its own clients that wait.
         """
         peer = self.peers.get(sender)
-        if type(message) is meanings.HeartbeatReply:
-            if peer is not None:
-                peer.replied(self._ticks, recovering=message.recovering)
-                peer.replied_to_heartbeat(message.round, recovering=message.recovering)
-                if peer.acknowledged < view.last_index:
-                    self._has_news = True
-        elif type(message) is meanings.AppendReply:
-            if peer is not None:
-                peer.replied(self._ticks, recovering=message.recovering)
-                peer.replied_to_append(message)
+        if peer is not None and type(message) is meanings.HeartbeatReply:
+            peer.replied(self._ticks, recovering=message.recovering)
+            peer.replied_to_heartbeat(message.round, recovering=message.recovering)
+            if peer.acknowledged < view.last_index:
                 self._has_news = True
-        elif type(message) is meanings.SnapshotReply:
-            if peer is not None:
-                peer.replied(self._ticks, recovering=message.recovering)
+        elif peer is not None and type(message) is meanings.AppendReply:
+            peer.replied(self._ticks, recovering=message.recovering)
+            peer.replied_to_append(message)
+            self._has_news = True
+        elif peer is not None and type(message) is meanings.SnapshotReply:
+            peer.replied(self._ticks, recovering=message.recovering)
         elif type(message) is meanings.ReadRequest:
             has_room = own_reads + self.reads.forwarded < self._book.knobs.pending_reads
             self.reads.forwarded += 1

@@ -7,6 +7,7 @@ from kactors.checking.raft_view import LogView, MemberView, Role
 from kactors.testing.raft.adapters import meanings
 from kactors.testing.raft.adapters.meanings import Meaning
 from kactors.testing.raft.adapters.protocol import Change, Output, Storage
+from kactors.testing.raft.adapters.traits import Trait
 from kactors.testing.raft.checks.configurations import describe_members, members_of
 from kactors.testing.raft.checks.rules.disk import DiskRules
 from kactors.testing.raft.checks.rules.elections import ElectionRules
@@ -97,7 +98,7 @@ class MemberRules:
         if type(message) is meanings.VoteRequest:
             self.elections.requested(sender, message, before, view)
         elif message.term > view.term:
-            if type(message) in _FROM_LEADERS or not self.elections.backs_lease(sender, before):
+            if type(message) in _FROM_LEADERS or not self.elections.backs_lease(before):
                 text = f"ignored term {message.term} in a message of member {sender}"
                 self._report(Rule.TERMS, text)
         elif type(message) is meanings.VoteReply:
@@ -236,6 +237,8 @@ class MemberRules:
 
     def read_requested(self, context: Any, *, accepted: bool) -> None:
         """Check the decision about a read."""
+        if Trait.READ_INDEX not in self._book.traits:
+            return  # it has not said where and how it confirms reads
         leadership = self.leadership
         waiting = len(self._reads) + (0 if leadership is None else leadership.reads.forwarded)
         if accepted:
