@@ -17,6 +17,7 @@ import attrs
 
 from kactors.checking.raft_view import Role
 from kactors.programs.errors import NotSimulated
+from kactors.runtime.frames import users_files
 from kactors.search.user_code import located
 from kactors.testing.raft.adapters.descriptions import describe_exception
 from kactors.testing.raft.hosted.glue import BadGlue, Glue, commands_in
@@ -174,6 +175,7 @@ class _SurveyWorld(HostedWorld):
 
     def _sample(self, life: Life) -> Sample:
         assert life.glue is not None, "the member has started"
+        self.implementation.files |= users_files()  # only a member sees its own modules
         pointers, sample = life.glue.pointers, {}
         found = [(part, path) for part, path in candidates(life.node) if part not in pointers]
         for part, path in [*((part, None) for part in pointers if pointers[part]), *found]:
