@@ -17,6 +17,7 @@ from kactors.testing.mutants.grading import (
     percentile,
     try_mutant,
 )
+from kactors.testing.mutants.report import mutant_hunt
 
 CORPUS = load_corpus("tests.mutants")
 EASY = CORPUS.named("half-is-a-majority")
@@ -105,3 +106,12 @@ def test_unknown_mutants_and_corpora_are_refused() -> None:
         load_corpus("tests.no_such_corpus")
     with pytest.raises(MutantError, match=r"no module of tests\.testing\.mutants"):
         load_corpus("tests.testing.mutants")
+
+
+def test_the_command_that_repeats_a_try_has_its_faults():
+    limits = Limits(60, runs=0, faults=("bounce", "loss"))
+    *_, result = try_mutant("tests.mutants", EASY.name, limits, False, (0,))
+
+    run = mutant_hunt("tests.mutants", [EASY], None).run_of(result)
+
+    assert run.command.endswith("--fault bounce,loss")

@@ -47,6 +47,7 @@ class Try:
         trials: the number of schedules; the last one has found the bug, if it was found.
         shrunk: Python that shows it, if it was found and shrinking was requested.
         replay_text: the text of its replay file; empty if it has none.
+        faults: those of its `Limits`, on which the schedules depend.
     """
 
     mutant: str
@@ -57,6 +58,7 @@ class Try:
     shrunk: str = ""
     shrunk_faults: int | None = None
     replay_text: str = attrs.field(default="", repr=False)
+    faults: tuple[str, ...] = ()
 
 
 @attrs.frozen
@@ -107,9 +109,10 @@ def try_mutant(
     subject = corpus.subject_for(mutant, limits.faults)
     source = MutantSource(package, name)
     for seed in seeds:
-        yield from hunt_mutant(
+        for result in hunt_mutant(
             mutant, subject, seed, limits.cpu_s, shrinks, runs_max=limits.runs, source=source
-        )
+        ):
+            yield attrs.evolve(result, faults=limits.faults)
 
 
 def hunt_mutant(
@@ -145,9 +148,8 @@ def hunt_mutant(
             try:
                 run = next(runs)
             except EndlessLoop as problem:
-                finding = FailedSchedule(
-                    _ENDLESS, f"Schedule {trials - 1} of seed {seed}: {problem}", ""
-                )
+                text = f"Schedule {trials - 1} of seed {seed}: {problem}"
+                finding = FailedSchedule(_ENDLESS, text, "")
                 continue
             if run.signature:
                 outcome = run.outcome

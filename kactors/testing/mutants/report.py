@@ -51,7 +51,8 @@ def _grades(chosen: Sequence[Mutant], results: list[Try]) -> list[Grade]:
 
 def _rerun_command(result: Try, package: str) -> str:
     options = ("--corpus", package, "--only", result.mutant, "--seed", result.seed, "--tries", 1)
-    return shell_command("kactors", "mutants", *options)
+    faults = ("--fault", ",".join(result.faults)) if result.faults else ()
+    return shell_command("kactors", "mutants", *options, *faults)
 
 
 def _run_of(package: str, result: Try) -> Run:
