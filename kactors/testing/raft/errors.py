@@ -12,7 +12,7 @@ class NotChecked(UserWarning):
 
 
 class Inconclusive(HarnessError):
-    """A test has not passed, because a run has ended at a limit or the calibration has failed."""
+    """A test has not passed, because a run has ended at a limit or too little was tested."""
 
 
 class InvalidSchedule(HarnessError, ValueError):

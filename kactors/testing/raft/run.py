@@ -8,6 +8,7 @@ import attrs
 
 from kactors.checking.operation import Operation
 from kactors.checking.raft_invariants import Violation
+from kactors.checking.raft_specification import Specification
 from kactors.faults.injector import Counts
 from kactors.testing.raft.adapters.load import implementation_of
 from kactors.testing.raft.adapters.ours import OURS
@@ -27,6 +28,7 @@ _WAIT_TIMEOUTS = 3
 KNOWN = "known failure: "
 #: The same for the runs that have ended early, by their reason.
 ENDED_EARLY = "ended early: "
+_NOT_COMPARED = "no step was compared with the specification: pass trace events to Seat.observe"
 
 
 @attrs.frozen(eq=False)
@@ -94,8 +96,9 @@ def run(
         observe: called with the trace events of members.
         with_history: whether to store the operations of clients.
     """
+    specification = Specification()
     if schedule.specification:
-        observe = compared(observe)
+        observe = compared(specification, observe)
     tested = implementation_of(implementation)
     liveness = schedule.calm is not Calm.NONE
     violation: Violation | None = None
@@ -119,6 +122,8 @@ def run(
         except Broken as broken:
             violation = broken.violation
             world.note(violation.member, "violation", str(violation))
+    if schedule.specification and not specification.steps:
+        world.limits[_NOT_COMPARED] = None
     world.count_effects()
     clients = world.clients
     probes = [KNOWN + text for text in world.ignored]

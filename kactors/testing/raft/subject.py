@@ -253,7 +253,8 @@ def hunt(
         known: texts of failures to ignore; see `Schedule.known`.
 
     Raises:
-        Inconclusive: no run has failed, but one has ended at a limit, or the calibration failed.
+        Inconclusive: no run has failed, but one has ended at a limit, the calibration failed, or no
+            write was ever committed.
     """
     scope = attrs.evolve(scope, known=(*scope.known, *known_texts(known)))
     subject = RaftSubject(implementation, scope)
@@ -265,7 +266,9 @@ def hunt(
     warn_of(result.limits)
     if result.found is None:
         require_finished(result.unfinished)
-        if doubt := calibration_doubt(subject.implementation, scope.known):
+        # A cluster that does nothing is safe, and its liveness may have been left out.
+        idle = "" if result.acknowledged else "no write was ever committed"
+        if doubt := calibration_doubt(subject.implementation, scope.known) or idle:
             raise Inconclusive(f"the test is inconclusive, because {doubt}")
     return result
 
@@ -345,17 +348,11 @@ def _with_shorter_times(schedule: Schedule) -> Iterator[Schedule]:
     if schedule.warm_up_ms > 1000:
         yield attrs.evolve(schedule, warm_up_ms=schedule.warm_up_ms // 2)
     for index, fault in enumerate(schedule.faults):
-        for sooner in _shorter_durations(fault.after_ms):
-            yield _with_fault(schedule, index, attrs.evolve(fault, after_ms=sooner))
-        for briefer in _shorter_durations(fault.span_ms):
-            yield _with_fault(schedule, index, attrs.evolve(fault, span_ms=briefer))
-
-
-def _shorter_durations(value_ms: int) -> Iterator[int]:
-    """Yield shorter values to try for a duration."""
-    for shorter in (0, value_ms // 2, value_ms // 100 * 100):
-        if shorter < value_ms:
-            yield shorter
+        for name, value_ms in (("after_ms", fault.after_ms), ("span_ms", fault.span_ms)):
+            for shorter_ms in (0, value_ms // 2, value_ms // 100 * 100):
+                if shorter_ms < value_ms:
+                    change: dict[str, Any] = {name: shorter_ms}
+                    yield _with_fault(schedule, index, attrs.evolve(fault, **change))
 
 
 def _with_fault(schedule: Schedule, index: int, fault: RaftFault) -> Schedule:

@@ -119,8 +119,11 @@ def explain(
     details += [damage] * bool(damage)
     opening = f"{cause}\n\n" * bool(cause)
     limits = [f"Warning: {sentence.removesuffix('.')}." for sentence in outcome.limits]
+    # Each failure that a hunt tells apart has its own file.
+    signature = refined(violation.invariant, violation.place)
+    mark = zlib.crc32(f"{implementation.name} {signature}".encode())
     page: Path | None
-    page = (pages or Path(tempfile.gettempdir())) / _file_name(implementation, violation)
+    page = (pages or Path(tempfile.gettempdir())) / f"raft-failure-{mark:08x}.html"
     drawing = draw(
         recorder,
         implementation,
@@ -137,7 +140,7 @@ def explain(
         drawn = f"The run cannot be drawn in {page.parent}: {problem.strerror}"
         page = None
     paragraphs = "".join(f"{paragraph}\n\n" for paragraph in details + limits * with_limits)
-    name = refined(violation.invariant.removeprefix(STOPPED), violation.place)
+    name = signature.removeprefix(STOPPED)
     text = (
         f"{opening}{violation.text}\n"
         f"{headline(implementation.name, violation)} "
@@ -188,9 +191,3 @@ def headline(name: str, violation: Violation) -> str:
         return f"No member of {name} may stop by itself."
     kind, colon, detail = invariant.partition(": ")
     return f"{name} violates {kind}: {detail}." if colon else f"{name} violates this rule: {kind}."
-
-
-def _file_name(implementation: Implementation, violation: Violation) -> str:
-    """Return a file name that is unique for the implementation and the property."""
-    mark = zlib.crc32(f"{implementation.name} {violation.invariant}".encode())
-    return f"raft-failure-{mark:08x}.html"

@@ -3,9 +3,10 @@
 import pytest
 
 from kactors.testing.mutants import Edit, edited
-from kactors.testing.raft import Fault, Kind, Knobs, Schedule, Target, nth_schedule, run
-from kactors.testing.raft.checks.specification import DEVIATION
+from kactors.testing.raft import Calm, Fault, Kind, Knobs, Schedule, Target, nth_schedule, run
+from kactors.testing.raft.checks.specification import DEVIATION, with_specification
 from kactors.testing.raft.subject import Scope, hunt
+from tests.testing.raft.serving_rafts import Node, adapter
 
 
 @pytest.mark.slow
@@ -48,3 +49,10 @@ def test_a_refusal_that_leaves_before_its_term_is_durable_is_no_deviation():
 
 def test_a_term_from_the_reply_to_a_snapshot_is_no_deviation():
     assert run(nth_schedule(0, 806, scope=Scope(specification=True))).violation is None
+
+
+def test_a_raft_that_reports_no_steps_is_said_not_to_be_compared():
+    schedule = with_specification(Schedule(calm=Calm.NONE))
+
+    assert not run(schedule).limits
+    assert "no step was compared" in run(schedule, adapter(Node)).limits[0]

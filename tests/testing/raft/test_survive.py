@@ -7,16 +7,21 @@ import pytest
 import kactors.testing.raft
 from kactors.testing.raft import (
     Fault,
+    Inconclusive,
     Kind,
+    Knobs,
     PropertyBroken,
     Schedule,
+    Scope,
     Target,
     explain,
+    hunt,
     run,
     survives,
 )
 from kactors.testing.raft.simulation.recorder import Recorder
 from tests.mutants.planted import raft_mutant
+from tests.testing.raft.serving_rafts import Node, adapter
 
 FAULTY = Schedule(
     faults=(
@@ -84,3 +89,26 @@ def test_a_recorder_forgets_the_oldest() -> None:
 
     assert len(recorder.happenings) == 50
     assert recorder.dropped > 100
+
+
+def test_a_hunt_that_commits_no_write_is_inconclusive():
+    class Idle(Node):
+        def tick(self):
+            pass
+
+    with pytest.raises(Inconclusive, match="no write was ever committed"):
+        hunt(1, range(1), adapter(Idle), Scope(members=(3,), safety_only=True))
+
+
+def test_exceptions_from_two_places_are_drawn_in_two_files(tmp_path):
+    class Raising(Node):
+        def tick(self):
+            if self.knobs.members == 3:
+                raise ValueError
+            raise ValueError
+
+    raft = adapter(Raising)
+    for members in (3, 5):
+        explain(Schedule(Knobs(members=members)), raft, pages=tmp_path)
+
+    assert len(list(tmp_path.iterdir())) == 2

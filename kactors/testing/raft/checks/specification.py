@@ -27,13 +27,14 @@ _UNKNOWN: Final = {
 }
 
 
-def compared(also: Callable[[Any], None] | None) -> Callable[[TraceEvent], None]:
+def compared(
+    specification: Specification, also: Callable[[Any], None] | None
+) -> Callable[[TraceEvent], None]:
     """Return an observer that ends a run at the first deviation.
 
     Args:
         also: another observer, which is called first.
     """
-    specification = Specification()
 
     def check_event(event: TraceEvent) -> None:
         if also is not None:
@@ -61,6 +62,5 @@ def unknown_to_the_specification(schedule: Schedule) -> list[str]:
     kinds = {fault.kind for fault in schedule.faults}
     features = ["pre-vote"] if schedule.knobs.pre_vote else []
     features += ["check-quorum"] if schedule.knobs.check_quorum else []
-    return list(
-        dict.fromkeys([*features, *(why for kind, why in _UNKNOWN.items() if kind in kinds)])
-    )
+    features += (why for kind, why in _UNKNOWN.items() if kind in kinds)
+    return list(dict.fromkeys(features))
