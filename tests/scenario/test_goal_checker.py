@@ -89,6 +89,25 @@ def test_what_must_come_about_is_met_once_or_late() -> None:
     assert judge.waits == ""
 
 
+@pytest.mark.parametrize(("within", "is_met"), [(5, False), (5.5, True), (6, True)])
+def test_what_is_false_at_its_deadline_is_late(within: float, *, is_met: bool) -> None:
+    judge, reported, _ = judged(Eventually("soon", Later(5), within=within), until=9)
+    assert (judge.outcomes()[0].met, not reported) == (is_met, is_met)
+
+
+def test_a_deadline_after_the_end_of_the_run_is_not_said_to_be_missed() -> None:
+    _, reported, finish = judged(Eventually("slow", Later(100), within=300), until=5)
+    finish(5.0)
+    assert "before its deadline (give the scenario more converge_s)" in reported[0].text
+
+
+@pytest.mark.parametrize(("until", "warns"), [(None, False), (5, False), (5.5, False), (6, True)])
+def test_a_period_that_outlasts_the_run_gets_a_warning(until: float | None, *, warns: bool) -> None:
+    judge, _, _ = judged(Always("long", Later(-1), until=until), until=5)
+    texts = [text for _, text in judge.untested(cast("View", Moment(5.0)))]
+    assert ["only until the run ended at 5 s" in text for text in texts] == [True] * warns
+
+
 def test_a_goal_that_was_never_asked_is_not_met() -> None:
     """The run was shorter than its author thought."""
     _, reported, finish = judged(Eventually("far", Later(0), after=50), until=5)

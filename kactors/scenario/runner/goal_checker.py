@@ -1,6 +1,7 @@
 """Evaluates the goals of a run in each second."""
 
 from collections.abc import Callable, Iterable, Iterator
+from math import inf
 from typing import Final
 
 import attrs
@@ -120,14 +121,14 @@ class GoalChecker:
         Raises:
             GoalRaised: a predicate raised.
         """
-        self._now_s = now_s = view.now_s
+        now_s = view.now_s
         for standing in self._standings:
             match standing.goal:
                 case Always() as goal:
                     if standing.broken_at_s is None and goal.applies(now_s):
                         self._check_always(standing, goal, view)
                 case Eventually() as goal:
-                    if standing.met_at_s is None and goal.after <= now_s:
+                    if not standing.is_over and goal.after <= now_s:
                         self._check_eventually(standing, goal, view)
                     elif now_s < goal.after and _can_be_asked_early(goal):
                         standing.note(_evaluate_goal(goal, view, since_s=0.0), now_s)
@@ -136,6 +137,7 @@ class GoalChecker:
             is_over = standing.is_over or (until_s is not None and now_s >= until_s)
             if is_over and standing.unmatched is None:
                 standing.review(view)
+        self._now_s = now_s
 
     def _check_always(self, standing: _Standing, goal: Always, view: View) -> None:
         missing = _evaluate_goal(goal, view)
@@ -148,9 +150,11 @@ class GoalChecker:
             self._report_violation(goal, f"{goal.name}: {missing}", view.now_s)
 
     def _check_eventually(self, standing: _Standing, goal: Eventually, view: View) -> None:
-        if standing.broken_at_s is not None:
-            return
-        standing.missing = _evaluate_goal(goal, view)
+        # What was false at the deadline comes too late, even if it is true a second later.
+        was_false = bool(standing.missing) and not isinstance(standing.missing, Undecided)
+        was_due = goal.within is not None and self._now_s >= goal.after + goal.within
+        if (missing := _evaluate_goal(goal, view)) or not (was_false and was_due):
+            standing.missing = missing
         standing.note(standing.missing, view.now_s)
         if not standing.missing:
             standing.met_at_s = view.now_s
@@ -159,8 +163,10 @@ class GoalChecker:
 
     def _report_late(self, standing: _Standing, goal: Eventually, now_s: float) -> None:
         standing.broken_at_s = now_s
+        span = "by the end" if goal.within is None else f"within {goal.within:g} s"
+        if goal.within is not None and now_s < goal.after + goal.within:
+            span = "by the end, which came before its deadline (give the scenario more converge_s)"
         if self._liveness:
-            span = "by the end" if goal.within is None else f"within {goal.within:g} s"
             self._report_violation(goal, f"{goal.name}: not {span}: {standing.missing}", now_s)
 
     def _report_violation(self, goal: Goal, text: str, at_s: float) -> None:
@@ -173,7 +179,7 @@ class GoalChecker:
             if isinstance(standing.goal, Always):
                 waits = standing.undecided and standing.goal.applies(self._now_s)
             else:
-                waits = standing.met_at_s is None and standing.broken_at_s is None
+                waits = not standing.is_over
             if waits:
                 return f"{standing.goal.name}: {standing.missing or 'it is too early'}"
         return ""
@@ -186,9 +192,7 @@ class GoalChecker:
                 standing.broken_at_s = now_s
                 text = f"{goal.name}: it could not be judged: {standing.missing}"
                 self._report_violation(goal, text, now_s)
-            if not isinstance(goal, Eventually) or standing.met_at_s is not None:
-                continue
-            if standing.broken_at_s is None:
+            if isinstance(goal, Eventually) and not standing.is_over:
                 standing.missing = standing.missing or "the run ended before it was checked"
                 self._report_late(standing, goal, now_s)
 
@@ -211,8 +215,12 @@ class GoalChecker:
             for number, text in enumerate(unmatched):
                 problem = "watched nothing" if standing.vacuous else "names what never existed"
                 yield f"goal {goal.name} {number}", f"the goal {goal.name!r} {problem}: {text}"
+            until_s = getattr(goal, "until", None) or 0
             if not unmatched and (text := self._why_not_judged(standing)):
                 yield f"goal {goal.name}", f"the goal {goal.name!r} was not judged: {text}"
+            elif is_open and not standing.vacuous and self._now_s + 1 <= until_s < inf:
+                text = f"was checked only until the run ended at {self._now_s:g} s"
+                yield f"goal {goal.name}", f"the goal {goal.name!r} {text}: give a longer chaos_s"
 
     def _why_not_judged(self, standing: _Standing) -> str:
         goal = standing.goal
