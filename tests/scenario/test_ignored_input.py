@@ -3,7 +3,7 @@
 import pytest
 
 from kactors.cluster.topology import NodePool
-from kactors.scenario import FaultPlan, Topology, deployment
+from kactors.scenario import FaultPlan, Storm, Topology, deployment, job
 from kactors.scheduler.framework.plugin import PermitPlugin, Wait
 from tests.scenario.tiny import quick
 
@@ -15,23 +15,43 @@ def warnings_of(**fields):
 
 
 @pytest.mark.parametrize(
-    ("cloud", "most", "is_drawn", "ignored"),
+    ("cloud", "most", "ignored"),
     [
-        (False, 2, False, ["`most`", "autoscaler.scan_seconds", "cloud.failure"]),
-        (False, 0, True, ["autoscaler.scan_seconds"]),
-        (True, 0, False, ["autoscaler.scan_seconds"]),
-        (True, 2, False, []),
+        (False, 2, ["`most`", "autoscaler.scan_seconds", "cloud.failure"]),
+        (True, 0, ["autoscaler.scan_seconds"]),
+        (True, 2, []),
     ],
 )
-def test_the_users_settings_of_missing_components_get_warnings(cloud, most, is_drawn, ignored):
+def test_the_users_settings_of_missing_components_get_warnings(cloud, most, ignored):
     knobs = {"autoscaler.scan_seconds": 7.0, "cloud.failure": 0.0}
-    knobs |= {"node-lifecycle.rates.large_zone": 50} if is_drawn else {}
+    knobs["node-lifecycle.rates.large_zone"] = 50  # an extreme, as a storm would draw it
     pools = (NodePool(count=1, most=most),)
     topology = Topology(masters=1, pools=pools, dns_replicas=0, cloud=cloud, knobs=knobs)
 
     warnings = warnings_of(topology=topology)
 
     assert all(name in text for name, text in zip(ignored, warnings, strict=True))
+
+
+def test_a_storm_turns_no_knob_of_a_missing_component():
+    drawn = (
+        Storm().draw(seed, "x", Topology.of(1, 1), 60.0, unlimited=False) for seed in range(12)
+    )
+
+    components = {name.partition(".")[0] for storm in drawn for name, _ in storm.knobs}
+
+    assert components
+    assert components.isdisjoint(("cloud", "autoscaler"))
+
+
+def test_the_pods_of_a_job_get_warnings_too():
+    once = job("once", 1, seconds=1)
+    sysctls = [{"name": "net.core.somaxconn", "value": "1"}]
+    once["spec"]["template"]["spec"]["securityContext"] = {"sysctls": sysctls}
+
+    (warning,) = warnings_of(workload=(once,))
+
+    assert "jobs/once sets the unsafe sysctl" in warning
 
 
 def test_only_hooks_of_unknown_duration_get_warnings():

@@ -6,6 +6,7 @@ import attrs
 import pytest
 
 import kactors.scenario as vocabulary
+from kactors.checking import Get
 from kactors.faults import FAULTS
 from kactors.scenario import (
     Always,
@@ -269,3 +270,16 @@ def test_an_unsafe_sysctl_gets_a_warning():
     (warning,) = quick(workload=(web,)).run().warnings
 
     assert "deployments/web sets the unsafe sysctl net.core.somaxconn" in warning
+
+
+def unwelcome(history):
+    """Read, and be refused."""
+    with history.operation(Get("key")) as read:
+        read.refused = "403"
+
+
+@pytest.mark.slow
+def test_a_client_that_is_always_refused_gets_a_warning():
+    (warning,) = quick(clients=Clients(unwelcome)).run().warnings
+
+    assert "`unwelcome` recorded only refused operations" in warning

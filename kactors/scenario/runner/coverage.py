@@ -5,10 +5,7 @@ from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING, Final
 
 from kactors.api.gated_fields import gated_input
-from kactors.api.meta import owner_of_controller
 from kactors.api.objects import field
-from kactors.api.pod_security import SAFE_SYSCTLS
-from kactors.api.pods import all_containers
 from kactors.api.releases import FIELDS_SINCE, later_fields
 from kactors.cluster.pod_query import PodQuery
 from kactors.cluster.simulated import ADMIN_HOST
@@ -19,7 +16,6 @@ from kactors.faults.injector import Injector, WithoutEffect
 from kactors.faults.reasons import why_no_effect, why_not_started, worth_a_warning
 from kactors.faults.services import VolumeFault
 from kactors.faults.when import At
-from kactors.node.runtime.addresses import ports_of
 from kactors.scenario.manifest_files import texts_in
 from kactors.scenario.runner.early_goals import early_goals
 from kactors.scenario.runner.goal_checker import GoalChecker
@@ -200,10 +196,8 @@ def _untested_steps(environment: RunEnvironment) -> Untested:
             text = f"has an {warning}, which the API server has ignored"
         elif record is None:
             text = "had not finished at the end of the run"
-        elif (
-            not (record.done or record.may_fail) and scenario.budget == "beyond"
-        ):  # else a violation
-            text = f"was not carried out: {record.problem}"
+        elif not (record.done or record.may_fail) and scenario.budget == "beyond":
+            text = f"was not carried out: {record.problem}"  # a violation with the other budget
         else:
             continue
         yield f"step {step.summary} {step.at_s}", f"the step {step.summary} {text}"
@@ -222,8 +216,10 @@ def _untested_clients(environment: RunEnvironment) -> Untested:
             missing = f"no pod answered on port {port}" if was_called else "none was made"
         yield f"calls {calls.service}", f"no call of `{calls.service}` was served: {missing}"
     for name, histories in environment.histories.items():
-        if not any(history.operations for history in histories):
-            text = f"the client `{name}` recorded no operation, so its history was not checked"
+        operations = [operation for history in histories for operation in history.operations]
+        if all(operation.error is not None for operation in operations):
+            problem = "only refused operations" if operations else "no operation"
+            text = f"the client `{name}` recorded {problem}, so its history was not checked"
             yield f"client {name}", text
 
 
@@ -279,47 +275,16 @@ def _limits_of_objects(environment: RunEnvironment) -> Iterator[str]:
     if tcp is not None:
         yield from _blind_autoscalers(environment)
         yield from lenient_volumes(environment)
-        yield from _undeclared_probed_ports(environment)
-        yield from _unsafe_sysctls(environment)
         yield from ignored_input(environment)
         yield from _fields_of_later_releases(environment)
-
-
-def _undeclared_probed_ports(environment: RunEnvironment) -> Iterator[str]:
-    """Yield a warning for each port that a simulated container opens only for its probes."""
-    return (
-        f"container {container['name']} of {resource}/{name} is probed on port "
-        f"{port['containerPort']}, which it does not declare; a simulated container answers there, "
-        "but the real one may not. Correct the probe, or declare the port"
-        for resource in (*WORKLOADS, "pods")
-        for (namespace, name), obj in environment.truth.objects(resource).items()
-        if namespace != "kube-system" and owner_of_controller(obj) is None
-        for container in all_containers(field(obj, "spec", "template", default=obj))
-        for port in ports_of(container)
-        if port not in container["ports"] and container.get("image") not in environment.images.real
-    )
-
-
-def _unsafe_sysctls(environment: RunEnvironment) -> Iterator[str]:
-    """Yield a warning for each sysctl that a real kubelet refuses by default."""
-    minor, path = environment.scenario.topology.minor, ("spec", "securityContext", "sysctls")
-    safe = {name for name, since in SAFE_SYSCTLS.items() if since <= minor}
-    return (
-        f"{resource}/{name} sets the unsafe sysctl {sysctl['name']}; a real kubelet rejects such "
-        "a pod with SysctlForbidden, unless its allowedUnsafeSysctls include that name"
-        for resource in (*WORKLOADS, "pods")
-        for (_, name), obj in environment.truth.objects(resource).items()
-        if owner_of_controller(obj) is None
-        for sysctl in field(field(obj, "spec", "template", default=obj), *path) or ()
-        if sysctl["name"].replace("/", ".") not in safe
-    )
 
 
 def _input_of_closed_gates(environment: RunEnvironment) -> Iterator[str]:
     """Yield a warning for each kind or field of the manifests that the API server drops."""
     scenario = environment.scenario
     applied = (obj for step in scenario.script if isinstance(step, Apply) for obj in step.manifests)
-    ignored = (use for obj in (*scenario.workload, *applied) for use in gated_input(obj))
+    manifests = (*scenario.workload, *scenario.setup, *applied)
+    ignored = (use for obj in manifests for use in gated_input(obj))
     for subject, gate in dict.fromkeys(ignored):
         yield f"{subject} was ignored, because the feature gate {gate} is off, as it is by default"
 

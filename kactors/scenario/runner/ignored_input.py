@@ -6,12 +6,13 @@ from typing import Final
 
 from kactors.api.meta import owner_of_controller
 from kactors.api.objects import Object, field
+from kactors.api.pod_security import SAFE_SYSCTLS
 from kactors.api.pods import all_containers
-from kactors.cluster.knobs import KNOBS
+from kactors.cluster.topology import Topology
+from kactors.node.runtime.addresses import ports_of
 from kactors.scenario.runner.known_objects import WORKLOADS
 from kactors.scenario.runner.run_environment import RunEnvironment
-from kactors.scenario.scenario import Scenario
-from kactors.scenario.zones import can_grow
+from kactors.scenario.storms.storm import unmet_need
 
 #: A ``sleep`` in a condition or a loop, or one whose time is computed.
 _UNCERTAIN_SLEEP: Final = re.compile(
@@ -30,7 +31,9 @@ _GUESSED_HOOKS: Final[dict[str, Callable[[Object], object]]] = {
 
 def ignored_input(environment: RunEnvironment) -> Iterator[str]:
     """Yield a warning for each ignored setting or field that could change the result."""
-    yield from _idle_settings(environment.scenario)
+    yield from _undeclared_probed_ports(environment)
+    yield from _unsafe_sysctls(environment)
+    yield from _idle_settings(environment.scenario.topology)
     yield from _guessed_hooks(environment)
     yield from _missed_nodes(environment)
     yield from (
@@ -42,21 +45,12 @@ def ignored_input(environment: RunEnvironment) -> Iterator[str]:
     )
 
 
-def _idle_settings(scenario: Scenario) -> Iterator[str]:
-    topology = scenario.topology
-    needs = {} if can_grow(topology) else {"autoscaler": "`cloud: true` and a pool with `most`"}
-    if topology.cloud is None:
-        needs["cloud"] = "`cloud: true`"
-        for name in (pool.name for pool in topology.pools if pool.most):
-            yield f"`most` of the pool {name} was ignored: give the topology `cloud: true`"
-    # A storm also turns the knobs of missing components. Its replay file does not say that it was
-    # drawn, but has the knobs of other components at their extremes, too.
-    extreme = {
-        key for key, value in topology.knobs if key in KNOBS and value in KNOBS[key].extremes
-    }
-    is_drawn = scenario.is_drawn or any(name.partition(".")[0] not in needs for name in extreme)
+def _idle_settings(topology: Topology) -> Iterator[str]:
+    for pool in topology.pools:
+        if pool.most and topology.cloud is None:
+            yield f"`most` of the pool {pool.name} was ignored: give the topology `cloud: true`"
     for name, _ in topology.knobs:
-        if (need := needs.get(name.partition(".")[0])) and not (is_drawn and name in extreme):
+        if need := unmet_need(topology, name):
             yield f"the knob {name} was ignored: give the topology {need}"
 
 
@@ -70,15 +64,50 @@ def _missed_nodes(environment: RunEnvironment) -> Iterator[str]:
             )
 
 
+def _pod_templates(environment: RunEnvironment) -> Iterator[tuple[str, str, Object]]:
+    """Yield the namespace, the title and the pod of each workload that no controller has made."""
+    for resource in (*WORKLOADS, "jobs", "cronjobs", "pods"):
+        for (namespace, name), obj in environment.truth.objects(resource).items():
+            if owner_of_controller(obj) is None:
+                holder = field(obj, "spec", "jobTemplate", default=obj)
+                pod = field(holder, "spec", "template", default=obj)
+                yield namespace, f"{resource}/{name}", pod
+
+
+def _undeclared_probed_ports(environment: RunEnvironment) -> Iterator[str]:
+    """Yield a warning for each port that a simulated container opens only for its probes."""
+    return (
+        f"container {container['name']} of {title} is probed on port "
+        f"{port['containerPort']}, which it does not declare; a simulated container answers there, "
+        "but the real one may not. Correct the probe, or declare the port"
+        for namespace, title, pod in _pod_templates(environment)
+        if namespace != "kube-system"
+        for container in all_containers(pod)
+        for port in ports_of(container)
+        if port not in container["ports"] and container.get("image") not in environment.images.real
+    )
+
+
+def _unsafe_sysctls(environment: RunEnvironment) -> Iterator[str]:
+    """Yield a warning for each sysctl that a real kubelet refuses by default."""
+    minor = environment.scenario.topology.minor
+    safe = {name for name, since in SAFE_SYSCTLS.items() if since <= minor}
+    return (
+        f"{title} sets the unsafe sysctl {sysctl['name']}; a real kubelet rejects such "
+        "a pod with SysctlForbidden, unless its allowedUnsafeSysctls include that name"
+        for _, title, pod in _pod_templates(environment)
+        for sysctl in field(pod, "spec", "securityContext", "sysctls") or ()
+        if sysctl["name"].replace("/", ".") not in safe
+    )
+
+
 def _guessed_hooks(environment: RunEnvironment) -> Iterator[str]:
     return (
-        f"the duration of the {moment} hook of container {container['name']} of {resource}/{name} "
+        f"the duration of the {moment} hook of container {container['name']} of {title} "
         f"is a guess, because a simulated container {instead}. Replace the hook with "
         "`sleep: {seconds: N}`, giving the time that it really takes"
-        for resource in (*WORKLOADS, "pods")
-        for (_, name), obj in environment.truth.objects(resource).items()
-        if owner_of_controller(obj) is None
-        for container in all_containers(field(obj, "spec", "template", default=obj))
+        for _, title, pod in _pod_templates(environment)
+        for container in all_containers(pod)
         for moment in ("postStart", "preStop")
         if (hook := field(container, "lifecycle", moment))
         for instead, applies in _GUESSED_HOOKS.items()

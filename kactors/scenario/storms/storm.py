@@ -28,6 +28,7 @@ from kactors.faults.plan import FaultPlan
 from kactors.faults.when import At, For
 from kactors.runtime.random import Random, stream
 from kactors.scenario.errors import InvalidScenario
+from kactors.scenario.zones import can_grow
 
 if TYPE_CHECKING:
     from kactors.scenario.storms.draw import Draw
@@ -222,9 +223,18 @@ class Storm:
             if not chance.chance(_EACH) or name in turned:
                 continue
             value = knob.extremes[chance.below(len(knob.extremes))]
-            if _knobs_are_valid(topology, {**turned, name: value}):
+            if not unmet_need(topology, name) and _knobs_are_valid(
+                topology, turned | {name: value}
+            ):
                 turned[name] = value
         return tuple(sorted(turned.items()))
+
+
+def unmet_need(topology: Topology, knob: str) -> str:
+    """Return what a topology needs to have the component of a knob; empty if it has that."""
+    if knob.startswith("autoscaler.") and not can_grow(topology):
+        return "`cloud: true` and a pool with `most`"
+    return "`cloud: true`" if knob.startswith("cloud.") and topology.cloud is None else ""
 
 
 def _begins_after(fault: Fault, at_s: float) -> bool:
