@@ -77,3 +77,8 @@ def test_only_lost_or_needless_work_is_said(disturbed: Any, usual: Any, said: st
 
     assert [said in text for text in texts] == ([True] if said else [])
     assert not list(state.unlike([state, omissions(*usual)]))
+
+
+def test_only_fields_of_a_status_that_tell_of_trouble_are_left_out() -> None:
+    filled = omissions(status(1, clusterReady="yes", lastError="none")).filled
+    assert [path for _, path in filled] == ["status.clusterReady"]

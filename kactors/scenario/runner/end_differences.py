@@ -10,7 +10,7 @@ import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from itertools import pairwise
-from typing import Final, Literal
+from typing import Final, Literal, get_args
 
 import attrs
 
@@ -21,7 +21,7 @@ from kactors.scenario.runner.end_state import EndState, Facts
 Topic = Literal["data", "missing", "surplus", "number", "value"]
 """The kinds of differences, the most serious one first."""
 
-_TOPICS: Final = ("data", "missing", "surplus", "number", "value")
+_TOPICS: Final = get_args(Topic)
 _SEPARATORS: Final = re.compile(r"([ ./-])")
 _WORD: Final = r"[^ ./-]+"
 _SHOWN_MAX: Final = 100

@@ -319,7 +319,7 @@ def _is_left_out(plural: str, obj: Object) -> bool:
     return (
         plural in _LEFT_OUT
         or LEADER_RECORD in annotations_of(obj)
-        or (plural == "configmaps" and name_of(obj).startswith(HISTORIES))
+        or (plural == "configmaps" and bool(re.fullmatch(rf"{HISTORIES}\d+", name_of(obj))))
     )
 
 

@@ -222,6 +222,11 @@ def issuer(**conditions: str) -> tuple[Object, Object]:
     return definition, resource
 
 
+@pytest.mark.parametrize(("name", "count"), [("history-3", 0), ("history-server", 1)])
+def test_only_the_config_maps_of_api_clients_are_left_out(name: str, count: int) -> None:
+    assert len(compared(reference(made("ConfigMap", name)))) == count
+
+
 def test_a_condition_that_is_true_without_faults_has_to_be_true() -> None:
     without = reference(*issuer(Available="True"))
 
