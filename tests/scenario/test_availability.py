@@ -11,6 +11,7 @@ from kactors.cluster.traffic import Call, CallOutcome, Traffic, TrafficTarget
 from kactors.scenario import ApiClients, At, Calls, Cut, FaultPlan, For, Topology
 from kactors.scenario.runner.availability import availability_of
 from kactors.scenario.runner.event_list import events_of
+from kactors.scenario.why.records import Records
 from tests.scenario.tiny import tiny
 
 
@@ -58,6 +59,17 @@ def test_requests_to_the_api_are_counted_too() -> None:
     (found,) = availability_of({}, operations, Clock())  # type: ignore[arg-type]
     assert (found.service, found.calls, found.served) == ("API", 4, 2)
     assert (found.longest_gap_s, found.gap_at_s) == (5.0, 3.0)
+
+
+def test_every_failed_request_to_the_api_counts_for_its_reason() -> None:
+    errors = ["first"] * 60 + ["later"] * 70
+    operations = [
+        Operation(client="c", action=Get("a"), call_ns=at_ns, return_ns=at_ns, error=error)
+        for at_ns, error in enumerate(errors)
+    ]
+    clock: Any = Clock()
+    (api,) = availability_of({}, operations, clock, Records(clock, int, ()))
+    assert api.problems == {"later": 70, "first": 60}
 
 
 def test_almost_all_is_not_all() -> None:

@@ -2,6 +2,7 @@
 
 from bisect import bisect_left
 from collections.abc import Iterator, Mapping, Sequence
+from itertools import filterfalse
 from math import inf
 from typing import Final
 
@@ -69,11 +70,7 @@ def _call_problems(records: Records, traffic: Traffic) -> dict[str, int]:
     alike: dict[tuple[object, ...], list[Call]] = {}
     for call in traffic.failures:
         attempt = call.attempt
-        way = (
-            None
-            if attempt is None
-            else (attempt.destination, attempt.host, bool(attempt.addresses))
-        )
+        way = attempt and (attempt.destination, attempt.host, bool(attempt.addresses))
         alike.setdefault((call.outcome, call.source, call.pod, way), []).append(call)
     largest = sorted(alike.values(), key=len, reverse=True)[:_WAYS_MAX]
     return most_frequent(_phases(records, largest))
@@ -104,19 +101,12 @@ def _api_problems(
     records: Records, clock: ScenarioClock, operations: Sequence[Operation]
 ) -> dict[str, int]:
     """Return the problems of masters during failed requests, with their counts."""
-    lost = [operation for operation in operations if not _was_answered(operation)][:_WAYS_MAX]
-    return most_frequent(
-        (
-            api_problem(
-                records,
-                clock.seconds(operation.call_ns),
-                clock.seconds(operation.return_ns or operation.call_ns),
-            )
-            or (operation.error or "no answer came"),
-            1,
-        )
-        for operation in lost
-    )
+    texts = []
+    for operation in filterfalse(_was_answered, operations):
+        begin_ns, end_ns = operation.call_ns, operation.return_ns or operation.call_ns
+        problem = api_problem(records, clock.seconds(begin_ns), clock.seconds(end_ns))
+        texts.append(problem or operation.error or "no answer came")
+    return most_frequent((text, 1) for text in texts)
 
 
 def _was_answered(operation: Operation) -> bool:

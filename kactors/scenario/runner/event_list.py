@@ -1,7 +1,8 @@
 """The events of a run in chronological order."""
 
 from collections.abc import Callable, Iterator, Sequence
-from typing import Final, Literal
+from itertools import pairwise
+from typing import Final, Literal, get_args
 
 from kactors import classes
 from kactors.checking.availability import seconds
@@ -18,17 +19,7 @@ _PHASES: Final = {
 #: Overload is sampled each second, so a shorter gap between two periods is none.
 _AT_ONCE_S: Final = 2.0
 #: Events at the same instant: causes before their effects.
-_ORDER: Final = (
-    "phase",
-    "fault",
-    "step",
-    "host",
-    "leader",
-    "nodes",
-    "clients",
-    "goal",
-    "violation",
-)
+_ORDER: Final = get_args(Kind)
 
 
 @classes.frozen
@@ -54,10 +45,7 @@ def events_of(outcome: Outcome) -> list[RunEvent]:
         *_node_events(outcome.timeline.samples),
         *_gaps(outcome),
         *_goals(outcome),
-        *(
-            RunEvent(violation.at_s, "violation", violation.text)
-            for violation in outcome.violations
-        ),
+        *(RunEvent(broken.at_s, "violation", broken.text) for broken in outcome.violations),
     ]
     begun = "chaos" in outcome.timeline.phases
     events = [event for event in events if event.at_s >= 0 or not begun]
@@ -74,7 +62,9 @@ def cluster_events(timeline: Timeline) -> Iterator[RunEvent]:
 
 def _phase_events(outcome: Outcome) -> Iterator[RunEvent]:
     for name, at_s in outcome.timeline.phases.items():
-        if name in _PHASES:
+        if name == "converge" and outcome.scenario.core == "random":
+            yield RunEvent(at_s, "phase", "the faults of the core are over; it has to settle")
+        elif name in _PHASES:
             yield RunEvent(at_s, "phase", _PHASES[name])
 
 
@@ -131,23 +121,17 @@ def _leader_events(timeline: Timeline) -> Iterator[RunEvent]:
         "controller manager": lambda sample: sample.controllers,
     }
     for part, leader_of in parts.items():
-        before: str | None = None
-        for sample in timeline.samples:
-            leader = leader_of(sample)
-            if before is not None and leader != before:
+        for before, sample in pairwise(timeline.samples):
+            if (leader := leader_of(sample)) != leader_of(before):
                 text = f"{leader} leads" if leader else "no leader"
                 yield RunEvent(sample.at_s, "leader", f"{part}: {text}")
-            before = leader
 
 
 def _node_events(samples: Sequence[Sample]) -> Iterator[RunEvent]:
-    before: int | None = None
-    for sample in samples:
-        if before is not None and sample.nodes_ready != before:
-            yield RunEvent(
-                sample.at_s, "nodes", f"{sample.nodes_ready} nodes ready, {before} before"
-            )
-        before = sample.nodes_ready
+    for before, sample in pairwise(samples):
+        if sample.nodes_ready != before.nodes_ready:
+            text = f"{sample.nodes_ready} nodes ready, {before.nodes_ready} before"
+            yield RunEvent(sample.at_s, "nodes", text)
 
 
 def _gaps(outcome: Outcome) -> Iterator[RunEvent]:

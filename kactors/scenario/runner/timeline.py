@@ -314,10 +314,8 @@ def _ready_by_workload(view: View, down: set[str]) -> dict[str, tuple[int, int]]
             status = workload.get("status") or {}
             ready, desired = status.get("readyReplicas", 0), workload["spec"].get("replicas", 1)
             if kind == "DaemonSet":
-                ready, desired = (
-                    status.get("numberReady", 0),
-                    status.get("desiredNumberScheduled", 0),
-                )
+                ready = status.get("numberReady", 0)
+                desired = status.get("desiredNumberScheduled", 0)
             if down:
                 ready = min(ready, alive[namespace, f"{kind.lower()}/{name}"])
             qualified = name if namespace == "default" else f"{namespace}/{name}"
