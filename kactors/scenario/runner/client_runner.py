@@ -25,8 +25,7 @@ if TYPE_CHECKING:
 _SETTLED_S: Final = 3
 #: A client without a new operation for this time is not waiting for an answer.
 _PAUSE_S: Final = 15.0
-#: The number of failed operations that are explained, and of faults that a violation names.
-_EXPLAINED_MAX: Final = 200
+#: The number of faults that a violation names.
 _FAULTS_MAX: Final = 3
 
 
@@ -89,16 +88,18 @@ class ClientRunner:
         """Update the phase, and report violations; called once in each second."""
         if not self._histories or self._checked:
             return
-        phase = self._phase
-        phase.in_chaos = view.now_s < self._environment.scenario.chaos_s
+        phase, environment, scenario = self._phase, self._environment, self._environment.scenario
+        phase.in_chaos = view.now_s < scenario.chaos_s
         if not phase.in_chaos and not phase.settled:
-            is_unsettled = any(unsettled(view)) or self._environment.has_outdated_clients()
+            is_unsettled = (
+                any(unsettled(view, scenario.goals)) or environment.has_outdated_clients()
+            )
             self._settled_s = 0 if is_unsettled else self._settled_s + 1
             phase.settled = self._settled_s >= _SETTLED_S
         while self._raised:
-            self._environment.object_to(self._raised.pop(0))
-        if self._environment.ends:
-            if not self._environment.interrupted:  # or the first violation would hide these
+            environment.object_to(self._raised.pop(0))
+        if environment.ends:
+            if not environment.interrupted:  # or the first violation would hide these
                 self._check_histories(is_complete=False)
         elif not self._running:
             self._check_histories()
@@ -182,7 +183,7 @@ class ClientRunner:
         environment, texts = self._environment, []
         for history in histories:
             texts += [done.error for done in history.operations if done.error]
-            for index, (error, end_ns) in list(history.failures.items())[:_EXPLAINED_MAX]:
+            for index, (error, end_ns) in history.failures.items():
                 begin_ns = history.operations[index].call_ns
                 failure = environment.connections.between(history.name, begin_ns, end_ns)
                 texts.append(error if failure is None else failure.text(environment.records))

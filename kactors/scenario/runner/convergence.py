@@ -18,6 +18,7 @@ from kactors.api.meta import (
     uid_of,
 )
 from kactors.api.objects import Object, field
+from kactors.api.pods import is_terminal
 from kactors.api.service_addresses import IPV4, family_of
 from kactors.cluster.custom_controllers import controller_hosts
 from kactors.cluster.manifests import takes_pods
@@ -31,7 +32,6 @@ from kactors.scenario.runner.view import View
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.zones import initial_plan
 
-_FINAL = ("Succeeded", "Failed")
 #: Probability with which each further master belongs to a random core.
 _MORE = 0.3
 
@@ -62,7 +62,7 @@ def unsettled(view: View, goals: Iterable[Goal] = ()) -> Iterator[Awaited]:
     for awaited in (*_awaited_workloads(view, core), *_awaited_pods(view, core)):
         if awaited.obj is None or uid_of(awaited.obj) not in excused:
             yield awaited
-    yield from _awaited_containers(view, core)
+    yield from _awaited_containers(view, core, excused)
     yield from _awaited_endpoints(view)
 
 
@@ -70,28 +70,19 @@ def _expected_pending(view: View, goal: Goal) -> Iterator[str]:
     """Yield the uids of the pods that a goal expects to stay pending, and of their workloads."""
     if not isinstance(goal, Always) or goal.until is not None:
         return
-    predicates = (
-        goal.predicate.predicates if isinstance(goal.predicate, AllOf) else [goal.predicate]
-    )
-    for predicate in predicates:
+    whole = goal.predicate
+    for predicate in whole.predicates if isinstance(whole, AllOf) else [whole]:
         for pod in predicate.pending_pods(view) if isinstance(predicate, Pending) else ():
             yield uid_of(pod)
             owner = owner_of_controller(pod) or {}
             yield owner.get("uid", "")
             if owner.get("kind") == "ReplicaSet":
-                replica_set = view.truth.objects("replicasets").get(
-                    (namespace_of(pod), owner["name"])
-                )
+                replica_set = view.truth.get("replicasets", namespace_of(pod), owner["name"])
                 yield (owner_of_controller(replica_set or {}) or {}).get("uid", "")
 
 
 def unready(view: View) -> Iterator[Awaited]:
     """Yield the missing leaders, apiservers and nodes."""
-    yield from _awaited_control_plane(view)
-    yield from _awaited_nodes(view, dict.fromkeys(view.core))
-
-
-def _awaited_control_plane(view: View) -> Iterator[Awaited]:
     hosts = view.cluster.world.hosts
     for name in view.core:
         machine = hosts[name].machine
@@ -104,18 +95,15 @@ def _awaited_control_plane(view: View) -> Iterator[Awaited]:
     for part in ("etcd", "scheduler", "controllers"):
         if view.leader(part) is None:
             yield Awaited(f"leader of {part}", f"{part} has no leader")
-
-
-def _awaited_nodes(view: View, core: Collection[str]) -> Iterator[Awaited]:
-    nodes = view.truth.objects("nodes")
-    for name in view.cluster.topology.node_names:
+    nodes, initial = view.truth.objects("nodes"), set(view.cluster.topology.node_names)
+    for name in view.core:
         node = nodes.get(("", name))
-        if name in core and (node is None or not takes_pods(node)):
+        if name in initial if node is None else not takes_pods(node):
             yield Awaited("nodes", f"node {name} is not ready")
 
 
 def _awaited_workloads(view: View, core: Collection[str]) -> Iterator[Awaited]:
-    lost = sum(name not in core for name in view.cluster.topology.node_names)
+    lost = sum(name not in core for _, name in view.truth.objects("nodes"))
     for resource in ("deployments", "statefulsets", "replicasets", "daemonsets", "jobs"):
         for obj in view.truth.objects(resource).values():
             problem = _status_lag(resource, obj, lost)
@@ -135,7 +123,7 @@ def held_up(owner: Object, pods: Iterable[Object], core: Collection[str]) -> boo
     """
     return any(
         (owner_of_controller(pod) or {}).get("uid") == uid_of(owner)
-        and (owner.get("kind") != "Job" or field(pod, "status", "phase") not in _FINAL)
+        and (owner.get("kind") != "Job" or not is_terminal(pod))
         and field(pod, "spec", "nodeName", default="") not in ("", *core)
         for pod in pods
     )
@@ -151,16 +139,26 @@ def _status_lag(resource: str, obj: Object, lost_nodes: int) -> str:
         return "" if over else "it is not over"
     if status.get("observedGeneration", 0) < generation_of(obj):
         return "its controller has not seen it"
+    is_manual = field(spec, "updateStrategy", "type") == "OnDelete"
     if resource == "daemonsets":
         wanted = status.get("desiredNumberScheduled", 0)
-        ready = status.get("numberReady", 0)
-        return "" if ready >= wanted - lost_nodes else f"{ready} of {wanted} pods are ready"
+        ready, updated = status.get("numberReady", 0), status.get("updatedNumberScheduled", 0)
+        if ready < wanted - lost_nodes:
+            return f"{ready} of {wanted} pods are ready"
+        # The pod of a lost node uses up maxUnavailable, which stops the rollout.
+        is_done = updated >= wanted or lost_nodes or is_manual
+        return "" if is_done else f"{updated} of {wanted} pods are updated"
     wanted = spec.get("replicas", 1)
-    counts = ["replicas", "readyReplicas"]
-    counts += ["updatedReplicas"] if resource in {"deployments", "statefulsets"} else []
-    for name in counts:
-        if status.get(name, 0) != wanted:
-            return f"{name} is {status.get(name, 0)}, {wanted} are wanted"
+    # Pods that the spec keeps at an old template are not awaited, unless an operator replaces them.
+    kept = field(spec, "updateStrategy", "rollingUpdate", "partition", default=0)
+    kept = 0 if owner_of_controller(obj) else wanted if is_manual or spec.get("paused") else kept
+    to_update = 0 if resource == "replicasets" else wanted - kept
+    for name in ("replicas", "readyReplicas"):
+        count = status.get(name, 0)
+        if count < wanted or (count > wanted and not spec.get("paused")):  # which keeps its surge
+            return f"{name} is {count}, {wanted} are wanted"
+    if (updated := status.get("updatedReplicas", 0)) < to_update:
+        return f"updatedReplicas is {updated}, {to_update} are wanted"
     return ""
 
 
@@ -172,29 +170,27 @@ def _awaited_pods(view: View, core: Collection[str]) -> Iterator[Awaited]:
         phase = field(pod, "status", "phase", default="Pending")
         if is_being_deleted(pod):
             yield Awaited("pods that go", f"pod {name_of(pod)} is being deleted")
-        elif phase not in _FINAL and not (phase == "Running" and is_true(pod, "Ready")):
+        elif not is_terminal(pod) and not (phase == "Running" and is_true(pod, "Ready")):
             owner = owner_of_controller(pod)
             if node or owner is None or owner.get("kind") != "DaemonSet":
                 state = "running and not ready" if phase == "Running" else phase.lower()
                 yield Awaited("pods", f"pod {name_of(pod)} is {state}", pod)
 
 
-def _awaited_containers(view: View, core: Collection[str]) -> Iterator[Awaited]:
+def _awaited_containers(view: View, core: Collection[str], excused: set[str]) -> Iterator[Awaited]:
     """Yield containers without a stored pod, and pods without a running container."""
     pods = view.truth.objects("pods")
     wanted = {
-        field(pod, "metadata", "uid"): name
+        uid_of(pod): name
         for (_, name), pod in pods.items()
         if field(pod, "status", "phase") == "Running" and field(pod, "spec", "nodeName") in core
     }
-    seen: dict[str, None] = {}
-    for container in view.running:
-        if container.node not in core:
-            continue
-        if container.pod_uid not in wanted:
+    running = [container for container in view.running if container.node in core]
+    for container in running:
+        if container.pod_uid not in wanted and container.pod_uid not in excused:
             text = f"a container of {container.pod} still runs on {container.node}"
             yield Awaited("containers that go", text)
-        seen[container.pod_uid] = None
+    seen = {container.pod_uid for container in running}
     for uid, name in wanted.items():
         if uid not in seen:
             yield Awaited("containers", f"nothing runs of pod {name}")

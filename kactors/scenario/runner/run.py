@@ -203,14 +203,12 @@ def without_faults(
 
     if scenario.core != "everything":
         return None
-    faultless = attrs.evolve(scenario, faults=FaultPlan(), calls=(), clients=())
+    faultless = attrs.evolve(scenario, faults=FaultPlan())
     if variant:
         faultless = attrs.evolve(faultless, later_seeds=())
     if variant > 1:
-        own = (
-            *controller_hosts(scenario.controllers),
-            *(program.name for program in scenario.programs),
-        )
+        programs = (program.name for program in scenario.programs)
+        own = (*controller_hosts(scenario.controllers), *programs)
         chaos_s = scenario.chaos_s + _LATER_S
         slow = [Delay(host, "*", _SLOWER, start=At(0), end=For(chaos_s)) for host in own]
         script = [attrs.evolve(step, at_s=step.at_s + _LATER_S) for step in scenario.script]
@@ -367,14 +365,14 @@ class Course:
 
     def _converge(self) -> None:
         """Heal the core, and run until it has settled, or for ``converge_s``."""
-        environment, core = self.environment, self.environment.scene.core
+        environment, scene = self.environment, self.environment.scene
         environment.timeline.phases["converge"] = self.clock.now_s
         # The administrator and the clients have to reach the core, too.
         outside = [name for name in environment.world.hosts if name not in self.scenario.hosts]
-        self.injector.heal(None if self.scenario.core == "everything" else (*core, *outside))
+        self.injector.heal(None if self.scenario.core == "everything" else (*scene.core, *outside))
         held, waiting = 0, list[Awaited]()
         while self._has_time() or (held >= self.held_s and self._may_catch_up()):
-            view = environment.second(healed=core)
+            view = environment.second(healed=scene.core)
             self.goal_checker.look(view)
             self.clients.look(view)
             if environment.ends:
@@ -393,7 +391,7 @@ class Course:
             waiting = [Awaited("time", text)]
         if held < self.held_s and not environment.ends and self.liveness:
             # The first entry makes the signature, and only the first few are shown.
-            pressure = lasting_pressure(environment.records, core)
+            pressure = lasting_pressure(environment.records, scene.core)
             waiting[1:1] = [Awaited("nodes", text) for text in pressure]
             environment.object_to_waiting("did not settle", waiting)
 
@@ -434,11 +432,8 @@ class Course:
     # -- the end ---------------------------------------------------------------------------
 
     def _build_outcome(self, wall_s: float) -> Outcome:
-        environment, timeline, world = (
-            self.environment,
-            self.environment.timeline,
-            self.environment.world,
-        )
+        environment = self.environment
+        timeline, world = environment.timeline, environment.world
         timeline.phases.setdefault("end", self.clock.now_s)
         timeline.host_spans = environment.host_spans.finish()
         timeline.faults = fault_spans(self.injector, self.clock)
@@ -465,10 +460,7 @@ class Course:
             virtual_s=world.time,
             wall_s=wall_s,
             faults=self.injector.counts(),
-            probes={
-                **dict.fromkeys(world.probes.never_hit, 0),
-                **world.probes.hits,
-            },
+            probes={**dict.fromkeys(world.probes.never_hit, 0), **world.probes.hits},
             replay=str(token_for(self.scenario, environment.seed)),
             timeline=timeline,
             interrupted=environment.interrupted,

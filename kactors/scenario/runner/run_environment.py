@@ -157,8 +157,9 @@ class RunEnvironment:
         masters, hardware = scenario.topology.master_names, self.world.hardware
         self._usage = UsageSampler({name: hardware[name] for name in masters if name in hardware})
         self.host_spans = HostSpans(self.world, self.clock, scenario.hosts)
+        self._outside_core: set[str] = set()
         if can_grow(scenario.topology):
-            truth.on_change.append(self._follow_added_node)
+            truth.on_change.append(self._follow_nodes)
         self.records = self._make_records()
         self.redactor = self.records.redactor
         self.redactor.add([program.pod for program in scenario.programs])
@@ -265,13 +266,22 @@ class RunEnvironment:
             self.load[load.name] = runner.log
             runner.start()
 
-    def _follow_added_node(self, change: Change) -> None:
-        """Include a node that the autoscaler has added in reports and explanations."""
-        name, timeline = change.name, self.timeline
-        if change.resource == "nodes" and name not in timeline.zones and name in self.world.hosts:
+    def _follow_nodes(self, change: Change) -> None:
+        """Follow the nodes that the autoscaler adds and removes, in the core and in reports."""
+        name, timeline, scene = change.name, self.timeline, self.scene
+        if change.resource != "nodes" or name not in self.world.hosts:
+            return
+        if name not in timeline.zones:
             timeline.hosts = (*timeline.hosts, name)
             timeline.zones = {**timeline.zones, name: self.world.hosts[name].machine.zone}
             self.host_spans.follow(name)
+        if change.after is None:
+            # A Node whose machine still exists has to come back.
+            cloud = getattr(self.cluster, "cloud", None)
+            if cloud and all(instance.name != name for instance in cloud.instances.values()):
+                scene.core = tuple(host for host in scene.core if host != name)
+        elif change.before is None and name not in (*scene.core, *self._outside_core):
+            scene.core = (*scene.core, name)
 
     def _fault_periods(self) -> list[FaultPeriod]:
         seconds = self.clock.seconds
@@ -300,9 +310,7 @@ class RunEnvironment:
         """The scenario's workload, and the default StorageClass unless it has its own."""
         manifests = self.scenario.workload
         own = [obj for obj in manifests if obj.get("kind") == "StorageClass"]
-        if default_class_of(own) or any(
-            name_of(storage_class) == DEFAULT_STORAGE_CLASS for storage_class in own
-        ):
+        if default_class_of(own) or DEFAULT_STORAGE_CLASS in map(name_of, own):
             return manifests
         return (default_storage_class(DEFAULT_STORAGE_CLASS), *manifests)
 
@@ -352,7 +360,8 @@ class RunEnvironment:
         """Apply the workload when all nodes are ready, so that pods are distributed."""
         scenario = self.scenario
         held, waiting, setup, begins_s = 0, list[Awaited](), scenario.setup, 0.0
-        for left_s in reversed(range(round(scenario.come_up_s + scenario.setup_s * bool(setup)))):
+        limit_s = scenario.come_up_s + scenario.setup_s * bool(setup)
+        for left_s in reversed(range(round(limit_s))):
             view = self.second()
             if scenario.topology.replaced:
                 self.cluster.check_programs()
@@ -376,9 +385,9 @@ class RunEnvironment:
             held = held + 1 if not waiting and not self.admin.pending else 0
             checks_s = self._health_check_s() if left_s else 0.0
             # The setup comes before time 0, so that runs which continue from one cluster do not
-            # each repeat it.
+            # each repeat it. It never gives up, or time 0 would begin without it.
             if held >= _UP_HELD_S and setup:
-                self.admin.start([Apply(setup, at_s=0.0)])
+                self.admin.start([Apply(setup, at_s=0.0, patience_s=limit_s)])
                 held, setup, begins_s = 0, (), self.world.time + scenario.setup_s
             elif held >= _UP_HELD_S + checks_s and self.world.time >= begins_s:
                 self._begin_scenario_time()
@@ -421,7 +430,8 @@ class RunEnvironment:
     def part(self, scenario: Scenario, seed: int) -> None:
         """Switch to a run's own seed, after the shared start of the cluster."""
         self.scenario, self.seed = scenario, seed
-        self.scene.core = core_of(scenario, seed)
+        self._outside_core = set(scenario.hosts).difference(core_of(scenario, seed))
+        self.scene.core = tuple(host for host in self.scene.core if host not in self._outside_core)
         self.world.reseed(seed)
 
     # -- each second -----------------------------------------------------------------------
@@ -478,14 +488,13 @@ class RunEnvironment:
 
     def view(self) -> View:
         """Return the view of the cluster as it is now."""
-        scene = self.scene
         return View(
             self.cluster,
             self.truth,
             self.clock,
-            scene.core,
+            self.scene.core,
             self.traffic,
-            scene.operations,
+            self.scene.operations,
             self.scenario.api_clients.count,
             records=self.records,
             load=self.load,
@@ -513,9 +522,7 @@ class RunEnvironment:
 
     def _record_finding(self, finding: Finding) -> None:
         signature = f"{finding.oracle}: {finding.signature}"
-        if self.keep_going and any(
-            violation.signature == signature for violation in self.violations
-        ):
+        if self.keep_going and any(known.signature == signature for known in self.violations):
             return
         self.findings.append(attrs.evolve(finding, text=self.redactor.mask(finding.text)))
         at_s = self.clock.seconds(finding.at_ns)
@@ -528,9 +535,8 @@ class RunEnvironment:
         except NoSuchPod as problem:
             return [Explanation(pod, str(problem), known=False)]
         # Pods with one name share their failed connections: the last explanation lists them.
-        for name, index in {
-            explanation.pod: at for at, explanation in enumerate(explanations)
-        }.items():
+        last = {explanation.pod: index for index, explanation in enumerate(explanations)}
+        for name, index in last.items():
             causes = (*explanations[index].causes, *self.connections.of_pod(name))
             namespace, _, pod_name = name.rpartition("/")
             logs = self.logs.tails_of_pod(namespace or "default", pod_name)
