@@ -1,6 +1,6 @@
 """The oracle for endpoints: only ready pods receive traffic when all faults are over."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import ClassVar, Final
 
 from kactors.api.labels import LabelSelector
@@ -98,9 +98,7 @@ class EndpointsMatch(Oracle):
         key, ports = key_of(service), len(service_ports(service))
         if not _PROXIED.matches(labels_of(service)):
             return ""
-        wanted = {
-            name_of(endpoint_slice): _ready_addresses([endpoint_slice]) for endpoint_slice in slices
-        }
+        wanted = _ready_addresses(slices)
         for node, table in self.scene.cluster.observer.proxy_tables().items():
             if node not in self.scene.core:
                 continue
@@ -110,11 +108,7 @@ class EndpointsMatch(Oracle):
                     f"Node {node} has {len(rules)} rules for the {ports} ports of Service "
                     f"{name_of(service)}; kube-proxy should have written one for each"
                 )
-            known = {
-                name_of(endpoint_slice): _ready_addresses([endpoint_slice])
-                for rule in rules
-                for endpoint_slice in rule.slices
-            }
+            known = _ready_addresses(part for rule in rules for part in rule.slices)
             if rules and known != wanted:
                 return (
                     f"Node {node} has an outdated rule for Service {name_of(service)}: it sends "
@@ -137,7 +131,8 @@ def _addresses_text(slices: dict[str, list[str]]) -> str:
     return ", ".join(addresses[:3]) + (" ..." if len(addresses) > 3 else "") or "no address"
 
 
-def _ready_addresses(slices: list[Object]) -> list[str]:
-    return sorted(
-        address for endpoint in ready_endpoints(slices) for address in endpoint["addresses"]
-    )
+def _ready_addresses(slices: Iterable[Object]) -> dict[str, list[str]]:
+    return {
+        name_of(part): sorted(one for end in ready_endpoints([part]) for one in end["addresses"])
+        for part in slices
+    }

@@ -4,7 +4,7 @@ from collections import OrderedDict
 from typing import ClassVar, Final
 
 from kactors.actors import Actor
-from kactors.api.meta import is_being_deleted, owners_of, uid_of
+from kactors.api.meta import is_being_deleted, namespace_of, owners_of, uid_of
 from kactors.api.objects import Object
 from kactors.api.registry import REGISTRY
 from kactors.api.requests import ApiRequest, ApiResponse
@@ -61,26 +61,45 @@ class GarbageCollection(Oracle):
         for reference in owners_of(gone) if gone is not None else ():
             owner = self._living.get(reference["uid"])
             if owner is not None and not is_being_deleted(owner):
+                rule = "still exists; it may only delete objects whose owners are all gone"
+                if (elsewhere := namespace_of(owner)) not in ("", request.namespace):
+                    rule = f"is in namespace {elsewhere}; an owner in another namespace is ignored"
                 self.object_to(
                     "the collector deletes what is owned",
                     f"The garbage collector deleted {thing(*key)}, though its owner "
-                    f"{reference['kind']} {reference['name']} still exists; it may only delete "
-                    "objects whose owners are all gone",
+                    f"{reference['kind']} {reference['name']} {rule}",
                 )
                 return
 
     def finish(self, *, converged: bool) -> None:
-        """Check for objects whose owners are gone."""
+        """Check for objects whose owners are gone, and whose deletion has not begun."""
         if not converged:
             return
         for resource in REGISTRY:
             for (namespace, name), obj in self.scene.truth.objects(resource.plural).items():
                 owners = owners_of(obj)
-                if owners and not any(owner["uid"] in self._living for owner in owners):
-                    owner = f"{owners[0]['kind']} {owners[0]['name']}"
-                    text = (
-                        f"{thing(resource.plural, namespace, name)} still exists, though its owner "
-                        f"{owner} is gone; the garbage collector should have deleted it"
-                    )
-                    self.object_to("an orphan is left", text[0].upper() + text[1:])
-                    return
+                if not owners or any(owner["uid"] in self._living for owner in owners):
+                    continue
+                scopes = [self._is_namespaced(owner) for owner in owners]
+                if is_being_deleted(obj) or None in scopes:
+                    continue
+                rule = "the garbage collector should have deleted it"
+                if any(scopes) and not namespace:
+                    rule = "a cluster-scoped object with a namespaced owner is never collected"
+                text = (
+                    f"{thing(resource.plural, namespace, name)} still exists, though its owner "
+                    f"{owners[0]['kind']} {owners[0]['name']} is gone; {rule}"
+                )
+                self.object_to("an orphan is left", text[0].upper() + text[1:])
+                return
+
+    def _is_namespaced(self, owner: Object) -> bool | None:
+        """Return None for a kind that is not served: no collector can tell that it is gone."""
+        for definition in self.scene.truth.objects("customresourcedefinitions").values():
+            spec = definition["spec"]
+            if spec["names"]["kind"] == owner["kind"] and owner["apiVersion"].startswith(
+                f"{spec['group']}/"
+            ):
+                return bool(spec["scope"] == "Namespaced")
+        resource = REGISTRY.find_kind(owner["apiVersion"], owner["kind"])
+        return None if resource is None else resource.namespaced

@@ -93,9 +93,11 @@ class Informers(Oracle):
             mine, true = held.get(key), stored.get(key)
             if mine != true and self._changed_ns.get((plural, key), 0) < late_ns:
                 subject = thing(plural, *split_key(key))
-                seconds = _UNDER_WAY_NS / 1e9
-                cached, truth = _cached_text(subject, mine), _stored_text(subject, true)
-                return f"{cached}, though for more than {seconds:g} s {truth}"
+                has = (
+                    f"it has {subject} of revision {mine}" if mine else f"its copy lacks {subject}"
+                )
+                truth = f"revision {true} has been stored" if true else f"{subject} has been gone"
+                return f"{has}, though for more than {_UNDER_WAY_NS / 1e9:g} s {truth}"
         return ""
 
     def _stored(self, resource: Resource, selection: Selection) -> dict[str, int]:
@@ -109,26 +111,6 @@ class Informers(Oracle):
             and labels.matches(labels_of(obj))
             and fields.matches_object(obj, resource.field_labels)
         }
-
-
-def _cached_text(subject: str, revision: int | None) -> str:
-    return (
-        f"its copy lacks {subject}"
-        if revision is None
-        else f"it has {subject} of {_revision_text(revision)}"
-    )
-
-
-def _stored_text(subject: str, revision: int | None) -> str:
-    return (
-        f"{subject} has been gone"
-        if revision is None
-        else f"{_revision_text(revision)} has been stored"
-    )
-
-
-def _revision_text(revision: int) -> str:
-    return f"revision {revision}"
 
 
 @classes.define

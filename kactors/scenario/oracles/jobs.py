@@ -36,7 +36,8 @@ class JobCompletions(Oracle):
             owner = owner_of_controller(obj)
             if owner is not None and owner.get("kind") == "Job":
                 self._succeeded.setdefault(owner["uid"], {})[uid_of(obj)] = None
-        elif change.resource == "jobs":
+        # An Indexed Job can be scaled below its count, which only its next status corrects.
+        elif change.resource == "jobs" and obj.get("status") != (change.before or {}).get("status"):
             self._check_completions(change.name, obj)
 
     def _check_completions(self, name: str, job: Object) -> None:
@@ -75,6 +76,3 @@ class JobCompletions(Oracle):
     def _unknown_creations(self) -> int:
         probes = self.scene.cluster.world.probes
         return 0 if probes is None else probes.hits[STAYED_UNKNOWN]
-
-    def finish(self, *, converged: bool) -> None:
-        """Do nothing, because changes are checked immediately."""

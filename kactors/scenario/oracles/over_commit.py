@@ -8,19 +8,18 @@ import attrs
 from kactors import classes
 from kactors.api.meta import uid_of
 from kactors.api.objects import Object, field
+from kactors.api.pods import is_terminal
 from kactors.scenario.oracle import Oracle, Scene
 from kactors.scenario.runner.ground_truth import Change
 from kactors.scheduler.resources import Resources, pod_requests, resources_of
 
-_FINAL = ("Succeeded", "Failed")
-
 
 @classes.define
 class _Load:
-    """The requests of a node's pods: amounts by resource, and the number of pods."""
+    """The requests of a node's pods: in all, and by the uid of each pod."""
 
     amounts: Counter[str] = attrs.field(factory=Counter)
-    pods: dict[str, Resources] = attrs.field(factory=dict)
+    pods: dict[str, dict[str, int]] = attrs.field(factory=dict)
 
 
 def _amounts_by_name(resources: Resources) -> dict[str, int]:
@@ -33,10 +32,11 @@ def _amounts_by_name(resources: Resources) -> dict[str, int]:
 
 
 class OverCommit(Oracle):
-    """The pods on a node never request more than it can allocate.
+    """No pod is placed on a node that has too little left of a resource that the pod requests.
 
-    Ended pods request nothing, including those that a kubelet has refused (``OutOfcpu``). Catches
-    k8s#137308: a new leader that has not seen the last bindings of the old one.
+    Ended pods request nothing, including those that a kubelet has refused (``OutOfcpu``). A resize
+    is no placement: the kubelet defers it. Catches k8s#137308: a new leader that has not seen the
+    last bindings of the old one.
     """
 
     name: ClassVar[str] = "over-commit"
@@ -52,37 +52,31 @@ class OverCommit(Oracle):
             return
         if change.before and change.after and _demand(change.before) == _demand(change.after):
             return  # as for most changes of a status
-        if change.before is not None:
-            self._remove_pod(change.before)
-        if change.after is not None:
-            self._add_pod(change.after)
-
-    def _remove_pod(self, pod: Object) -> None:
-        load = self._loads.get(field(pod, "spec", "nodeName", default=""))
-        asked = None if load is None else load.pods.pop(uid_of(pod), None)
-        if load is not None and asked is not None:
-            load.amounts.subtract(_amounts_by_name(asked))
-
-    def _add_pod(self, pod: Object) -> None:
-        node = field(pod, "spec", "nodeName", default="")
-        if not node or field(pod, "status", "phase") in _FINAL:
+        was_placed = change.before is not None and self._remove_pod(change.before)
+        pod = change.after
+        if pod is None or not (node := field(pod, "spec", "nodeName")) or is_terminal(pod):
             return
         load = self._loads.setdefault(node, _Load())
-        asked, _, _ = pod_requests(pod["spec"])
-        fresh = uid_of(pod) not in load.pods
-        load.pods[uid_of(pod)] = asked
-        load.amounts.update(_amounts_by_name(asked))
-        if fresh:
+        load.pods[uid_of(pod)] = _requests_of(pod)
+        load.amounts.update(load.pods[uid_of(pod)])
+        if not was_placed:
             self._check_node(node, load, pod)
+
+    def _remove_pod(self, pod: Object) -> bool:
+        """Give the room of a pod back; return whether it had any."""
+        load = self._loads.get(field(pod, "spec", "nodeName", default=""))
+        if load is None or uid_of(pod) not in load.pods:
+            return False
+        load.amounts.subtract(load.pods.pop(uid_of(pod)))
+        return True
 
     def _check_node(self, node: str, load: _Load, pod: Object) -> None:
         node_object = self.scene.truth.get("nodes", "", node)
         if node_object is None or node in self._reported:
             return
         room = resources_of(field(node_object, "status", "allocatable", default={}))
-        asked = {**load.amounts, "pods": len(load.pods)}
-        has = {**_amounts_by_name(room), "pods": room.pods}
-        over = [name for name, amount in asked.items() if amount > has.get(name, 0)]
+        asked, has = load.amounts, {**_amounts_by_name(room), "pods": room.pods}
+        over = [name for name in load.pods[uid_of(pod)] if asked[name] > has.get(name, 0)]
         if over:
             self._reported[node] = None
             texts = " and ".join(
@@ -96,14 +90,18 @@ class OverCommit(Oracle):
                 f"the last one, pod {last}, should have gone elsewhere",
             )
 
-    # What was refused or finished gives its room back with the change of its phase, above.
-    def finish(self, *, converged: bool) -> None:
-        """Do nothing: each change was judged when it happened."""
+
+def _requests_of(pod: Object) -> dict[str, int]:
+    """Return what a pod takes from its node; devices of a ResourceClaim are not the node's."""
+    mappings = field(pod, "status", "extendedResourceClaimStatus", "requestMappings", default=())
+    claimed = {mapping.get("resourceName") for mapping in mappings}
+    amounts = {**_amounts_by_name(pod_requests(pod["spec"])[0]), "pods": 1}
+    return {name: amount for name, amount in amounts.items() if amount and name not in claimed}
 
 
 def _demand(pod: Object) -> tuple[object, ...]:
     """Return all that decides about a pod's load on a node."""
-    return uid_of(pod), field(pod, "status", "phase") in _FINAL, pod["spec"]
+    return uid_of(pod), is_terminal(pod), pod["spec"]
 
 
 def _shown(resource: str, amount: int) -> str:

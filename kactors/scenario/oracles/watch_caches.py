@@ -2,6 +2,7 @@
 
 from bisect import bisect_right
 from collections import deque
+from operator import itemgetter
 from typing import ClassVar, Final
 
 from kactors.api.registry import REGISTRY
@@ -69,8 +70,8 @@ class WatchCaches(Oracle):
         reported = [_event_of(event) for event in cache.since(since)]
         last = reported[-1][0] if reported else since
         history = self._history[plural]
-        begin = bisect_right(history, since, key=_revision_of)
-        happened = history[begin : bisect_right(history, last, key=_revision_of)]
+        begin = bisect_right(history, since, key=itemgetter(0))
+        happened = history[begin : bisect_right(history, last, key=itemgetter(0))]
         # What began and ended within one revision may be left out; nothing here does that.
         if reported != happened:
             self.object_to(
@@ -133,10 +134,6 @@ def _event_of(change: Remembered) -> _Told:
     entry = change.after or change.before
     assert entry is not None, "a change of nothing"
     return change.revision, entry.key, change.after is not None
-
-
-def _revision_of(event: _Told) -> int:
-    return event[0]
 
 
 def _first_difference(plural: str, reported: list[_Told], happened: list[_Told]) -> str:

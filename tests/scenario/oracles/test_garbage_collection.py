@@ -81,3 +81,37 @@ def test_orphans_in_the_end_are_objected_to(stage: Deleting) -> None:
     stage.oracle.finish(converged=True)
 
     assert stage.signatures == ["an orphan is left"]
+
+
+@pytest.mark.parametrize(
+    "kept",
+    [pod("b", owner=("ReplicaSet", "gone"), deleted=True), pod("b", owner=("Rollout", "gone"))],
+    ids=["it is being deleted", "the kind of its owner is not served"],
+)
+def test_what_no_collector_can_remove_is_no_orphan(stage: Deleting, kept: Object) -> None:
+    stage.write(kept)
+    stage.oracle.finish(converged=True)
+
+    assert stage.findings == []
+
+
+def test_an_owner_in_another_namespace_is_named_as_the_cause(stage: Deleting) -> None:
+    elsewhere = owner()
+    elsewhere["metadata"]["namespace"] = "shop"
+    stage.delete(owner())
+    stage.write(elsewhere)
+    stage.deleted_by(COLLECTOR)
+
+    assert "ReplicaSet web is in namespace shop" in stage.findings[0].text
+
+
+def test_a_namespaced_owner_of_a_cluster_scoped_object_is_named_as_the_cause(
+    stage: Deleting,
+) -> None:
+    metadata = {"name": "n", "uid": "n", "ownerReferences": POD["metadata"]["ownerReferences"]}
+    stage.write({"apiVersion": "v1", "kind": "Node", "metadata": metadata})
+    stage.delete(POD)
+    stage.delete(owner())
+    stage.oracle.finish(converged=True)
+
+    assert "cluster-scoped" in stage.findings[0].text

@@ -77,3 +77,10 @@ def test_each_unanswered_creation_turns_one_surplus_completion_into_a_warning(st
     stage.write(done("d"), job(3, completions=1))
 
     assert stage.signatures == ["a Job completes too often"]
+
+
+def test_an_indexed_job_may_be_scaled_below_its_count(stage: Stage) -> None:
+    """Its status is corrected only afterwards."""
+    stage.write(job(2, completions=4), job(2, completions=1), job(1, completions=1, complete=True))
+
+    assert stage.findings == []

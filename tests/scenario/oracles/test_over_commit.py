@@ -62,3 +62,29 @@ def test_what_is_over_gives_its_room_back(stage: Stage, phase: str) -> None:
     stage.write(pod("c", node="n1", cpu="2"))
 
     assert stage.findings == []
+
+
+def test_a_resize_beyond_the_room_is_for_the_kubelet_to_defer(stage: Stage) -> None:
+    stage.write(pod("a", node="n1", cpu="1"), pod("b", node="n1", cpu="1"))
+    stage.write(pod("b", node="n1", cpu="2"))
+
+    assert stage.findings == []
+
+
+def test_a_pod_is_not_blamed_for_a_resource_that_it_does_not_request(stage: Stage) -> None:
+    stage.write(pod("a", node="n1", cpu="2"), node(cpu="1"), pod("b", node="n1"))
+    assert stage.findings == []
+
+    stage.write(pod("c", cpu="1"), pod("c", node="n1", cpu="1"))
+    assert stage.signatures == ["a node is over-committed"]
+
+
+@pytest.mark.parametrize("claimed", ["example.com/gpu", "example.com/other"])
+def test_devices_of_a_resource_claim_are_not_the_nodes_own(stage: Stage, claimed: str) -> None:
+    bound = pod("a", node="n1")
+    bound["spec"]["containers"][0]["resources"]["requests"]["example.com/gpu"] = "1"
+    mappings = [{"resourceName": claimed}]
+    bound["status"]["extendedResourceClaimStatus"] = {"requestMappings": mappings}
+    stage.write(bound)
+
+    assert bool(stage.findings) == (claimed != "example.com/gpu")
