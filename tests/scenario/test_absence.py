@@ -30,6 +30,7 @@ def test_what_is_stored_is_not_gone_and_what_is_deleted_is() -> None:
     assert Gone("pods", "web", "default").missing(view) == "pod web still exists"
     assert Gone("pods", "going", "default").missing(view).endswith("though it is being deleted")
     assert Gone("pods", namespace="default").missing(view)
+    assert Gone("pods", "web", may_never_exist=True).missing(view) == "pod web still exists"
     assert not Gone("pods", "other", "default").missing(view)
     assert not Gone("pods", namespace="other").missing(view)
     assert not Gone("services", namespace="default").missing(view)

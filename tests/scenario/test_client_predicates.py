@@ -6,10 +6,13 @@ import pytest
 from kactors.checking.actions import Action, Cas, Get, Put
 from kactors.checking.operation import Operation
 from kactors.cluster.traffic import Call, CallOutcome, Traffic, TrafficTarget
+from kactors.errors import KactorsError
 from kactors.scenario import (
     AllOf,
     AnyOf,
     ApiAnswers,
+    FasterThan,
+    NodesReady,
     Not,
     NothingWritten,
     NoWriteAcknowledged,
@@ -207,3 +210,26 @@ def test_a_write_before_the_span_of_a_goal_does_not_break_it(view: View) -> None
     assert not isinstance(NothingWritten(2).missing(view), Undecided)
     view.since_s = 9.5
     assert isinstance(NothingWritten(2).missing(view), Undecided)
+
+
+@pytest.mark.parametrize("predicate", [Served("web", 0.56), FasterThan("web", 1, share=0.56)])
+def test_a_share_that_is_met_exactly_is_enough(view: View, predicate: Predicate) -> None:
+    """As floats, 0.56 times 25 is more than 14."""
+    outcomes = [CallOutcome.SERVED] * 14 + [CallOutcome.REFUSED] * 11
+
+    assert predicate.missing(calls(view, *((9.0, outcome) for outcome in outcomes))) == ""
+
+
+def test_a_share_is_shown_with_all_its_digits(view: View) -> None:
+    text = FasterThan("web", 0.01, share=0.999).missing(calls(view, (9.0, CallOutcome.SERVED)))
+
+    assert text.endswith("; 99.9% should take at most 0.01 s")
+
+
+def test_a_percentage_is_no_share() -> None:
+    with pytest.raises(KactorsError, match="give a number from 0 to 1"):
+        Served("web", share=99)
+
+
+def test_a_zone_without_worker_nodes_is_reported_as_unmatched(view: View) -> None:
+    assert NodesReady(zone="zone-a").unmatched(view) == "no worker node in zone `zone-a`"

@@ -161,7 +161,7 @@ def misspelt():
         goals=(
             Always("kept", NoPodsDeleted("wbe")),
             Always("down", Not(Ready("wbe"))),
-            Eventually("deleted", Gone("deployments", "web")),
+            Eventually("deleted", Gone("deployments", "web", "shop")),
             Always("never made", Gone("secrets", "token", "default")),
             Always("rightly never made", Gone("secrets", "token", "default", may_never_exist=True)),
             Always("late", Ready("web"), after=900),
@@ -189,7 +189,7 @@ def misspelt():
     [
         "the goal 'kept' watched nothing: no pod whose name begins with `wbe`; did you mean `web`?",
         "the goal 'down' watched nothing: no Deployment `wbe`; did you mean `web`?",
-        "no Deployment `web` without a namespace; did you mean namespace `default`?",
+        "no Deployment `web` in namespace `shop`; did you mean namespace `default`?",
         "no Secret `token`; if it must never be created, give may_never_exist=True",
         "the goal 'late' was not judged: it begins at 900 s",
         "the step Delete wbe matched nothing: no Deployment `wbe`; did you mean `web`?",

@@ -1,5 +1,8 @@
 """Predicates about absence: objects that are gone, and no second leader."""
 
+from collections.abc import Iterable
+from typing import Any
+
 import attrs
 
 from kactors import classes
@@ -21,7 +24,7 @@ class Gone(Predicate):
     Attributes:
         kind: plural name of its kind.
         name: the name of the object; any by default.
-        namespace: the namespace of the object; ignored for cluster-scoped kinds.
+        namespace: that of the object, or else ``default``; ignored for cluster-scoped kinds.
         may_never_exist: whether it is expected that the object is never created. Otherwise kactors
             assumes that its name is misspelled, and warns.
     """
@@ -41,7 +44,7 @@ class Gone(Predicate):
                 f"there is no resource {self.kind!r}: give the plural in lower case{hint}"
             ) from None
         for (namespace, name), obj in objects.items():
-            if namespace in ("", self.namespace) and self.name in ("", name):
+            if namespace in ("", self.namespace or "default") and self.name in ("", name):
                 going = ", though it is being deleted" if is_being_deleted(obj) else ""
                 return f"{thing(self.kind, namespace, name, obj)} still exists{going}"
         return ""
@@ -50,7 +53,7 @@ class Gone(Predicate):
         """Describe an object that has never existed."""
         if self.may_never_exist:
             return ""
-        missing = view.known.never_existed(self.kind, self.namespace, self.name)
+        missing = view.known.never_existed(self.kind, self.namespace or "default", self.name)
         if missing and not missing.endswith("?"):
             return f"{missing}; if it must never be created, give may_never_exist=True"
         return missing
@@ -71,21 +74,13 @@ class NoTwoLead(Predicate):
     def missing(self, view: View) -> str:
         """Describe the hosts on which leaders act at the same time."""
         hosts = view.cluster.world.hosts
-        observer = view.cluster.observer
-        led = {
-            "schedulers": [
+        for part, kind in (("schedulers", Scheduler), ("controller managers", ControllerManager)):
+            replicas: Iterable[tuple[str, Any]] = view.cluster.observer.of_kind(kind)
+            awake = [
                 host
-                for host, scheduler in observer.of_kind(Scheduler)
-                if scheduler.leading and not scheduler.awaits_renewal
-            ],
-            "controller managers": [
-                host
-                for host, manager in observer.of_kind(ControllerManager)
-                if manager.leading and not manager.awaits_renewal
-            ],
-        }
-        for part, leading in led.items():
-            awake = [host for host in leading if not hosts[host].machine.paused]
+                for host, replica in replicas
+                if replica.leading and not (replica.awaits_renewal or hosts[host].machine.paused)
+            ]
             if len(awake) > 1:
                 return f"{len(awake)} {part} lead at the same time, on {' and '.join(awake)}"
         return ""

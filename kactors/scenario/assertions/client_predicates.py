@@ -36,7 +36,7 @@ class Served(Predicate):
     """
 
     service: str
-    share: float = 1.0
+    share: float = attrs.field(default=1.0, validator=is_share)
     over_s: float = attrs.field(default=10.0, kw_only=True, validator=above(0))
     least: int = attrs.field(default=1, kw_only=True)
 
@@ -55,7 +55,7 @@ class Served(Predicate):
         if calls and until_s - since_s < min(self.over_s, traffic.target.timeout_seconds):
             return Undecided(f"{self.service} was called for only {until_s - since_s:.1f} s")
         lost = [call for call in calls if call.outcome is not CallOutcome.SERVED]
-        if len(calls) - len(lost) >= self.share * len(calls):
+        if not lost or (len(calls) - len(lost)) / len(calls) >= self.share:
             return ""
         last = lost[0]
         why = "" if view.records is None else call_problem(view.records, last)
@@ -97,14 +97,14 @@ class FasterThan(Predicate):
         if not latencies:
             return Undecided(f"no call of {self.service} has ended in {self.over_s:g} s")
         slow = [took_s for took_s in latencies if took_s > self.seconds]
-        if len(latencies) - len(slow) >= self.share * len(latencies):
+        if (len(latencies) - len(slow)) / len(latencies) >= self.share:
             return ""
         answered = [took_s for took_s in slow if took_s < inf]
         parts = [f"{len(answered)} took up to {max(answered):.3g} s"] if answered else []
         parts += [f"{slow.count(inf)} got no answer in time"] if inf in slow else []
         return (
             f"of {len(latencies)} calls of {self.service}, {' and '.join(parts)}; "
-            f"{self.share:.0%} should take at most {self.seconds:g} s"
+            f"{self.share * 100:g}% should take at most {self.seconds:g} s"
         )
 
     def _latencies(self, view: View) -> Iterator[float]:
@@ -167,7 +167,8 @@ def _latest_error(view: View, since_s: float) -> str:
     return ""
 
 
-def _missing_clients_message(view: View) -> str:
+def missing_api_clients(view: View) -> str:
+    """Say so if the scenario has no clients of the API."""
     if view.api_clients or view.operations:
         return ""
     return "there are no clients of the API: add api_clients=ApiClients(3) to the scenario"
@@ -189,7 +190,7 @@ class ApiAnswers(Predicate):
 
     def missing(self, view: View) -> str:
         """Describe how many requests were answered, and why not more."""
-        if none := _missing_clients_message(view):
+        if none := missing_api_clients(view):
             return none
         since_s = max(view.since_s, view.now_s - self.over_s)
         count = sum(
@@ -212,7 +213,7 @@ class ApiAnswers(Predicate):
 
     def unmatched(self, view: View) -> str:
         """Say so if the scenario has no clients of the API."""
-        return _missing_clients_message(view)
+        return missing_api_clients(view)
 
 
 @classes.frozen(repr=False)
@@ -227,7 +228,7 @@ class NoWriteAcknowledged(Predicate):
 
     def missing(self, view: View) -> str:
         """Describe the latest write that was acknowledged."""
-        if none := _missing_clients_message(view):
+        if none := missing_api_clients(view):
             return none
         for operation in _answered(view, view.now_s - self.over_s):
             if not isinstance(operation.action, Get) and operation.result is not False:
@@ -242,4 +243,4 @@ class NoWriteAcknowledged(Predicate):
 
     def unmatched(self, view: View) -> str:
         """Say so if the scenario has no clients of the API."""
-        return _missing_clients_message(view)
+        return missing_api_clients(view)

@@ -7,8 +7,7 @@ import attrs
 from kactors import classes
 from kactors.actors.supervision import at_least
 from kactors.api.meta import uid_of
-from kactors.api.objects import Object, field
-from kactors.scenario.assertions.predicates import Predicate
+from kactors.scenario.assertions.predicates import Predicate, container_statuses
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.runner.known_objects import did_you_mean
 from kactors.scenario.runner.logs import SourceLog
@@ -118,7 +117,7 @@ class Restarts(Predicate):
                 continue
             counted: dict[tuple[str, str], int] = {}
             for change in view.records.history("pods", namespace, name):
-                for status in _container_statuses(change.after or {}):
+                for status in container_statuses(change.after or {}):
                     key = uid_of(change.after or {}), status["name"]
                     new = status.get("restartCount", 0) - counted.get(key, 0)
                     counted[key] = counted.get(key, 0) + max(new, 0)
@@ -137,8 +136,3 @@ class Restarts(Predicate):
     def unmatched(self, view: View) -> str:
         """Describe a prefix that no pod has had."""
         return view.known.no_pod_named(self.namespace, self.prefix)
-
-
-def _container_statuses(pod: Object) -> list[Object]:
-    parts = ("initContainerStatuses", "containerStatuses")
-    return [status for part in parts for status in field(pod, "status", part, default=())]

@@ -5,6 +5,7 @@ import attrs
 from kactors import classes
 from kactors.actors.supervision import above
 from kactors.actors.supervision import share as is_share
+from kactors.scenario.assertions.client_predicates import missing_api_clients
 from kactors.scenario.assertions.predicates import Predicate, Undecided
 from kactors.scenario.runner.known_objects import did_you_mean
 from kactors.scenario.runner.view import View
@@ -50,7 +51,7 @@ class ApiFasterThan(Predicate):
         if not total:
             return f"the API answered no request in {self.over_s:g} s"
         slow = sum(seconds > self.seconds for seconds in took)
-        if total - slow - failed >= self.share * total:
+        if (total - slow - failed) / total >= self.share:
             return ""
         parts = [f"{slow} took up to {max(took):.2g} s"] if slow else []
         parts += [f"{failed} failed ({error})"] if failed else []
@@ -58,9 +59,7 @@ class ApiFasterThan(Predicate):
 
     def unmatched(self, view: View) -> str:
         """Say so if the scenario has no clients of the API."""
-        if view.api_clients:
-            return ""
-        return "there are no clients of the API: add api_clients=ApiClients(3) to the scenario"
+        return missing_api_clients(view)
 
 
 @classes.frozen(repr=False)
@@ -100,7 +99,7 @@ class LoadServed(Predicate):
         if not log.served:
             return Undecided(f"no request of {self.name} has ended{problem}")
         served, clients = sum(log.served.values()), len(log.served)
-        if served >= self.share * clients:
+        if served / clients >= self.share:
             return ""
         return f"{clients - served} of {clients} clients of {self.name} are not served{problem}"
 

@@ -13,7 +13,15 @@ import attrs
 
 from kactors import classes
 from kactors.api.labels import LabelSelector
-from kactors.api.meta import generation_of, is_being_deleted, is_true, labels_of, name_of, uid_of
+from kactors.api.meta import (
+    generation_of,
+    get_condition,
+    is_being_deleted,
+    is_true,
+    labels_of,
+    name_of,
+    uid_of,
+)
 from kactors.api.objects import Object, field
 from kactors.faults.checks import as_call
 from kactors.scenario.runner.known_objects import WORKLOADS, did_you_mean
@@ -253,11 +261,7 @@ class Pending(Predicate):
 
 
 def _why_unscheduled(pod: Object) -> str:
-    conditions = field(pod, "status", "conditions", default=())
-    scheduled: Object = next(
-        (condition for condition in conditions if condition.get("type") == "PodScheduled"), {}
-    )
-    return str(scheduled.get("message", ""))
+    return str((get_condition(pod, "PodScheduled") or {}).get("message", ""))
 
 
 _WAITING_REASONS: Final = (
@@ -288,7 +292,8 @@ class Waiting(Predicate):
         reasons: list[str] = []
         for pod in view.truth.in_namespace("pods", self.namespace):
             if name_of(pod).startswith(self.prefix):
-                reasons += dict.fromkeys(_waiting(pod))
+                own = (field(one, "state", "waiting", "reason") for one in container_statuses(pod))
+                reasons += dict.fromkeys(filter(None, own))
         count = reasons.count(self.reason)
         if count >= self.pods:
             return ""
@@ -304,12 +309,10 @@ class Waiting(Predicate):
         return view.known.no_pod_named(self.namespace, self.prefix)
 
 
-def _waiting(pod: Object) -> Iterator[str]:
-    """Yield the reasons for which containers of a pod wait."""
-    for part in ("initContainerStatuses", "containerStatuses"):
-        for status in field(pod, "status", part, default=()):
-            if reason := field(status, "state", "waiting", "reason", default=""):
-                yield reason
+def container_statuses(pod: Object) -> list[Object]:
+    """Return the statuses of a pod's init containers and containers."""
+    parts = ("initContainerStatuses", "containerStatuses")
+    return [status for part in parts for status in field(pod, "status", part, default=())]
 
 
 @classes.frozen(repr=False)
@@ -326,14 +329,12 @@ class RolloutFailed(Predicate):
     def missing(self, view: View) -> str:
         """Return the reason in the Deployment's condition ``Progressing``."""
         deployment = view.truth.get("deployments", self.namespace, self.name)
-        for condition in field(deployment or {}, "status", "conditions", default=()):
-            if condition["type"] == "Progressing":
-                if condition.get("reason") == "ProgressDeadlineExceeded":
-                    return ""
-                return (
-                    f"the rollout of {self.name} has not failed: it says {condition.get('reason')}"
-                )
-        return f"there is no Deployment {self.name} with a rollout"
+        condition = get_condition(deployment or {}, "Progressing")
+        if condition is None:
+            return f"there is no Deployment {self.name} with a rollout"
+        if (reason := condition.get("reason")) == "ProgressDeadlineExceeded":
+            return ""
+        return f"the rollout of {self.name} has not failed: it says {reason}"
 
     def unmatched(self, view: View) -> str:
         """Describe a Deployment that has never existed."""
@@ -360,10 +361,9 @@ class Running(Predicate):
             for container in view.running
             if container.namespace == self.namespace and container.pod.startswith(self.prefix)
         )
-        count = len(uids)
-        if count >= self.pods:
+        if len(uids) >= self.pods:
             return ""
-        return f"{count} of {self.pods} pods named {self.prefix}* run on nodes that are up"
+        return f"{len(uids)} of {self.pods} pods named {self.prefix}* run on nodes that are up"
 
     def unmatched(self, view: View) -> str:
         """Describe a prefix that no pod has had."""
@@ -443,20 +443,28 @@ class NodesReady(Predicate):
 
     def missing(self, view: View) -> str:
         """Describe the nodes that are not ready."""
-        nodes = [node for node in view.truth.objects("nodes").values()
-                 if not self.zone or labels_of(node).get(_ZONE) == self.zone]  # fmt: skip
+        nodes = self._nodes(view)
         lost = [name_of(node) for node in nodes if not is_true(node, "Ready")]
         wanted = len(nodes) if self.at_least is None else self.at_least
         ready = len(nodes) - len(lost)
         if ready >= wanted:
             return ""
         more = f" and {len(lost) - 5} more" if len(lost) > 5 else ""
-        return f"{ready} of {wanted} nodes are ready; not ready: {', '.join(lost[:5])}{more}"
+        names = f"; not ready: {', '.join(lost[:5])}{more}" if lost else ""
+        return f"{ready} of {wanted} nodes are ready{names}"
+
+    def _nodes(self, view: View) -> list[Object]:
+        nodes = view.truth.objects("nodes").values()
+        return [node for node in nodes if self.zone in ("", labels_of(node).get(_ZONE))]
 
     def unmatched(self, view: View) -> str:
-        """Say so if the cluster has never had a node, or has no such zone."""
-        if self.zone and self.zone not in (zones := view.cluster.topology.zones):
-            return f"no zone `{self.zone}`; there are {', '.join(zones)}"
+        """Say so if the cluster or the zone has never had a worker node."""
+        topology = view.cluster.topology
+        if self.zone and not self._nodes(view):
+            if self.zone not in topology.zones:
+                return f"no zone `{self.zone}`; there are {', '.join(topology.zones)}"
+            if set(topology.hosts_in(self.zone)).isdisjoint(topology.node_names):
+                return f"no worker node in zone `{self.zone}`"
         return view.known.never_existed("nodes", "", "")
 
 
