@@ -20,7 +20,6 @@ from kactors.scenario.detail import with_detail
 from kactors.scenario.loader import find_files, load
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.run import Options
-from kactors.search.delta_debugging import ddmin
 
 _HERE: Final = Path(__file__).parents[1]
 #: As many as ``kactors corpus`` tries.
@@ -86,9 +85,7 @@ def search(bug: Planted, count: int, level: str) -> Catch:
     def first_result() -> Catch:
         with TemporaryDirectory() as folder:
             return next(
-                catching(
-                    bug, range(count), ddmin, Path(folder), perturb=perturb_planted, detail=level
-                )
+                catching(bug, range(count), Path(folder), perturb=perturb_planted, detail=level)
             )
 
     result = in_copy(first_result)

@@ -11,6 +11,7 @@ import pickle
 import re
 from collections.abc import Iterator, Sequence
 from pathlib import Path
+from symtable import symtable
 from typing import Any, Final
 
 import attrs
@@ -23,6 +24,7 @@ from kactors.scenario.build import build_id
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.loader import LoadedScenario, modules_beside
 from kactors.scenario.scenario import Scenario
+from kactors.scenario.token import stable_repr
 
 #: The marker that begins the last section of a replay file.
 MARK: Final = "# -- as it was run "
@@ -48,15 +50,9 @@ def replay_source(
         reference: whether the run was compared with that without faults.
     """
     before = loaded.scenario
-    has_function = any(callable(one.program) for one in before.programs)
     if loaded.description is None:
         original, _, earlier_end = loaded.source.partition(MARK)
-        if has_function and "\n    programs=" in earlier_end:
-            # The new end refers to these programs. Only the mark and the earlier failure go.
-            label = "# An earlier run. The end of this file replaces its seed and faults.\n"
-            original += re.sub(r"\A(#.*\n)+", label, MARK + earlier_end)
-            earlier_end = ""
-        original = _with_import_path(original.rstrip(), loaded.path.resolve().parent)
+        original = _with_own_folder(original.rstrip(), loaded.path.resolve())
     elif text := _yaml_replay(loaded, scenario, seed, why, reference=reference):
         return text
     else:
@@ -72,7 +68,9 @@ def replay_source(
         or (field.name == "images" and scenario.image_paths)
         or f"\n    {field.name}=" in earlier_end  # that end is replaced
     }
-    shown = {name: _shown(value) for name, value in changes.items()}
+    known = vars(kactors.scenario)  # other names are the file's own
+    defined = {*known, *symtable(original, str(loaded.path), "exec").get_identifiers()}
+    shown = {name: _field_source(name, value, before, defined) for name, value in changes.items()}
     known_objects = len(before.workload)
     if (
         "workload" in shown
@@ -81,9 +79,12 @@ def replay_source(
     ):
         # An operator's definitions are megabytes long.
         shown["workload"] = f"SCENARIO.workload + {scenario.workload[known_objects:]!r}"
-    if has_function and "programs" in shown:
+    if "programs" in shown and any(callable(one.program) for one in before.programs):
         shown["programs"] = f"[{', '.join(_program_sources(scenario.programs, before.programs))}]"
-    known = vars(kactors.scenario)  # other names are the file's own
+    if any(f"SCENARIO.{key}[" in shown[key] and f"\n    {key}=" in earlier_end for key in shown):
+        # The new end refers to the values of the earlier one. Only its mark and its failure go.
+        label = "\n\n\n# An earlier run. The end of this file replaces its seed and faults.\n"
+        original += label + re.sub(r"\A(#.*\n)+", "", MARK + earlier_end).rstrip()
     names = sorted({name for text in shown.values() for name in names_in(text) if name in known})
     comment = [f"# {line}".rstrip() for line in why.splitlines()]
     fields = [f"    {name}={text}," for name, text in shown.items()]
@@ -154,21 +155,26 @@ def images_digest(scenario: Scenario) -> str:
     return f"sha256:{hashlib.sha256(repr(identities).encode()).hexdigest()}"
 
 
-def _with_import_path(source: str, folder: Path) -> str:
-    """Return a scenario's source so that it finds the modules beside it from another folder."""
+def _with_own_folder(source: str, path: Path) -> str:
+    """Return a scenario's source so that it finds the modules and files beside it from anywhere."""
     from kactors.search.dask_workers import original_path
 
-    if next(modules_beside(folder), None) is None:
+    sender = original_path(path)
+    prelude = ""
+    if next(modules_beside(path.parent), None) is not None:
+        prelude += f"import sys\n\nsys.path.append({str(sender.parent)!r})\n"
+    if "__file__" in source and "__file__ = " not in source:
+        name = repr(str(sender))
+        prelude += f"import os\n\nif os.path.exists({name}):\n    __file__ = {name}\n"
+    if not prelude:
         return source
-    statements = ast.parse(source).body
     first = next(
         statement
-        for statement in statements
+        for statement in ast.parse(source).body
         if not isinstance(statement, ast.Expr) and getattr(statement, "module", "") != "__future__"
     )
-    lines = source.splitlines()
-    path = str(original_path(folder))
-    lines.insert(first.lineno - 1, f"import sys\n\nsys.path.append({path!r})\n")
+    lines = source.split("\n")
+    lines.insert(first.lineno - 1, prelude)
     return "\n".join(lines)
 
 
@@ -196,12 +202,31 @@ def _program_sources(
         yield f"attrs.evolve(SCENARIO.programs[{index}]{''.join(changes)})"
 
 
-def _shown(value: Any) -> str:
-    """Return the source code of a field's value, with one fault on each line."""
+def _field_source(name: str, value: Any, before: Scenario, defined: set[str]) -> str:
+    """Return the source code of a field's value, with one fault on each line.
+
+    An item whose ``repr`` needs more than the defined names is taken from ``SCENARIO``.
+    """
     if isinstance(value, Topology):
         return _without_defaults(value)
     text = value.to_python() if hasattr(value, "to_python") else repr(value)
+    if isinstance(value, tuple) and name != "workload" and not _is_source(text, defined):
+        indexes = {stable_repr(item): index for index, item in enumerate(getattr(before, name))}
+        items = [
+            f"SCENARIO.{name}[{indexes[item]}]"
+            if item in indexes and not _is_source(item, defined)
+            else item
+            for item in map(stable_repr, value)
+        ]
+        text = f"[{', '.join(items)}]"
     return text.replace("\n", "\n    ")
+
+
+def _is_source(text: str, defined: set[str]) -> bool:
+    try:
+        return defined.issuperset(names_in(text))
+    except SyntaxError:
+        return False
 
 
 def _without_defaults(value: Any) -> str:

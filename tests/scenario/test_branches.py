@@ -9,13 +9,25 @@ import attrs
 import pytest
 
 from kactors.forks.forked_process import Death, in_copy
-from kactors.scenario import Scale, Storm
+from kactors.scenario import (
+    Always,
+    At,
+    FaultPlan,
+    For,
+    LoseDisk,
+    Pending,
+    Scale,
+    Storm,
+    Topology,
+    deployment,
+)
 from kactors.scenario.campaigns.branches import Branches
 from kactors.scenario.campaigns.seed_runs import run_file
 from kactors.scenario.errors import BrokenFile
+from kactors.scenario.runner.convergence import core_of
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.run import Options, prepare, resume, run
-from kactors.scenario.runner.run_environment import SHARED, beginning_of
+from kactors.scenario.runner.run_environment import SHARED, RunEnvironment, beginning_of
 from kactors.search.campaign import Run
 from tests.scenario.tiny import QUICK_LINES, quick, tiny
 
@@ -149,3 +161,43 @@ def test_what_a_copy_raises_is_raised_here() -> None:
     with pytest.raises(ValueError, match="on purpose") as caught:
         in_copy(fail)
     assert "in fail" in caught.value.__notes__[0]
+
+
+def test_a_start_that_excused_pending_pods_is_not_used_without_their_goal() -> None:
+    big = deployment("big", 1, container={"resources": {"requests": {"cpu": "900"}}})
+    waits = quick(workload=(big,), goals=(Always("waits", Pending("big")),), come_up_s=20)
+
+    with Branches(Options(each_second=lambda environment: environment.is_up)) as branches:
+        signatures = [
+            branches.run(scenario, 0, lambda outcome: outcome.signature)
+            for scenario in (waits, attrs.evolve(waits, goals=()))
+        ]
+
+    assert signatures == ["", "liveness: never came up, deployments"]
+
+
+class FirstSecond:
+    """Asks for a copy at the first second."""
+
+    def wants(self, _environment: RunEnvironment, second: int) -> bool:
+        """See `Moments`."""
+        return second == 1
+
+
+def test_a_run_from_a_copy_has_the_core_of_its_own_faults() -> None:
+    first = tiny(topology=Topology.of(3, 0), workload=(), faults=FaultPlan(), core="random")
+    seed = next(seed for seed in range(SHARED) if len(core_of(first, seed)) == 2)
+    emptied = LoseDisk(core_of(first, seed)[0], start=At(5), end=For(1))
+    second = attrs.evolve(first, faults=FaultPlan((emptied,)))
+    cores = []
+
+    def note_core(environment: RunEnvironment) -> bool:
+        cores.append(environment.scene.core)
+        return environment.is_up and environment.clock.now_s >= 2
+
+    with Branches(Options(each_second=note_core), copies_max=1) as branches:
+        branches.run(first, seed, lambda _: cores[-1], FirstSecond())
+        assert branches.places
+        core = branches.run(second, seed, lambda _: cores[-1])
+
+    assert core == core_of(second, seed) != core_of(first, seed)

@@ -23,7 +23,6 @@ from kactors.scenario.runner.run import run
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.token import Token, token_for
 from kactors.search.campaign import Run
-from kactors.search.delta_debugging import ddmin
 from kactors.search.saved_runs import Smaller
 from tests.scenario.tiny import quick, tiny
 from tests.seeds import usually
@@ -104,7 +103,7 @@ def test_a_failure_along_three_copies_is_repeated_by_its_token_in_a_new_process(
     assert f'"{found.digest}"' in done.stdout
     assert done.returncode == 1
 
-    small = shrink(found.scenario, 4, ddmin, runs_max=12)
+    small = shrink(found.scenario, 4, runs_max=12)
     assert small is not None
     assert len(small.scenario.plan) <= len(found.scenario.plan)
     assert run(small.scenario, 4)[0].signature == found.signature

@@ -10,7 +10,6 @@ from kactors.client import Controller
 from kactors.operators.planted_bugs import perturb_planted
 from kactors.scenario.corpus import planted_bugs
 from kactors.scenario.corpus.planted_bugs import Planted, catching
-from kactors.search.delta_debugging import ddmin
 from kactors.testing.mutants import Edit, edited
 
 pytestmark = pytest.mark.slow
@@ -83,7 +82,7 @@ def test_a_bug_is_found_by_perturbing_its_component(
         ),
     )
 
-    *_, found = catching(planted, [0], ddmin, tmp_path, perturb=perturb_planted, runs_max=1)
+    *_, found = catching(planted, [0], tmp_path, perturb=perturb_planted, runs_max=1)
 
     assert found.caught
     assert found.component == "announcer"

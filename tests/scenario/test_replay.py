@@ -39,7 +39,6 @@ from kactors.scenario.runner.run import run
 from kactors.scenario.runner.run_environment import SHARED
 from kactors.scenario.token import Token, token_for
 from kactors.search.campaign import Campaign, Run
-from kactors.search.delta_debugging import ddmin
 from tests.scenario.tiny import LINES, QUICK_LINES, quick, tiny
 from tests.seeds import usually
 
@@ -163,7 +162,7 @@ def test_a_failing_run_is_shrunk_to_what_it_needs() -> None:
             return branches.run(candidate, seed, lambda outcome: outcome)
 
         seed = next(s for s in range(0, 20 * SHARED, SHARED) if attempt(scenario, s).violations)
-        found = shrink(scenario, seed, ddmin, runs_max=60, attempt=attempt)
+        found = shrink(scenario, seed, runs_max=60, attempt=attempt)
 
     assert found is not None
     small = found.scenario
@@ -180,14 +179,14 @@ def test_a_failing_run_is_shrunk_to_what_it_needs() -> None:
 
 @pytest.mark.slow
 def test_what_holds_cannot_be_shrunk() -> None:
-    assert shrink(quick(), 1, ddmin) is None
+    assert shrink(quick(), 1) is None
 
 
 @pytest.mark.slow
 def test_shrinking_stops_when_it_may_run_no_more() -> None:
     """The result so far is a run that failed."""
     scenario = quick(goals=(Always("all pods run", Running("web", 2)),))
-    found = shrink(scenario, 1, ddmin, runs_max=2)
+    found = shrink(scenario, 1, runs_max=2)
     assert found is not None
     assert found.runs == 2
     assert found.outcome.violations
@@ -323,3 +322,64 @@ def test_a_run_of_a_campaign_has_the_warnings_of_its_file(
 
     assert isinstance(held, Run)
     assert loaded.warnings[0] in held.coverage.warnings
+
+
+def test_a_replay_file_finds_the_files_beside_its_scenario(tmp_path: Path) -> None:
+    (tmp_path / "name.txt").write_text("beside")
+    name = 'pathlib.Path(__file__).with_name("name.txt").read_text()'
+    path = tmp_path / "tiny.py"
+    path.write_text("import pathlib\n" + LINES.replace('"tiny"', name))
+
+    for folder in ("replays", "again"):
+        loaded = load(path)
+        path = tmp_path / folder / "replay.py"
+        path.parent.mkdir()
+        path.write_text(replay_source(loaded, loaded.scenario, 1))
+
+        assert load(path).scenario.name == "beside"
+        assert path.read_text().count("__file__ = ") == 1
+
+
+OWN_GOALS = """
+import attrs, math
+from kactors.scenario import Always, Predicate
+
+@attrs.frozen
+class Check(Predicate):
+    function: object
+    def missing(self, view):
+        return ""
+
+def check():
+    pass
+
+SCENARIO = attrs.evolve(SCENARIO, goals=(
+    Always("plain", Check(1)), Always("function", Check(check)), Always("inf", Check(math.inf)),
+))
+"""
+
+
+def test_replay_files_keep_goals_whose_repr_is_no_source_code(tmp_path: Path) -> None:
+    (tmp_path / "own.py").write_text(LINES + OWN_GOALS)
+    loaded = load(tmp_path / "own.py")
+    assert token_for(load(tmp_path / "own.py").scenario, 1) == token_for(loaded.scenario, 1)
+
+    for number, names in enumerate((["inf", "plain", "function"], ["function"], ["function"])):
+        by_name = {goal.name: goal for goal in loaded.scenario.goals}
+        changed = attrs.evolve(loaded.scenario, goals=[by_name[name] for name in names])
+        text = replay_source(loaded, changed, 1)
+        (tmp_path / f"replay_{number}.py").write_text(text)
+        loaded = load(tmp_path / f"replay_{number}.py")
+
+        assert [goal.name for goal in loaded.scenario.goals] == names
+        assert "Always('plain', Check(function=1))" in text
+
+
+@pytest.mark.slow
+def test_a_scenario_that_prints_can_be_verified(tmp_path: Path) -> None:
+    path = tmp_path / "tiny.py"
+    path.write_text(QUICK_LINES + 'print("hello")\n')
+
+    (fingerprint,) = verify.fingerprints(path, 0, [RunConditions(hash_seed=0)])
+
+    assert fingerprint.verdict == "held"

@@ -14,6 +14,7 @@ from kactors.scenario import (
     NodesReady,
     Pause,
     Ready,
+    Scale,
     Scenario,
     Topology,
     deployment,
@@ -100,3 +101,21 @@ def test_what_only_the_code_of_a_goal_names_is_kept() -> None:
 
     assert found is not None
     assert "web" in {obj["metadata"]["name"] for obj in found.scenario.workload}
+
+
+STEPS = (Scale("api", replicas=3, at_s=1), Scale("web", replicas=3, at_s=2))
+
+
+def test_the_step_and_the_time_that_a_goal_needs_are_kept() -> None:
+    """Without either of them, the goal fails whatever the faults do."""
+
+    def attempt(scenario: Scenario, seed: int) -> Outcome:
+        del seed
+        is_hopeless = STEPS[1] not in scenario.script or scenario.chaos_s < 100
+        missing = "2 of 3" if BOUNCE in scenario.plan.faults or is_hopeless else ""
+        return attrs.evolve(goal_fails_if(missing), scenario=scenario)
+
+    found = shrink(attrs.evolve(WHOLE, script=STEPS), 1, attempt=attempt)
+
+    assert found is not None
+    assert (found.scenario.script, found.scenario.chaos_s) == (STEPS[1:], WHOLE.chaos_s)

@@ -14,7 +14,6 @@ the same as without copies.
 from collections.abc import Callable
 from contextlib import ExitStack
 from functools import partial
-from types import TracebackType
 from typing import Any, Protocol, Self, TypeVar
 
 import attrs
@@ -22,8 +21,11 @@ import attrs
 from kactors.faults.plan import FaultPlan
 from kactors.forks.forked_process import Death, in_copy
 from kactors.forks.waiting_copy import CopyServer, WaitingCopy, leave_copy
+from kactors.scenario.assertions.goals import Goal
+from kactors.scenario.assertions.predicates import Pending, leaves_of
 from kactors.scenario.build import build_id
 from kactors.scenario.detail import at_needed_detail
+from kactors.scenario.runner.convergence import core_of
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.run import Course, Options, is_alike_until, prepare, resume
 from kactors.scenario.runner.run_environment import RunEnvironment
@@ -75,12 +77,7 @@ class Branches:
     def __enter__(self) -> Self:
         return self
 
-    def __exit__(
-        self,
-        exc_type: type[BaseException] | None,
-        exc: BaseException | None,
-        traceback: TracebackType | None,
-    ) -> None:
+    def __exit__(self, *exception: object) -> None:
         self._open.close()
 
     def run(
@@ -106,7 +103,11 @@ class Branches:
         """
         scenario = at_needed_detail(scenario.drawn(seed), self._options.oracles)
         environment, shared = self._environment, True
-        if environment is None or not environment.suits(scenario, seed):
+        if (
+            environment is None
+            or not environment.suits(scenario, seed)
+            or _pending_goals(scenario) != _pending_goals(environment.scenario)
+        ):
             environment, shared = self._boot_cluster(scenario, seed), False
         latest = self._latest_usable_copy(scenario, seed)
         if latest is not None:
@@ -154,7 +155,9 @@ class Branches:
         fitting = [
             branch
             for branch in self.places
-            if branch.seed == seed and is_alike_until(branch.at_s, branch.scenario, scenario)
+            if branch.seed == seed
+            and is_alike_until(branch.at_s, branch.scenario, scenario)
+            and core_of(branch.scenario, seed) == core_of(scenario, seed)  # later faults decide it
         ]
         return max(fitting, key=lambda branch: branch.at_s, default=None)
 
@@ -187,6 +190,15 @@ class Branches:
         if shared:
             outcome = _minus_elapsed(outcome, environment.begun_s, environment.wall_s)
         return keep(outcome)
+
+
+def _pending_goals(scenario: Scenario) -> list[Goal]:
+    """Return the goals that may tell the start of the cluster not to wait for some pods."""
+    return [
+        goal
+        for goal in scenario.goals
+        if any(isinstance(leaf, Pending) for leaf in leaves_of(goal.predicate))
+    ]
 
 
 def _minus_elapsed(outcome: Outcome, virtual_s: float, wall_s: float) -> Outcome:

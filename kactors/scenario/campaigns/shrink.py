@@ -4,8 +4,8 @@ Faults are removed first, because that makes everything else faster; then steps,
 objects and programs. Knobs get their defaults, and faults, the run and the number of hosts are
 reduced. The result is always a scenario that was run and failed.
 
-A goal also fails if its subject is removed, such as the Deployment of ``Ready("web")``. So objects,
-clients and hosts are removed only if the smaller scenario passes without faults.
+A goal also fails if its subject is removed, such as the Deployment of ``Ready("web")``, or the step
+or the time that it needs. So these are removed only if the smaller scenario passes without faults.
 
 Source: Zeller's delta debugging for lists; FoundationDB's and TigerBeetle's users have only seeds,
 which a schedule that shrinks is meant to better.
@@ -13,8 +13,9 @@ which a schedule that shrinks is meant to better.
 
 import re
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, suppress
-from typing import Any, Final, Protocol, TypeVar
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
+from functools import partial
+from typing import Any, Final, TypeVar
 
 import attrs
 
@@ -29,7 +30,7 @@ from kactors.scenario.scenario import Scenario
 from kactors.search.delta_debugging import RUNS_MAX, Search, ddmin
 from kactors.search.subject import with_ideal_timing
 
-__all__ = ["RUNS_MAX", "Attempt", "Minimise", "Shrunk", "shrink"]
+__all__ = ["RUNS_MAX", "Attempt", "Shrunk", "shrink"]
 
 T = TypeVar("T")
 
@@ -42,16 +43,6 @@ Attempt = Callable[[Scenario, int], Outcome]
 
 class _OutOfTime(Exception):
     """Ends a search whose time is over."""
-
-
-class Minimise(Protocol):
-    """A delta debugging function such as `kactors.search.delta_debugging.ddmin`."""
-
-    def __call__(
-        self, items: Sequence[T], fails: Callable[[tuple[T, ...]], bool], /
-    ) -> tuple[T, ...]:
-        """Return a failing sublist from which no single item can be removed."""
-        ...
 
 
 @attrs.frozen
@@ -73,7 +64,6 @@ class Shrunk:
 def shrink(
     scenario: Scenario,
     seed: int,
-    minimise: Minimise = ddmin,
     *,
     runs_max: int = RUNS_MAX,
     attempt: Attempt | None = None,
@@ -83,14 +73,13 @@ def shrink(
     """Return the simplest scenario that fails in the same way; None if the run does not fail.
 
     Args:
-        minimise: the delta debugging function.
         runs_max: the maximum number of runs.
         attempt: runs a scenario; by default `run` without options.
         on_smaller: called with each simpler failing run, beginning with the original one, and the
             number of runs so far.
         has_time: returns False to end the search before its next run, as Ctrl-C does.
     """
-    attempt = attempt or _plain_run
+    attempt = attempt or (lambda case, number: run(case, number)[0])
     outcome = attempt(scenario, seed)
     if not outcome.violations:
         return None
@@ -112,7 +101,7 @@ def shrink(
     search = Search(outcome.scenario, outcome, again, runs_max - 1)
     complete = True
     try:
-        _run_shrink_passes(search, minimise, lambda smaller: attempt(smaller, seed).signature)
+        _run_shrink_passes(search, lambda smaller: attempt(smaller, seed).signature)
     except (KeyboardInterrupt, _OutOfTime):
         complete = False
     return Shrunk(search.failure.scenario, search.failure, runs_max - search.left, complete)
@@ -126,33 +115,33 @@ _PARTS: Final = (
 
 
 def _run_shrink_passes(
-    search: Search[Scenario, Outcome], minimise: Minimise, signature_of: Callable[[Scenario], str]
+    search: Search[Scenario, Outcome], signature_of: Callable[[Scenario], str]
 ) -> None:
-    _drop(search, minimise, lambda best: best.plan.faults, _field_replacer("faults", FaultPlan))
+    guard = partial(_unless_missed, search, signature_of)
+    _drop(search, search.best.plan.faults, _field_replacer("faults", FaultPlan))
     search.descend(with_ideal_timing)
-    if search.best.later_seeds:
-        _drop(search, minimise, lambda best: best.later_seeds, _field_replacer("later_seeds"))
-    _drop(search, minimise, lambda best: best.script, _field_replacer("script"))
-    _drop_goals(search, minimise)
+    _drop(search, search.best.later_seeds, _field_replacer("later_seeds"))
+    _drop(search, search.best.script, _field_replacer("script"), guard)
+    _drop_goals(search)
     # Any object may be needed by the clients of an application, whose code is not searched.
     for fields in _PARTS[:1] if search.best.clients else _PARTS:
-        with _unless_missed(search, signature_of):
+        with guard():
             for name in fields:
-                _drop_unnamed(search, minimise, name)
-    _drop(search, minimise, lambda best: best.topology.knobs, _with_knobs)
-    for smaller in (_with_shorter_fault, _with_shorter_chaos):
-        search.descend(smaller)
-    with _unless_missed(search, signature_of):
-        search.descend(_fewer_hosts)
+                _drop_unnamed(search, name)
+    _drop(search, search.best.topology.knobs, _with_knobs)
+    search.descend(_with_shorter_fault)
+    for smaller in (_with_shorter_chaos, _fewer_hosts):
+        with guard():
+            search.descend(smaller)
 
 
 def _drop(
     search: Search[Scenario, Outcome],
-    minimise: Minimise,
-    items: Callable[[Scenario], Sequence[T]],
+    items: Sequence[T],
     rebuilt: Callable[[Scenario, tuple[T, ...]], Scenario],
+    guard: Callable[[], AbstractContextManager[None]] = nullcontext,
 ) -> None:
-    """Remove the unnecessary items of a field."""
+    """Remove the unnecessary items of a field; ``guard`` may undo each removal."""
     whole = search.best
 
     def fails_with_subset(subset: tuple[T, ...]) -> bool:
@@ -160,20 +149,22 @@ def _drop(
             smaller = rebuilt(whole, subset)
         except (InvalidScenario, InvalidTopology):  # such as a fault at a program that was left out
             return False
-        return search.tries(smaller)
+        with guard():
+            search.tries(smaller)
+        return search.best is smaller
 
-    minimise(items(whole), fails_with_subset)
+    ddmin(items, fails_with_subset)
 
 
-def _drop_goals(search: Search[Scenario, Outcome], minimise: Minimise) -> None:
+def _drop_goals(search: Search[Scenario, Outcome]) -> None:
     """Remove all goals except for the violated one."""
     violated = search.failure.signature.removeprefix("goal: ")
     goals = tuple(goal for goal in search.best.goals if goal.name == violated)
     if not search.tries(attrs.evolve(search.best, goals=goals)):
-        _drop(search, minimise, lambda best: best.goals, _field_replacer("goals"))
+        _drop(search, search.best.goals, _field_replacer("goals"))
 
 
-def _drop_unnamed(search: Search[Scenario, Outcome], minimise: Minimise, name: str) -> None:
+def _drop_unnamed(search: Search[Scenario, Outcome], name: str) -> None:
     """Remove the values of a field that nothing else in the scenario refers to."""
     if name == "api_clients":
         if search.best.api_clients.count:
@@ -196,7 +187,7 @@ def _drop_unnamed(search: Search[Scenario, Outcome], minimise: Minimise, name: s
 
     free = [part for part in getattr(best, name) if id(part) not in named]
     if free:
-        _drop(search, minimise, lambda _: free, scenario_with)
+        _drop(search, free, scenario_with)
 
 
 def _is_service(value: Any) -> bool:
@@ -224,24 +215,24 @@ def _unless_missed(
     is_caused_by_faults = False
     try:
         yield
-        if search.best == best:
-            is_caused_by_faults = True
-        elif not search.best.plan.faults and not search.best.script:
-            # It fails without faults anyway: then in the same words.
-            is_caused_by_faults = _violation_without_numbers(
-                search.failure
-            ) == _violation_without_numbers(failure)
-        elif search.left > 0:
+        smaller = search.best
+        # What fails without faults anyway must still do so in the same words.
+        is_caused_by_faults = smaller == best or (
+            not smaller.plan.faults and _wording(search.failure) == _wording(failure)
+        )
+        if not is_caused_by_faults and (smaller.plan.faults or smaller.script) and search.left > 0:
             search.left -= 1
-            calm = attrs.evolve(search.best, faults=FaultPlan(), script=())
+            # Steps are suspected only if there are no faults, because a goal may need them.
+            script = smaller.script if smaller.plan.faults else ()
             with suppress(InvalidTopology, ScenarioError):
+                calm = attrs.evolve(smaller, faults=FaultPlan(), script=script)
                 is_caused_by_faults = signature_of(calm) != failure.signature
     finally:
         if not is_caused_by_faults:
             search.best, search.failure = best, failure
 
 
-def _violation_without_numbers(outcome: Outcome) -> str:
+def _wording(outcome: Outcome) -> str:
     return re.sub(r"\d+", "0", outcome.violations[0].text)
 
 
@@ -254,10 +245,6 @@ def _field_replacer(
 
 def _with_knobs(whole: Scenario, knobs: tuple[tuple[str, Any], ...]) -> Scenario:
     return attrs.evolve(whole, topology=attrs.evolve(whole.topology, knobs=dict(knobs)))
-
-
-def _plain_run(scenario: Scenario, seed: int) -> Outcome:
-    return run(scenario, seed)[0]
 
 
 def _with_shorter_fault(scenario: Scenario) -> Iterator[Scenario]:

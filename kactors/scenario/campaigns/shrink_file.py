@@ -23,7 +23,6 @@ from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.script.steps import step_text
 from kactors.scenario.token import Token
-from kactors.search.delta_debugging import ddmin
 from kactors.search.limits import Limits
 from kactors.search.saved_runs import Smaller
 
@@ -105,7 +104,7 @@ def shrink_file(
         if token:
             scenario = Token.parse(token).applied_to(scenario)
         shrunk = shrink(
-            scenario, chosen, ddmin, runs_max=runs_max, attempt=attempt, on_smaller=told,
+            scenario, chosen, runs_max=runs_max, attempt=attempt, on_smaller=told,
             has_time=lambda: time() < until,
         )  # fmt: skip
     if shrunk is None:

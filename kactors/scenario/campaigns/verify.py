@@ -237,31 +237,28 @@ def verify(
                     path, seed, (ways[0], way), window, program, images, detail
                 )
             except KeyboardInterrupt:
-                return Verification(
-                    first.digest, first.events, _unlocated_difference(window), complete=False
-                )
-            difference = first_difference(left.kept, right.kept, first=window[0])
-            return Verification(
-                first.digest, first.events, difference or _unrepeated_difference(window)
+                remedy = "run it again to find the first that differs"
+                difference = _vague_difference(window, "are not all the same", remedy)
+                return Verification(first.digest, first.events, difference, complete=False)
+            exact = first_difference(left.kept, right.kept, first=window[0])
+            difference = exact or _vague_difference(
+                window,
+                "differed, and were the same when run again",
+                "the run is not deterministic: look for real time, unseeded randomness or threads",
             )
+            return Verification(first.digest, first.events, difference)
     return Verification(first.digest, first.events, None)
 
 
-def _unlocated_difference(window: tuple[int, int]) -> Difference:
-    """Return the difference if the first different event was not located."""
-    text = f"events {window[0]} to {window[1]} are not all the same"
-    return Difference(window[0], text, "run it again to find the first that differs", (), ())
-
-
-def _unrepeated_difference(window: tuple[int, int]) -> Difference:
-    """Return the difference if repeated runs were equal."""
-    text = f"events {window[0]} to {window[1]} differed, and were the same when run again"
-    remedy = "the run is not deterministic: look for real time, unseeded randomness or threads"
-    return Difference(window[0], text, remedy, (), ())
+def _vague_difference(window: tuple[int, int], finding: str, remedy: str) -> Difference:
+    """Return a difference of which only the range of events is known."""
+    return Difference(window[0], f"events {window[0]} to {window[1]} {finding}", remedy, (), ())
 
 
 def _answer_request() -> None:
     leave_signals_to_parent()
     asked = json.loads(sys.stdin.readline())
     end_with_parent(sys.stdin.fileno())
-    json.dump(_fingerprint_report(asked), sys.stdout)
+    with os.fdopen(os.dup(1), "w") as answer:
+        os.dup2(2, 1)  # what the scenario and its programs print is no part of the answer
+        json.dump(_fingerprint_report(asked), answer)

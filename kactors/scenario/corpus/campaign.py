@@ -23,7 +23,6 @@ from kactors.scenario.corpus.planted_bugs import (
 )
 from kactors.scenario.errors import NothingPlanted
 from kactors.search.campaign import Run
-from kactors.search.delta_debugging import ddmin
 from kactors.search.failure_files import FailureFiles
 from kactors.search.planted_bugs import BugHunt, Column
 from kactors.search.user_code import import_from
@@ -70,7 +69,7 @@ def catch_bug(
     (planted,) = chosen_bugs(package, (name,))
     with TemporaryDirectory() as folder:
         results = catching(
-            planted, seeds, ddmin, Path(folder), perturb=perturb,
+            planted, seeds, Path(folder), perturb=perturb,
             runs_max=RUNS_MAX if shrink else 1, detail=detail, limits=limits,
         )  # fmt: skip
         for result in results:
@@ -128,7 +127,6 @@ def as_json(catches: Sequence[Catch], of: int) -> dict[str, Any]:
 
 
 def _table_cells(catch: Catch) -> tuple[str, ...]:
-
     return (
         catch.id,
         f"{catch.scenario}, {catch.component}" if catch.component else catch.scenario,

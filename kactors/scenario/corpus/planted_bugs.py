@@ -15,7 +15,7 @@ from pathlib import Path
 import attrs
 
 from kactors.safe_output import replace_file
-from kactors.scenario.campaigns.shrink import RUNS_MAX, Minimise, shrink
+from kactors.scenario.campaigns.shrink import RUNS_MAX, shrink
 from kactors.scenario.detail import with_detail
 from kactors.scenario.errors import NothingPlanted
 from kactors.scenario.loader import load
@@ -26,6 +26,7 @@ from kactors.scenario.scenario import Scenario
 from kactors.scenario.storms.selection import with_only_faults
 from kactors.scenario.storms.storm import storm_fault_names
 from kactors.search.campaign import cpu_s
+from kactors.search.failure_files import slug_of
 from kactors.search.planting_modules import planting_modules
 
 #: The number of times that a replay file has to fail again.
@@ -134,7 +135,6 @@ def load_planted(package: str) -> tuple[Planted, ...]:
 def catching(
     planted: Planted,
     seeds: Iterable[int],
-    minimise: Minimise,
     folder: Path,
     *,
     perturb: Perturb,
@@ -149,7 +149,6 @@ def catching(
 
     Args:
         seeds: the seeds, which are tried in order.
-        minimise: delta debugging.
         folder: the folder for the replay file.
         perturb: the search for a bug that names a component; see `kactors.operators.planted_bugs`.
         runs_max: the maximum number of runs for shrinking; 1 to keep the run as it was found.
@@ -177,7 +176,7 @@ def catching(
         yield missed
         yield missed
         return
-    path = folder / f"{planted.scenario.stem}_{_safe_file_name(planted.id)}.py"
+    path = folder / f"{planted.scenario.stem}_{slug_of(planted.id)}.py"
     faults = len(failure.scenario.plan)
 
     def keep(outcome: Outcome) -> Catch:
@@ -204,7 +203,7 @@ def catching(
 
     yield keep(failure)
     failing = failure.scenario if planted.component or bench.limits.faults else loaded.scenario
-    small = shrink(failing, failure.seed, minimise, runs_max=runs_max, attempt=bench.because_of_bug)
+    small = shrink(failing, failure.seed, runs_max=runs_max, attempt=bench.because_of_bug)
     if small is None:  # it fails without the bug, too
         path.unlink()
         yield missed
@@ -264,7 +263,3 @@ class _Bench:
         if outcome.violations and self.without_bug(scenario, seed).violations:
             return attrs.evolve(outcome, violations=())
         return outcome
-
-
-def _safe_file_name(text: str) -> str:
-    return "".join(character if character.isalnum() else "_" for character in text)
