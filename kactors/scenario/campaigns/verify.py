@@ -157,9 +157,7 @@ def _fingerprint_report(asked: dict[str, Any]) -> dict[str, Any]:
     return {
         "events": digest.events,
         "digest": digest.hexdigest(),
-        "checkpoints": [
-            (checkpoint.events, checkpoint.digest) for checkpoint in digest.checkpoints
-        ],
+        "checkpoints": [attrs.astuple(checkpoint) for checkpoint in digest.checkpoints],
         "verdict": outcome.verdict,
         "kept": [(*event[:4], event.payload.hex()) for event in digest.kept],
     }
