@@ -84,7 +84,7 @@ def mutants(
     import_from()
     try:
         corpus = load_corpus(package)
-        chosen = [corpus.named(name) for name in only] or list(corpus.mutants)
+        chosen = [corpus.named(name) for name in dict.fromkeys(only)] or list(corpus.mutants)
         check_all(chosen)
     except MutantError as problem:
         raise click.UsageError(str(problem), context) from None

@@ -29,7 +29,6 @@ from kactors.search_options import MAX_TIME, RUNS
 
 if TYPE_CHECKING:
     from kactors.raft.trace import TraceEvent
-    from kactors.testing.raft.adapters.protocol import Implementation
     from kactors.testing.raft.run import RaftOutcome
     from kactors.testing.raft.schedules.schedule import Schedule
     from kactors.testing.raft.subject import Scope
@@ -57,22 +56,6 @@ def _with_fixed_hashes(_context: click.Context, _parameter: click.Parameter, val
     return value
 
 
-def _load(value: str) -> Implementation:
-    """Return the implementation of ``--implementation``, if there is one."""
-    from kactors.testing.raft.adapters.load import NoImplementation, load_implementation
-
-    import_from()
-    if value and ":" not in value:
-        echo(f"Running {value} without faults, to find its state and its timeout ...", err=True)
-    try:
-        tested = load_implementation(value)
-    except NoImplementation as problem:
-        raise click.BadParameter(str(problem), param_hint="'--implementation'") from None
-    if hasattr(tested, "summary"):
-        echo(tested.summary, err=True)
-    return tested
-
-
 def _sizes(
     context: click.Context, parameter: click.Parameter, value: str | None
 ) -> tuple[int, ...]:
@@ -81,10 +64,8 @@ def _sizes(
         return ()
     first, colon, last = value.partition(":")
     last = last if colon else first
-    if first.isdecimal() and last.isdecimal():
-        sizes = tuple(range(int(first), int(last) + 1))
-        if sizes and sizes[0] >= 1 and sizes[-1] <= _MEMBERS_MAX:
-            return sizes
+    if first.isdecimal() and last.isdecimal() and 1 <= int(first) <= int(last) <= _MEMBERS_MAX:
+        return tuple(range(int(first), int(last) + 1))
     raise click.BadParameter(
         f"{value!r} is not a cluster size: write one number or MIN:MAX, from 1 to {_MEMBERS_MAX}",
         context,
@@ -282,11 +263,22 @@ def _scope(
     *,
     aimed: bool,
 ) -> Scope:
-    """Return the restrictions that the options give."""
+    """Load the implementation, and return the restrictions that the options give."""
+    from kactors.testing.raft.adapters.load import NoImplementation, load_implementation
     from kactors.testing.raft.schedules.fault_choice import kinds_named
     from kactors.testing.raft.subject import Scope
 
-    kinds = kinds_named(faults, _load(implementation))
+    import_from()
+    if implementation and ":" not in implementation:
+        purpose = "to find its state and its timeout"
+        echo(f"Running {implementation} without faults, {purpose} ...", err=True)
+    try:
+        tested = load_implementation(implementation)
+    except NoImplementation as problem:
+        raise click.BadParameter(str(problem), param_hint="'--implementation'") from None
+    if hasattr(tested, "summary"):
+        echo(tested.summary, err=True)
+    kinds = kinds_named(faults, tested)
     return Scope(members, only == "safety", specification, aimed, kinds, known)
 
 
@@ -376,7 +368,9 @@ def replay(
         schedule, subject.implementation, observe=note_event if trace is not None else None
     )
     write_text("".join(lines), trace)
-    if trace is not None and (unknown := unknown_to_the_specification(schedule)):
+    if trace is not None and not lines:
+        echo(f"warning: the trace is empty, because {subject.name} has reported no step", err=True)
+    elif trace is not None and (unknown := unknown_to_the_specification(schedule)):
         echo(f"warning: the trace specification does not support: {', '.join(unknown)}", err=True)
     if shrink and outcome.violation is not None:
         schedule, outcome = shrink_in_time(Runner(display=Terminal()), subject, outcome)

@@ -37,6 +37,12 @@ def test_a_campaign_that_finds_everything_exits_0() -> None:
     assert result.stdout.endswith("1 of 1 mutants found\n")
 
 
+def test_a_mutant_that_is_named_twice_counts_once() -> None:
+    result = run(*TOYS, "--only", "toy-second", "--only", "toy-second", "--tries", "1")
+
+    assert result.stdout.endswith("1 of 1 mutants found\n")
+
+
 def test_a_mutant_that_is_not_found_exits_1() -> None:
     """One that hides is enough, and the table says which."""
     result = run(*TOYS, "--only", "toy-second", "--only", "toy-blind", "--tries", "1")

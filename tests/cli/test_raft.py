@@ -389,6 +389,15 @@ def test_missing_directories_are_made(tmp_path: Path) -> None:
     assert len(list((tmp_path / "new" / "pages").glob("*.html"))) == 1
 
 
+@pytest.mark.slow
+def test_an_empty_trace_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.syspath_prepend(GUIDES)
+
+    result = run("replay", "1", "--check", "--implementation=plain_raft:Raft", "--trace=trace")
+
+    assert "the trace is empty, because Raft has reported no step" in result.stderr
+
+
 #: What ``Traceetcdraft.tla`` distinguishes, and the fields that it and ``state_trace.go`` name.
 EVENTS = {
     *("InitState", "BecomeFollower", "BecomeCandidate", "BecomeLeader", "Ready", "Commit"),
