@@ -165,7 +165,8 @@ def _details(
 ) -> list[str]:
     """Return the paragraphs that help to understand a violation."""
     stuck = is_stuck(violation)
-    likely = hint(recorder, outcome.schedule, is_stuck=stuck and violation.invariant != STORM)
+    is_idle = stuck and violation.invariant != STORM
+    likely = hint(recorder, outcome.schedule, implementation, is_stuck=is_idle)
     paragraphs = (
         recorder.traceback,
         repetitions(recorder, implementation) if stuck else "",

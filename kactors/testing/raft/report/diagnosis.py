@@ -102,7 +102,7 @@ def _counted(texts: Sequence[str]) -> str:
     return f"`{last}` {len(texts):,} times"
 
 
-def hint(recorder: Recorder, schedule: Schedule, *, is_stuck: bool) -> str:
+def hint(recorder: Recorder, schedule: Schedule, tested: Implementation, *, is_stuck: bool) -> str:
     """Return the likely mistake in the basics, if a run fails with nothing worse than restarts.
 
     Args:
@@ -132,19 +132,21 @@ def hint(recorder: Recorder, schedule: Schedule, *, is_stuck: bool) -> str:
                         f"After a restart the {name} of member {step.member} is {new}, not {old}: "
                         "it was not saved, or is not read again."
                     )
-    return _missing_step(recorder, knobs.members) if is_stuck and not schedule.faults else ""
-
-
-def _missing_step(recorder: Recorder, members: int) -> str:
-    """Return the first step towards a committed write that has never happened."""
-    if recorder.dropped:
+    if not is_stuck or schedule.faults or recorder.dropped:
         return ""
+    return _missing_step(recorder, knobs.members, getattr(tested, "unobserved", ()))
+
+
+def _missing_step(recorder: Recorder, members: int, unobserved: Sequence[str]) -> str:
+    """Return the first step towards a committed write that has never happened."""
     views = [step.detail for step in recorder.happenings if step.kind == "view"]
     leaders = [view for view in views if view.role is Role.LEADER]
     if members > 1 and not any(step.kind == "send" for step in recorder.happenings):
         return "No member has sent a message: are the timers driven, and the messages handed over?"
-    if not leaders:
+    if not leaders and "role" not in unobserved:
         return "No leader was ever elected: are votes granted and counted, and is the role shown?"
+    if not {"role", "log", "commit_index"}.isdisjoint(unobserved):
+        return ""
     if len({view.last_index for view in leaders}) <= 2:
         return "The leader's log does not grow: does it take the commands that it is given?"
     if len({view.commit_index for view in leaders}) == 1:
