@@ -253,7 +253,7 @@ def test_an_endless_loop_is_interrupted() -> None:
 
 
 def test_a_disk_takes_state_in_many_forms() -> None:
-    log = [(1, b"x"), (2, b"y")]
+    log = [(1, b"7"), (2, b"8")]
     forms: list[Callable[[Any], None]] = [
         lambda disk: disk.save(2, 3, log),
         lambda disk: disk.save((2, 3, log)),
@@ -268,7 +268,7 @@ def test_a_disk_takes_state_in_many_forms() -> None:
         disk = Disk(storage, lambda: None, lambda: {"term": 2, "vote": 3, "log": log})
         save(disk)
         assert (storage.term, storage.vote, storage.last_index) == (2, 3, 2)
-        assert storage.entry(2) == (2, b"y")
+        assert storage.entry(2) == (2, b"8")
         assert storage.entry(3) is None
         assert (disk.term, disk.voted_for, disk.log) == (2, 3, log)
 
@@ -276,11 +276,11 @@ def test_a_disk_takes_state_in_many_forms() -> None:
 def test_logs_are_read_in_many_forms() -> None:
     """Of tuples, dictionaries and objects; some begin with a placeholder."""
     for entry in (
-        (4, b"x"), (b"x", 4), (1, 4, b"x"), {"term": 4, "cmd": b"x"}, {"t": 4, "op": ("put", b"x")},
-        SimpleNamespace(term=4, data=b"x"),
+        (4, b"7"), (b"7", 4), (1, 4, b"7"), {"term": 4, "cmd": b"7"}, {"t": 4, "op": ("put", b"7")},
+        SimpleNamespace(term=4, data=b"7"),
     ):  # fmt: skip
-        assert LogReader().entry([entry], 1) == (4, b"x")
-        assert LogReader(1).entry([None, entry], 1) == (4, b"x")
+        assert LogReader().entry([entry], 1) == (4, b"7")
+        assert LogReader(1).entry([None, entry], 1) == (4, b"7")
     assert LogReader().entry([(4, None)], 1) == (4, b"")
 
 

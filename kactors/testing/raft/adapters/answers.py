@@ -38,13 +38,15 @@ def answer_in(result: Any, *, at_once: bool = False) -> Answer | None:
     if result is None or isinstance(result, BaseException):
         return Answer.UNKNOWN
     if isinstance(result, Mapping):
-        flags = ((name, result[name]) for name in _FLAGS if name in result)
+        flags = {name: result[name] for name in _FLAGS if name in result}
     else:
-        flags = ((name, getattr(result, name)) for name in _FLAGS if hasattr(result, name))
-    name, flag = next(flags, ("", result))
-    if flag is False:
-        # A command that is not committed yet may well be accepted.
-        return Answer.REFUSED if at_once and name != "committed" else Answer.UNKNOWN
+        flags = {name: getattr(result, name) for name in _FLAGS if hasattr(result, name)}
+    name, flag = next(iter(flags.items()), ("", result))
+    if flag is False and at_once and name != "committed":
+        return Answer.REFUSED
+    # A command that is not committed yet may well be accepted.
+    if flag is False or flags.get("committed") is False:
+        return Answer.UNKNOWN
     if flag is True or (isinstance(flag, str) and flag.lower() in _CONFIRMING):
         return Answer.CONFIRMED
     return None

@@ -33,16 +33,18 @@ def _describe(value: Any, depth: int) -> str:
     if isinstance(value, list | tuple | set | frozenset) and not hasattr(value, "_fields"):
         items = ", ".join(_describe(item, depth - 1) for item in value)
         return f"({items})" if isinstance(value, tuple) else f"[{items}]"
+    fields = (f"{name}={_describe(part, depth - 1)}" for name, part in fields_of(value).items())
+    return f"{type(value).__name__}({', '.join(fields)})"
+
+
+def fields_of(value: Any) -> dict[str, Any]:
+    """Return the fields of an object, also if it has slots or is a named tuple."""
     names = [*getattr(value, "_fields", ()), *getattr(value, "__dict__", ())]
     for cls in reversed(type(value).__mro__):
         slots = vars(cls).get("__slots__", ())
         names += [slots] if isinstance(slots, str) else slots
-    fields = (
-        f"{name}={_describe(getattr(value, name), depth - 1)}"
-        for name in names
-        if not name.startswith("__") and hasattr(value, name)
-    )
-    return f"{type(value).__name__}({', '.join(fields)})"
+    own = (name for name in names if not name.startswith("__") and hasattr(value, name))
+    return {name: getattr(value, name) for name in own}
 
 
 def describe_exception(problem: BaseException) -> str:

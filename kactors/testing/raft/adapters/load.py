@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from kactors.errors import KactorsError
 from kactors.search.user_code import CannotLoad, load_named, located
-from kactors.testing.raft.adapters.class_adapter import ClassRaft, UnknownShape
+from kactors.testing.raft.adapters.class_adapter import ClassRaft, UnknownShape, has_shape
 from kactors.testing.raft.adapters.ours import OURS
 from kactors.testing.raft.adapters.protocol import Implementation, Testable
 from kactors.testing.raft.adapters.traits import missing_for_traits
@@ -19,7 +19,7 @@ class NoImplementation(KactorsError):
 
 #: The attributes that an implementation needs; see `kactors.testing.raft.adapters.protocol`.
 _WANTED: Final = ("name", "capabilities", "bootstrap", "empty", "start", "promises", "describe")
-#: An adapter has at least one of these attributes, and a plain Raft class none.
+#: An adapter has at least one of these attributes, and not the methods of a member.
 _ADAPTER: Final = ("bootstrap", "new_disk", "capabilities", "promises")
 
 
@@ -34,8 +34,7 @@ def implementation_of(loaded: Testable) -> Implementation:
 
 @cache
 def _as_implementation(cls: type[Any]) -> Implementation:
-    # A class that offers nothing of an adapter is a Raft itself.
-    is_adapter = any(hasattr(cls, name) for name in _ADAPTER)
+    is_adapter = any(hasattr(cls, name) for name in _ADAPTER) and not has_shape(cls)
     implementation: Implementation = cls() if is_adapter else ClassRaft(cls)
     return implementation
 

@@ -84,8 +84,8 @@ class Output(NamedTuple):
         reads: ``(context, index)``: reads that may be answered once ``index`` is applied.
         reads_dropped: the contexts of reads that will not be answered; for ``Trait.READ_INDEX``.
         answers: ``(command, result)``: what the client of a command is told. True confirms it,
-            `Refused` promises that it is never committed, and False leaves that open. For a read,
-            ``(context, result)``, with the index or the last command of the state that was read.
+            `CommandRefused` promises that it is never committed, and False leaves that open. For a
+            read, ``(context, result)``, with the index or the last command that it has seen.
     """
 
     number: int
@@ -191,7 +191,7 @@ class Member(LogView, Protocol):
     def propose(self, data: bytes) -> Any:
         """Propose a command; return whether it was accepted. Accepted ones may still be lost.
 
-        It may also return `Refused`, or a future for a result as in `Output.answers`.
+        It may also return `CommandRefused`, or a future for a result as in `Output.answers`.
         """
 
     def output(self) -> Output | None:

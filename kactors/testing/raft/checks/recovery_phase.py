@@ -197,11 +197,10 @@ class RecoveryPhase:
         """Return the maximum time that members need to catch up."""
         world = self.world
         round_trip = 12 * _LATENCY_MS * _MS + 2 * world.sync_ns + world.drain_ns + world.apply_ns
-        heartbeat = world.knobs.heartbeat_ticks * world.knobs.tick_ms * _MS
+        own_ticks = getattr(world.implementation, "heartbeat_ticks", 0)  # a class has its own
+        heartbeat = max(world.knobs.heartbeat_ticks, own_ticks) * world.knobs.tick_ms * _MS
         # A leader may step back through its whole log, by one entry with each heartbeat.
-        last = max(
-            (process.view.last_index for process in world.running if process.view), default=0
-        )
+        last = max((member.view.last_index for member in world.running if member.view), default=0)
         return (world.observer.highest + 50) * (round_trip + heartbeat // 4) + last * heartbeat
 
     def _leader_text(self) -> str:

@@ -14,8 +14,6 @@ from kactors.testing.raft.adapters.class_adapter.names import (
     snake_case,
 )
 
-Known = Mapping[str, Any]
-
 #: The arguments available to a constructor, each with the parameter names that select it.
 _PARAMETERS: Final[Mapping[str, tuple[str, ...]]] = {
     "member": (
@@ -57,32 +55,32 @@ _PARAMETERS: Final[Mapping[str, tuple[str, ...]]] = {
     ),
 }  # fmt: skip
 _MEANING: Final = {name: meaning for meaning, names in _PARAMETERS.items() for name in names}
-#: Settings that a class may have defaults for in units of its own.
+#: A default for one of these is kept, because it fits the class's other times and their unit.
 _SETTINGS: Final = ("election", "heartbeat", "now")
 _SENDERS: Final = (
     "sender", "source", "src", "from", "frm", "peer", "from_id", "origin", "node", "sender_id",
     "from_node", "peer_id",
 )  # fmt: skip
-#: The allowed numbers of required arguments of each method.
-_COUNTS: Final = {"tick": (0, 1), "receive": (1, 2), "propose": (1, 1), "read": (0, 0)}
-_SIGNATURES: Final = {
-    "tick": "()",
-    "receive": "(sender, message)",
-    "propose": "(command)",
-    "read": "() or (callback)",
+_MESSAGES: Final = ("message", "msg", "rpc", "request", "payload", "packet")
+#: The allowed numbers of required arguments of each method, and its usual signature.
+_COUNTS: Final = {
+    "tick": (0, 1, "()"),
+    "receive": (1, 2, "(sender, message)"),
+    "propose": (1, 1, "(command)"),
+    "read": (0, 0, "() or (callback)"),
 }
 
 
 class Config(list[int]):
     """The configuration of a member, with many possible names for each attribute."""
 
-    def __init__(self, known: Known) -> None:
+    def __init__(self, known: Mapping[str, Any]) -> None:
         super().__init__(known["members"])
         self._known = known
 
     def __getattr__(self, name: str) -> Any:
         meaning = _MEANING.get(snake_case(name))
-        if meaning is None or meaning not in self._known:
+        if meaning is None:
             raise AttributeError(f"kactors gives no setting {name!r}: use a default for it")
         return self._known[meaning]
 
@@ -110,26 +108,23 @@ class Ignored:
     apply = __call__
 
 
-def known_arguments(function: Callable[..., Any], known: Known, owner: str) -> dict[str, Any]:
-    """Return the arguments for a constructor.
+def constructor_parameters(function: Callable[..., Any], owner: str) -> dict[str, str]:
+    """Return the meaning of each parameter of a constructor that gets an argument.
 
     Raises:
         UnknownShape: parameters without a default have unknown names.
     """
-    arguments: dict[str, Any] = {}
+    meanings: dict[str, str] = {}
     unknown = []
     for name, parameter in inspect.signature(function).parameters.items():
         if parameter.kind in {parameter.VAR_KEYWORD, parameter.VAR_POSITIONAL}:
             continue
         has_default = parameter.default is not parameter.empty
         meaning = _MEANING.get(snake_case(name))
-        if meaning is None or meaning not in known:
-            if not has_default:
-                unknown.append(repr(name))
-            continue
-        if meaning in _SETTINGS and has_default and type(parameter.default) is not int:
-            continue
-        arguments[name] = known[meaning]
+        if meaning is None:
+            unknown += [] if has_default else [repr(name)]
+        elif not (has_default and meaning in (*_SETTINGS, *meanings.values())):
+            meanings[name] = meaning
     if unknown:
         noun = "the argument" if len(unknown) == 1 else "the arguments"
         offered = ", ".join(names[0] for names in _PARAMETERS.values())
@@ -137,7 +132,7 @@ def known_arguments(function: Callable[..., Any], known: Known, owner: str) -> d
             f"{owner} needs {noun} {' and '.join(unknown)}, which kactors does not know: give it a "
             f"default, or use one of these names: {offered}"
         )
-    return arguments
+    return meanings
 
 
 def find_method(raft: Any, kind: str) -> Callable[..., Any] | None:
@@ -149,7 +144,7 @@ def find_method(raft: Any, kind: str) -> Callable[..., Any] | None:
         UnknownShape: no arrangement of the arguments fits the method.
     """
     members = members_of(type(raft))
-    least, most = _COUNTS[kind]
+    least, most, usual = _COUNTS[kind]
     misfit = None
     for name in METHODS.get(kind, READ):
         method = getattr(raft, members[name], None) if name in members else None
@@ -158,27 +153,40 @@ def find_method(raft: Any, kind: str) -> Callable[..., Any] | None:
         names = required(method)
         if kind in {"propose", "read"}:
             names = [name for name in names if snake_case(name) not in CLIENT_PARAMETERS]
-        count = len(names)
-        if least <= count <= most:
+        if least <= len(names) <= most:
             return method  # type: ignore[no-any-return]
-        misfit = misfit or f"{method.__qualname__} takes {count} arguments"
+        misfit = misfit or f"{method.__qualname__} takes {len(names)} arguments"
     if misfit:
-        raise UnknownShape(f"{misfit}: use {_SIGNATURES[kind]}")
+        raise UnknownShape(f"{misfit}: use {usual}")
     return None
 
 
-def takes_sender_first(method: Callable[..., Any]) -> bool | None:
-    """Return whether a method takes (sender, message) in this order; None for one argument.
+class Receiver:
+    """A method for messages, with the order of its parameters.
 
     Raises:
-        UnknownShape: the method has another number of parameters.
+        UnknownShape: the method has neither one parameter nor two.
     """
-    names = required(method)
-    if len(names) == 1:
-        return None
-    if len(names) == 2:
-        return snake_case(names[1]) not in _SENDERS
-    raise UnknownShape(f"{method.__qualname__} takes {len(names)} arguments: use (sender, message)")
+
+    def __init__(self, method: Callable[..., Any]) -> None:
+        self._method, count = method, len(required(method))
+        if count not in {1, 2}:
+            raise UnknownShape(
+                f"{method.__qualname__} takes {count} arguments: use (sender, message)"
+            )
+        parameters = inspect.signature(method).parameters.values()
+        placed = (part.name for part in parameters if part.kind < part.VAR_POSITIONAL)
+        first, second, *_ = *map(snake_case, placed), ""
+        self._order = ["sender", "message"] if count == 2 else ["message"]
+        if second in _SENDERS or (count == 2 and first in _MESSAGES):
+            self._order = ["message", "sender"]
+
+    def __call__(self, sender: int, message: Any) -> Any:
+        """Handle a message."""
+        return self._method(*[sender if part == "sender" else message for part in self._order])
+
+    def __str__(self) -> str:
+        return f"{getattr(self._method, '__name__', 'receive')}({', '.join(self._order)})"
 
 
 def required(method: Callable[..., Any]) -> list[str]:

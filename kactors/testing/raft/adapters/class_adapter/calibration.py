@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from kactors.checking.raft_view import Role
 from kactors.testing.raft.adapters.class_adapter.clock import TimeSource
 from kactors.testing.raft.adapters.class_adapter.member import ClassMember
+from kactors.testing.raft.adapters.class_adapter.names import UnknownShape
 from kactors.testing.raft.adapters.protocol import Seat
 from kactors.testing.raft.schedules.dice import Dice
 from kactors.testing.raft.schedules.knobs import Knobs
@@ -68,23 +69,28 @@ def _spans(source: TimeSource) -> Iterator[float]:
     yield from repeat(_LONGEST, 100)
 
 
-def _alone(member: ClassMember, source: TimeSource) -> Iterator[tuple[float, set[int]]]:
-    """Tick a member that hears nothing; yield the time since then, and to whom it sends."""
+def _alone(member: ClassMember, source: TimeSource) -> Iterator[float]:
+    """Tick a member that hears nothing; yield the time since then."""
     start = member.now
     for span in _spans(source):
         member.tick_at(start if source is TimeSource.CALLS else start + span, source)
-        output = member.output()
-        yield span, set() if output is None else {to for to, _ in output.messages}
+        yield span
 
 
 def _wait_of(member: ClassMember, source: TimeSource, leader: int = 0) -> float | None:
     """Return the time until a member campaigns; None if it never does."""
     term, asked = member.view().term, None
-    for span, recipients in _alone(member, source):
-        if member.view().term != term:
+    for span in _alone(member, source):
+        output, view = member.output(), member.view()
+        if view.role is Role.LEADER and type(member.own_role) is int:
+            raise UnknownShape(
+                "a member without votes has the role 2, which is read as leader: number "
+                "follower, candidate and leader as 0, 1 and 2, or use texts or an enumeration"
+            )
+        if view.term != term:
             return span
         # A pre-vote changes no term, but it is sent to more members than the leader.
-        if asked is None and recipients - {leader}:
+        if asked is None and output and any(to != leader for to, _ in output.messages):
             asked = span
         if asked is not None and span > 30 * asked + 30 * (source is TimeSource.CALLS):
             break
@@ -167,13 +173,8 @@ class _Trio:
         """Deliver three heartbeats; return the time before the last, or 0 if they do not come."""
         member, waited = self.members[leader], 0.0
         for _ in range(3):
-            start = member.now
-            for span in islice(_spans(source), CALLS_MAX // 10):
-                member.tick_at(start if source is TimeSource.CALLS else start + span, source)
-                if member.has_messages:
-                    waited = span
-                    break
-            else:
+            spans = islice(_alone(member, source), CALLS_MAX // 10)
+            if not (waited := next((span for span in spans if member.has_messages), 0)):
                 return 0
             self.deliver(leader)
         return waited

@@ -11,6 +11,7 @@ import threading  # noqa: TID251 - replaced in the module under test
 import time  # noqa: TID251 - replaced in the module under test
 from collections.abc import Callable
 from enum import StrEnum
+from inspect import getmodule, isclass, isfunction, ismodule
 from math import floor, log10
 from types import ModuleType
 from typing import Any, Final, Protocol
@@ -18,7 +19,6 @@ from typing import Any, Final, Protocol
 import attrs
 
 from kactors.runtime.user_modules import resolved
-from kactors.testing.raft.adapters.class_adapter.arguments import required
 from kactors.testing.raft.adapters.class_adapter.names import UnknownShape, snake_case
 from kactors.testing.raft.schedules.knobs import Knobs
 
@@ -146,17 +146,31 @@ _REPLACED: Final[dict[int, Any]] = {
 
 
 def replace_clocks(owner: Any) -> None:
-    """Replace the clocks in the modules of a class by virtual time."""
-    for kind in getattr(owner, "__mro__", (owner,)):
-        module = sys.modules.get(getattr(kind, "__module__", ""))
-        if module is None or module.__name__.partition(".")[0] in sys.stdlib_module_names:
+    """Replace the clocks by virtual time, in a class's modules and the user's that these use."""
+    modules = [*filter(None, map(getmodule, getattr(owner, "__mro__", (owner,))))]
+    packages = {module.__name__.partition(".")[0] for module in modules}
+    for module in modules:  # which grows
+        package, file = module.__name__.partition(".")[0], getattr(module, "__file__", None) or ""
+        is_library = "-packages" in file and package not in packages
+        if is_library or package == "kactors" or package in sys.stdlib_module_names:
             continue
         for name, variable in list(vars(module).items()):
             value = resolved(variable)
-            if value is time or value is threading:
-                setattr(module, name, _copy_of(value))
-            else:
-                setattr(module, name, _replacement(value))
+            is_clock = value is time or value is threading
+            setattr(module, name, _copy_of(value) if is_clock else _replacement(value))
+            origin = getmodule(value) if ismodule(value) or callable(value) else None
+            modules += [origin] if origin and origin not in modules else []
+            if isclass(value) and origin is module:
+                _replace_defaults(vars(value).get("__init__"))
+    _replace_defaults(owner.__init__)
+
+
+def _replace_defaults(function: Any) -> None:
+    """Replace the clocks among a constructor's defaults, as in ``clock=time.monotonic``."""
+    if isfunction(function):
+        function.__defaults__ = tuple(map(_replacement, function.__defaults__ or ()))
+        for name, default in (named := function.__kwdefaults__ or {}).items():
+            named[name] = _replacement(default)
 
 
 def _replacement(value: Any) -> Any:
@@ -172,9 +186,8 @@ def _copy_of(module: ModuleType) -> ModuleType:
     return copy
 
 
-def time_source(tick: Callable[..., Any]) -> TimeSource:
-    """Guess how a class reads the time, from a method's parameters and calls."""
-    names = required(tick)
-    if names:
-        return TimeSource.ELAPSED if _ELAPSED.fullmatch(snake_case(names[0])) else TimeSource.NOW
-    return TimeSource.CLOCK if CLOCK.was_read else TimeSource.CALLS
+def time_source(parameters: list[str]) -> TimeSource:
+    """Guess how a class reads the time, from the parameters of ``tick`` and from its calls."""
+    if not parameters:
+        return TimeSource.CLOCK if CLOCK.was_read else TimeSource.CALLS
+    return TimeSource.ELAPSED if _ELAPSED.fullmatch(snake_case(parameters[0])) else TimeSource.NOW

@@ -16,10 +16,12 @@ from kactors.testing.raft.adapters.class_adapter.names import (
     VOTE,
     UnknownShape,
     field,
+    is_plain_sequence,
     is_sequence,
     members_of,
     snake_case,
 )
+from kactors.testing.raft.adapters.descriptions import fields_of
 
 _TERM: Final = ("term", "t")
 #: The numbers of clients and requests begin here, so that none is taken for a term or a member.
@@ -32,14 +34,11 @@ class LogReader:
 
     Attributes:
         first: the place of the first real entry: 1 if the list begins with a placeholder.
+        base: 1 if the class counts its entries from 0.
     """
 
     first: int = 0
-
-    @classmethod
-    def of_new(cls, length: int) -> "LogReader":
-        """Return the reader for a class whose new members have ``length`` entries, 0 or 1."""
-        return cls(min(length, 1))
+    base: int = 0
 
     def last_index(self, log: Any) -> int:
         """Return the index of the last entry, counted from 1."""
@@ -47,14 +46,14 @@ class LogReader:
 
     def term(self, log: Any, index: int) -> int:
         """Return the term of an entry; 0 before the first one."""
-        return _term_of(log[index - 1 + self.first], index) if index > 0 else 0
+        return _term_of(log[index - 1 + self.first], index - self.base) if index > 0 else 0
 
     def entry(self, log: Any, index: int) -> tuple[int, bytes] | None:
         """Return the term and the command of an entry, None if it is not there."""
         if not 0 < index <= self.last_index(log):
             return None
         entry = log[index - 1 + self.first]
-        return _term_of(entry, index), command_of(entry)
+        return _term_of(entry, index - self.base), command_of(entry)
 
 
 def _term_of(entry: Any, index: int) -> int:
@@ -65,7 +64,7 @@ def _term_of(entry: Any, index: int) -> int:
     """
     if type(entry) is tuple and len(entry) == 2 and type(entry[0]) is int:
         return entry[0]  # the usual form, without a look at the others
-    term = field(entry, _TERM, None)
+    term = field(entry, _TERM)
     if isinstance(term, int):
         return term
     if is_sequence(entry):
@@ -81,15 +80,11 @@ def _term_of(entry: Any, index: int) -> int:
 def command_of(entry: Any) -> bytes:
     """Return the command of an entry; empty for a new leader's entry."""
     if isinstance(entry, bytes):
-        return entry
-    if isinstance(entry, Mapping):
-        parts: Any = entry.values()
-    elif is_sequence(entry):
-        parts = entry
-    elif hasattr(entry, "__dict__"):
-        parts = vars(entry).values()
-    else:
-        parts = [getattr(entry, name, None) for name in getattr(type(entry), "__slots__", ())]
+        return entry if entry.rstrip().isdigit() else b""  # a client's command is a number
+    if isinstance(entry, int | str | None):
+        return b""
+    parts = entry if isinstance(entry, Mapping) or is_sequence(entry) else fields_of(entry)
+    parts = parts.values() if isinstance(parts, Mapping) else parts
     return next((command for part in parts if (command := command_of(part))), b"")
 
 
@@ -183,12 +178,13 @@ class Disk:
         self._power()
         storage: ClassStorage = self._storage
         whole: Any = named if named and not state else state[0] if len(state) == 1 else state
-        storage.saved = _copied(whole)
-        parts = _term_vote_and_log(whole)
+        # A list at the top is not the log, but contains it.
+        storage.saved = list(map(_copied, whole)) if type(whole) is list else _copied(whole)
+        present = self._present()
+        parts = _term_vote_and_log(whole, present)
         storage.named.update(parts)
-        if unnamed := _INITIAL.keys() - storage.named:
-            # It is in a form of the class's own: then it is what the class has in memory.
-            parts |= {key: value for key, value in self._present().items() if key in unnamed}
+        # The others are in a form of the class's own: then they are what it has in memory.
+        parts |= {key: value for key, value in present.items() if key not in storage.named}
         if "log" in parts:
             parts["log"] = list(parts["log"])
         storage.values.update(parts)
@@ -205,25 +201,23 @@ class Disk:
 
     def put(self, key: str, value: Any) -> ImmediateResult:
         """Save one value under a name."""
-        state = self.load()
-        return self.save({**(state if isinstance(state, dict) else {}), key: value})
+        return self.save({**self._by_key(), key: value})
 
     def get(self, key: str, default: Any = None) -> Any:
         """Return the value saved under a name, or the default."""
+        return self._by_key().get(key, default)
+
+    def _by_key(self) -> dict[str, Any]:
         state = self.load()
-        return state.get(key, default) if isinstance(state, dict) else default
+        return state if isinstance(state, dict) else {}
 
     __setitem__ = put
 
     def __getitem__(self, key: str) -> Any:
-        state = self.load()
-        if not isinstance(state, dict):
-            raise KeyError(key)
-        return state[key]
+        return self._by_key()[key]
 
     def __contains__(self, key: str) -> bool:
-        state = self.load()
-        return isinstance(state, dict) and key in state
+        return key in self._by_key()
 
     def __setattr__(self, name: str, value: Any) -> None:
         self.put(name, value)
@@ -234,7 +228,9 @@ class Disk:
             raise AttributeError(
                 f"the disk of kactors has no {name!r}: use save(term, vote, log) and load()"
             )
-        value = self._storage.values.get(key, _INITIAL[key])
+        named = self._storage.named  # the other values have come from the member's memory
+        value = self._storage.values.get(key) if key in named or not named else None
+        value = _INITIAL[key] if value is None else value
         return list(value) if key == "log" else value
 
 
@@ -255,7 +251,7 @@ def _copied(state: Any) -> Any:
     return pickle.loads(pickle.dumps(state))  # noqa: S301 - pickled here
 
 
-def _term_vote_and_log(state: Any) -> dict[str, Any]:
+def _term_vote_and_log(state: Any, in_memory: Mapping[str, Any]) -> dict[str, Any]:
     """Return the term, vote and log in a state, as far as they can be identified."""
     if isinstance(state, Mapping):
         return {
@@ -263,9 +259,11 @@ def _term_vote_and_log(state: Any) -> dict[str, Any]:
             for name, value in state.items()
             if (key := snake_case(str(name))) in _KEYS
         }
-    if is_sequence(state) and not hasattr(state, "_fields"):
+    if is_plain_sequence(state):
         logs = [part for part in state if is_sequence(part)]
         others = [part for part in state if not is_sequence(part)]
+        if in_memory and others == [in_memory["vote"], in_memory["term"]]:
+            others.reverse()
         if len(state) == 3 and len(logs) == 1 and isinstance(others[0], int):
             return {"term": others[0], "vote": others[1], "log": logs[0]}
         return {}

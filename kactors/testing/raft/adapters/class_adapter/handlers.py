@@ -3,12 +3,12 @@
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
-from kactors.testing.raft.adapters.class_adapter.arguments import takes_sender_first
+from kactors.testing.raft.adapters.class_adapter.arguments import Receiver, required
 from kactors.testing.raft.adapters.class_adapter.names import (
     HANDLERS,
     UnknownShape,
     field,
-    is_sequence,
+    is_plain_sequence,
     members_of,
     snake_case,
 )
@@ -20,30 +20,28 @@ _EMPTY: Final = frozenset({"args", "arguments", "message", "msg", "rpc", "rpcs"}
 
 
 class Handlers:
-    """Calls the method for each kind of message.
-
-    Raises:
-        UnknownShape: no handler was found; the message names the methods of the class.
-    """
+    """Calls the method for each kind of message."""
 
     def __init__(self, raft: Any) -> None:
+        # Of two methods for one kind the public one counts: the other is probably its helper.
+        members = sorted(members_of(type(raft)).items(), key=lambda pair: pair[1][0] != "_")
         self._methods: dict[str, Callable[..., Any]] = {
             match[1]: getattr(raft, name)
-            for key, name in members_of(type(raft)).items()
+            for key, name in members
             if (match := HANDLERS.fullmatch(key)) and callable(getattr(raft, name))
         }
-        self._chosen: dict[str, tuple[Callable[..., Any], bool | None]] = {}
+        self._chosen: dict[str, Receiver] = {}
 
     def __call__(self, sender: int, message: Any) -> Any:
-        """Handle a message."""
+        """Handle a message; raise `UnknownShape` if there is no method for it."""
         kind = _kind_of(message)
         if kind not in self._chosen:
-            method = self._find_handler(kind)
-            self._chosen[kind] = method, takes_sender_first(method)
-        method, sender_first = self._chosen[kind]
-        if sender_first is None:
-            return method(message)
-        return method(sender, message) if sender_first else method(message, sender)
+            self._chosen[kind] = Receiver(self._find_handler(kind))
+        return self._chosen[kind](sender, message)
+
+    def __str__(self) -> str:
+        methods = (method for method in self._methods.values() if len(required(method)) in {1, 2})
+        return " or ".join(sorted(str(Receiver(method)) for method in methods))
 
     def _find_handler(self, kind: str) -> Callable[..., Any]:
         words, is_answer = _words_and_is_answer(kind)
@@ -66,7 +64,7 @@ def _kind_of(message: Any) -> str:
     kind: Any = type(message).__name__
     if isinstance(message, Mapping):
         kind = field(message, _KIND, kind)
-    elif is_sequence(message) and message and not hasattr(message, "_fields"):
+    elif is_plain_sequence(message):
         kind = next((part for part in message if isinstance(part, str)), kind)
     return snake_case(str(getattr(kind, "name", kind)))
 

@@ -4,16 +4,16 @@ import pickle
 import random  # noqa: TID251 - seeded; it is handed to the class under test
 from collections.abc import Callable
 from contextlib import nullcontext, suppress
-from math import inf
+from math import ceil, inf
 from signal import ITIMER_PROF, getitimer
 from threading import Thread, current_thread, main_thread  # noqa: TID251 - classes that are threads are refused
 from typing import Any, Final
 
 from kactors.search.cpu_limit import endless_loops_end
 from kactors.testing.raft.adapters.class_adapter.arguments import (
+    constructor_parameters,
     find_method,
     required,
-    takes_sender_first,
 )
 from kactors.testing.raft.adapters.class_adapter.calibration import (
     CALLS_MAX,
@@ -33,11 +33,7 @@ from kactors.testing.raft.adapters.class_adapter.clock import (
 )
 from kactors.testing.raft.adapters.class_adapter.disk import ClassStorage, LogReader
 from kactors.testing.raft.adapters.class_adapter.member import ClassMember
-from kactors.testing.raft.adapters.class_adapter.names import (
-    UnknownShape,
-    missing_methods,
-    state_paths,
-)
+from kactors.testing.raft.adapters.class_adapter.names import UnknownShape, missing_methods
 from kactors.testing.raft.adapters.protocol import Adapter, Capability, Seat
 from kactors.testing.raft.simulation.clocks import EPOCH_NS
 
@@ -59,7 +55,8 @@ class ClassRaft(Adapter):
 
     Attributes:
         pace: the speed of its time, which gives its elections the usual duration.
-        base: 1 for classes that count their log from 0.
+        parameters: the meanings of the parameters of its constructor.
+        heartbeat_ticks: the time between its heartbeats, which the knobs do not change.
         has_wall_clock: False if ``time.time()`` has to be the time that ``tick`` is given.
         limits: sentences about what is not tested, or may be measured wrongly.
         summary: a sentence about what was found, so that users can correct it.
@@ -77,7 +74,7 @@ class ClassRaft(Adapter):
         self.made = made
         self.name = getattr(made, "__name__", "the Raft under test")
         self.pace = TickStep()
-        self.base = self._first_term = 0
+        self.heartbeat_ticks = self._first_term = 0
         self.has_reads, self.has_wall_clock = False, True
         self.limits: list[str] = []
         self._reader = LogReader()
@@ -89,18 +86,20 @@ class ClassRaft(Adapter):
                 )
             if missing := missing_methods(made):
                 raise UnknownShape(missing)
+        self.parameters = constructor_parameters(made, self.name)
         replace_clocks(made)
         # There is one timer, and only the main thread gets its signal.
         may_limit = current_thread() is main_thread() and not getitimer(ITIMER_PROF)[0]
         with endless_loops_end(_LIMIT_S) if may_limit else nullcontext():
             CLOCK.was_read = False
             member = lone_member(self, 0)
-            self._reader = LogReader.of_new(member.last_index)
-            self.base = 1 if member.view().commit_index < 0 else 0
-            self._first_term = member.view().term
+            view = member.view()
+            self._reader = LogReader(min(view.last_index, 1), int(view.commit_index < 0))
+            self._first_term = view.term
             self._set_pace(member, election_timeout)
             if reads:
                 self._detect_reads(member)
+            self.summary += f"; {lone_member(self, 0).guesses()}"
 
     def _steady_timers(self, source: TimeSource, calls: int = CALLS_MAX) -> Timers | None:
         try:
@@ -124,10 +123,10 @@ class ClassRaft(Adapter):
 
     def _set_pace(self, member: ClassMember, stated: float | None) -> None:
         """Detect how the class learns the time, and scale that time to its election timeout."""
-        if not required(member.tick_method):
+        if not (names := required(member.tick_method)):
             member.tick_at(0, TimeSource.CALLS)  # it may read the clock only there
-        source = time_source(member.tick_method)
-        if names := required(member.tick_method):
+        source = time_source(names)
+        if names:
             source = self._confirmed(source, names[0])
         # A class that counts calls may still read the clock for its log messages.
         if source is TimeSource.CLOCK and self._steady_timers(TimeSource.CALLS, CALLS_MAX // 10):
@@ -146,9 +145,9 @@ class ClassRaft(Adapter):
                 "tick() or from the module time, and not from a thread"
             )
         self.pace = TickStep.of(source, wait)
-        self.summary = (
-            f"{self.name}: {source}; election timeout about {wait:.3g}; {_guesses(member.raft)}"
-        )
+        if steady:
+            self.heartbeat_ticks = ceil(steady.heartbeat / self.pace.step / self.pace.calls)
+        self.summary = f"{self.name}: {source}; election timeout about {wait:.3g}"
         if doubt := _doubt(wait, steady, is_stated=stated is not None):
             self.limits.append(f"{self.name} {doubt}; {_REMEDY.format(self.name)}")
 
@@ -189,18 +188,6 @@ class ClassRaft(Adapter):
     def describe(self, message: Any) -> str:
         """Return the description of a pickled message."""
         return super().describe(pickle.loads(message))  # noqa: S301 - pickled by a member
-
-
-def _guesses(raft: Any) -> str:
-    """Return the attributes and the methods that were chosen by their names."""
-    parts = [f"{key} in {path}" for key, path in state_paths(raft).items()]
-    for kind, what in (("tick", "time"), ("receive", "messages"), ("propose", "commands")):
-        if (method := find_method(raft, kind)) is not None:
-            names = required(method)
-            if kind == "receive" and (is_first := takes_sender_first(method)) is not None:
-                names = ["sender", "message"] if is_first else ["message", "sender"]
-            parts.append(f"{what} to {getattr(method, '__name__', kind)}({', '.join(names)})")
-    return ", ".join(parts)
 
 
 def _doubt(wait: float, steady: Timers | None, *, is_stated: bool) -> str:

@@ -2,7 +2,8 @@
 
 import asyncio
 import pickle
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable
+from enum import Enum
 from functools import partial
 from inspect import iscoroutine
 from operator import attrgetter
@@ -16,18 +17,18 @@ from kactors.testing.raft.adapters.answers import Answer, CommandRefused, answer
 from kactors.testing.raft.adapters.class_adapter.arguments import (
     Config,
     Ignored,
+    Receiver,
     Sender,
     find_method,
-    known_arguments,
     required,
-    takes_sender_first,
 )
 from kactors.testing.raft.adapters.class_adapter.clock import CLOCK, TimeSource
-from kactors.testing.raft.adapters.class_adapter.disk import ClassStorage, Disk, LogReader, vote_of
+from kactors.testing.raft.adapters.class_adapter.disk import ClassStorage, Disk, command_of, vote_of
 from kactors.testing.raft.adapters.class_adapter.handlers import Handlers
 from kactors.testing.raft.adapters.class_adapter.names import (
     UnknownShape,
     field,
+    is_plain_sequence,
     is_sequence,
     members_of,
     outbox_of,
@@ -46,7 +47,7 @@ from kactors.testing.raft.adapters.class_adapter.replies import (
 )
 from kactors.testing.raft.adapters.pending import NO_ANSWERS, Pending, is_deferred
 from kactors.testing.raft.adapters.protocol import Command, Output, Seat
-from kactors.testing.raft.errors import EndlessMessages, HarnessError, StepCrash
+from kactors.testing.raft.errors import EndlessMessages
 from kactors.testing.raft.simulation.clocks import EPOCH_NS
 
 if TYPE_CHECKING:
@@ -79,14 +80,13 @@ class _Ready:
             return None
         return cls(ready, has_ready, advance)
 
-    def take(self, save: Callable[[], Any]) -> Iterator[Any]:
-        """Save the state, then yield the messages to send."""
+    def take(self, save: Callable[[], Any], send: Callable[[Any], None]) -> None:
+        """Save the state, then send the messages."""
         while self.has_ready is None or self.has_ready():
-            ready = self.ready()
-            if ready is None:
+            if (ready := self.ready()) is None:
                 return
             save()
-            yield field(ready, _TO_SEND, ())
+            send(field(ready, _TO_SEND, ()))
             if self.advance is not None:
                 self.advance(*[ready][: len(required(self.advance))])
             if self.has_ready is None:
@@ -102,6 +102,7 @@ class ClassMember:
 
     Attributes:
         now: the time of the latest tick, in the unit of the class.
+        own_role: the latest value of the class's attribute for the role.
     """
 
     def __init__(self, shape: "ClassRaft", seat: Seat) -> None:
@@ -110,7 +111,7 @@ class ClassMember:
         self._member = seat.member
         self._members = tuple(range(1, seat.knobs.members + 1))
         self._storage: ClassStorage = seat.storage
-        self._reader: LogReader = self._storage.reader
+        self._reader = self._storage.reader
         self._saved = self._storage.version
         self._outgoing: list[tuple[int, bytes]] = []
         self._number = 0
@@ -130,8 +131,8 @@ class ClassMember:
         self._is_receiving_own = False
         #: The sender of the message that is handled: a message that is returned is the answer.
         self._asked_by: int | None = None
-        #: The class's latest role value, and the role that it represents.
-        self._role: tuple[Any, Role] = (self, Role.FOLLOWER)
+        self.own_role: Any = self
+        self._role = Role.FOLLOWER
         power = seat.power
         disk = self._disk = Disk(
             self._storage,
@@ -153,7 +154,8 @@ class ClassMember:
             "heartbeat": seat.knobs.heartbeat_ticks,
         }
         known["config"] = Config(known)
-        self.raft = raft = self._call(shape.made, **known_arguments(shape.made, known, shape.name))
+        self._arguments = {name: known[meaning] for name, meaning in shape.parameters.items()}
+        self.raft = raft = self._call(shape.made, **self._arguments)
         self._get = {key: attrgetter(path) for key, path in state_paths(raft).items()}
         self._log = self._get["log"]
         self._outbox = outbox_of(raft)
@@ -164,8 +166,21 @@ class ClassMember:
         self.tick_method, self._propose = tick, ClientMethod(propose)
         read = find_method(raft, "read") if shape.has_reads else None
         self._read = None if read is None else ClientMethod(read)
-        self._receive = find_method(raft, "receive") or Handlers(raft)
-        self._sender_first = takes_sender_first(self._receive)
+        receive = find_method(raft, "receive")
+        self._receive = Handlers(raft) if receive is None else Receiver(receive)
+
+    def guesses(self) -> str:
+        """Return all that was chosen by its name: arguments, attributes and methods."""
+        arguments = ", ".join(
+            f"{name}={value if type(value) in {int, list} else f'<{self._shape.parameters[name]}>'}"
+            for name, value in self._arguments.items()
+        )
+        parts = [f"member {self._member} is created with ({arguments})"]
+        parts += [f"{key} in {path}" for key, path in state_paths(self.raft).items()]
+        parts += [f"outgoing messages in {self._outbox}"] * bool(self._outbox)
+        parts += [f"time to {ClientMethod(self.tick_method)}", f"messages to {self._receive}"]
+        parts += [f"commands to {self._propose}", *[f"reads to {self._read}"] * bool(self._read)]
+        return ", ".join(parts)
 
     def _call(self, method: Callable[..., Any], *arguments: Any, **named: Any) -> Any:
         """Call a method of the class, with its clocks set to virtual time."""
@@ -212,38 +227,34 @@ class ClassMember:
     def tick_at(self, now: float, source: TimeSource) -> None:
         """Advance the class's time to a given value."""
         elapsed, self.now = now - self.now, now
-        if source is TimeSource.NOW or source is TimeSource.ELAPSED:
-            argument = now if source is TimeSource.NOW else elapsed
-            self._handle_result(self._call(self.tick_method, argument))
-        else:
-            self._handle_result(self._call(self.tick_method))
+        argument = now if source is TimeSource.NOW else elapsed
+        arguments = (argument,) if source in {TimeSource.NOW, TimeSource.ELAPSED} else ()
+        self._handle_result(self._call(self.tick_method, *arguments))
 
     def receive(self, sender: int, message: bytes) -> None:
         """Pass a copy of a message to the member."""
         decoded = pickle.loads(message)  # noqa: S301 - pickled by `_send_one`
         self._asked_by = sender
-        if self._sender_first is None:
-            self._handle_result(self._call(self._receive, decoded))
-        elif self._sender_first:
-            self._handle_result(self._call(self._receive, sender, decoded))
-        else:
-            self._handle_result(self._call(self._receive, decoded, sender))
+        self._handle_result(self._call(self._receive, sender, decoded))
         self._asked_by = None
 
     def propose(self, data: bytes) -> bool | CommandRefused:
         """Propose a command; return whether it was accepted, or that it was refused."""
-        sent, told = len(self._outgoing), len(self._answers)
+        sent, told, index = len(self._outgoing), len(self._answers), self.last_index + 1
         led = self.view().role is Role.LEADER
         try:
             returned = self._ask(self._propose, data)
-        except (StepCrash, HarnessError):
-            raise
         except Exception as problem:
-            if led and not isinstance(problem, CommandRefused):
+            if self._is_bug(problem) or (led and not isinstance(problem, CommandRefused)):
                 raise
             return CommandRefused()  # it refuses by raising, as some do
-        replies = [result for request, result in self._answers[told:] if _is_same(request, data)]
-        answers = {answer_in(reply, at_once=True) for reply in replies}
+        if led and self.last_index == index and not command_of(entry := self._log(self.raft)[-1]):
+            raise UnknownShape(f"the log entry {entry!r} lacks the command: keep it as bytes")
+        answers = {
+            answer_in(reply, at_once=True)
+            for request, reply in self._answers[told:]
+            if isinstance(request, bytes) and request.strip() == data.strip()  # it may be padded
+        }
         if Answer.CONFIRMED in answers:
             return True
         if Answer.REFUSED in {*answers, answer_in(result_in(returned), at_once=True)}:
@@ -257,11 +268,15 @@ class ClassMember:
         try:
             self._ask(self._read, context)
         except Exception as problem:
-            is_refusal = isinstance(problem, AssertionError) and self.view().role is not Role.LEADER
-            if isinstance(problem, NO_ANSWERS) and not is_refusal:
+            if self._is_bug(problem):
                 raise
             return False
         return True
+
+    def _is_bug(self, problem: Exception) -> bool:
+        """Return whether an exception is no answer; a follower may refuse by an assertion."""
+        is_refusal = isinstance(problem, AssertionError) and self._present_role() is not Role.LEADER
+        return isinstance(problem, NO_ANSWERS) and not is_refusal
 
     def _ask(self, method: ClientMethod, request: Request) -> Any:
         """Make a request, and wait for its answer; return what is not that answer."""
@@ -298,7 +313,7 @@ class ClassMember:
         """Keep an answer for the next output."""
         if isinstance(request, bytes):
             self._answers.append((request, result_in(reply)))
-        elif (position := position_in(reply, self._shape.base)) is not None:
+        elif (position := position_in(reply, self._reader.base)) is not None:
             self._answers.append((request, position))
 
     @property
@@ -346,7 +361,7 @@ class ClassMember:
         return self._reader.entry(self._log(self.raft), index)
 
     def _commit_index(self) -> int:
-        commit = int(self._get["commit"](self.raft)) + self._shape.base
+        commit = int(self._get["commit"](self.raft)) + self._reader.base
         # By Figure 2, a short append lowers a follower's commit index. That does no harm if the
         # class keeps its own count of what it has applied, so only then is it overlooked.
         applied = self._get["applied"](self.raft) if "applied" in self._get else None
@@ -361,9 +376,9 @@ class ClassMember:
 
     def _present_role(self) -> Role:
         role = self._get["role"](self.raft)
-        if role is not self._role[0]:
-            self._role = role, role_of(role)
-        return self._role[1]
+        if role is not self.own_role:
+            self.own_role, self._role = role, role_of(role)
+        return self._role
 
     def view(self) -> MemberView:
         """Return the member's state for the checks."""
@@ -395,8 +410,8 @@ class ClassMember:
                 self._send_all(list(box))
                 box.clear()
         if self._ready is not None:
-            for messages in self._ready.take(lambda: self._disk.save(self._state_in_memory())):
-                self._send_all(messages)
+            save = self._disk.save
+            self._call(self._ready.take, lambda: save(self._state_in_memory()), self._send_all)
         if self._to_itself and not self._is_receiving_own:
             self._receive_own()
 
@@ -422,44 +437,35 @@ class ClassMember:
 
     def _take_parts(self, result: Any) -> None:
         """Process messages, a state to save, or both."""
-        if self._asked_by is not None and self._is_answer(result):
-            self._send_one((self._asked_by, result))
-            return
-        if is_sequence(result):
-            if self._is_addressed(result) and result[0] not in self._members:
-                self._send_one(result)  # a reply to a client
-                return
-            if all(isinstance(part, bool | int) for part in result):
-                return  # the index and the term of a command, or nothing
-            if len(result) == 2 and is_sequence(result[1]) and not self._is_addressed(result[0]):
-                self._save_state(result[0])
-                self._send_all(result[1])
-            else:
-                self._send_all(result)
-            return
-        state, messages = field(result, _TO_SAVE, None), field(result, _TO_SEND, None)
-        self._save_state(state)
-        if messages is not None:
-            self._send_all(messages)
-        elif self._is_addressed(result):
+        is_list, is_asked = is_plain_sequence(result), self._asked_by is not None
+        has_kind = is_asked and is_list and result and isinstance(result[0], str | Enum)
+        has_two_parts = is_sequence(result) and len(result) == 2 and is_plain_sequence(result[1])
+        if self._is_addressed(result):
             self._send_one(result)
+        elif has_two_parts and not has_kind and not self._is_addressed(result[0]):
+            self._save_and_send(*result)
+        elif field(result, (*_TO_SAVE, *_TO_SEND), self) is not self:
+            self._save_and_send(field(result, _TO_SAVE), field(result, _TO_SEND))
+        elif has_kind or (is_asked and not is_list):
+            self._send_one((self._asked_by, result))  # an answer needs no receiver
+        # Mere numbers are the index and the term of a command.
+        elif is_list and not all(isinstance(part, int) for part in result):
+            self._send_all(result)
 
-    def _save_state(self, state: Any) -> None:
+    def _save_and_send(self, state: Any, messages: Iterable[Any] | None) -> None:
         if state is not None and state not in ((), []):
             self._disk.save(state)
-
-    def _is_answer(self, result: Any) -> bool:
-        """Return whether a value is a message without a receiver, as an answer."""
-        if is_sequence(result):
-            return bool(result) and isinstance(result[0], str) and result[0] != "client"
-        has_parts = field(result, (*_TO_SAVE, *_TO_SEND), None) is not None
-        return not has_parts and not self._is_addressed(result)
+        self._send_all(messages or ())
 
     def _is_addressed(self, message: Any) -> bool:
         """Return whether a value is a message with its receiver."""
-        if is_sequence(message):
-            return len(message) == 2 and self._is_recipient(message[0])
-        return self._is_recipient(field(message, _RECIPIENT, None))
+        return self._is_pair(message) or self._is_recipient(field(message, _RECIPIENT))
+
+    def _is_pair(self, value: Any) -> bool:
+        """Return whether a value is ``(receiver, message)``, and not such as ``(term, True)``."""
+        if not (is_sequence(value) and len(value) == 2 and self._is_recipient(value[0])):
+            return False
+        return value[0] not in self._members or not isinstance(value[1], int | None)
 
     def _is_recipient(self, to: Any) -> bool:
         return to in self._members or to == "client" or request_of(to) is not None
@@ -475,12 +481,12 @@ class ClassMember:
             UnknownShape: the message has no receiver.
         """
         to, message = None, addressed
-        if is_sequence(addressed) and len(addressed) == 2 and self._is_recipient(addressed[0]):
+        if self._is_pair(addressed):
             to, message = addressed
         elif is_sequence(addressed) and len(addressed) == 1:
             message = addressed[0]
         if to is None:
-            to = field(message, _RECIPIENT, None)
+            to = field(message, _RECIPIENT)
         if to not in self._members:
             if (request := request_of(to) or request_in(message)) is not None:
                 self._tell(request, message)
@@ -493,8 +499,3 @@ class ClassMember:
             self._to_itself.append(pickle.dumps(message))
         else:
             self._outgoing.append((to, pickle.dumps(message)))
-
-
-def _is_same(request: Request, data: bytes) -> bool:
-    """Return whether a request is for this command, which may be padded."""
-    return isinstance(request, bytes) and request.strip() == data.strip()

@@ -64,7 +64,6 @@ HANDLERS: Final = re.compile(r"(?:on|handle|receive|recv|process)_(.+)")
 
 _HUMPS: Final = re.compile(r"(?<=[a-z0-9])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])")
 _ROLES: Final = (Role.FOLLOWER, Role.CANDIDATE, Role.LEADER)
-_MISSING: Final = object()
 
 
 class UnknownShape(HarnessError):
@@ -93,7 +92,7 @@ def missing_methods(raft_class: type) -> str:
     """Return a text about missing methods, with the existing ones; empty if none is missing."""
     members = members_of(raft_class)
     missing = [
-        names
+        kind
         for kind, names in METHODS.items()
         if not members.keys() & set(names) and not (kind == "receive" and _has_handlers(members))
     ]
@@ -105,9 +104,7 @@ def missing_methods(raft_class: type) -> str:
         for key, name in members.items()
         if key not in known and callable(getattr(raft_class, name)) and not name.startswith("_")
     ]
-    if {"request_vote", "append_entries"} <= members.keys() and "receive" in _preferred_names(
-        missing
-    ):
+    if {"request_vote", "append_entries"} <= members.keys() and "receive" in missing:
         return (
             f"{raft_class.__name__} answers request_vote() and append_entries() at once, but "
             "messages take time: add receive(sender, message), which calls them and sends "
@@ -115,15 +112,11 @@ def missing_methods(raft_class: type) -> str:
         )
     is_adapter = " If it is an adapter, let it inherit from kactors.testing.raft.Adapter"
     return (
-        f"{raft_class.__name__} has no method like {' or '.join(_preferred_names(missing))}; "
+        f"{raft_class.__name__} has no method like {' or '.join(missing)}; "
         f"found {', '.join(sorted(others)) or 'no other'}. Rename the one that is meant, or add "
         "it: tick() for time, receive(sender, message), propose(command)."
         + (is_adapter if len(missing) == len(METHODS) else "")
     )
-
-
-def _preferred_names(names: Iterable[Names]) -> list[str]:
-    return [name[0] for name in names]
 
 
 def _has_handlers(members: Mapping[str, str]) -> bool:
@@ -137,23 +130,11 @@ def has_shape(found: Any) -> bool:
     return isinstance(found, type) and not missing_methods(found)
 
 
-def field(value: Any, names: Names, default: Any = _MISSING) -> Any:
-    """Return the first existing field of a dictionary or object.
-
-    Raises:
-        KeyError: the object lacks the field, and there is no default.
-    """
-    for name in names:
-        field_value = (
-            value.get(name, _MISSING)
-            if isinstance(value, Mapping)
-            else getattr(value, name, _MISSING)
-        )
-        if field_value is not _MISSING:
-            return field_value
-    if default is _MISSING:
-        raise KeyError(names[0])
-    return default
+def field(value: Any, names: Names, default: Any = None) -> Any:
+    """Return the first existing field of a dictionary or object."""
+    if isinstance(value, Mapping):
+        return next((value[name] for name in names if name in value), default)
+    return next((getattr(value, name) for name in names if hasattr(value, name)), default)
 
 
 def role_of(value: Any) -> Role:
@@ -177,6 +158,11 @@ def role_of(value: Any) -> Role:
 def is_sequence(value: Any) -> bool:
     """Return whether a value is a sequence, but not a string."""
     return isinstance(value, Sequence) and not isinstance(value, str | bytes)
+
+
+def is_plain_sequence(value: Any) -> bool:
+    """Return whether a value is a sequence, but neither a string nor a named tuple."""
+    return is_sequence(value) and not hasattr(value, "_fields")
 
 
 def state_paths(raft: Any) -> dict[str, str]:

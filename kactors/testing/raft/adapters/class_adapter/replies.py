@@ -20,6 +20,7 @@ from kactors.testing.raft.adapters.class_adapter.names import (
     is_sequence,
     snake_case,
 )
+from kactors.testing.raft.adapters.descriptions import fields_of
 from kactors.testing.raft.simulation.machine import command, number_of
 
 _FAILURE: Final = re.compile(r"redirect|not.?leader|error|fail|retry|refus|reject", re.IGNORECASE)
@@ -43,7 +44,7 @@ def request_of(ticket: Any) -> Request | None:
 
 def request_in(message: Any) -> Request | None:
     """Return the request that a reply names; None if it names none."""
-    parts = message if is_sequence(message) else [field(message, REQUEST_ID, None)]
+    parts = message if is_sequence(message) else [field(message, REQUEST_ID)]
     return next((found for part in parts if (found := request_of(part)) is not None), None)
 
 
@@ -63,6 +64,10 @@ class ClientMethod:
             if meaning or is_placed:
                 self._parameters.append((name, meaning, is_placed))
         self.replies_apart = any(meaning for _, meaning, _ in self._parameters)
+
+    def __str__(self) -> str:
+        names = ", ".join(name for name, _, _ in self._parameters)
+        return f"{getattr(self._method, '__name__', 'a function')}({names})"
 
     def __call__(self, request: Request, tell: Callable[[Any], None]) -> Any:
         """Make a request; ``tell`` receives what the method gives to its callback."""
@@ -118,13 +123,13 @@ def position_in(reply: Any, base: int) -> int | bytes | None:
     if isinstance(reply, BaseException):
         return None
     is_tuple = type(reply) is tuple
-    named = reply if isinstance(reply, Mapping) else getattr(reply, "__dict__", {})
+    named = reply if isinstance(reply, Mapping) else fields_of(reply)
     for part in reply if is_tuple else named.values():
         is_failure = isinstance(part, str) and _FAILURE.search(part)
         if is_failure or part is False or isinstance(part, BaseException):
             return None
     if not is_tuple:
-        value = field(named or reply, _VALUE, None)
+        value = field(named or reply, _VALUE)
         return None if value is None or callable(value) else position_in(value, base)
     if reply and all(isinstance(part, bytes | None) for part in reply):
         return position_in(list(reply), base) or None
