@@ -1,18 +1,17 @@
 """The oracle for endpoints: only ready pods receive traffic when all faults are over."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from typing import ClassVar, Final
 
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import key_of, labels_of, name_of
 from kactors.api.objects import Object, field
-from kactors.api.service_addresses import IPV4
 from kactors.controllers.service_endpoints import addresses_of
 from kactors.node.kube_proxy import PROXIED
 from kactors.node.proxy.endpoint import SERVICE_NAME_LABEL
 from kactors.node.proxy.table import service_ports
 from kactors.scenario.oracle import Oracle
-from kactors.scenario.runner.convergence import ready_endpoints, ready_pods
+from kactors.scenario.runner.convergence import ready_endpoints, ready_pods, services_with_pods
 
 _PROXIED: Final = LabelSelector.parse(PROXIED)
 
@@ -33,24 +32,19 @@ class EndpointsMatch(Oracle):
         """Return whether a core node's proxy is outdated, as after a disconnection."""
         return any(
             self._stale_table(service, self._slices_of(namespace, name))
-            for namespace, name, service in self._services_with_selector()
+            for namespace, name, service in services_with_pods(self.scene.truth)
         )
 
     def finish(self, *, converged: bool) -> None:
         """Compare the ready pods with the EndpointSlices and proxy tables of core nodes."""
         if not converged:
             return
-        for namespace, name, service in self._services_with_selector():
+        for namespace, name, service in services_with_pods(self.scene.truth):
             slices = self._slices_of(namespace, name)
             self._compare_pods(namespace, name, service, slices)
             stale = self._stale_table(service, slices)
             if stale:
                 self.object_to("a proxy is behind for good", stale)
-
-    def _services_with_selector(self) -> Iterator[tuple[str, str, Object]]:
-        for (namespace, name), service in self.scene.truth.objects("services").items():
-            if field(service, "spec", "selector"):
-                yield namespace, name, service
 
     def _slices_of(self, namespace: str, service: str) -> list[Object]:
         return [
@@ -62,9 +56,7 @@ class EndpointsMatch(Oracle):
     def _compare_pods(
         self, namespace: str, name: str, service: Object, slices: list[Object]
     ) -> None:
-        spec = service["spec"]
-        families = spec.get("ipFamilies") or (IPV4,)
-        ready = ready_pods(self.scene.truth, namespace, spec["selector"], families)
+        ready = ready_pods(self.scene.truth, service)
         listed = {
             address: field(endpoint, "targetRef", "uid", default="")
             for endpoint in ready_endpoints(slices)

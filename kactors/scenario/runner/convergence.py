@@ -4,7 +4,7 @@ Only hosts of the core count. The others may stay broken: their nodes remain los
 pods on them until they are deleted.
 """
 
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator
 from typing import NamedTuple
 
 from kactors.api.meta import (
@@ -98,7 +98,7 @@ def unready(view: View) -> Iterator[Awaited]:
     nodes, initial = view.truth.objects("nodes"), set(view.cluster.topology.node_names)
     for name in view.core:
         node = nodes.get(("", name))
-        if name in initial if node is None else not takes_pods(node):
+        if (name in initial or node is not None) and not takes_pods(node or {}):
             yield Awaited("nodes", f"node {name} is not ready")
 
 
@@ -151,8 +151,9 @@ def _status_lag(resource: str, obj: Object, lost_nodes: int) -> str:
     wanted = spec.get("replicas", 1)
     # Pods that the spec keeps at an old template are not awaited, unless an operator replaces them.
     kept = field(spec, "updateStrategy", "rollingUpdate", "partition", default=0)
-    kept = 0 if owner_of_controller(obj) else wanted if is_manual or spec.get("paused") else kept
-    to_update = 0 if resource == "replicasets" else wanted - kept
+    if is_manual or spec.get("paused") or resource == "replicasets":
+        kept = wanted
+    to_update = wanted if owner_of_controller(obj) and resource != "replicasets" else wanted - kept
     for name in ("replicas", "readyReplicas"):
         count = status.get(name, 0)
         if count < wanted or (count > wanted and not spec.get("paused")):  # which keeps its surge
@@ -204,12 +205,8 @@ def _awaited_endpoints(view: View) -> Iterator[Awaited]:
         ready = listed.setdefault((namespace, service), {})
         for endpoint in ready_endpoints([piece]):
             ready.update(dict.fromkeys(endpoint["addresses"]))
-    for (namespace, name), service_object in view.truth.objects("services").items():
-        selector = field(service_object, "spec", "selector")
-        if not selector:
-            continue
-        families = field(service_object, "spec", "ipFamilies", default=(IPV4,))
-        pods = ready_pods(view.truth, namespace, selector, families)
+    for namespace, name, service_object in services_with_pods(view.truth):
+        pods = ready_pods(view.truth, service_object)
         endpoints = listed.get((namespace, name), {})
         if endpoints.keys() != pods.keys():
             text = f"service {name} has {len(endpoints)} ready endpoints for {len(pods)} ready pods"
@@ -245,25 +242,24 @@ def core_of(scenario: Scenario, seed: int) -> tuple[str, ...]:
     return tuple(name for name in scenario.hosts if name in chosen)
 
 
-def ready_pods(
-    truth: GroundTruth,
-    namespace: str,
-    selector: dict[str, str],
-    families: Sequence[str] = (IPV4,),
-) -> dict[str, str]:
-    """Return the uids of a Service's ready pods by address.
+def services_with_pods(truth: GroundTruth) -> Iterator[tuple[str, str, Object]]:
+    """Yield the namespace, the name and the object of each Service whose selector is in effect."""
+    for (namespace, name), service in truth.objects("services").items():
+        if field(service, "spec", "selector") and service["spec"].get("type") != "ExternalName":
+            yield namespace, name, service
 
-    Args:
-        truth: the stored objects.
-        selector: the labels of the pods.
-        families: the IP families of the addresses.
-    """
+
+def ready_pods(truth: GroundTruth, service: Object) -> dict[str, str]:
+    """Return the uids of the pods that a Service must list as ready, by address."""
+    spec = service["spec"]
+    families = spec.get("ipFamilies") or (IPV4,)
+    lists_all = spec.get("publishNotReadyAddresses")
     return {
         address: uid_of(pod)
-        for pod in truth.in_namespace("pods", namespace)
-        if selector.items() <= labels_of(pod).items()
-        and is_true(pod, "Ready")
-        and not is_being_deleted(pod)
+        for pod in truth.in_namespace("pods", namespace_of(service))
+        if spec["selector"].items() <= labels_of(pod).items()
+        and not is_terminal(pod)
+        and (lists_all or (is_true(pod, "Ready") and not is_being_deleted(pod)))
         for address in addresses_of(pod)
         if family_of(address) in families
     }
