@@ -6,7 +6,7 @@ import signal
 import sys
 import time  # noqa: TID251 - signals come in real time
 from collections.abc import Callable, Generator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from types import FrameType
 from typing import Any
 
@@ -47,15 +47,17 @@ def interrupts() -> Generator[Callable[[], bool]]:
             signal.default_int_handler(number, frame)
         pressed = True
 
-    try:
-        before = signal.signal(signal.SIGINT, press)
-    except ValueError:  # not the main thread, to which signals go
-        yield lambda: False
-        return
-    try:
+    with _handled(signal.SIGINT, press):
         yield lambda: pressed
-    finally:
-        signal.signal(signal.SIGINT, before)
+
+
+@contextmanager
+def _handled(number: int, handler: Callable[[int, FrameType | None], None]) -> Generator[None]:
+    """Handle a signal in the context, unless this is not the main thread, to which signals go."""
+    with ExitStack() as stack:
+        with suppress(ValueError):
+            stack.callback(signal.signal, number, signal.signal(number, handler))
+        yield
 
 
 @contextmanager
@@ -101,12 +103,5 @@ def sigterm_as_ctrl_c() -> Generator[None]:
             interrupt = signal.default_int_handler
         interrupt(signal.SIGINT, frame)
 
-    try:
-        before = signal.signal(signal.SIGTERM, handle_sigterm)
-    except ValueError:  # not the main thread, to which signals go
+    with _handled(signal.SIGTERM, handle_sigterm):
         yield
-        return
-    try:
-        yield
-    finally:
-        signal.signal(signal.SIGTERM, before)

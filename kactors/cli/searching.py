@@ -212,6 +212,8 @@ def search_errors() -> Iterator[None]:
     """End the command with a message if the engine refuses an option, or a run never ends."""
     try:
         yield
+    except EOFError as problem:  # which click would take for Ctrl-D, and print only "Aborted!"
+        raise RuntimeError(f"the code under test has raised {problem!r}") from problem
     except KactorsError as problem:
         # Imported only now, because some take long, and the help should not wait for them.
         from kactors.faults.names import UnknownFault

@@ -10,8 +10,10 @@ import select
 import signal
 import traceback
 from collections.abc import Callable, Generator, Iterable
+from copy import copy as shallow_copy
 from functools import partial
 from multiprocessing.connection import Connection, wait
+from multiprocessing.reduction import ForkingPickler
 from typing import Any, Generic, TypeVar
 
 import attrs
@@ -28,6 +30,22 @@ class Death:
     """The result of a process that has died; ``why`` describes the reason."""
 
     why: str
+
+
+class PipeClosed(Exception):
+    """The process at the other end has ended; an `EOFError` could be its function's own."""
+
+
+class _Pickler(ForkingPickler):
+    """Also pickles exceptions whose constructor has other parameters than their ``args``."""
+
+    def reducer_override(self, value: Any) -> Any:
+        if isinstance(value, Exception):
+            try:
+                shallow_copy(value)
+            except TypeError:
+                return BaseException.__new__, (type(value), *value.args), vars(value)
+        return NotImplemented
 
 
 class Copy(Generic[T]):
@@ -70,7 +88,7 @@ class Copy(Generic[T]):
         with self.pipe, self._held:
             try:
                 result: T = receive(self.pipe)
-            except EOFError:
+            except PipeClosed:
                 self._process.join()
                 return Death(death_of(self._process.exitcode))
             except BaseException:
@@ -129,19 +147,23 @@ def send(pipe: Connection, function: Callable[[], Iterable[Any]]) -> None:
     with pipe:
         try:
             for result in function():
-                pipe.send((result, None))
+                pipe.send_bytes(_Pickler.dumps((result, None)))
         except Exception as problem:  # noqa: BLE001 - raised again by the receiving process
             problem.add_note("in a worker:\n" + traceback.format_exc())
-            pipe.send((None, problem))
+            pipe.send_bytes(_Pickler.dumps((None, problem)))
 
 
 def receive(pipe: Connection) -> Any:
     """Return the next result from a pipe, or raise the received exception.
 
     Raises:
-        EOFError: the process has ended.
+        PipeClosed: the process has ended, maybe within a message.
     """
-    result, problem = pipe.recv()
+    try:
+        data = pipe.recv_bytes()
+    except (EOFError, OSError):
+        raise PipeClosed from None
+    result, problem = _Pickler.loads(data)
     if problem is not None:
         raise problem
     return result

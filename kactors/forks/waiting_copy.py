@@ -16,7 +16,6 @@ from multiprocessing.connection import Connection
 from pathlib import Path
 from shutil import rmtree
 from tempfile import mkdtemp
-from types import TracebackType
 from typing import Any, Generic, Self, TypeVar
 
 import attrs
@@ -24,6 +23,7 @@ import attrs
 from kactors import platforms
 from kactors.forks.forked_process import (
     Death,
+    PipeClosed,
     end_with_parent,
     in_copy,
     leave_signals_to_parent,
@@ -55,10 +55,11 @@ class WaitingCopy(Generic[T]):
         Raises:
             Exception: the exception of the function, with a note of its traceback.
         """
-        try:
+        with suppress(OSError):  # which `receive` reports
             self._pipe.send(argument)
+        try:
             result: T | Death = receive(self._pipe)
-        except (EOFError, OSError):
+        except PipeClosed:
             return Death("had been killed while it waited")
         return result
 
@@ -96,12 +97,7 @@ class CopyServer:
         platforms.adopt_orphans(True)
         return self
 
-    def __exit__(
-        self,
-        exc_type: type[BaseException] | None,
-        exc: BaseException | None,
-        traceback: TracebackType | None,
-    ) -> None:
+    def __exit__(self, *_: object) -> None:
         self.accept()
         while self.copies:
             self.copies.pop().end()

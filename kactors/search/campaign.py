@@ -135,6 +135,8 @@ def run_of(
         injectors: those of the run. They say what was tested if the outcome does not.
     """
     failed = outcome.violation is not None
+    # A run without a signature counts as held, and the error of a bare `assert` has no text.
+    fallback = repr(outcome.violation) if outcome.violation else ""
     faults: dict[str, Counts] = getattr(outcome, "faults", {})
     roles: dict[str, int] = {}
     if injectors is not None and not hasattr(outcome, "faults"):
@@ -151,8 +153,8 @@ def run_of(
     return Run(
         scenario=subject.name,
         seed=number,
-        signature=str(subject.signature(outcome)) if failed else "",
-        text=str(outcome.violation) if failed else "",
+        signature=(str(subject.signature(outcome)) or fallback) if failed else "",
+        text=(str(outcome.violation) or fallback) if failed else "",
         further=tuple(
             FurtherViolation(*pair) for pair in subject.further_violations(outcome).items()
         ),

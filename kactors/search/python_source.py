@@ -28,7 +28,7 @@ class PythonSource(SubjectSource):
     Attributes:
         make: the class or function, at the top level of a module or a script.
         faults: the names of the only faults to inject; empty for all.
-        file: the file from which it was loaded; empty if it was imported as usual.
+        file, name: where it was loaded from; empty if it was imported as usual.
     """
 
     kind = "python"
@@ -36,6 +36,7 @@ class PythonSource(SubjectSource):
     make: Callable[[], Subject[Any, Any]]
     faults: tuple[str, ...] = ()
     file: str = ""
+    name: str = ""
 
     @classmethod
     def in_file(cls, reference: str, faults: tuple[str, ...] = ()) -> Self:
@@ -57,12 +58,12 @@ class PythonSource(SubjectSource):
                 if names
                 else f"{file}.py has neither a SCENARIO nor a Subject with draw() and run()"
             )
-        return cls(_load_subject(f"{module.__name__}:{names[0]}"), faults, f"{file}.py")
+        return cls(_load_subject(f"{module.__name__}:{names[0]}"), faults, f"{file}.py", names[0])
 
     def job(self) -> tuple[Callable[..., Subject[Any, Any]], tuple[Any, ...]]:
         """Return the function that creates the subject, and its arguments."""
-        if self.file:  # which workers on other machines are sent, and a journal depends on
-            return _subject_in_file, (self.file, self.make.__qualname__, self.faults)
+        if self.file:  # which workers on other machines are sent
+            return _subject_in_file, (self.file, self.name, self.faults)
         return (_with_faults, (self.make, self.faults)) if self.faults else (self.make, ())
 
     def fields_of(self, schedule: Any) -> dict[str, Any]:
@@ -79,6 +80,8 @@ class PythonSource(SubjectSource):
         """Import the subject, and return it with the schedule."""
         del scratch
         place, _, name = (saved.other_subject or saved.fields["make"]).rpartition(":")
+        if saved.other_subject.endswith(".py"):
+            place, name = saved.other_subject, saved.fields["make"].rpartition(":")[2]
         import_from(saved.directory)
         if place.endswith(".py"):
             place = _import_file(Path(saved.locate(place))).__name__

@@ -1,5 +1,6 @@
 """The interface of subjects, and what one process does with them: exploring and shrinking."""
 
+import dataclasses
 import sys
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
@@ -124,6 +125,12 @@ class Subject(ABC, Generic[ScheduleT, OutcomeT]):
         return lambda schedule: schedule
 
 
+def _with(schedule: Any, name: str, value: Any) -> Any:
+    """Return an instance of attrs or of a dataclass with another value in a field."""
+    replace: Any = attrs.evolve if attrs.has(type(schedule)) else dataclasses.replace
+    return replace(schedule, **{name: value})
+
+
 def items_of(name: str) -> Parts[Any]:
     """Return an entry for `Subject.parts` that removes the items of a field."""
 
@@ -131,9 +138,7 @@ def items_of(name: str) -> Parts[Any]:
         schedule: Any,
     ) -> tuple[Sequence[Any], Callable[[tuple[Any, ...]], Any]]:
         items = getattr(schedule, name)
-        return tuple(items), lambda remaining: attrs.evolve(
-            schedule, **{name: type(items)(remaining)}
-        )
+        return tuple(items), lambda remaining: _with(schedule, name, type(items)(remaining))
 
     return items_and_rebuilder
 
@@ -149,7 +154,7 @@ def plainer(name: str) -> Simpler[Any]:
             if getattr(settings, field.name) != value:
                 with suppress(ValueError):  # some settings go only together
                     changed = attrs.evolve(settings, **{field.name: value})
-                    yield attrs.evolve(schedule, **{name: changed})
+                    yield _with(schedule, name, changed)
 
     return simpler_schedules
 
@@ -163,7 +168,7 @@ def with_ideal_timing(schedule: Any) -> Iterator[Any]:
 def milder(name: str) -> Simpler[Any]:
     """Return a function for `Subject.simpler` that shortens the faults of a plan in a field."""
     return lambda schedule: (
-        attrs.evolve(schedule, **{name: plan}) for plan in getattr(schedule, name).milder()
+        _with(schedule, name, plan) for plan in getattr(schedule, name).milder()
     )
 
 

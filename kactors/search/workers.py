@@ -157,12 +157,12 @@ def _work(
 
 def _collect_results(pipe: Connection, worker: _Worker) -> Iterator[JobResult[Any]]:
     """Yield one result; if the worker has died, yield a `Death` for each remaining job."""
-    from kactors.forks.forked_process import Death, death_of, receive
+    from kactors.forks.forked_process import Death, PipeClosed, death_of, receive
 
     numbers = worker.numbers
     try:
         result = receive(pipe)
-    except EOFError:
+    except PipeClosed:
         worker.numbers = range(0)
         worker.process.join()
         why = death_of(worker.process.exitcode)
