@@ -268,7 +268,7 @@ def maelstrom(
                 f"the test ran in real time, and may differ when it is repeated: {why_no_tracer()}"
             )
     judgement = search.runner.judge(campaign, (*warnings, *untested_faults(campaign)))
-    lines = [verdict_text(judgement, "")]
+    lines = [verdict_text(judgement, f"No violation in {campaign.runs} runs.")]
     if outcome is not None:
         lines = [report.as_text(outcome, campaign.runs, judgement)]
         lines += [f"History, results and logs: {outcome.settings.folder}"] * (folder == store)

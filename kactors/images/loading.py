@@ -2,6 +2,7 @@
 
 import os
 import stat
+import sys
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import TypeAlias
@@ -46,6 +47,8 @@ def _images_of(source: ImageSource, progress: Progress | None) -> list[Image]:
             raise ImageError(
                 f"the root of {', '.join(source.names)} is not a folder: {source.root}"
             )
+        if source.root:
+            sys.audit("kactors.input", source.root)
         return [attrs.evolve(source, root=source.root and str(Path(source.root).resolve()))]
     text = os.fspath(source)
     name, named, rest = text.partition("=")
@@ -62,6 +65,7 @@ def _images_of(source: ImageSource, progress: Progress | None) -> list[Image]:
 def _images_at(path: Path, progress: Progress | None) -> list[Image]:
     if not os.path.exists(path):  # noqa: PTH110 - `Path.exists` raises for some names
         raise ImageError(f"cannot read images from {path}: there is no such file or folder")
+    sys.audit("kactors.input", path)  # for --resume, since only the cache may be read
     if path.is_dir() and not is_layout(path):
         return [_root_folder(path.resolve())]
     if path.suffix in {".yaml", ".yml", ".json"}:

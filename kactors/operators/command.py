@@ -1,10 +1,7 @@
 """A campaign as ``kactors perturb`` runs it: from the command's options to the saved findings."""
 
-import os
-import shlex
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import nullcontext
-from hashlib import sha256
 from math import inf
 from pathlib import Path
 from typing import Any, Final, Protocol
@@ -19,7 +16,6 @@ from kactors.operators.ledger import Checkpoint
 from kactors.operators.plans import Perturbed
 from kactors.operators.samples import Samples
 from kactors.operators.workloads import Workload
-from kactors.scenario.build import build_id
 from kactors.scenario.campaigns.seed_runs import of_file
 from kactors.scenario.detail import with_detail
 from kactors.scenario.errors import ScenarioError
@@ -28,6 +24,7 @@ from kactors.scenario.replay import replay_source
 from kactors.scenario.report import draw
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.scenario import Scenario
+from kactors.search.inputs import recording
 from kactors.search.runner import Runner
 
 _STAND_INS: Final = "stand_ins_template.py"
@@ -106,7 +103,15 @@ def run_campaign(
         UnknownWorkload: ``target.workload`` matches nothing.
         ScenarioError: the target cannot be tested; see `perturb`.
     """
-    say, resume = runner.display.say, runner.resume
+    with recording() if runner.resume else nullcontext():
+        return _run_campaign(target, folder, runner, seed, options)
+
+
+def _run_campaign(
+    target: Target, folder: ReplayFolder, runner: Runner, seed: int, options: dict[str, Any]
+) -> SavedCampaign:
+    say = runner.display.say
+    checkpoint = Checkpoint(runner.resume, repr((seed, attrs.evolve(target, workload=()))), say)
     tested: Scenario | Sequence[Workload]
     with runner.enforced():  # helm runs here, and an operator that creates its CRDs
         samples = _samples_of(target) if target.samples else None
@@ -130,7 +135,7 @@ def run_campaign(
             on_note=say,
             on_tried=progress.after_change,
             on_total=progress.set_total,
-            checkpoint=_checkpoint(resume, first, target, seed) if resume else None,
+            checkpoint=checkpoint,
             **options,
         )
     names = samples.names if samples else []
@@ -184,18 +189,6 @@ def _scenario_of(target: Target) -> tuple[Scenario, str, dict[str, LoadedScenari
     if target.detail:
         tested = with_detail(tested, target.detail)
     return tested, name, {tested.name: loaded}
-
-
-def _checkpoint(file: Path, first: LoadedScenario, target: Target, seed: int) -> Checkpoint:
-    """Open the file of ``--resume``, which is only valid for the same manifests and programs."""
-    commands = [program.program for program in first.scenario.programs]
-    words = [word for line in commands if isinstance(line, str) for word in shlex.split(line)]
-    paths = [*words, *target.images, *target.samples]
-    # Files and their times, because hashing an executable or an image would take seconds.
-    times = [(path, os.stat(path).st_mtime_ns) for path in paths if os.path.isfile(path)]  # noqa: PTH113, PTH116 - any word may come
-    options = attrs.evolve(target, workload=())
-    identity = repr((build_id(), seed, first.source, first.scenario.workload, times, options))
-    return Checkpoint(file, sha256(identity.encode()).hexdigest())
 
 
 @attrs.define

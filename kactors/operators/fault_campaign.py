@@ -7,6 +7,7 @@ from math import inf
 from typing import Final, NamedTuple
 
 import attrs
+import cattrs
 
 from kactors.api.meta import finalizers_of, is_being_deleted, kind_of, name_of, namespace_of
 from kactors.evidence.verdict import Coverage
@@ -263,9 +264,9 @@ class FaultCampaign:
         ledger, scenario = self.ledger, prepared.workload.scenario
         key = f"{scenario.name}: {perturbed.text}: {perturbed.plan!r}"
         tried = Tried(scenario.name, perturbed.pattern, perturbed.text)
-        if (started := ledger.checkpoint.get(key)) is not None:
+        if (coverage := ledger.checkpoint.get(key)) is not None:
             ledger.tried.append(tried)
-            ledger.cover(Coverage(faults_listed=len(perturbed.plan), faults_started=started))
+            ledger.cover(cattrs.structure(coverage, Coverage))
             return 0.0
 
         def finish(trial: Trial | Death) -> float:
@@ -282,7 +283,7 @@ class FaultCampaign:
                 if trial.outcome.violations:  # repeated by --resume, to get the finding again
                     self._note_failure(prepared, perturbed, trial)
                 else:
-                    ledger.checkpoint.save(key, trial.outcome.coverage.faults_started)
+                    ledger.checkpoint.save(key, trial.outcome.coverage)
             ledger.progress(len(ledger.tried), ledger.planned.total(), perturbed, result)
             if isinstance(result, Death):
                 return 0.0

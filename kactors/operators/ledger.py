@@ -1,10 +1,9 @@
 """The results of a campaign so far, and the file from which ``--resume`` continues it."""
 
-import json
 from collections import Counter
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import Any, Final
+from typing import Any
 
 import attrs
 
@@ -14,63 +13,47 @@ from kactors.node.runtime.access import SimulatedCall
 from kactors.operators.diagnosis import calls_text
 from kactors.operators.findings import Found, Tried
 from kactors.operators.plans import Perturbed
-from kactors.safe_output import append_line
-from kactors.scenario.errors import InvalidScenario
+from kactors.safe_output import say
 from kactors.scenario.runner.outcome import Outcome
+from kactors.search.inputs import inputs_so_far
+from kactors.search.journal import Journal
 from kactors.search.limits import family_cpu_s
 from kactors.search.runner import Runner
 
-_FORMAT: Final = "kactors perturb 1"
+
+@attrs.frozen
+class _Saved:
+    """The result of a run in a journal."""
+
+    result: Any
 
 
 class Checkpoint:
-    """A file with a line of JSON for each finished run.
+    """The finished runs of a campaign in a `Journal`, by their descriptions.
 
     Args:
         path: the file, which is created if it is missing; None keeps nothing.
-        identity: everything that the results depend on.
+        identity: everything besides files that the results depend on.
+        say: takes the messages of the journal.
 
     Raises:
-        InvalidScenario: the file belongs to another campaign, or cannot be used.
+        JournalError: the file exists, but is not a journal.
     """
 
-    def __init__(self, path: Path | None = None, identity: str = "") -> None:
-        self._path = path
-        self._results: dict[str, Any] = {}
-        if path is None:
-            return
-        header = json.dumps({"format": _FORMAT, "campaign": identity})
-        try:
-            text = path.read_text(encoding="utf-8", errors="replace") if path.exists() else ""
-            first, *lines = text.splitlines() or [header]
-            if first != header:
-                raise InvalidScenario(
-                    f"{path} was written for another command, program or version of kactors: "
-                    "delete it, or give --resume another file"
-                )
-            if not text:
-                self._append(header)
-        except OSError as problem:
-            raise InvalidScenario(f"cannot use {path}: {problem.strerror}") from None
-        for line in lines:
-            try:
-                key, result = json.loads(line)
-                self._results[key] = result
-            except (ValueError, TypeError):  # a line that a crash has cut off; its run is repeated
-                continue
+    def __init__(
+        self, path: Path | None = None, identity: str = "", say: Callable[[str], None] = say
+    ) -> None:
+        self._journal = None if path is None else Journal(path, _Saved, identity, say)
 
     def get(self, key: str) -> Any:
-        """Return the result of an earlier invocation; None if there is none."""
-        return self._results.get(key)
+        """Return the result of an earlier invocation; None if there is none that is current."""
+        saved = None if self._journal is None else self._journal.find((key,), 0)
+        return saved and saved.result
 
     def save(self, key: str, result: Any) -> None:
-        """Record a result."""
-        if key not in self._results:
-            self._append(json.dumps([key, result]))
-
-    def _append(self, line: str) -> None:
-        if self._path is not None:
-            append_line(self._path, line, private=True)  # keys contain the specs of samples
+        """Record a result, which may contain the specs of samples."""
+        if self._journal is not None:
+            self._journal.add((key,), 0, _Saved(result), inputs_so_far(), private=True)
 
 
 @attrs.define

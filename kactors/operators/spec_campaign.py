@@ -188,7 +188,8 @@ class SpecCampaign:
         return checks.usual.seconds
 
     def _key(self, sample: Sample, probe: Probe) -> str:
-        return f"{self.samples.index(sample)} {sample.checks.steps.experiment(probe)!r}"
+        experiment = sample.checks.steps.experiment(probe)
+        return repr((self.samples.index(sample), sample.subject.sample, experiment))
 
     def _experiments(self, sample: Sample, probes: Sequence[Probe]) -> Job | float:
         saved = [self.ledger.checkpoint.get(self._key(sample, probe)) for probe in probes]

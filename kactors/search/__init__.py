@@ -15,9 +15,10 @@ To test something new, inherit from `Subject`.
 
 `subject` has the interface, `workers` the processes that share the runs, `campaign` what is known
 of many runs, `junit` its form for CI, and `journal` the file from which an interrupted hunt
-goes on. `runner` keeps a search within its `limits`, `subject_hunt` is the hunt for one subject,
-and `replay_file` saves its failure. `overruns` applies the limits to work outside of the workers.
-`delta_debugging` shrinks any sequence. Nothing here depends on Kubernetes.
+goes on if its `inputs` are unchanged. `runner` keeps a search within its `limits`, `subject_hunt`
+is the hunt for one subject, and `replay_file` saves its failure. `overruns` applies the limits to
+work outside of the workers. `delta_debugging` shrinks any sequence. Nothing here depends
+on Kubernetes.
 """
 
 from kactors.search.subject import Hunt as Hunt

@@ -1,4 +1,4 @@
-"""The YAML files that a job depends on, for workers on other machines and for journals."""
+"""The YAML files that a job depends on, for workers on other machines."""
 
 import re
 from collections.abc import Iterator

@@ -1,11 +1,13 @@
 """The journal of a campaign: a file with finished runs, from which it can be resumed.
 
-Each line is the JSON object of one result, with a digest of what it depends on, such as the text of
-a scenario's file: after a change of that its runs are made anew.
+Each line is the JSON object of one result. Its field ``of`` is a digest of the run's arguments and
+options, and ``state`` one of the files that it has read; see `kactors.search.inputs`. The first
+line with each state lists these files as ``inputs``. A run is made anew if one of them has changed.
 """
 
 import json
-from collections.abc import Iterator
+import os
+from collections.abc import Callable, Iterable, Iterator
 from hashlib import sha256
 from pathlib import Path
 from typing import Any, Final, Generic, TypeVar
@@ -15,14 +17,17 @@ import cattrs
 from cattrs.errors import BaseValidationError
 
 from kactors.errors import KactorsError
-from kactors.safe_output import append_line
-from kactors.search.job_files import yaml_files_of
+from kactors.plain_text import listed
+from kactors.safe_output import append_line, warns_unwritten
+from kactors.search.inputs import COMMAND, Digests
 
 T = TypeVar("T")
 
 _Key = tuple[str, int]
 #: The prefix of each line.
 _BEGIN: Final = '{"of": "'
+#: The first line of the files that ``perturb`` wrote in 0.2.0, whose runs do not name their inputs.
+_OLD_HEADER: Final = '{"format": "kactors perturb 1", '
 _REMEDY: Final = "give --resume a file that it has written, or the name of a new one"
 
 
@@ -37,55 +42,92 @@ class Journal(Generic[T]):
         path: the path of the journal, which is created if necessary.
         kind: the class of the results, whose fields are plain values.
         options: further options of the runs; entries with other options are ignored.
-
-    Attributes:
-        writable: False after a run could not be written: the caller is not to add further ones.
+        say: is told once that runs are skipped, and once why others are made again.
 
     Raises:
         JournalError: the file exists, but is not a journal; it is not changed.
     """
 
-    def __init__(self, path: Path, kind: type[T], options: str = "") -> None:
-        self.writable = True
+    def __init__(
+        self, path: Path, kind: type[T], options: str, say: Callable[[str], object]
+    ) -> None:
         self.path = path
         self._kind = kind
-        self._options = options
-        self._digests: dict[tuple[Any, ...], str] = {}
-        self.runs: dict[_Key, T] = dict(self._parse_records(self._read_text()))
+        self._options = options, os.environ.get("PYTHONPATH")  # which selects the user's modules
+        self._say = say
+        self._said: set[str] = set()
+        self._is_writable = True
+        self._digests = Digests(path)
+        self._states: dict[str, dict[str, str]] = {}
+        self._changes: dict[str, list[str]] = {}
+        self._runs: dict[_Key, dict[str, T]] = {}
+        for key, state, result in self._parse_records(self._read_text()):
+            self._runs.setdefault(key, {})[state] = result
 
     def find(self, arguments: tuple[Any, ...], number: int) -> T | None:
-        """Return a result, if it is finished.
+        """Return a result, if it is finished and none of its inputs has changed.
 
         Args:
-            arguments: the arguments of the group of runs; a Python file is identified by its text.
+            arguments: the arguments of the group of runs.
             number: the seed, or the place in a series.
         """
-        return self.runs.get((self._digest_of(arguments), number))
+        changes: list[str] = []
+        for state, result in self._runs.get((self._key_of(arguments), number), {}).items():
+            if state not in self._changes:
+                self._changes[state] = self._compare(self._states[state])
+            if not (changes := self._changes[state]):
+                commands = [name[1:] for name in self._states[state] if name[0] == COMMAND]
+                unseen = f", nor in further files that {listed(commands, 3)} may read"
+                self._note(
+                    "are skipped if their files and options are unchanged. kactors cannot see a "
+                    f"change in environment variables{unseen * bool(commands)}"
+                )
+                return result
+        if changes:
+            self._note(f"are made again, because of a change in {listed(changes, 3)}")
+        return None
 
-    def add(self, arguments: tuple[Any, ...], number: int, result: T) -> None:
-        """Append a result; it is in the file when this returns.
+    def _compare(self, inputs: dict[str, str]) -> list[str]:
+        """Return the paths of the inputs that have changed."""
+        return [
+            name[1:] for name, old in inputs.items() if not old or old != self._digests.of(name)
+        ]
 
-        Raises:
-            OSError: the file cannot be written.
+    def _note(self, text: str) -> None:
+        if text not in self._said:
+            self._said.add(text)
+            self._say(f"Note: runs in {self.path} {text}.")
+
+    def add(
+        self,
+        arguments: tuple[Any, ...],
+        number: int,
+        result: T,
+        inputs: Iterable[str],
+        *,
+        private: bool = False,
+    ) -> None:
+        """Append a result; if the file cannot be written, warn once.
+
+        Args:
+            inputs: the names of what the run has read.
+            private: whether the result may contain Secrets, as the source of a replay file does.
         """
-        key = self._digest_of(arguments)
-        self.runs[key, number] = result
-        self.writable = False
-        # What does not count for equality, such as a page, is not needed again.
-        values = attrs.asdict(
-            result,  # type: ignore[arg-type]  # its class is one of attrs
-            filter=lambda field, _value: bool(field.eq),
-        )
-        line = json.dumps({"of": key, "number": number, **values})
-        append_line(self.path, line, private=bool(values.get("source")))  # that of a replay file
-        self.writable = True
+        digests = self._digests.of_all(inputs)
+        state = _digest_of(digests)
+        values = _plain(result)
+        record = {"of": self._key_of(arguments), "number": number, **values, "state": state}
+        if state not in self._states:
+            record["inputs"] = self._states[state] = digests
+        if self._is_writable:
+            self._is_writable = False
+            with warns_unwritten(self.path):
+                is_private = private or bool(values.get("source"))
+                append_line(self.path, json.dumps(record, default=_plain), private=is_private)
+                self._is_writable = True
 
-    def _digest_of(self, arguments: tuple[Any, ...]) -> str:
-        digest = self._digests.get(arguments)
-        if digest is None:
-            text = _content_of(arguments) + self._options.encode()
-            digest = self._digests[arguments] = sha256(text).hexdigest()[:24]
-        return digest
+    def _key_of(self, arguments: tuple[Any, ...]) -> str:
+        return _digest_of((_text_of(arguments), self._options))
 
     def _read_text(self) -> str:
         if not self.path.exists():
@@ -99,14 +141,20 @@ class Journal(Generic[T]):
                 f"{self.path}: this is not a journal of runs: {_REMEDY}"
             ) from problem
 
-    def _parse_records(self, text: str) -> Iterator[tuple[_Key, T]]:
+    def _parse_records(self, text: str) -> Iterator[tuple[_Key, str, T]]:
+        is_old = text.startswith(_OLD_HEADER)
+        converter = cattrs.Converter()
+        converter.register_structure_hook(float, lambda value, _: +value)  # a count stays an int
         for number, line in enumerate(text.split("\n"), 1):
-            if not line.strip():
+            if not line.strip() or (is_old and not line.startswith(_BEGIN)):
                 continue
             try:
                 record = json.loads(line)
                 key = record.pop("of"), record.pop("number", record.get("seed"))
-                result = cattrs.structure(record, self._kind)
+                state = str(record.pop("state", ""))
+                if "inputs" in record:
+                    self._states[state] = {**record.pop("inputs")}
+                result = converter.structure(record, self._kind)
             except (
                 AttributeError,
                 BaseValidationError,
@@ -119,15 +167,25 @@ class Journal(Generic[T]):
                     continue  # the command was killed while it wrote this line
                 message = f"this line is not a valid journal entry: {_REMEDY}"
                 raise JournalError(f"{self.path}:{number}: {message}") from problem
-            yield key, result
+            if state in self._states:
+                yield key, state, result
+        if text.strip() and not self._states:
+            self._note("are made again, because the file does not say what they have read")
 
 
-def _content_of(argument: object) -> bytes:
-    """Return the inputs of a run: the contents of files, and the repr of other arguments."""
+def _plain(value: Any) -> Any:
+    """Return an instance of attrs or a set for JSON; a field such as a page is not needed again."""
+    if not attrs.has(type(value)):
+        return list(value)
+    return attrs.asdict(value, recurse=False, filter=lambda field, _value: bool(field.eq))
+
+
+def _text_of(argument: object) -> object:
+    """Return an argument with names in the place of functions, whose repr has an address."""
     if isinstance(argument, tuple):
-        return b"".join(map(_content_of, argument))
-    if isinstance(argument, str) and argument.endswith(".py"):
-        return Path(argument).read_bytes()
-    if isinstance(argument, str) and (files := yaml_files_of(argument)):
-        return b"".join((argument.encode(), *(file.read_bytes() for file in files)))
-    return str(getattr(argument, "__qualname__", repr(argument))).encode()
+        return tuple(map(_text_of, argument))
+    return getattr(argument, "__qualname__", argument)
+
+
+def _digest_of(value: object) -> str:
+    return sha256(ascii(value).encode()).hexdigest()[:24]

@@ -133,13 +133,10 @@ class SubjectSource(ABC):
         """Return the modules that are imported once for all workers."""
         return ()
 
-    def fingerprint(self) -> str:
-        """Return a text that changes with the program under test, for ``--resume``."""
-        return ""
-
     def explain(self, schedule: Any, outcome: Any) -> Explanation:
         """Return the description of a schedule's run."""
-        return Explanation(f"{outcome.violation or 'No violation.'}\n{schedule}")
+        text = str(outcome.violation or "No violation.") or repr(outcome.violation)
+        return Explanation(f"{text}\n{schedule}")
 
 
 def source_text(source: SubjectSource, schedule: Any, signature: str, text: str) -> str:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager
+from functools import partial
 from itertools import count
 from math import inf
 from pathlib import Path
@@ -14,7 +15,6 @@ import attrs
 
 from kactors.evidence.verdict import Judgement, judge
 from kactors.plain_text import listed
-from kactors.safe_output import warns_unwritten
 from kactors.search.dask_workers import SchedulerLost, Workers
 from kactors.search.display import Display
 from kactors.search.limits import Limits, TimeUp
@@ -222,7 +222,6 @@ class Runner(Limits):
         results: int = 1,
         preload: Sequence[str] = (),
         at_once: Callable[[Group, T], object] = lambda _group, _result: None,
-        is_outdated: Callable[[T], bool] = lambda _result: False,
     ) -> None:
         """Execute runs in the workers until all are done, one suffices, time is up, or Ctrl-C.
 
@@ -237,14 +236,19 @@ class Runner(Limits):
             results: the number of results of each run, of which the last one counts.
             preload: modules that the workers need.
             at_once: called with each result as soon as it is known.
-            is_outdated: selects the results in the journal whose runs are made again.
 
         Raises:
             JournalError: the file of ``resume`` is not a journal.
         """
-        journal = self._open_journal(kind, options)
-        if journal is not None:
-            journal.runs = {key: run for key, run in journal.runs.items() if not is_outdated(run)}
+        journal = None
+        if self.resume is not None:
+            from kactors.search.inputs import with_inputs
+            from kactors.search.journal import Journal  # cattrs takes long to import
+
+            journal = Journal(self.resume, kind, options, self.display.say)
+            function = partial(with_inputs, function)
+            # Only a worker sees what the user's modules read when they are imported.
+            preload = [name for name in preload if name.startswith("kactors.")]
         runs = _Runs(groups, add, at_once, journal, results, self)
         total = total if self.until == inf else None
 
@@ -274,14 +278,7 @@ class Runner(Limits):
             self.display.say_interrupted()
         finally:
             runs.add_rest()
-            self.lost += runs.lost
-
-    def _open_journal(self, kind: type[T], options: str) -> Journal[T] | None:
-        if self.resume is None:
-            return None
-        from kactors.search.journal import Journal  # cattrs takes long to import
-
-        return Journal(self.resume, kind, options)
+            self.lost += runs.lost.values()
 
     def judge(self, campaign: Campaign, warnings: Sequence[str] = ()) -> Judgement:
         """Return the verdict of the search.
@@ -317,7 +314,7 @@ class _Runs(Generic[T]):
 
     Attributes:
         ended: no further run is needed.
-        lost: those whose worker has died.
+        lost: those whose worker has died, by their names, until they have a result.
     """
 
     def __init__(
@@ -330,7 +327,7 @@ class _Runs(Generic[T]):
         runner: Runner,
     ) -> None:
         self.ended = False
-        self.lost: list[tuple[Group, int]] = []
+        self.lost: dict[str, tuple[Group, int]] = {}
         self._groups = groups
         self._add = add
         self._at_once = at_once
@@ -350,9 +347,8 @@ class _Runs(Generic[T]):
         each by itself.
         """
         groups, self._groups = self._groups, ()
-        for group, number in self.lost:
+        for group, number in self.lost.values():
             groups = (*groups, attrs.evolve(group, numbers=(number,)))
-        self.lost = []
         jobs = count()
         for group in groups:
             left = []
@@ -377,7 +373,7 @@ class _Runs(Generic[T]):
         begun = self._begun.get(job // self._results)
         return begun[1].run_name(begun[2]) if begun else ""
 
-    def take(self, done: JobResult[T], then: str) -> int:
+    def take(self, done: JobResult[Any], then: str) -> int:
         """Handle a result or the death of a worker.
 
         Return how many runs are done since the last time.
@@ -386,13 +382,16 @@ class _Runs(Generic[T]):
         index, group, number = self._begun[run]
         is_last = step == self._results - 1
         known, self._known = self._known, 0
-        if done.result is not None:
-            self._at_once(group, done.result)
-            if is_last and self._journal is not None and self._journal.writable:
-                with warns_unwritten(self._journal.path):
-                    self._journal.add(group.arguments, number, done.result)
+        result = done.result
+        if result is not None:
+            result, inputs = (result, ()) if self._journal is None else result
+            self._at_once(group, result)
+            if is_last:
+                self.lost.pop(group.run_name(number), None)
+            if is_last and self._journal is not None:
+                self._journal.add(group.arguments, number, result, inputs)
         elif is_last:
-            self.lost.append((group, number))
+            self.lost[group.run_name(number)] = group, number
             worker = f"the worker on {group.name}, {group.unit} {number},"
             self._runner.display.say(f"{worker} {done.death}, {then}")
         if is_last:
@@ -400,7 +399,7 @@ class _Runs(Generic[T]):
             self._runner.end(group.run_name(number))
             if (following := self._begun.get(run + 1)) and following[1] is group:
                 self._runner.begin(group.run_name(following[2]), group.name)
-            self._early[index] = done.result
+            self._early[index] = result
             self._add_ready()
         return known + is_last
 

@@ -124,7 +124,7 @@ class SubjectHunt:
         if not is_over:
             runner.make_runs(
                 run_schedules, groups, add_run, kind=Run, total=total, at_once=self._save_at_once,
-                options=self.source.fingerprint(), preload=self.source.modules(),
+                preload=self.source.modules(),
             )  # fmt: skip
         campaign.complete = runner.complete
         failed = [self._conclude(failure) for failure in campaign.failures.values()]

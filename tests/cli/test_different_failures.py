@@ -113,20 +113,6 @@ def test_two_assertions_of_a_client_are_two_failures_whatever_their_values():
     ]
 
 
-@pytest.mark.slow
-@pytest.mark.usefixtures("jobs_here")
-def test_the_merged_failures_of_an_earlier_journal_are_told_apart():
-    source, options = SHOP.replace("BODY", ALWAYS_LOST_AND_SELDOM_DOUBLE), "--seeds 0:2 --resume j"
-    _, failures = hunt(source, options)
-    records = [json.loads(line) for line in Path("j").read_text().splitlines()]
-    for record in records:
-        record["signature"] = NOT_LINEARIZABLE
-        del record["further"]
-    Path("j").write_text("".join(f"{json.dumps(record)}\n" for record in records))
-    assert hunt(source, options)[1] == failures
-    assert hunt(source, options)[1] == failures
-
-
 def test_the_hunt_in_a_subject_can_go_on_after_its_first_failure():
     assert list(hunt(SUBJECT, "--runs 6")[1]) == ["broken: common"]
     text, failures = hunt(SUBJECT, "--runs 6 --keep-going")

@@ -58,7 +58,7 @@ def test_an_operator_that_declines_a_change_holds_and_a_resumed_campaign_repeats
     options = ("--pattern=spec", "--resume=state.jsonl")
     done, result = perturbed("declines", *options)
     saved = Path("state.jsonl").read_text()
-    Path("state.jsonl").write_text(saved.replace("not supported", "is recorded") + '["cut off')
+    Path("state.jsonl").write_text(saved.replace("not supported", "is recorded") + '{"of": "cut')
     _, again = perturbed("declines", *options)
 
     assert (done.exit_code, result["complete"]) == (0, True), done.stdout
@@ -67,8 +67,13 @@ def test_an_operator_that_declines_a_change_holds_and_a_resumed_campaign_repeats
         in done.stderr
     )
     assert (again["runs"], again["failures"]) == (result["runs"], [])
-    assert Path("state.jsonl").read_text().endswith('["cut off')
-    assert "another command" in perturbed("merges", *options)[0].stderr
+    assert again["warnings"] == result["warnings"]
+    assert Path("state.jsonl").read_text().endswith('{"of": "cut')
+    with Path("widget.py").open("a") as program:
+        program.write("# edited")
+    assert (
+        "because of a change in widget.py" in perturbed("declines", *options, "--runs=1")[0].stderr
+    )
 
 
 @pytest.mark.slow

@@ -7,6 +7,7 @@ import os
 import re
 import shutil
 import subprocess
+import sys
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import cache
@@ -86,6 +87,7 @@ class Installation:
         if file is None:
             raise ProgramError(f"there is no executable {command[0]!r}: give its path")
         _check_architecture(file)
+        sys.audit("kactors.command", file, *command[1:])  # for --resume, which cannot watch it
         file = self._relocate(file, name.replace("/", "-"))
         self._add_executable(file)
         if file.name in _WRAPPERS:

@@ -1,6 +1,5 @@
 """The hunt in scenario files: many seeds of each, and then the shrinking of the failures."""
 
-import re
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import partial
@@ -8,7 +7,7 @@ from itertools import groupby, takewhile
 from math import inf
 from pathlib import Path
 from time import monotonic, time  # noqa: TID251 - a time limit is real time, which no run sees
-from typing import Any, Final
+from typing import Final
 
 import attrs
 
@@ -35,8 +34,6 @@ _FOR_SHRINKING: Final = 1 / 3
 _PRELOAD: Final = (shrink_failure.__module__,)
 #: The attributes of a hunt that are arguments of `run_file`.
 _SETTINGS: Final = ("reference", "keep_going", "futures", "images", "detail", "lean", "faults")
-#: Signatures in the journals of earlier releases, each of which may stand for different failures.
-_MERGED: Final = re.compile(r"linearizability: [^:]*|client: \w+ raised \w+")
 
 
 def seeds_for(runs: int | None, first: int) -> tuple[int, ...]:
@@ -102,10 +99,9 @@ class ScenarioHunt:
             kind=Run,
             activity="running scenarios",
             total=total,
-            options=_journal_options(settings),
+            options=repr(settings),
             preload=_PRELOAD,
             at_once=partial(self._save_at_once, until),
-            is_outdated=lambda run: bool(_MERGED.fullmatch(run.signature)),
         )
         if self.shrinks and not runner.interrupted:
             runner.until = until
@@ -187,14 +183,6 @@ class ScenarioHunt:
 def _replay_options(run: Run) -> tuple[str, ...]:
     """Return the options without which a replay could end at an earlier violation."""
     return ("--keep-going",) if further_signature(run.source) else ()
-
-
-def _journal_options(settings: dict[str, Any]) -> str:
-    """Return the settings as a journal identifies them; unused ones are left out."""
-    given = [name for name in ("futures", "images", "detail", "faults") if settings[name]]
-    given += ["lean"] * (settings["lean"] is not None)
-    first = f"reference={settings['reference']}" + ", keep_going" * bool(settings["keep_going"])
-    return first + "".join(f", {name}={settings[name]}" for name in given)
 
 
 def _groups(

@@ -2,7 +2,6 @@
 
 import shutil
 from collections.abc import Callable
-from hashlib import sha256
 from pathlib import Path
 from typing import Any, Self
 
@@ -44,10 +43,6 @@ class MaelstromSource(SubjectSource):
     def modules(self) -> tuple[str, ...]:
         """Return the modules that the workers need."""
         return (ProgramSubject.__module__,)
-
-    def fingerprint(self) -> str:
-        """Return a digest of the program."""
-        return sha256(Path(self.settings.command[0]).read_bytes()).hexdigest()
 
     def fields_of(self, schedule: Settings) -> dict[str, Any]:
         """Return the settings of a test, with its faults."""

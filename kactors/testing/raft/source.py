@@ -1,6 +1,5 @@
 """A Raft implementation by its name: its checks before a hunt, and the files of its failures."""
 
-import sys
 from collections.abc import Callable, Generator, Sequence
 from contextlib import closing, suppress
 from pathlib import Path
@@ -10,7 +9,6 @@ from typing import Any, Final, Self
 import attrs
 import cattrs
 
-from kactors.runtime.frames import users_files
 from kactors.safe_output import replace_file
 from kactors.search.cpu_limit import EndlessLoop, endless_loops_end
 from kactors.search.replay_file import Explanation, SavedFailure, SubjectSource
@@ -65,15 +63,6 @@ class RaftSource(SubjectSource):
         """Return the modules that the workers need."""
         # A module that starts members is imported only by these, within the simulation.
         return ("kactors.testing.raft", *filter(None, [self.implementation.rpartition(":")[0]]))
-
-    def fingerprint(self) -> str:
-        """Return the source code of the implementation's module, and of the user's other ones."""
-        tested = load_implementation(self.implementation)
-        module = sys.modules.get(self.implementation.partition(":")[0])
-        file = getattr(module, "__file__", None) or getattr(tested, "file", None)
-        files = {file or "", *users_files(), *getattr(tested, "files", ())}
-        paths = filter(Path.is_file, map(Path, sorted(files)))
-        return "".join(path.read_text(encoding="utf-8", errors="replace") for path in paths)
 
     def fields_of(self, schedule: Schedule) -> dict[str, Any]:
         """Return the name of the implementation, the schedule, and the sizes for shrinking."""
