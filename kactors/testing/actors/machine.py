@@ -2,6 +2,7 @@
 
 import sys
 import traceback
+import warnings
 from collections.abc import Sequence
 from typing import Any, ClassVar, TypeVar
 
@@ -10,6 +11,8 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, precondition, rule
 
 from kactors.actors import Address, KilledError, Request, RequestError, System, World
+from kactors.actors.errors import UnhandledError, UnreadableAnswerError, UnreadableError
+from kactors.errors import UntestedWarning
 from kactors.faults import At, Partition
 from kactors.faults.injector import Injector
 from kactors.testing.actors.settings import simulation_settings
@@ -86,8 +89,12 @@ class WorldMachine(RuleBasedStateMachine):
         async def ask(system: System) -> AnswerT | None:
             try:
                 return await system.ref(target).request(message, timeout=timeout)
+            except (UnhandledError, UnreadableError, UnreadableAnswerError) as mistake:
+                # No fault causes these, and rules accept None, so the test would pass in vain.
+                warnings.warn(f"a request tests nothing: {mistake}", UntestedWarning, stacklevel=1)
             except RequestError:
-                return None
+                pass
+            return None
 
         answer = self.world.call(self.client, ask)
         self.no_supervisor_gives_up()

@@ -203,9 +203,9 @@ class TransportSuite:
         a, b = await network.connected("a", "b")
         source, target = Address("a", "shop/größe 1"), Address("b", "x/y")
         sent = [
-            Envelope(kind, source, _LARGEST, target, 0, _LARGEST - 1, kind.value, -1, payload)
+            Envelope(kind, source, _LARGEST, target, kind % 2, _LARGEST - 1, kind.value, *rest)
             for kind in Kind
-            for payload in [bytes(range(256)) if kind % 2 else b""]
+            for rest in [(_LARGEST - 2, bytes(range(256))) if kind % 2 else (-1, b"")]
         ]
         for envelope in sent:
             a.transport.send(envelope)

@@ -8,6 +8,7 @@ from hypothesis import Phase, settings
 from hypothesis.stateful import rule, run_state_machine_as_test
 
 from kactors.actors import Actor, Address, RequestError, World, serves
+from kactors.errors import UntestedWarning
 from kactors.testing.actors import WorldMachine
 from tests.actors.cast import Answer, Ask, Fail, Server, SlowAsk
 
@@ -123,6 +124,14 @@ def test_a_crash_of_an_actor_is_shown_among_the_steps() -> None:
 
     assert "# a/server crashed at 0.00" in steps
     assert 'raise ValueError("as  asked' in steps
+
+
+def test_a_request_that_the_actor_does_not_serve_gives_a_warning() -> None:
+    machine = Durable()
+    machine.start(seed=1)
+
+    with machine.world, pytest.warns(UntestedWarning, match="a request tests nothing: .*a/log"):
+        assert machine.request("a/log", SlowAsk(1, 0.0)) is None
 
 
 def test_a_supervisor_that_gives_up_fails_the_test() -> None:

@@ -169,6 +169,20 @@ class ForgetsDeadlines(Queues):
         super().send(envelope._replace(deadline_ns=0))
 
 
+class HasNoDeadlines(Queues):
+    """Leaves out a field, whose default then arrives."""
+
+    def send(self, envelope: Envelope) -> None:
+        super().send(envelope._replace(deadline_ns=-1))
+
+
+class ReachesAnyLife(Queues):
+    """Leaves out another field."""
+
+    def send(self, envelope: Envelope) -> None:
+        super().send(envelope._replace(target_incarnation=0))
+
+
 class NeverDrains(Queues):
     """Discards its queues when it is closed."""
 
@@ -204,6 +218,8 @@ class CountsNothing(Queues):
         (LosesLarge, "test_large_payloads_arrive_whole", "1 of 2 messages to b have not arrived"),
         (BlocksAll, "test_unreachable_hosts_hold_up_no_other", "have not arrived"),
         (ForgetsDeadlines, "test_envelopes_arrive_unchanged", "was sent, but"),
+        (HasNoDeadlines, "test_envelopes_arrive_unchanged", "was sent, but"),
+        (ReachesAnyLife, "test_envelopes_arrive_unchanged", "was sent, but"),
         (NeverDrains, "test_queued_messages_are_sent_before_closing", "have not arrived"),
         (LeavesTask, "test_nothing_is_delivered_within_send", "tasks are left"),
         (CountsNothing, "test_statistics_count_messages", "count as 0 sent"),
