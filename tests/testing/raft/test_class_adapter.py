@@ -15,7 +15,7 @@ from kactors.testing.raft import explain, hunt
 from kactors.testing.raft.adapters.class_adapter import ClassRaft, UnknownShape
 from kactors.testing.raft.adapters.class_adapter.disk import ClassStorage, Disk, LogReader
 from kactors.testing.raft.adapters.class_adapter.names import role_of
-from kactors.testing.raft.adapters.load import load_implementation
+from kactors.testing.raft.adapters.load import NoImplementation, load_implementation
 from kactors.testing.raft.checks.adapter_check import (
     BrokenImplementation,
     check_adapter,
@@ -294,3 +294,11 @@ def test_roles_have_many_forms() -> None:
 
 def test_a_class_is_loaded_by_its_name() -> None:
     assert isinstance(load_implementation("plain_raft:Raft"), ClassRaft)
+
+
+def test_a_module_that_exits_cannot_be_used(tmp_path, monkeypatch) -> None:
+    (tmp_path / "exiting_raft.py").write_text("raise SystemExit\n")
+    monkeypatch.syspath_prepend(tmp_path)
+
+    with pytest.raises(NoImplementation, match="cannot be used: SystemExit"):
+        load_implementation("exiting_raft:Raft")

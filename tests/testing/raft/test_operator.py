@@ -196,6 +196,20 @@ def test_a_wiped_member_comes_back_in_steps() -> None:
     assert victim.machine.digest == leader_of(world).machine.digest
 
 
+def test_a_wiped_member_is_only_waited_for_if_members_cannot_be_changed(monkeypatch) -> None:
+    world, operator = world_of()
+    monkeypatch.setattr(type(OURS), "capabilities", OURS.capabilities - {Capability.MEMBERSHIP})
+    victim = world.processes[1 + leader_of(world).member % 3]
+    victim.wipe()
+    world.wiped.append(victim.member)
+    victim.start()
+
+    operator.readmit()
+
+    assert settle(world) == ((1, 2, 3), (), ())
+    assert world.wiped == [victim.member]
+
+
 def test_a_learner_that_is_wiped_during_its_removal_is_not_waited_for() -> None:
     world, operator = world_of()
     assert operator.change(LEARNER)

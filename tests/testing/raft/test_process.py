@@ -1,10 +1,12 @@
 """One member, its driver and its disk: the order of steps, crashes between them, pauses."""
 
+import sys
 from typing import Any
 
 import attrs
 import pytest
 
+from kactors.checking.raft_invariants import Invariant
 from kactors.checking.raft_view import Ack, MemberView, Role
 from kactors.testing.raft import OURS, Command, Knobs, Output
 from kactors.testing.raft.schedules.schedule import Effect, Kind
@@ -210,7 +212,8 @@ def test_nothing_is_written_twice(fuse: int) -> None:
         it = solo(seed=seed, sync_ms=50)
         it.process.fuse = fuse
         records = ["a", "b", "c"]
-        it.core.owed = [Output(1, records=("a",), sync=True), Output(2, records=("b", "c"))]
+        unsynced = Output(2, records=("b", "c"), messages=((2, "after"),))
+        it.core.owed = [Output(1, records=("a",), sync=True), unsynced]
         it.process.act(it.process._nothing)
         it.world.run_for(200 * MS)
 
@@ -264,6 +267,52 @@ def test_what_the_operating_system_has_survives_the_process() -> None:
     assert not it.process.up
 
 
+def test_a_sync_without_records_makes_earlier_ones_durable() -> None:
+    it = solo()
+    it.core.owed = [Output(1, records=("a",)), Output(2, sync=True, messages=((2, "after"),))]
+
+    it.process.act(it.process._nothing)
+
+    assert it.done == [("persisted", 1), ("write", "a"), ("persisted", 2), ("send", "after")]
+
+
+@pytest.mark.parametrize("is_restarted", [False, True])
+@pytest.mark.parametrize("damaged", [b"%d 0 0 0", b"%d 0 7", b"%d 0 7 0\0"])
+def test_a_damaged_snapshot_is_a_finding(damaged: bytes, is_restarted: bool) -> None:
+    """Also if its digest is intact, and whether it comes from a leader or from the disk."""
+    it = solo()
+    it.core.owed = [OUTPUT]
+    it.process.act(it.process._nothing)
+    assert it.process.machine.save() == b"%d 0 7 0" % it.process.machine.digest
+    snapshot = (2, damaged % it.process.machine.digest)
+    if is_restarted:
+        it.process.crash(power=True)
+        it.process.storage.snapshot = snapshot
+    else:
+        it.core.owed = [Output(2, snapshot=snapshot)]
+
+    with pytest.raises(Broken) as caught:
+        it.process.start() if is_restarted else it.process.act(it.process._nothing)
+
+    assert caught.value.violation.invariant == Invariant.SNAPSHOT_IS_STATE
+
+
+def test_a_read_is_compared_with_the_commands_however_the_log_encodes_them(monkeypatch) -> None:
+    it = solo()
+    view = it.core.view()._replace(commit_index=2, last_index=2)
+    monkeypatch.setattr(it.core, "view", lambda: view)
+    monkeypatch.setattr(it.core, "entry", lambda index: (0, ("put", 7) if index == 1 else "no-op"))
+    it.core.read = lambda _: True
+    it.core.owed = [OUTPUT]
+    it.process.act(it.process._nothing)
+
+    number = it.world.clients.read(it.process)
+    it.core.owed = [Output(2, answers=((number, b"7"),))]
+    it.world.run_for(200 * MS)
+
+    assert it.world.clients.is_served(number)
+
+
 def test_a_pause_keeps_everything_and_then_ticks_first() -> None:
     """Messages wait, clocks go on; afterwards all that was missed happens at once."""
     it = solo()
@@ -306,6 +355,23 @@ def test_an_exception_is_a_finding() -> None:
 
     assert caught.value.violation.invariant == "no member stops by itself: ValueError"
     assert "cannot go on" in caught.value.violation.text
+
+
+def test_an_exit_is_a_finding() -> None:
+    it = solo()
+
+    with pytest.raises(Broken, match="no member stops by itself: SystemExit"):
+        it.process.act(sys.exit)
+
+
+def test_a_log_that_cannot_be_read_after_a_start_is_a_finding(monkeypatch) -> None:
+    it = solo()
+    it.process.crash(power=True)
+    view = it.core.view()._replace(last_index=1, last_term=1)
+    monkeypatch.setattr(it.core, "view", lambda: view)
+
+    with pytest.raises(Broken, match="member 1 has no entry at 1"):
+        it.process.start()
 
 
 def test_a_member_that_cannot_start_is_a_finding(monkeypatch: pytest.MonkeyPatch) -> None:

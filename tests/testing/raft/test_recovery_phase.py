@@ -2,7 +2,18 @@
 
 import pytest
 
-from kactors.testing.raft import OURS, Calm, Capability, Kind, Knobs
+from kactors.testing.raft import (
+    OURS,
+    Calm,
+    Capability,
+    Fault,
+    Kind,
+    Knobs,
+    Moment,
+    Schedule,
+    Target,
+    run,
+)
 from kactors.testing.raft.checks.recovery_phase import Goal, RecoveryPhase, run_recovery_phase
 from kactors.testing.raft.schedules.schedule import Effect
 from kactors.testing.raft.simulation.world import Broken, World
@@ -46,6 +57,27 @@ def test_a_healed_cluster_reaches_every_goal() -> None:
     assert len({process.machine.digest for process in world.running}) == 1
     assert world.leader() is not before
     assert world.clients.served > 0
+
+
+@pytest.mark.slow
+def test_a_sync_that_outlasts_the_faults_is_waited_for() -> None:
+    stall = Fault(Kind.STALLED_DISK, span_ms=120_000)
+
+    assert run(Schedule(faults=(stall,))).violation is None
+
+
+@pytest.mark.slow
+def test_all_are_healed_if_only_the_leader_knows_that_a_wiped_member_votes_again() -> None:
+    """The others would wait for the leader's vote for ever, as they must."""
+    faults = (
+        Fault(Kind.LOSE_DISK, Target.MOST_BEHIND, span_ms=100),
+        Fault(Kind.HEAL, after_ms=1050, when=Moment.CONFIGURATION),
+        Fault(Kind.DROP, after_ms=200, when=Moment.CONFIGURATION),
+        Fault(Kind.MUTE, span_ms=2000),
+    )
+    schedule = Schedule(Knobs(load_ms=0), faults, Calm.MAJORITY, wind_down_ms=700, seed=1)
+
+    assert run(schedule).violation is None
 
 
 def test_a_leader_without_an_entry_of_its_term_is_asked_to_write(monkeypatch) -> None:

@@ -66,7 +66,7 @@ def load_implementation(text: str) -> Implementation:
         raise NoImplementation(str(problem)) from problem
     except UnknownShape as problem:
         raise NoImplementation(f"{text} cannot be tested: {problem}") from problem
-    except Exception as problem:  # whatever a user's module raises
+    except (Exception, SystemExit) as problem:  # whatever a user's module raises
         kind = type(problem).__name__
         raise NoImplementation(f"{text} cannot be used: {kind}: {located(problem)}") from problem
     if missing := [name for name in _WANTED if not hasattr(implementation, name)]:

@@ -115,7 +115,7 @@ class ProgressPhase:
         for process in self.core:
             process.heal()
             process.start()
-        busy_until_ns = max(process.sync_done_ns * bool(process.pipeline) for process in self.core)
+        busy_until_ns = max(process.sync_done_ns for process in self.core)
         # The requests that waited at a stopped member need a round trip to take effect.
         world.run_for(max(0, busy_until_ns - world.now_ns) + 2 * _ROUND_TRIP_MS * _MS)
 
@@ -199,7 +199,7 @@ class ProgressPhase:
         """Run until a goal is reached; ``request`` asks for it, and returns whether it could."""
         world = self._world
         backlog_ns = self._backlog_ns()
-        limit_ns = world.now_ns + _PATIENCE * self._timeout_ns + 4 * backlog_ns
+        limit_ns = world.now_ns + _PATIENCE * self._timeout_ns + 4 * backlog_ns + world.sync_left_ns
         state, since_ns, is_asked = None, 0, False
         while not is_reached():
             leader = self._leader()
@@ -410,7 +410,7 @@ def run_progress_phase(world: "World", calm: Calm) -> bool:
     Raises:
         Broken: the quorum makes no progress, or violates a safety property.
     """
-    is_unknown = world.wiped or (world.changes and world.rulebook.history is None)
+    is_unknown = world.wiped or (world.rulebook.history is None and not world.has_first_voters)
     if calm is not Calm.QUORUM or is_unknown:
         return False
     phase = ProgressPhase(world, _choose_core(world))

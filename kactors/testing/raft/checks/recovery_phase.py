@@ -122,7 +122,7 @@ class RecoveryPhase:
     def _may_be_partial(self, calm: Calm) -> bool:
         """Return whether the cluster must recover even if only a majority is healed."""
         world, knobs = self.world, self.world.knobs
-        if world.changes or world.wiped or calm is Calm.QUORUM:
+        if not world.has_first_voters or calm is Calm.QUORUM:
             return False
         if calm is Calm.MAJORITY:
             return True
@@ -184,7 +184,9 @@ class RecoveryPhase:
             problem: returns a description of what is missing.
         """
         world = self.world
-        end_ns = world.now_ns + _PATIENCE * self.timeout_ns + self._backlog_ns()
+        end_ns = (
+            world.now_ns + _PATIENCE * self.timeout_ns + self._backlog_ns() + world.sync_left_ns
+        )
         while not reached():
             if world.now_ns >= end_ns:
                 leaderless = "no member is the leader"

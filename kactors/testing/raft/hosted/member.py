@@ -169,9 +169,10 @@ class HostedProcess(Process):
         for effect in self.disk_effects:
             effect.felt = True
         usual_ns = max(world.sync_ns, world.timeout_ns // 1000) * self.slowness
-        return max(
-            usual_ns * (512 + chance.below(1024)) >> 10, self.stalled_until_ns - world.now_ns
-        )
+        needed_ns = usual_ns * (512 + chance.below(1024)) >> 10
+        done_ns = max(world.now_ns + needed_ns, self.stalled_until_ns)
+        self.sync_done_ns = max(self.sync_done_ns, done_ns)
+        return done_ns - world.now_ns
 
     def _count_step(self) -> None:
         if self.fuse == 1:

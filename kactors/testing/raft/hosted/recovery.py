@@ -100,7 +100,7 @@ def _wait(
     # A leader may step back, and then send, one entry with each heartbeat.
     timeouts = _TIMEOUTS if len(world.processes) > 1 else _TIMEOUTS_ALONE
     limit_ns = (timeouts + longest) * timeout_ns + world.implementation.start_ms * 10**6
-    limit_ns += min(_TCP_NS, 2 * began_ns)
+    limit_ns += min(_TCP_NS, 2 * began_ns) + world.sync_left_ns
     attempt = 0
     while not is_reached() and not world.is_exhausted:
         if world.now_ns - began_ns > limit_ns:

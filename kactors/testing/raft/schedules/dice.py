@@ -41,7 +41,3 @@ class Dice:
         """Draw an integer in ``[0, bound)``."""
         self._drawn += 1
         return mix(self._seed, self._drawn) % bound
-
-    def chance(self, per_mille: int) -> bool:
-        """Return True with a probability of ``per_mille`` / 1000."""
-        return self.below(1000) < per_mille

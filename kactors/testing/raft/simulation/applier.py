@@ -29,8 +29,8 @@ class Applier:
         self.queue: deque[Output] = deque()
         self.pending: Pending | None = None
         self._compacted_at = 0
-        #: (index, context) of reads whose index is not applied yet.
-        self._reads: list[tuple[int, Any]] = []
+        #: (context, index) of reads whose index is not applied yet.
+        self._reads: list[tuple[Any, int]] = []
 
     def add(self, output: Output) -> None:
         """Apply an output, now or after the delay of the state machine."""
@@ -53,14 +53,13 @@ class Applier:
         process, world = self._process, self._process.world
         if output.snapshot is not None:
             process.machine = StateMachine.load(*output.snapshot)
-            world.observer.restored(process.member, process.machine.index, process.machine.digest)
+            world.observer.restored(process.member, process.machine.index, process.machine.state)
             process.core.applied(process.machine.index)
         if output.committed:
             self._apply_entries(output)
         if world.knobs.durable_state and (output.committed or output.snapshot is not None):
             process.checkpoint = process.machine.copy()
-        for context, index in output.reads:
-            self._reads.append((index, context))
+        self._reads += output.reads
         if self._reads:
             self._answer_reads()
         for request, result in output.answers:
@@ -89,7 +88,8 @@ class Applier:
 
     def _index_read(self, result: Any) -> int | None:
         """Return the latest index whose state explains the result of a read; None for a failure."""
-        observer, member = self._process.world.observer, self._process.member
+        world, member = self._process.world, self._process.member
+        observer = world.observer
         if type(result) is int:
             if result <= observer.highest:
                 return result
@@ -99,6 +99,7 @@ class Applier:
             latest = observer.highest
             for index in range(latest, 0, -1):
                 _, payload = observer.decided(index) or (0, b"")
+                payload = world.commands.get(index, payload)  # a log may encode it in any way
                 if payload and payload == result:
                     return latest
                 latest = index - 1 if payload else latest
@@ -124,7 +125,8 @@ class Applier:
                 process.count_down_to_crash()
             expected = machine.index + 1
             machine.apply(index, data)
-            world.observer.applied(process.member, index, expected, machine.digest)
+            world.observer.applied(process.member, index, expected, machine.state)
+            world.commands[index] = data
             if data:
                 world.clients.applied(process.member, data, index)
         process.core.applied(machine.index)
@@ -133,11 +135,11 @@ class Applier:
 
     def _answer_reads(self) -> None:
         process, waiting = self._process, []
-        for index, context in self._reads:
+        for context, index in self._reads:
             if index <= process.machine.index:
                 process.world.clients.answered(process.member, context, index, process.machine)
             else:
-                waiting.append((index, context))
+                waiting.append((context, index))
         self._reads = waiting
 
     def compact(self, keep: int) -> None:

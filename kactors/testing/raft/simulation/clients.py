@@ -95,26 +95,22 @@ class Clients:
         self._world.after(span * (512 + mix(self._world.seed, self._number) % 1024) >> 10, self._go)
 
     def _go(self) -> None:
-        """Send one random read or write, and schedule the next."""
+        """Send one random read or write, mostly to a leader, and schedule the next."""
         if not self.active:
             return
         self._schedule_next_request()
         dice = Dice(self._world.seed, 0xC11E, self._number)
-        process = self._choose(dice)
-        if process is None:
+        running = self._world.running
+        if not running:
             return
+        leaders = [process for process in running if process.leads]
+        if leaders and not self._world.knobs.ask_any and dice.below(8):
+            running = leaders
+        process = running[dice.below(len(running))]
         if self._reading and dice.below(3) < self._world.knobs.read_thirds:
             self.read(process)
         else:
             self.write(process)
-
-    def _choose(self, dice: Dice) -> "Process | None":
-        """Return the member for a request: mostly one that considers itself the leader."""
-        running = [process for process in self._world.processes.values() if process.up]
-        leaders = [process for process in running if process.leads]
-        if leaders and not self._world.knobs.ask_any and dice.below(8):
-            running = leaders
-        return running[dice.below(len(running))] if running else None
 
     # Requests
 

@@ -23,6 +23,11 @@ class Clocks:
         self._offset_ns = self._highest_offset_ns = 0
         self._unnoticed: list[Effect] = []
 
+    @property
+    def tick_ns(self) -> int:
+        """The true duration of a tick."""
+        return self._world.knobs.tick_ms * 1_000_000 * self._percent // 100
+
     def _elapsed_ns(self) -> int:
         return self._then_ns + (self._world.now_ns - self._since_ns) * 100 // self._percent
 

@@ -46,12 +46,12 @@ class Injector:
         world.tally.counts[fault.kind].armed += 1
         if fault.kind in _AT_CLUSTER:
             fired = _AT_CLUSTER[fault.kind](self, fault, effect)
+        elif (process := self.victim(fault)) is None:
+            fired = False
         elif fault.kind in WORKLOAD:
-            process = self.victim(fault)
-            fired = effect.felt = process is not None and WORKLOAD[fault.kind](process, fault.pick)
+            fired = effect.felt = WORKLOAD[fault.kind](process, fault.pick)
         else:
-            process = self.victim(fault)
-            fired = process is not None and _AT_MEMBERS[fault.kind](self, fault, effect, process)
+            fired = _AT_MEMBERS[fault.kind](self, fault, effect, process)
         if fired:
             world.effect(effect)
             world.note(0, "fault", f"{fault!r}")
@@ -132,8 +132,7 @@ class Injector:
 
     def _revive(self, process: Process) -> None:
         """Restart a process, and cancel its planned crash."""
-        process.fuse = process.tear = 0
-        process.writes_fail = False
+        process.cancel_crash()
         process.start()
 
     def bounce_all(self, fault: RaftFault, effect: Effect) -> bool:
@@ -189,20 +188,14 @@ class Injector:
     # Clocks and disks
 
     def drift(self, fault: RaftFault, effect: Effect, process: Process) -> bool:
-        """Change the clock rate: by up to a third, or slightly if leases depend on it."""
-        normal = self.world.knobs.tick_ms * _MS
+        """Lengthen or shorten the ticks: by up to a half, or slightly if leases depend on them."""
         percent = (150, 67, 120, 80)[fault.pick % 4]
         if self._has_leases:
             percent = (101, 99)[fault.pick % 2]
-        process.tick_ns = normal * percent // 100
         process.clocks.drift(percent)
         effect.felt = True
-        self.world.after(fault.span_ms * _MS, self._tick_normally, process)
+        self.world.after(fault.span_ms * _MS, process.clocks.drift, 100)
         return True
-
-    def _tick_normally(self, process: Process) -> None:
-        process.tick_ns = self.world.knobs.tick_ms * _MS
-        process.clocks.drift(100)
 
     def rush(self, fault: RaftFault, effect: Effect, process: Process) -> bool:
         """Set a wall clock ahead by an election timeout or two."""
@@ -283,24 +276,19 @@ class Injector:
 
     def partition(self, fault: RaftFault, effect: Effect) -> bool:
         """Partition the cluster: in halves, with or without a bridge, or as a ring."""
-        members = self.everyone()
         dice = Dice(self.world.seed, fault.pick, 0xBA)
-        order = sorted(members, key=lambda _: dice.below(1 << 30))
+        order = sorted(self.everyone(), key=lambda _: dice.below(1 << 30))
         count = len(order)
         if count < 3:
             return False
         if fault.kind is Kind.RING:
-            ranks = {member: index for index, member in enumerate(order)}
-            near = (1, count - 1)
-            pairs = [(a, b) for a in order for b in order if a != b]
-            return self._cut_links(
-                fault, effect, [p for p in pairs if abs(ranks[p[0]] - ranks[p[1]]) not in near]
-            )
-        half = order[: count // 2]
-        rest = order[count // 2 + (fault.kind is Kind.BRIDGE) :]
-        return self._cut_links(
-            fault, effect, [p for a in half for b in rest for p in ((a, b), (b, a))]
-        )
+            rank = order.index
+            pairs = [(a, b) for a in order for b in order if 1 < abs(rank(a) - rank(b)) < count - 1]
+        else:
+            half = order[: count // 2]
+            rest = order[count // 2 + (fault.kind is Kind.BRIDGE) :]
+            pairs = [pair for a in half for b in rest for pair in ((a, b), (b, a))]
+        return self._cut_links(fault, effect, pairs)
 
     def hold(self, fault: RaftFault, effect: Effect, process: Process) -> bool:
         """Delay messages from, to, or around the target until the end of the fault."""
@@ -308,8 +296,7 @@ class Injector:
         outward = [(process.member, other) for other in others]
         inward = [(other, process.member) for other in others]
         pairs = (outward, inward, outward + inward)[fault.pick % 3]
-        network = self.world.network
-        network.hold(effect, pairs)
+        self.world.network.hold(effect, pairs)
         self.world.after(fault.span_ms * _MS, self._release, effect, fault.pick // 3 % 2 == 1)
         return True
 
@@ -345,10 +332,9 @@ class Injector:
         others = self._other_members(process)
         if not others:
             return False
+        now_ns, backwards = self.world.now_ns, fault.pick // 24 % 2 == 1
         for other in others:
             pair = (other, process.member) if fault.pick % 2 == 0 else (process.member, other)
-            backwards = fault.pick // 24 % 2 == 1
-            now_ns = self.world.now_ns
             if self.world.network.replay(now_ns, *pair, fault.pick // 2, backwards=backwards):
                 effect.felt = True
         return True

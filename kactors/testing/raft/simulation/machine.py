@@ -33,6 +33,11 @@ class StateMachine:
         self.digest = digest
         self.registers = registers
 
+    @property
+    def state(self) -> tuple[int, ...]:
+        """All that a snapshot holds; damage at its end leaves the digest intact."""
+        return self.digest, *self.registers
+
     def apply(self, index: int, data: bytes) -> None:
         """Apply an entry."""
         self.index = index
@@ -45,14 +50,17 @@ class StateMachine:
 
     def save(self) -> bytes:
         """Return the state as a snapshot, without its index."""
-        return b"%d %d %d %d" % (self.digest, *self.registers)
+        return b"%d %d %d %d" % self.state
 
     @classmethod
     def load(cls, index: int, data: bytes) -> "StateMachine":
         """Return the state from a snapshot; empty data mean the initial state."""
         if not data:
             return cls(index)
-        digest, *registers = map(int, data.split())
+        try:
+            digest, *registers = map(int, data.split())
+        except ValueError:
+            return cls(index, digest=-1)  # which no member that has applied the entries has
         return cls(index, digest, tuple(registers))
 
     def copy(self) -> "StateMachine":

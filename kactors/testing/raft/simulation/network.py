@@ -6,6 +6,7 @@ that removing a fault changes little of the later run.
 
 from collections import deque
 from collections.abc import Callable, Iterable
+from functools import cache
 from typing import Any
 
 from kactors.runtime.random import derive_seed
@@ -16,6 +17,11 @@ from kactors.testing.raft.schedules.schedule import Effect
 _MS = 1_000_000
 #: Messages that a link remembers for `Network.replay`.
 _MEMORY = 48
+
+
+@cache
+def _kind_number(name: str) -> int:
+    return derive_seed(0, name) & 0xFF
 
 
 class Link:
@@ -42,7 +48,7 @@ class Network:
     """All links, with the rates of faults that affect all of them.
 
     Attributes:
-        delivered, lost: messages so far.
+        sent, lost: messages so far.
         bursts: effects that raise the rates now, as ``(effect, loss, echo)`` per mille.
     """
 
@@ -52,7 +58,6 @@ class Network:
         self._seed = seed
         self._deliver_at = deliver_at
         self._links: dict[tuple[int, int], Link] = {}
-        self._kinds: dict[type, int] = {}
         self._latency_ns = knobs.latency_ms * _MS
         self._in_order = knobs.in_order
         self._loss, self._repeat, self._echo = knobs.loss, knobs.repeat, knobs.echo
@@ -83,8 +88,7 @@ class Network:
             for effect in link.holds:
                 effect.felt = True
             return
-        kind = self._message_kind_number(message)
-        key = kind | term << 8
+        key = _kind_number(type(message).__name__) | term << 8
         count = link.counts.get(key, 0)
         link.counts[key] = count + 1
         chance = mix(link.seed, key << 20 | count)
@@ -106,13 +110,6 @@ class Network:
         if echo and (chance >> 20) % 1000 < echo:
             late_ns = (200 + (chance >> 30) % 8000) * _MS
             self._deliver_at(now_ns + late_ns, source, target, message)
-
-    def _message_kind_number(self, message: Any) -> int:
-        kind = self._kinds.get(type(message))
-        if kind is None:
-            name = type(message).__name__
-            kind = self._kinds[type(message)] = derive_seed(0, name) & 0xFF
-        return kind
 
     def _loss_and_duplicate_rates(self, chance: int) -> tuple[int, int]:
         loss, echo = self._loss, self._echo
@@ -139,8 +136,7 @@ class Network:
     def mend(self, effect: Effect) -> None:
         """End the disconnections by ``effect``."""
         for link in self._links.values():
-            if effect in link.cuts:
-                link.cuts = [cut for cut in link.cuts if cut is not effect]
+            link.cuts = [cut for cut in link.cuts if cut is not effect]
 
     def hold(self, effect: Effect, pairs: Iterable[tuple[int, int]]) -> None:
         """Delay all messages on these links until `release`."""
@@ -156,10 +152,11 @@ class Network:
             if link.holds:
                 continue
             held, link.held = link.held, []
-            if backwards:
-                held.reverse()
-            for count, message in enumerate(held):
-                self._deliver_at(now_ns + count, source, target, message)
+            self._deliver_all(now_ns, source, target, held[::-1] if backwards else held)
+
+    def _deliver_all(self, now_ns: int, source: int, target: int, messages: list[Any]) -> None:
+        for count, message in enumerate(messages):
+            self._deliver_at(now_ns + count, source, target, message)
 
     def begin_burst(self, burst: tuple[Effect, int, int]) -> None:
         """Raise the rates of lost and repeated messages; see `bursts`."""
@@ -176,10 +173,7 @@ class Network:
         """Deliver old messages again; return their number."""
         past = self.link(source, target).past
         chosen = [message for count, message in enumerate(past) if (pick + count) % 3 == 0]
-        if backwards:
-            chosen.reverse()
-        for count, message in enumerate(chosen):
-            self._deliver_at(now_ns + count, source, target, message)
+        self._deliver_all(now_ns, source, target, chosen[::-1] if backwards else chosen)
         return len(chosen)
 
     def calm_down(self, now_ns: int, *, latency_ms: int) -> None:

@@ -23,7 +23,6 @@ class Operator:
     def __init__(self, world: "World") -> None:
         self._world = world
         self._readmitting = False
-        self._settled = 0  # the index at which the last wiped member was a voter again
         self._proposed = 0  # the last change stands here, or before
         self._pending = Change()  # that change
 
@@ -37,24 +36,20 @@ class Operator:
         """
         world = self._world
         leader = world.leader()
-        if (
-            leader is None
-            or leader.view is None
-            or leader.pauses
-            or world.wiped
-            or Capability.MEMBERSHIP not in world.implementation.capabilities
-        ):
+        if leader is None or leader.view is None or world.wiped or not self._may_ask(leader):
             return False
         change: Change | None
         if is_arbitrary:
             change = self._arbitrary_change(leader, pick)
         else:
             change = self._choose_change(leader, leader.view, pick)
-        if change is None:
-            return False
-        took = self.propose(leader, change)
+        took = change is not None and self.propose(leader, change)
         world.changes += took
         return took
+
+    def _may_ask(self, leader: Process) -> bool:
+        offered = self._world.implementation.capabilities
+        return Capability.MEMBERSHIP in offered and not leader.pauses
 
     def propose(self, leader: Process, change: Change) -> bool:
         """Propose ``change``; return whether the leader accepted it."""
@@ -130,16 +125,14 @@ class Operator:
             or leader.view.commit_index < world.observer.highest
         ):
             return False
-        view = leader.view
+        view, voters = leader.view, leader.view.voters
         if process.member in view.learners:
             return not view.outgoing and self._can_spare(process.member, view)
-        if world.changes or len(view.voters) < 3 or view.outgoing:
-            return False
-        if process.member not in view.voters:
+        if world.changes or view.outgoing or len(voters) < 3 or process.member not in voters:
             return False
         # A voter that could forget that the last wiped member is one again could elect no leader.
-        others = [world.processes[voter] for voter in view.voters if voter != process.member]
-        return all(other.storage.commit_index >= self._settled for other in others)
+        others = [world.processes[voter] for voter in voters if voter != process.member]
+        return all(other.storage.commit_index >= world.readmitted_index for other in others)
 
     def _can_spare(self, learner: int, view: "MemberView") -> bool:
         """Return whether there are enough voters without ``learner``, which may be promoted."""
@@ -174,10 +167,10 @@ class Operator:
         if process.view is None or not process.up or leader.pauses:
             return
         if process.view.recovering:
-            if member in view.voters:
+            if member in view.voters and self._may_ask(leader):
                 self.propose(leader, Change(learners=(member,)))
         elif member in view.learners:
             self.propose(leader, Change(voters=(member,)))
         elif member in view.voters and is_current:
             world.wiped.remove(member)
-            self._settled = world.observer.highest
+            world.readmitted_index = world.observer.highest

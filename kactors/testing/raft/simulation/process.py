@@ -42,7 +42,6 @@ class Process:
         fuse: the number of small steps until the power fails; 0 for never.
         tear: the most records that survive a power failure during its next write of several
             records; 0 for all.
-        tick_ns: the duration of its ticks.
         slowness: a factor on the time that the disk needs.
         stalled_until_ns: no write is durable before.
         checkpoint: the state machine's own copy on disk.
@@ -64,11 +63,10 @@ class Process:
         self.fuse = 0
         self.tear = 0
         self.fuse_effect: Effect | None = None
-        self.tick_ns = world.knobs.tick_ms * _MS
         self.clocks = Clocks(world)
         self.slowness = 1
         self.disk_effects: list[Effect] = []
-        self.stalled_until_ns = self.ticks_from_ns = self.sync_done_ns = 0
+        self.stalled_until_ns = self.ticks_from_ns = 0
         self.writes_fail = False
         self._applies_early = world.knobs.apply_early and (
             Trait.APPLIES_EARLY in world.rulebook.traits
@@ -88,10 +86,9 @@ class Process:
         self.cached: list[Any] = []
         #: Taken from the core, and not durable.
         self.pipeline: deque[Output] = deque()
-        #: Records of the first of these that are on the disk.
+        #: Records of the first of these that are on the disk, or cached.
         self._written = 0
-        self._syncing = 0
-        self._syncs = 0
+        self._syncing = self._syncs = self.sync_done_ns = 0
         self.applier = Applier(self)
         self._missed_ticks = 0
         self._backlog: list[tuple[Callable[..., object], tuple[Any, ...]]] = []
@@ -116,8 +113,8 @@ class Process:
         world, knobs = self.world, self.world.knobs
         self.boot += 1
         self.clocks.restart()
-        snapshot = self.storage.snapshot
-        self.machine = StateMachine.load(*snapshot) if snapshot is not None else StateMachine()
+        self.machine = StateMachine.load(*self.storage.snapshot or (0, b""))
+        world.observer.restored(self.member, self.machine.index, self.machine.state)
         if self.checkpoint.index > self.machine.index:
             self.machine = self.checkpoint.copy()
         seed, boot = mix(world.seed, self.member), self.boot
@@ -137,17 +134,17 @@ class Process:
         try:
             self.core = world.implementation.start(seat)
             self.view = self.core.view()
-        except Exception as problem:  # noqa: BLE001 - whatever it raises is a finding
+            world.note(self.member, "start", f"boot {boot}")
+            world.observer.started(self.member, self.view, self.core, self.storage)
+        except (Exception, SystemExit) as problem:  # noqa: BLE001 - whatever it raises is a finding
             world.stopped_by(self.member, problem)
             return
-        world.note(self.member, "start", f"boot {boot}")
-        world.observer.started(self.member, self.view, self.core, self.storage)
         world.coverage.stepped(self.member, self.view)
         if boot > 1:
             self.note(Circumstance.RESTARTED)
         if world.rulebook.meaning is not None:
             self._start_rules(self.view)
-        phase = mix(seed, boot) % self.tick_ns
+        phase = mix(seed, boot) % self.clocks.tick_ns
         world.after(phase, self._clock, boot)
         self.act(self._nothing)
 
@@ -189,17 +186,21 @@ class Process:
         world = self.world
         if self.rules is not None:
             self.rules.stopped()
-        if self.rules is not None and world.knobs.lease_reads:
-            left_ns = self.rules.elections.protection_ticks() * world.knobs.tick_ms * _MS
-            world.rulebook.leases_until_ns[self.member] = world.now_ns + left_ns
+            if world.knobs.lease_reads:
+                left_ns = self.rules.elections.protection_ticks() * world.knobs.tick_ms * _MS
+                world.rulebook.leases_until_ns[self.member] = world.now_ns + left_ns
         self.core = None
-        self.fuse = self.tear = 0
-        self.writes_fail = False
+        self.cancel_crash()
         world.coverage.stopped(self.member)
         self.pauses.clear()
         self._forget()
-        self.world.observer.stopped(self.member)
-        self.world.note(self.member, "stop", "")
+        world.observer.stopped(self.member)
+        world.note(self.member, "stop", "")
+
+    def cancel_crash(self) -> None:
+        """Cancel the crash that is planned for a later step or write."""
+        self.fuse = self.tear = 0
+        self.writes_fail = False
 
     def wipe(self) -> None:
         """Crash the process, and replace its disk by an empty one."""
@@ -212,12 +213,10 @@ class Process:
 
     def heal(self) -> None:
         """End all faults of the process, its clock and its disk."""
-        self.fuse = self.tear = 0
-        self.tick_ns = self.world.knobs.tick_ms * _MS
+        self.cancel_crash()
         self.clocks.heal()
         self.slowness = 1
         self.stalled_until_ns = self.ticks_from_ns = 0
-        self.writes_fail = False
         self.disk_effects.clear()
         for effect in list(self.pauses):
             self.resume(effect)
@@ -228,7 +227,7 @@ class Process:
         """Tick the member, and schedule the next tick."""
         if boot != self.boot or self.core is None:
             return
-        self.world.after(self.tick_ns, self._clock, boot)
+        self.world.after(self.clocks.tick_ns, self._clock, boot)
         if self.pauses:
             self._missed_ticks += 1
             for effect in self.pauses:
@@ -240,8 +239,8 @@ class Process:
 
     def _is_steady_leader(self) -> bool:
         view = self.view
-        is_latest = view is not None and self.leads and self.world.leader() is self
-        return is_latest and view is not None and view.commit_index == view.last_index
+        is_level = view is not None and view.commit_index == view.last_index
+        return is_level and self.leads and self.world.leader() is self
 
     def _tick(self) -> None:
         self.core.tick()
@@ -320,7 +319,7 @@ class Process:
             if self.fuse_effect is not None:
                 self.fuse_effect.felt = True
             self.crash(power=True, torn=isinstance(crash, TornWrite))
-        except Exception as problem:  # noqa: BLE001 - whatever it raises is a finding
+        except (Exception, SystemExit) as problem:  # noqa: BLE001 - whatever it raises is a finding
             world.stopped_by(self.member, problem)
         world.check()
 
@@ -424,7 +423,7 @@ class Process:
 
     def _finish(self, output: Output) -> None:
         """Continue after ``output`` is durable: send messages, and apply entries."""
-        if output.records:
+        if output.records or (output.sync and self.cached):
             self._write_records(output)
         core = self.core
         core.persisted(output.number)
@@ -440,6 +439,7 @@ class Process:
     def _write_records(self, output: Output) -> None:
         if not output.sync:
             self.cached.extend(output.records)
+            self._written = len(output.records)
             return
         if self.writes_fail:
             raise StepCrash
@@ -491,7 +491,3 @@ class Process:
         self.fuse -= 1
         if not self.fuse:
             raise StepCrash
-
-    def compact(self, keep: int) -> None:
-        """Create a snapshot of the state machine, and compact the log."""
-        self.applier.compact(keep)

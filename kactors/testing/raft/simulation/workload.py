@@ -25,7 +25,7 @@ def compact(process: Process, pick: int) -> bool:
     """Create a snapshot."""
     if not _offers(process, Capability.SNAPSHOTS):
         return False
-    process.do(process.compact, pick % 3)
+    process.do(process.applier.compact, pick % 3)
     return True
 
 

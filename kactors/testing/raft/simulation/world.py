@@ -65,6 +65,8 @@ class World:
         coverage: the abstract states so far.
         tally: the results of the faults.
         wiped: members that lost their disk and are not voters again yet.
+        readmitted_index: the index at which the last of those was a voter again.
+        commands: the data of each entry that a member has applied, by its index.
         resting: the faults have ended, and no further one begins.
         steps: events so far.
         limits: sentences about what the run could not check, which become warnings.
@@ -113,7 +115,8 @@ class World:
         self.tally = Tally()
         self._effects: list[Effect] = []
         self.wiped: list[int] = []
-        self.changes = 0
+        self.changes = self.readmitted_index = 0
+        self.commands: dict[int, bytes] = {}
         self.resting = False
         self.processes: dict[int, Process] = {}
         voters = tuple(range(1, knobs.members + 1))
@@ -198,10 +201,7 @@ class World:
         """Lose the messages under way, of one member or of all; return their number."""
 
         def is_dropped(_due_ns: int, _sequence: int, action: object, arguments: Any) -> bool:
-            if action != self._deliver:
-                return False
-            sender, *_ = arguments
-            return source in (None, sender)
+            return action == self._deliver and source in (None, arguments[0])
 
         count = len(self._heap)
         self._heap[:] = [event for event in self._heap if not is_dropped(*event)]
@@ -233,10 +233,7 @@ class World:
             return
         if self.recorder is not None:
             self.recorder.received(self.now_ns, source, target, message)
-        if process.pauses:
-            process.do(process.receive, source, message)
-        else:
-            process.act(process.receive, source, message)
+        process.do(process.receive, source, message)
 
     # Findings
 
@@ -294,7 +291,7 @@ class World:
                 self.stopped_by(process.member, problem)
         self.check()
 
-    def stopped_by(self, member: int, problem: Exception) -> None:
+    def stopped_by(self, member: int, problem: BaseException) -> None:
         """End the run because a member raised an exception; after a known one, restart it.
 
         Raises:
@@ -339,16 +336,28 @@ class World:
         """The running members."""
         return [process for process in self.processes.values() if process.core is not None]
 
+    @property
+    def has_first_voters(self) -> bool:
+        """True if every member knows that the voters are the initial ones."""
+        # A wiped member is demoted and promoted, and another may have missed the second commit.
+        is_known = not self.readmitted_index or all(
+            ((process.up and process.view) or process.storage).commit_index >= self.readmitted_index
+            for process in self.processes.values()
+        )
+        return is_known and not self.changes and not self.wiped
+
+    @property
+    def sync_left_ns(self) -> int:
+        """The time until the running syncs are done; one that has begun outlasts its fault."""
+        return max(0, *(process.sync_done_ns - self.now_ns for process in self.processes.values()))
+
     def leader(self) -> Process | None:
         """Return the leader of the latest term; None if there is none."""
-        best: Process | None = None
-        for process in self.processes.values():
-            if process.leads and (best is None or _term_of(process) > _term_of(best)):
-                best = process
-        return best
+        leaders = (process for process in self.processes.values() if process.leads)
+        return max(leaders, key=_term_of, default=None)
 
 
-def violation_by(member: int, problem: Exception) -> Violation:
+def violation_by(member: int, problem: BaseException) -> Violation:
     """Return the violation that a member commits by raising an exception."""
     kind = type(problem).__name__
     text = (
