@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 from html import escape
+from itertools import pairwise
 
 from kactors.checking.availability import Availability
 from kactors.scenario.report.markup import table, tag
@@ -19,24 +20,16 @@ def availability_table(rows: Sequence[Availability], *, scenarios: Sequence[str]
     if not rows:
         return ""
     first = ("scenario",) if scenarios else ()
-    lines = [
-        "".join([*_scenario(scenarios, number), *_table_cells(row)])
-        for number, row in enumerate(rows)
-    ]
+    lines = ["".join(_table_cells(row)) for row in rows]
+    # A scenario is named only in the first of its rows.
+    for number, (above, scenario) in enumerate(pairwise(("", *scenarios))):
+        lines[number] = tag("td", "" if scenario == above else escape(scenario)) + lines[number]
     drawn = table((*first, *_HEADINGS), lines, numbers=("calls", "served"))
     names = [f"{scenario}: " for scenario in scenarios] or [""] * len(rows)
     problems = "".join(_problems(row, name) for row, name in zip(rows, names, strict=True))
     if problems:
         drawn += tag("details", tag("summary", "Why calls were not served") + problems)
     return tag("div", drawn, class_="clients") + "\n"
-
-
-def _scenario(scenarios: Sequence[str], number: int) -> list[str]:
-    """Return the table cell for a row's scenario, which is merged over its rows."""
-    if not scenarios:
-        return []
-    same = number > 0 and scenarios[number - 1] == scenarios[number]
-    return [tag("td", "" if same else escape(scenarios[number]))]
 
 
 def _table_cells(row: Availability) -> list[str]:

@@ -112,18 +112,13 @@ def _vertical_line(x: float, look: str) -> str:
     return tag("line", x1=x, x2=x, y1=0, y2=100, class_=look)
 
 
-def _union(axis: Axis, faults: Sequence[FaultSpan]) -> Iterator[tuple[float, float]]:
-    """Yield the periods with at least one active fault."""
-    spans = sorted(
-        (fault.begin_s, axis.end_s if fault.end_s is None else fault.end_s) for fault in faults
-    )
-    open_span: tuple[float, float] | None = None
-    for begin, end in spans:
-        if open_span is not None and begin <= open_span[1]:
-            open_span = (open_span[0], max(open_span[1], end))
-            continue
-        if open_span is not None:
-            yield open_span
-        open_span = (begin, end)
-    if open_span is not None:
-        yield open_span
+def _union(axis: Axis, faults: Sequence[FaultSpan]) -> list[tuple[float, float]]:
+    """Return the periods with at least one active fault."""
+    periods: list[tuple[float, float]] = []
+    for fault in sorted(faults, key=lambda fault: fault.begin_s):
+        begin_s, end_s = fault.begin_s, axis.end_s if fault.end_s is None else fault.end_s
+        if periods and begin_s <= periods[-1][1]:
+            begin_s, earlier_end_s = periods.pop()
+            end_s = max(end_s, earlier_end_s)
+        periods.append((begin_s, end_s))
+    return periods

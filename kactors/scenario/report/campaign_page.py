@@ -51,11 +51,12 @@ def draw_campaign(campaign: Campaign, wall_s: float, judgement: Judgement | None
     judgement = judgement or campaign.judgement
     result = "had no violation" if judgement.verdict == "inconclusive" else "held"
     held = f"{campaign.held} of {campaign.runs} runs {result}"
+    failures = "".join(_draw_failure(one, campaign.unit) for one in campaign.failures.values())
     return CAMPAIGN_PAGE.substitute(
         title=escape(held),
         style=_STYLE,
         head=_draw_header(campaign, held, wall_s, judgement),
-        failures=_draw_failures(campaign),
+        failures=tag("ol", failures, class_="violations") if failures else "",
         rows="".join(rows),
         legend=_draw_legend(),
         clients=availability_table(
@@ -79,17 +80,7 @@ def _draw_header(campaign: Campaign, held: str, wall_s: float, judgement: Judgem
     ]
     if wall_s:
         facts.append(f"{campaign.virtual_s / wall_s:.1f} times as fast as real time")
-    return verdict_header(judgement, held, tag("p", " · ".join(facts), class_="facts"))
-
-
-def _draw_failures(campaign: Campaign) -> str:
-    if not campaign.failures:
-        return ""
-    return tag(
-        "ol",
-        "".join(_draw_failure(failure, campaign.unit) for failure in campaign.failures.values()),
-        class_="violations",
-    )
+    return verdict_header(judgement, held, tag("p", escape(" · ".join(facts)), class_="facts"))
 
 
 def _draw_failure(failure: Failure, unit: str) -> str:

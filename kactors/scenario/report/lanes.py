@@ -199,7 +199,9 @@ def _host_lane(axis: Axis, timeline: Timeline, host: str) -> str:
     middle = _HEIGHT / 2
     struck = [fault for fault in timeline.faults if host in fault.hosts]
     shapes = [rect(0, WIDTH, middle - 1, middle + 1, "alive")]
-    shapes += [_fault_rectangle(axis, fault) for fault in struck]
+    for fault in struck:
+        left, right = axis.x(fault.begin_s), axis.x(fault.end_s)
+        shapes.append(rect(left, right, 0, _HEIGHT, "struck", fault.fault))
     texts = []
     for span in timeline.host_spans:
         if span.host == host:
@@ -210,11 +212,6 @@ def _host_lane(axis: Axis, timeline: Timeline, host: str) -> str:
     zone = timeline.zones.get(host, "")
     details = tag("small", escape(zone)) if zone else ""
     return row(host, plot(_HEIGHT, shapes, texts), details=details, look="host")
-
-
-def _fault_rectangle(axis: Axis, fault: FaultSpan) -> str:
-    left, right = axis.x(fault.begin_s), axis.x(fault.end_s)
-    return rect(left, right, 0, _HEIGHT, "struck", fault.fault)
 
 
 def _span_tooltip(span: HostSpan) -> str:
@@ -256,23 +253,12 @@ def leader_rows(axis: Axis, timeline: Timeline) -> Iterator[str]:
                 else "nobody"
             )
             shapes.append(rect(left, right, 3, _HEIGHT - 3, look, title))
-            fitting = _fitting(stretch, right - left)
-            if fitting:
+            labels = (stretch.text, stretch.leader)
+            fitting = [label for label in labels if len(label) * _LETTER + 8 <= right - left]
+            if any(fitting):
                 look = "on" if stretch.leader else "soft"
-                texts.append(text_at(left + 5, 3, fitting, look, title=title))
+                texts.append(text_at(left + 5, 3, fitting[0], look, title=title))
         yield row(name, plot(_HEIGHT, shapes, texts))
-
-
-def _fitting(stretch: _Stretch, room: float) -> str:
-    """Return the longest label that fits."""
-    return next(
-        (
-            text
-            for text in (stretch.text, stretch.leader)
-            if text and len(text) * _LETTER + 8 <= room
-        ),
-        "",
-    )
 
 
 def _stretches(

@@ -27,9 +27,7 @@ from kactors.scenario.runner.outcome import Outcome
 
 def draw(outcome: Outcome) -> str:
     """Return the page as self-contained HTML, equal for equal outcomes."""
-    timeline = outcome.timeline
-    axis = Axis.of(timeline)
-    stretches = thin([sample for sample in timeline.samples if axis.shows(sample.at_s)])
+    axis, stretches, shades = _frame(outcome)
     return PAGE.substitute(
         title=escape(f"{outcome.scenario.name}, seed {outcome.seed}: {outcome.verdict}"),
         style=STYLE,
@@ -39,12 +37,7 @@ def draw(outcome: Outcome) -> str:
         violations=finding_list(outcome),
         facts=_draw_facts(outcome),
         events=_event_list(axis, events_of(outcome)),
-        overlay=overlay(
-            axis,
-            timeline.faults,
-            timeline.phases,
-            [violation.at_s for violation in outcome.violations],
-        ),
+        overlay=shades,
         rows="".join((*_chart_rows(outcome, axis, stretches), *log_rows(axis, outcome.logs))),
         logs=log_list(axis, outcome.logs),
         legend=_draw_legend(),
@@ -56,13 +49,17 @@ def draw(outcome: Outcome) -> str:
 
 def draw_chart(outcome: Outcome) -> str:
     """Return only the chart, for pages that show a run in progress."""
-    timeline = outcome.timeline
+    axis, stretches, shades = _frame(outcome)
+    data = tag("script", readout(axis, stretches), type="application/json", id="data")
+    return shades + "".join(_chart_rows(outcome, axis, stretches)) + data
+
+
+def _frame(outcome: Outcome) -> tuple[Axis, list[Stretch], str]:
+    """Return what all rows have in common: the axis, the stretches on it, and the overlay."""
+    timeline, broken = outcome.timeline, [violation.at_s for violation in outcome.violations]
     axis = Axis.of(timeline)
     stretches = thin([sample for sample in timeline.samples if axis.shows(sample.at_s)])
-    broken = [violation.at_s for violation in outcome.violations]
-    drawn = overlay(axis, timeline.faults, timeline.phases, broken)
-    data = tag("script", readout(axis, stretches), type="application/json", id="data")
-    return drawn + "".join(_chart_rows(outcome, axis, stretches)) + data
+    return axis, stretches, overlay(axis, timeline.faults, timeline.phases, broken)
 
 
 def _chart_rows(outcome: Outcome, axis: Axis, stretches: Sequence[Stretch]) -> list[str]:

@@ -1,8 +1,7 @@
 """Charts of numbers over time: nodes, pods, API clients and Service calls."""
 
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
-from functools import partial
+from collections.abc import Iterator, Sequence
 from itertools import groupby
 from math import ceil, log10
 
@@ -97,12 +96,8 @@ def _merge_api_samples(samples: Sequence[ApiSample]) -> ApiSample | None:
         done=sum(sample.done for sample in samples),
         failed=sum(sample.failed for sample in samples),
         unknown=sum(sample.unknown for sample in samples),
-        p50_ms=max(
-            (sample.p50_ms for sample in samples if sample.p50_ms is not None), default=None
-        ),
-        p99_ms=max(
-            (sample.p99_ms for sample in samples if sample.p99_ms is not None), default=None
-        ),
+        p50_ms=max((one.p50_ms for one in samples if one.p50_ms is not None), default=None),
+        p99_ms=max((one.p99_ms for one in samples if one.p99_ms is not None), default=None),
     )
 
 
@@ -261,21 +256,12 @@ def requests_row(
 
 
 def _calls_row(ends: Sequence[float], stretches: Sequence[Stretch], service: str) -> str:
+    calls = [(stretch.calls.get(service, Counter()), stretch.seconds) for stretch in stretches]
     values = {
-        look: _rates(stretches, partial(_call_count, service, name))
-        for name, look in _CALLS.items()
+        look: [counts[name] / seconds for counts, seconds in calls] for name, look in _CALLS.items()
     }
     names = {look: name for name, look in _CALLS.items()}
     return _stacked_columns_row(f"calls of {service}", ends, values, names)
-
-
-def _call_count(service: str, outcome: str, stretch: Stretch) -> int:
-    return stretch.calls[service][outcome] if service in stretch.calls else 0
-
-
-def _rates(stretches: Sequence[Stretch], of: Callable[[Stretch], int]) -> list[float]:
-    """Return the average number per second for each stretch."""
-    return [of(stretch) / stretch.seconds for stretch in stretches]
 
 
 def _stacked_columns_row(

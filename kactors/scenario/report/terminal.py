@@ -20,8 +20,7 @@ def outcome_lines(outcome: Outcome) -> Iterator[str]:
     judgement = outcome.judgement
     verdict = "INTERRUPTED" if outcome.verdict == "interrupted" else judgement.headline
     yield (f"{outcome.scenario.name}, seed {outcome.seed}: {verdict}")
-    for line in judgement.warning_lines():
-        yield (line)
+    yield from judgement.warning_lines()
     yield (f"  {answer_of(outcome)}")
     if outcome.summary:
         yield (f"  {outcome.summary}")
@@ -117,8 +116,7 @@ def campaign_lines(campaign: Campaign, wall_s: float, judgement: Judgement) -> I
     yield ("\n".join((counts, *judgement.warning_lines())))
     if campaign.starts:
         yield (campaign.starts_text)
-    for line in campaign.detail_lines():
-        yield (line)
+    yield from campaign.detail_lines()
     for failure in campaign.failures.values():
         run = failure.run
         runs = f"{failure.count} runs from {len(failure.starts)} cluster boots"
@@ -130,8 +128,7 @@ def campaign_lines(campaign: Campaign, wall_s: float, judgement: Judgement) -> I
         yield from (f"    {line}" for line in failure.other_runs(campaign.unit))
     rows = sorted(campaign.availability.items())
     names = [f"{scenario}: {service}" for (scenario, service), _ in rows]
-    for line in availability_lines([row for _, row in rows], names):
-        yield (line)
+    yield from availability_lines([row for _, row in rows], names)
     yield (fault_line(campaign.faults))
     missed = campaign.probes_never_hit
     yield (f"probes never hit: {len(missed) or 'none'}")

@@ -111,3 +111,9 @@ def test_a_campaign_without_runs_can_be_drawn() -> None:
 def test_equal_campaigns_have_equal_pages() -> None:
     one, other = run("a", 0), run("b", 1, probes={"p": 1})
     assert draw_campaign(campaign(one, other), 1.0) == draw_campaign(campaign(other, one), 1.0)
+
+
+def test_the_facts_of_a_campaign_are_escaped() -> None:
+    made = campaign(run("a", 1))
+    made.exact_reasons["of <lambda>"] = 1
+    assert "because of &lt;lambda&gt;" in draw_campaign(made, 10.0)
