@@ -1,23 +1,19 @@
 """Clients outside of the cluster call a Service by name, through its load balancer."""
 
-import attrs
 import pytest
 
 from kactors.cluster.topology import CloudOptions
-from kactors.faults import Delay, DiskFull, Kill, Loss, Partition, PodLoss
+from kactors.faults import DiskFull, Kill, Partition
 from kactors.scenario import (
     Always,
     At,
     Bounce,
     Calls,
-    Delete,
     Drain,
     FaultPlan,
     For,
-    Scale,
     Served,
     SetImage,
-    StopActor,
     Topology,
     deployment,
     service,
@@ -26,7 +22,6 @@ from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.live.forms import live_scenario
 from kactors.scenario.report.answer import disturbances_of
 from kactors.scenario.runner.run import run
-from kactors.transport.latency import Constant
 from tests.scenario.shared_starts import branched
 from tests.scenario.tiny import quick
 
@@ -85,53 +80,7 @@ def test_every_call_is_served_from_time_0_on(scenario):
     assert outcome.timeline.availability[0].served == outcome.timeline.availability[0].calls > 80
 
 
-@pytest.mark.parametrize(
-    ("scenario", "cause"),
-    [
-        (balanced(script=DRAIN), "sent it to n1, which had no ready pod left"),
-        (balanced(script=DRAIN, hook_s=3), "needs a longer preStop hook"),
-        (balanced(script=ROLLOUT, pods=1), "needs a longer preStop hook"),
-        (balanced(faults=down("n1")), "sent it to n1, which did not answer"),
-        (balanced(script=(Scale("web", replicas=0, at_s=2),)), "no address behind Service web"),
-        (balanced(script=(Delete("web", kind="services", at_s=2),)), "deleted Service web"),
-        (balanced(calls=outside(port=81)), "Service web has no port 81, only 80"),
-    ],
-)
-def test_a_lost_call_is_explained_by_its_cause(scenario, cause):
-    (violation,) = branched(scenario).violations
-    assert cause in violation.text
-
-
-NO_CONTROLLERS = during(StopActor, "m1/kube-controller-manager")
 WORKERS = ("n1", "n2")
-
-
-@pytest.mark.parametrize(
-    ("scenario", "cause"),
-    [
-        (balanced(faults=during(PodLoss, "default/app=web?count=1", 1.0)), "in a pod's network"),
-        (balanced(faults=NO_CONTROLLERS, script=DRAIN, hook_s=13), "stale endpoints"),
-        (balanced(faults=NO_CONTROLLERS, script=DRAIN), "StopActor('m1/kube-controller-manager')"),
-        (balanced(script=DRAIN, hook={"httpGet": {"port": 80}}), "httpGet preStop hook ends at"),
-        (balanced(script=DRAIN, hook={"exec": {"command": ["drain"]}}), "exec preStop hook ends"),
-        (balanced(faults=during(Delay, "n1", "*", Constant(0.7))), "the fault Delay('n1'"),
-        (balanced(faults=during(Loss, "admin", "*", 0.3)), "the fault Loss('admin'"),
-        (
-            balanced(
-                faults=during(Delay, "admin", "*", Constant(0.7)),
-                script=DRAIN,
-                hook={"exec": {"command": ["sleep", "15"]}},
-            ),
-            "the fault Delay('admin'",
-        ),
-        (balanced("Cluster", faults=during(Loss, WORKERS, WORKERS, 0.4)), "the fault Loss(('n1'"),
-    ],
-)
-def test_a_longer_hook_is_not_advised_for_another_cause(scenario, cause):
-    problems = "".join(branched(attrs.evolve(scenario, goals=())).timeline.availability[0].problems)
-    assert cause in problems
-    assert "longer preStop" not in problems
-    assert "unknown" not in problems
 
 
 def test_a_full_disk_explains_lost_calls_and_a_cluster_that_does_not_settle():
@@ -151,21 +100,13 @@ def test_pods_that_ran_through_a_partition_are_not_said_to_be_starting():
     outcome = branched(balanced(faults=cut, goals=(), chaos_s=100))
     problems = "".join(outcome.timeline.availability[0].problems)
     assert "became not ready, after the fault Partition" in problems
-    assert "being started" not in problems
+    assert "has not reported" not in problems
     assert disturbances_of(outcome.timeline)[0].text == "Partition of m1 from n1 and n2"
 
 
 def test_only_the_links_of_the_outside_host_can_fail():
     with pytest.raises(InvalidScenario, match="only its links can fail"):
         balanced(faults=down("admin"))
-
-
-def test_a_healthy_node_forwards_calls_to_the_pod_of_a_lost_one():
-    outcome = branched(balanced("Cluster", faults=down("n1"), goals=()))
-    assert any(
-        "sent it to n2" in text and "on n1 could not answer" in text
-        for text in outcome.timeline.availability[0].problems
-    )
 
 
 @pytest.mark.parametrize("seed", range(4))
@@ -198,12 +139,6 @@ def test_a_port_that_answers_does_not_hide_the_outage_of_another():
 def test_a_service_without_a_load_balancer_is_refused_with_advice():
     with pytest.raises(InvalidScenario, match="`cloud: true` and the Service `type: LoadBalancer`"):
         run(quick(calls=outside()), 0)
-
-
-def test_a_node_fails_its_health_checks_while_kube_proxy_is_down():
-    stops = [StopActor(f"{node}/kube-proxy", start=At(1), end=For(19)) for node in ("n1", "n2")]
-    (violation,) = branched(balanced("Cluster", faults=FaultPlan(tuple(stops)))).violations
-    assert "no node had passed the health checks" in violation.text
 
 
 def test_a_run_says_that_a_killed_node_forwards_no_calls():

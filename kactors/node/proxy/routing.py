@@ -146,7 +146,7 @@ def route(
     if entry is None:
         return Destination(Verdict.DIRECT, ip, port)
     rule, external = entry
-    if ip in rule.port.guarded_ips and not _is_in(source_ip, rule.port.source_ranges):
+    if ip in rule.port.guarded_ips and not is_in(source_ip, rule.port.source_ranges):
         return Destination(Verdict.DROP, service=rule.port.service)
     categories, wanted = rule.categories, rule.port
     local = wanted.external_local if external else wanted.internal_local
@@ -168,7 +168,7 @@ def route(
     return Destination(Verdict.ENDPOINT, chosen.ip, chosen.port, wanted.service, chosen, masquerade)
 
 
-def _is_in(ip: str, ranges: Iterable[str]) -> bool:
+def is_in(ip: str, ranges: Iterable[str]) -> bool:
     """Return whether an address is in one of the networks."""
     try:
         address = ip_address(ip)

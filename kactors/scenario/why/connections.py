@@ -5,6 +5,8 @@ from collections.abc import Iterator
 from typing import Final
 
 from kactors import classes
+from kactors.faults.host import ClockDrift, ClockJump
+from kactors.faults.network_fault import NetworkFault
 from kactors.scenario.why.calls import way_problem
 from kactors.scenario.why.objects import Cause
 from kactors.scenario.why.records import Records
@@ -78,7 +80,10 @@ class FailedConnection:
         if text := way_problem(records, self.caller_host, self.host, begin_s, end_s):
             return text
         for fault in records.faults_between(begin_s - _RESTART_S, end_s):
-            if self.host in fault.fault.hosts():
+            # A fault of other links or of the clock refuses no connection.
+            is_harmless = isinstance(fault.fault, NetworkFault | ClockDrift | ClockJump)
+            is_slow = self.outcome == "no answer" and fault.slows(self.caller_host, (self.host,))
+            if is_slow or (self.host in fault.fault.hosts() and not is_harmless):
                 return f"the fault {fault.text} had affected {self.host}"
         return ""
 

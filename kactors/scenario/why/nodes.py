@@ -1,47 +1,50 @@
 """Explains tainted, unready and unresponsive nodes by faults."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
+from itertools import chain
+from math import inf
 from typing import Final
 
 from kactors.api.meta import get_condition, is_true
 from kactors.api.objects import Object, field
+from kactors.api.placement import NO_EXECUTE, tolerates
+from kactors.faults.reasons import is_of_host
 from kactors.plain_text import listed
-from kactors.scenario.runner.ground_truth import Change
-from kactors.scenario.why.objects import Cause, author_text, deletion, marks
+from kactors.scenario.why.objects import Cause, author_text, beginning
 from kactors.scenario.why.overload import overload_causes
-from kactors.scenario.why.records import FaultPeriod, Records
+from kactors.scenario.why.records import Records
 
 #: A node is called lost this long after its last sign of life, and a little more.
 _GRACE_S: Final = 60.0
 #: A fault and the crash that it causes are at one instant, but for rounding.
 _SAME_S: Final = 0.002
-_NO_EXECUTE: Final = "NoExecute"
 
 
-def taints(records: Records, node: str, at_ns: int) -> list[Cause]:
-    """Return the causes of a node's NoExecute taints at a time."""
-    for change in reversed(records.history("nodes", "", node)):
-        if change.at_ns > at_ns:
-            continue
-        new = [
-            taint
-            for taint in _no_execute_taints(change.after)
-            if taint not in _no_execute_taints(change.before)
-        ]
-        if not new:
-            continue
-        author = records.author(change)
-        at_s, named = records.seconds(change.at_ns), " and ".join(map(_taint_text, new))
-        text = f"{author_text(author)} gave node {node} the taint {named}"
-        lost = any(taint["key"].startswith("node.kubernetes.io/") for taint in new)
-        before = not_ready(records, node, change.at_ns) if lost else []
-        return [*before, Cause(at_s, text, "audit" if author else "etcd")]
+def taints(records: Records, node: str, pod: Object, at_s: float) -> list[Cause]:
+    """Return the causes of a node's taints that evict a pod at a time."""
+    tolerations = field(pod, "spec", "tolerations", default=())
+    lasting = [entry for entry in tolerations if entry.get("tolerationSeconds") is None]
+    evicting = [
+        taint
+        for taint in taints_of(records.state("nodes", "", node, at_s))
+        if taint.get("effect") == NO_EXECUTE
+        and not any(tolerates(toleration, taint) for toleration in lasting)
+    ]
+    for change in records.past("nodes", "", node, at_s):
+        if new := [taint for taint in evicting if taint not in taints_of(change.before)]:
+            author, since_s = records.author(change), records.seconds(change.at_ns)
+            text = (
+                f"{author_text(author)} gave node {node} the taint {listed(map(_taint_text, new))}"
+            )
+            lost = any(taint["key"].startswith("node.kubernetes.io/") for taint in new)
+            before = not_ready(records, node, since_s) if lost else []
+            return [*before, Cause(since_s, text, "audit" if author else "etcd")]
     return []
 
 
-def _no_execute_taints(node: Object | None) -> list[Object]:
-    all_taints = field(node or {}, "spec", "taints", default=())
-    return [taint for taint in all_taints if taint.get("effect") == _NO_EXECUTE]
+def taints_of(node: Object | None) -> list[Object]:
+    """Return the taints of a node."""
+    return list(field(node or {}, "spec", "taints", default=()))
 
 
 def _taint_text(taint: Object) -> str:
@@ -49,86 +52,97 @@ def _taint_text(taint: Object) -> str:
     return f"{taint['key']}{value}:{taint['effect']}"
 
 
-def not_ready(records: Records, node: str, at_ns: int) -> list[Cause]:
-    """Return the causes for which a node became unready before a time."""
-    for change in reversed(records.history("nodes", "", node)):
+def not_ready(records: Records, node: str, at_s: float) -> list[Cause]:
+    """Return the causes for which a node was not ready at a time."""
+    for change in records.past("nodes", "", node, at_s):
         ready = get_condition(change.after or {}, "Ready")
-        before = get_condition(change.before or {}, "Ready")
-        if change.at_ns > at_ns or ready is None or ready.get("status") == "True":
-            continue
-        if before is not None and before.get("status") != "True":
-            continue
-        at_s, message = records.seconds(change.at_ns), ready.get("message") or ready.get("reason")
-        cause = Cause(at_s, f"node {node} became not ready: {message}", "condition Ready")
-        return [*silence(records, node, at_s - _GRACE_S, at_s), cause]
+        if ready is None or ready.get("status") == "True":
+            break
+        if is_true(change.before or {}, "Ready"):
+            since_s, why = (
+                records.seconds(change.at_ns),
+                ready.get("message") or ready.get("reason"),
+            )
+            cause = Cause(since_s, f"node {node} became not ready: {why}", "condition Ready")
+            return [*silence(records, node, since_s - _GRACE_S, since_s), cause]
     return []
 
 
-def gone(records: Records, node: str, at_ns: int) -> list[Cause]:
-    """Return the causes of a node's deletion before a time."""
-    ends: list[Change] = [
-        change
-        for change in records.history("nodes", "", node)
-        if marks(change) and change.at_ns <= at_ns
-    ]
-    return deletion(records, ends[-1]) if ends else []
-
-
 def silence(records: Records, host: str, begin_s: float, end_s: float) -> list[Cause]:
-    """Return the faults that kept a host from responding in a time span.
+    """Return the likeliest causes for which a host is known to have lost touch with the masters.
 
-    Failures of the host itself come first, then partitions between it and the masters, then
-    failures of masters, then their overload.
+    Failures of the host itself and partitions come first, then failures of masters, then their
+    overload, then slow links.
     """
-    if causes := down_or_cut_off(records, host, begin_s, end_s):
-        return causes
-    others = [name for name in records.masters if name != host]
-    down = [cause for name in others for cause in host_down(records, name, begin_s, end_s)]
-    return down or overload_causes(records, begin_s, end_s)
+    span = begin_s, end_s
+    return (
+        [*host_down(records, host, *span), *_cuts(records, host, *span)]
+        or [cause for master in records.masters for cause in host_down(records, master, *span)]
+        or overload_causes(records, *span)
+        or [
+            Cause(fault.begin_s, f"the fault {fault.text} lost or delayed packets", "fault")
+            for fault in records.faults_between(*span)
+            if fault.slows(host, records.masters)
+        ]
+    )
 
 
-def down_or_cut_off(records: Records, host: str, begin_s: float, end_s: float) -> list[Cause]:
-    """Return the failures of a host itself, and the partitions between it and the masters."""
-    faults = records.faults_between(begin_s, end_s)
-    return [*host_down(records, host, begin_s, end_s), *_cut(records, faults, host)]
+def down_or_cut_off(records: Records, host: str, at_s: float) -> list[Cause]:
+    """Return the failures of a host itself at a time, and its partitions from most masters."""
+    faults = records.faults_between(at_s, at_s)
+    is_cut = _most_masters(records, lambda master: any(f.parts(host, (master,)) for f in faults))
+    cuts = _cuts(records, host, at_s, at_s) if is_cut else ()
+    return [*host_down(records, host, at_s, at_s), *cuts]
 
 
-def host_down(records: Records, host: str, begin_s: float, end_s: float) -> list[Cause]:
+def node_trouble(records: Records, node: str, at_s: float) -> list[Cause]:
+    """Return the problems of a node or of the control plane that keep it from working at a time."""
+    down = {master: host_down(records, master, at_s, at_s) for master in records.masters}
+    outage = [*chain(*down.values())] if _most_masters(records, down.get) else []
+    return down_or_cut_off(records, node, at_s) or outage or overload_causes(records, at_s, at_s)
+
+
+def _most_masters(records: Records, is_lost: Callable[[str], object]) -> bool:
+    """Return whether the masters that are left are no majority."""
+    return 2 * len([*filter(is_lost, records.masters)]) >= len(records.masters)
+
+
+def host_down(
+    records: Records, host: str, begin_s: float, end_s: float, *, pauses: bool = True
+) -> list[Cause]:
     """Return the periods in which a host was down or paused, preceded by the faults."""
     causes: list[Cause] = []
     for span in records.host_spans():
         over = span.end_s is not None and span.end_s < begin_s
-        if span.host != host or span.begin_s > end_s or over:
+        if span.host != host or span.begin_s > end_s or over or not (pauses or span.what == "down"):
             continue
         for fault in records.faults():
             same = abs(fault.begin_s - span.begin_s) <= _SAME_S
-            if same and host in fault.fault.hosts():
-                causes.append(Cause(fault.begin_s, f"the fault {fault.text} began", "fault"))
+            if same and is_of_host(fault.fault) and host in fault.fault.hosts():
+                causes.append(beginning(fault))
                 break
-        until = "" if span.end_s is None else f" until {span.end_s:.1f} s"
-        causes.append(Cause(span.begin_s, f"host {host} was {span.what}{until}", "host"))
+        text = f"host {host} was {span.what}{_until(span.end_s)}"
+        causes.append(Cause(span.begin_s, text, "host"))
     return causes
 
 
-def _cut(records: Records, faults: list[FaultPeriod], host: str) -> Iterator[Cause]:
-    """Yield the faults that disconnected a host from the masters."""
-    for fault in faults:
+def _cuts(records: Records, host: str, begin_s: float, end_s: float) -> Iterator[Cause]:
+    """Yield the faults that disconnected a host from masters."""
+    for fault in records.faults_between(begin_s, end_s):
         if fault.parts(host, records.masters):
-            until = "" if fault.end_s is None else f" until {fault.end_s:.1f} s"
-            text = f"the fault {fault.text} cut {host} off from masters{until}"
+            text = f"the fault {fault.text} cut {host} off from masters{_until(fault.end_s)}"
             yield Cause(fault.begin_s, text, "fault")
 
 
-def node_trouble(records: Records, node: str, at_s: float) -> list[Cause]:
-    """Return the problems of a node's host or its connection at a time."""
-    return silence(records, node, at_s, at_s)
+def _until(end_s: float | None) -> str:
+    return "" if end_s is None else f" until {end_s:.1f} s"
 
 
 def lasting_pressure(records: Records, hosts: Iterable[str]) -> Iterator[str]:
     """Yield the conditions that still keep pods away from nodes at the end, with a remedy."""
-    nodes = {host: last.after for host in hosts for last in records.history("nodes", "", host)[-1:]}
+    nodes = {host: records.state("nodes", "", host, inf) for host in hosts}
     for condition in ("DiskPressure", "MemoryPressure"):
-        if names := [name for name, node in nodes.items() if node and is_true(node, condition)]:
+        if names := [name for name, node in nodes.items() if is_true(node, condition)]:
             yield (
                 f"there is still {condition} on {listed(names, 3)}, which by default lasts for "
                 "five minutes after the shortage: if that is over, set a longer `converge`"

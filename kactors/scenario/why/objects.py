@@ -6,18 +6,29 @@ same way, until a user, a namespace or a fault is reached.
 
 from collections.abc import Iterator, Sequence
 from itertools import count
+from math import inf
 from typing import Any, Final
 
 from kactors import classes
 from kactors.api.errors import UnknownKind
-from kactors.api.meta import generation_of, is_being_deleted, kind_of, owners_of, uid_of
+from kactors.api.meta import (
+    generation_of,
+    is_being_deleted,
+    kind_of,
+    name_of,
+    namespace_of,
+    owner_of_controller,
+    owners_of,
+    uid_of,
+)
 from kactors.api.objects import Object, field
 from kactors.api.redaction import redacted
 from kactors.api.registry import REGISTRY
 from kactors.cluster.pod_killer import FAULT_INJECTOR
+from kactors.cluster.pod_query import PodQuery
 from kactors.faults.services import DeletePods
 from kactors.scenario.runner.ground_truth import Change
-from kactors.scenario.why.records import Author, Records
+from kactors.scenario.why.records import Author, FaultPeriod, Key, Records
 
 #: Chains of owners are short; a circle of owners must not lead anywhere.
 _DEPTH_MAX: Final = 8
@@ -65,6 +76,11 @@ class Cause:
     at_s: float | None
     text: str
     source: str
+
+
+def beginning(fault: FaultPeriod) -> Cause:
+    """Return the beginning of a fault as a cause."""
+    return Cause(fault.begin_s, f"the fault {fault.text} began", "fault")
 
 
 def at_text(at_s: float) -> str:
@@ -131,59 +147,42 @@ def deletion(records: Records, change: Change, depth: int = 0) -> list[Cause]:
         return [Cause(at_s, text, "etcd")]
     if author.subresource == "eviction":
         return [Cause(at_s, f"{author_text(author)} evicted {subject}", "audit")]
-    if depth < _DEPTH_MAX and account == _COLLECTOR:
-        return _collected(records, change, obj, depth)
-    if depth < _DEPTH_MAX and account == _NAMESPACES:
-        before = _ended("namespaces", "", change.namespace, records, change.at_ns)
-        text = (
-            f"{author_text(author)} deleted {subject}, as namespace {change.namespace} was being "
-            "deleted"
-        )
-        first = deletion(records, before, depth + 1) if before is not None else []
-        return [*first, Cause(at_s, text, "audit")]
     text = f"{author_text(author)} deleted {subject}"
-    if author.user == FAULT_INJECTOR:
-        struck = [fault for fault in records.faults() if isinstance(fault.fault, DeletePods)]
-        latest = [fault for fault in struck if fault.begin_s <= at_s][-1:]
-        causes = [
-            Cause(fault.begin_s, f"the fault {fault.text} began", "fault") for fault in latest
-        ]
-        return [*causes, Cause(at_s, text, "audit")]
-    first = _decisions(records, obj, change.at_ns, depth + 1) if account else []
+    first: list[Cause] = []
+    if depth < _DEPTH_MAX and account == _NAMESPACES:
+        text += f", as namespace {change.namespace} was being deleted"
+        if before := ended(records, ("namespaces", "", change.namespace), at_s):
+            first = deletion(records, before, depth + 1)
+    elif depth < _DEPTH_MAX and account == _COLLECTOR:
+        for owner in owners_of(obj):
+            if gone := ended(records, _key_of(owner, change.namespace), at_s, owner["uid"]):
+                text += f", as its owner {of_change(gone)} was gone"
+                first = deletion(records, gone, depth + 1)
+                break
+    elif author.user == FAULT_INJECTOR:
+        first = [
+            beginning(period)
+            for period in records.faults_between(-inf, at_s)
+            if isinstance(period.fault, DeletePods)
+            and PodQuery.parse(period.fault.pods).matches(obj)
+        ][-1:]
+    elif account:
+        first = _decisions(records, obj, at_s, depth + 1)
     return [*first, Cause(at_s, text, "audit")]
 
 
-def _collected(records: Records, change: Change, obj: Object, depth: int) -> list[Cause]:
-    """Return the causes of a deletion by the garbage collector, which follows that of an owner."""
-    at_s, subject = records.seconds(change.at_ns), of_change(change)
-    for owner in owners_of(obj):
-        owner_key = _owner_key(owner, change.namespace)
-        gone = owner_key and _ended(*owner_key, records, change.at_ns, owner.get("uid", ""))
-        if gone:
-            text = (
-                f"the garbage collector deleted {subject}, as its owner {of_change(gone)} was gone"
-            )
-            return [*deletion(records, gone, depth + 1), Cause(at_s, text, "audit")]
-    return [Cause(at_s, f"the garbage collector deleted {subject}", "audit")]
-
-
-def _owner_key(owner: Object, namespace: str) -> tuple[str, str, str] | None:
-    resource = REGISTRY.find_kind(owner.get("apiVersion", ""), owner.get("kind", ""))
+def _key_of(reference: Object, namespace: str) -> Key:
+    kind, name = reference.get("kind", "Pod"), reference["name"]
+    resource = REGISTRY.find_kind(reference.get("apiVersion", "v1"), kind)
     if resource is None:  # a custom resource is stored under a name that is nearly always this
-        return f"{owner.get('kind', '').lower()}s", namespace, owner.get("name", "")
-    return resource.plural, namespace if resource.namespaced else "", owner.get("name", "")
+        return f"{kind.lower()}s", namespace, name
+    return resource.plural, namespace if resource.namespaced else "", name
 
 
-def _ended(
-    resource: str, namespace: str, name: str, records: Records, until_ns: int, uid: str = ""
-) -> Change | None:
-    """Return the change that began an object's deletion before a time; None if there is none."""
-    for change in records.history(resource, namespace, name):
-        if change.at_ns > until_ns or (uid and uid != uid_of(change.before or change.after or {})):
-            continue
-        if marks(change):
-            return change
-    return None
+def ended(records: Records, key: Key, until_s: float, uid: str = "") -> Change | None:
+    """Return the latest change that began an object's deletion; None if there is none."""
+    deletions = filter(marks, records.past(*key, until_s))
+    return next((last for last in deletions if uid in {"", uid_of(last.before or {})}), None)
 
 
 def marks(change: Change) -> bool:
@@ -197,43 +196,34 @@ def marks(change: Change) -> bool:
 # -- decisions -------------------------------------------------------------------------------------
 
 
-def _decisions(records: Records, obj: Object, at_ns: int, depth: int = 0) -> list[Cause]:
+def _decisions(records: Records, obj: Object, at_s: float, depth: int) -> list[Cause]:
     """Return the changes of an object's owners that made its controller act.
 
     Args:
         obj: the deleted object.
-        at_ns: the true time of the deletion.
+        at_s: the time of the deletion.
         depth: the number of objects in the chain so far.
     """
-    namespace = field(obj, "metadata", "namespace", default="")
-    owner = next((owner for owner in owners_of(obj) if owner.get("controller")), None)
-    owner_key = owner and _owner_key(owner, namespace)
-    if owner is None or owner_key is None or depth > _DEPTH_MAX:
+    owner, namespace = owner_of_controller(obj), namespace_of(obj)
+    if owner is None or depth > _DEPTH_MAX:
         return []
-    created_ns = _created_ns(records, obj)
-    for change in reversed(records.history(*owner_key)):
-        before, after = change.before, change.after
-        if change.at_ns > at_ns or before is None or after is None:
-            continue
-        if change.at_ns < created_ns:
-            return []  # what was decided before there was the object has not ended it
-        if generation_of(before) == generation_of(after):
-            continue
-        return _changed(records, change, depth)
+    # What was decided before there was the object has not ended it.
+    history = records.history(*_key_of({**obj, "name": name_of(obj)}, namespace))
+    own = (change.at_ns for change in history if uid_of(change.after or {}) == uid_of(obj))
+    created_ns = next(own, 0)
+    for change in records.past(*_key_of(owner, namespace), at_s):
+        before, after = change.before or {}, change.after or {}
+        if change.at_ns < created_ns or not before:
+            break
+        if after and generation_of(before) != generation_of(after) and not _grows(before, after):
+            return _changed(records, change, depth)
     return []
 
 
-def _created_ns(records: Records, obj: Object) -> int:
-    resource = REGISTRY.find_kind(obj.get("apiVersion") or "v1", kind_of(obj) or "Pod")
-    if resource is None:
-        return 0
-    key = (
-        field(obj, "metadata", "namespace", default=""), field(obj, "metadata", "name", default="")
-    )  # fmt: skip
-    for change in records.history(resource.plural, *key):
-        if change.before is None and uid_of(change.after or {}) == uid_of(obj):
-            return change.at_ns
-    return 0
+def _grows(before: Object, after: Object) -> bool:
+    """Return whether a change only adds replicas, which ends no pod."""
+    changes = differences(before.get("spec"), after.get("spec"))
+    return all(path == "replicas" and (new or 0) > (old or 0) for path, old, new in changes)
 
 
 def _changed(records: Records, change: Change, depth: int) -> list[Cause]:
@@ -247,18 +237,19 @@ def _changed(records: Records, change: Change, depth: int) -> list[Cause]:
     ]
     more = f" and {len(fields) - 2} more fields" if len(fields) > 2 else ""
     text = f"{author_text(author)} changed {' and '.join(changes) or 'the spec'}{more}"
-    cause = Cause(records.seconds(change.at_ns), f"{text} of {of_change(change)}", "audit")
-    account = _account(author)
+    at_s, account = records.seconds(change.at_ns), _account(author)
+    cause = Cause(at_s, f"{text} of {of_change(change)}", "audit")
     if account == "horizontal-pod-autoscaler":
-        return [*_autoscaled(records, change), cause]
-    return [*(_decisions(records, after, change.at_ns, depth + 1) if account else ()), cause]
+        return [*_autoscaled(records, change, at_s), cause]
+    return [*(_decisions(records, after, at_s, depth + 1) if account else ()), cause]
 
 
-def _autoscaled(records: Records, change: Change) -> Iterator[Cause]:
+def _autoscaled(records: Records, change: Change, at_s: float) -> Iterator[Cause]:
     """Yield the reason for which an autoscaler changed the number of replicas."""
-    at_s = records.seconds(change.at_ns)
     for namespace, name in records.names("horizontalpodautoscalers"):
-        if namespace != change.namespace:
+        autoscaler = records.state("horizontalpodautoscalers", namespace, name, at_s)
+        target = field(autoscaler, "spec", "scaleTargetRef", "name")
+        if (namespace, target) != (change.namespace, change.name):
             continue
         for event in records.events("HorizontalPodAutoscaler", namespace, name):
             if event.reason == "SuccessfulRescale" and abs(event.at_s - at_s) < 1:

@@ -1,33 +1,47 @@
 """Explains why pods were evicted, deleted or restarted, have failed, or do not run."""
 
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from difflib import get_close_matches
+from math import inf
 from typing import Any, Final
 
 import attrs
 
 from kactors import classes
-from kactors.api.meta import (
-    get_condition,
-    is_true,
-    name_of,
-    namespace_of,
-    uid_of,
-)
+from kactors.api.meta import get_condition, is_true, name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field
 from kactors.cluster.pod_killer import container_name
 from kactors.cluster.pod_query import PodQuery
 from kactors.controllers.pod_garbage_collector import OUT_OF_SERVICE
+from kactors.faults.fault import Fault
 from kactors.faults.services import KillContainers, KillProcess, OutOfMemory
 from kactors.scenario.errors import NoSuchPod
 from kactors.scenario.runner.ground_truth import Change
 from kactors.scenario.runner.logs import LogLine, LogTail
-from kactors.scenario.why.nodes import down_or_cut_off, gone, host_down, node_trouble, taints
-from kactors.scenario.why.objects import Cause, at_text, author_text, deletion, marks
-from kactors.scenario.why.records import Records
-from kactors.scenario.why.unready import not_created, reason_of, remedy_for, termination
+from kactors.scenario.why.nodes import down_or_cut_off, host_down, taints, taints_of
+from kactors.scenario.why.objects import (
+    Cause,
+    at_text,
+    author_text,
+    beginning,
+    deletion,
+    ended,
+    marks,
+)
+from kactors.scenario.why.records import RecordedEvent, Records, container_statuses
+from kactors.scenario.why.unready import (
+    not_created,
+    phase_text,
+    reason_of,
+    remedy_for,
+    termination,
+    trouble_around,
+)
 
 _RESTARTS_TOLD: Final = 3
+#: The exit code after SIGKILL.
+_KILLED: Final = 137
 _LOST: Final = (
     "start node {node} again; if it is permanently lost, delete its Node, or give it the taint "
     f"{OUT_OF_SERVICE}:NoExecute"
@@ -108,6 +122,11 @@ class _PodHistory:
         """The change that marked the pod for deletion, or deleted it."""
         return next((change for change in self.changes if marks(change)), None)
 
+    def events(self, records: Records) -> list[RecordedEvent]:
+        """Return the Events of the pod's name since it was created."""
+        events = records.events("Pod", namespace_of(self.last), name_of(self.last))
+        return [event for event in events if event.at_s >= records.seconds(self.changes[0].at_ns)]
+
 
 def _incarnations_of(records: Records, namespace: str, name: str) -> list[_PodHistory]:
     by_uid: dict[str, list[Change]] = {}
@@ -144,6 +163,12 @@ def explain(records: Records, name: str, namespace: str = "default") -> list[Exp
     return [*explanations, *([Explanation(name, missing)] if missing else [])]
 
 
+def deletion_text(records: Records, mark: Change) -> str:
+    """Return when and why a pod was deleted, given the change that began its deletion."""
+    lives = _incarnations_of(records, mark.namespace, mark.name)
+    return _deleted(records, next(life for life in lives if life.mark is mark), mark).text
+
+
 def troubled(records: Records, most: int) -> list[Explanation]:
     """Explain the pods that ended, restarted or became unready since time 0.
 
@@ -164,11 +189,10 @@ def troubled(records: Records, most: int) -> list[Explanation]:
 
 def _is_well(life: _PodHistory) -> bool:
     """Return whether a pod is ready or complete, and was never restarted."""
-    statuses = field(life.last, "status", "containerStatuses", default=())
     return (
         life.mark is None
         and not is_true(life.last, "DisruptionTarget")
-        and not any(status.get("restartCount") for status in statuses)
+        and not any(status.get("restartCount") for status in container_statuses(life.last))
         and (is_true(life.last, "Ready") or field(life.last, "status", "phase") == "Succeeded")
     )
 
@@ -191,17 +215,19 @@ def _explained(records: Records, life: _PodHistory) -> Iterator[Explanation]:
     elif mark is not None:
         yield _deleted(records, life, mark)
     elif status.get("phase") == "Succeeded":
-        events = records.events("Pod", namespace_of(pod), name_of(pod))
-        since_s = records.seconds(life.changes[0].at_ns)
-        why = next((e.message for e in events if e.reason == "Evicted" and e.at_s >= since_s), "")
+        why = next((e.message for e in life.events(records) if e.reason == "Evicted"), "")
         why = (get_condition(pod, "DisruptionTarget") or {}).get("message", why).strip()
         text = f"exited with code 0 when it was stopped: {why}" if why else "has completed"
         yield Explanation(life.called, f"pod {life.called} {text}", fine=not why)
     elif status.get("phase") != "Running" or not is_true(pod, "Ready"):
-        yield _explain_not_ready(records, life)
+        reason, remedy = reason_of(records, pod)
+        text = f"pod {life.called} {phase_text(pod)}"
+        if trouble := trouble_around(records, pod, records.now_s):
+            text, reason, remedy = f"{text} on node {life.node}", trouble[-1].text, ""
+        yield Explanation(life.called, f"{text}: {reason}" if reason else text, (*trouble,), remedy)
     else:
         text = f"pod {life.called} is ready on {life.node}"
-        if trouble := down_or_cut_off(records, life.node, records.now_s, records.now_s):
+        if trouble := down_or_cut_off(records, life.node, records.now_s):
             ago_s = records.now_s - (trouble[-1].at_s or 0)
             text += f" by its last status, but {trouble[-1].text} (for {ago_s:.0f} s so far)"
         yield Explanation(life.called, text, tuple(trouble), fine=True)
@@ -219,16 +245,17 @@ def _deleted(records: Records, life: _PodHistory, mark: Change) -> Explanation:
     verb, because = "deleted", ""
     match reason:
         case "DeletionByTaintManager":
-            causes = taints(records, node, mark.at_ns)
+            causes = taints(records, node, pod, at_s)
             verb, because = "evicted", f", as it does not tolerate the taints of node {node}"
         case "PreemptionByScheduler":
             causes = _preemptor(records, life, at_s)
             verb, because = "preempted", f" on node {node}"
         case "EvictionByEvictionAPI":
-            causes = _cordon_causes(records, node, mark.at_ns)
+            causes = _cordon_causes(records, node, at_s)
             verb, because = "evicted", f" from node {node} by {author}"
         case "DeletionByPodGC":
-            causes = gone(records, node, mark.at_ns)
+            removal = ended(records, ("nodes", "", node), at_s)
+            causes = deletion(records, removal) if removal else []
             because = f", as its node {node} was gone"
         case _:
             causes = deletion(records, mark)
@@ -239,8 +266,9 @@ def _deleted(records: Records, life: _PodHistory, mark: Change) -> Explanation:
     text = f"pod {life.called} was {verb} {at_text(at_s)}{because}"
     root = f": {causes[0].text}" if len(causes) > 1 else ""
     remedy = ""
-    if life.changes[-1].after is not None and node_trouble(records, node, records.now_s):
-        if _is_given_up(records, node):
+    if life.changes[-1].after is not None and down_or_cut_off(records, node, records.now_s):
+        present = records.state("nodes", "", node, inf)
+        if not present or OUT_OF_SERVICE in (taint["key"] for taint in taints_of(present)):
             root += "; it stays until the pod garbage collector finds its node NotReady or gone"
         else:
             remedy = _LOST.format(node=node)
@@ -248,41 +276,26 @@ def _deleted(records: Records, life: _PodHistory, mark: Change) -> Explanation:
     return Explanation(life.called, text + root, tuple(causes), remedy)
 
 
-def _is_given_up(records: Records, node: str) -> bool:
-    """Return whether a Node was deleted, or has the taint out-of-service."""
-    return any(
-        change.after is None
-        or OUT_OF_SERVICE in (t["key"] for t in field(change.after, "spec", "taints", default=()))
-        for change in records.history("nodes", "", node)[-1:]
-    )
-
-
 def _preemptor(records: Records, life: _PodHistory, at_s: float) -> list[Cause]:
     """Return the pod for which the scheduler preempted this one."""
-    namespace, name = namespace_of(life.last), name_of(life.last)
-    for event in reversed(records.events("Pod", namespace, name)):
-        if event.reason != "Preempted":
-            continue
+    for event in life.events(records):
         uid = event.message.removeprefix("Preempted by pod ").partition(" ")[0]
-        for other_namespace, other in records.names("pods"):
-            for change in records.history("pods", other_namespace, other):
-                pod = change.after or {}
-                if uid_of(pod) == uid:
-                    mine = field(life.last, "spec", "priority", default=0)
-                    priority = field(pod, "spec", "priority", default=0)
-                    text = (
-                        f"pod {other} of priority {priority} needed the resources of pod {name}, "
-                        f"which has priority {mine}"
-                    )
-                    return [Cause(at_s, text, "event Preempted")]
+        if event.reason == "Preempted" and (other := records.pod(uid)):
+            high, low = (field(pod, "spec", "priority", default=0) for pod in (other, life.last))
+            text = (
+                f"pod {name_of(other)} of priority {high} needed the resources of pod "
+                f"{name_of(life.last)}, which has priority {low}"
+            )
+            return [Cause(at_s, text, "event Preempted")]
     return []
 
 
-def _cordon_causes(records: Records, node: str, at_ns: int) -> list[Cause]:
-    for change in reversed(records.history("nodes", "", node)):
-        now = field(change.after or {}, "spec", "unschedulable", default=False)
-        before = field(change.before or {}, "spec", "unschedulable", default=False)
-        if change.at_ns <= at_ns and now and not before:
+def _cordon_causes(records: Records, node: str, at_s: float) -> list[Cause]:
+    """Return who cordoned a node, if it was cordoned at a time."""
+    for change in records.past("nodes", "", node, at_s):
+        if not field(change.after or {}, "spec", "unschedulable"):
+            break
+        if not field(change.before or {}, "spec", "unschedulable"):
             text = f"{author_text(records.author(change))} cordoned node {node}"
             return [Cause(records.seconds(change.at_ns), text, "audit")]
     return []
@@ -299,12 +312,6 @@ def _failed(records: Records, life: _PodHistory) -> Explanation:
         if field(change.after or pod, "status", "phase") == "Failed"
     )
     at_s = records.seconds(change.at_ns)
-    disruption = get_condition(pod, "DisruptionTarget") or {}
-    if disruption.get("reason") == "DeletionByPodGC":
-        causes = gone(records, node, change.at_ns)
-        text = f"pod {life.called} was garbage collected, as its node {node} was gone"
-        cause = Cause(at_s, str(disruption.get("message")), "condition DeletionByPodGC")
-        return Explanation(life.called, f"{text} {at_text(at_s)}", (*causes, cause))
     verbs = {
         "Evicted": "was evicted by", "NodeShutdown": "was ended by the shutdown of",
         "Terminated": "was ended by the shutdown of", "Preempting": "was preempted by",
@@ -314,11 +321,11 @@ def _failed(records: Records, life: _PodHistory) -> Explanation:
         text = f"pod {life.called} {verbs.get(reason, 'was refused by')} the kubelet of {node}"
         cause = Cause(at_s, f"{reason}: {message}", "status of the pod")
         return Explanation(life.called, f"{text}: {message}", (cause,), remedy_for(message))
-    ends = [
-        termination(records, status)
-        for status in field(pod, "status", "containerStatuses", default=())
-    ]
-    endings = "; ".join(filter(None, ends)) or "its containers failed"
+    endings = (
+        (get_condition(pod, "DisruptionTarget") or {}).get("message")
+        or "; ".join(filter(None, (termination(records, one) for one in container_statuses(pod))))
+        or "its status gives no reason"
+    )
     return Explanation(life.called, f"pod {life.called} failed {at_text(at_s)}: {endings}")
 
 
@@ -328,67 +335,67 @@ def _failed(records: Records, life: _PodHistory) -> Explanation:
 def _restarts(records: Records, life: _PodHistory) -> Iterator[Explanation]:
     """Yield explanations of the latest container restarts."""
     explanations: list[Explanation] = []
-    counts: dict[str, int] = {}
-    since_s = records.seconds(life.changes[0].at_ns)
+    # The number of restarts of each container so far, and the time of the last one.
+    latest: dict[str, tuple[int, float]] = {}
     for change in life.changes:
-        for status in field(change.after or {}, "status", "containerStatuses", default=()):
-            name, count = status["name"], status.get("restartCount", 0)
-            if count > counts.get(name, 0):
-                explanations.append(_restarted(records, life, change, status, since_s))
-                since_s = records.seconds(change.at_ns)
-            counts[name] = max(count, counts.get(name, 0))
+        for status in container_statuses(change.after or {}):
+            count, since_s = latest.get(status["name"], (0, records.seconds(life.changes[0].at_ns)))
+            if status.get("restartCount", 0) > count:
+                at_s = records.seconds(change.at_ns)
+                explanations.append(_restarted(records, life, status, since_s, at_s))
+                latest[status["name"]] = status["restartCount"], at_s
     yield from explanations[-_RESTARTS_TOLD:]
 
 
 def _restarted(
-    records: Records, life: _PodHistory, change: Change, status: Object, since_s: float
+    records: Records, life: _PodHistory, status: Object, since_s: float, at_s: float
 ) -> Explanation:
     """Explain a restart by events since ``since_s``, when the container was last running."""
-    at_s, node, name = records.seconds(change.at_ns), life.node, status["name"]
+    node, name = life.node, status["name"]
     text = f"container {name} of pod {life.called} was restarted {at_text(at_s)}"
-    reboot = host_down(records, node, since_s, at_s)
-    if reboot:
+    if reboot := host_down(records, node, since_s, at_s, pauses=False):
         return Explanation(life.called, f"{text}, as host {node} had been down", tuple(reboot))
-    probe_failures = tuple(
-        Cause(event.at_s, f"{event.reason}: {event.message}", f"event {event.reason}")
-        for event in records.events("Pod", namespace_of(life.last), name_of(life.last))
-        if since_s <= event.at_s <= at_s
-        and "probe" in event.message
-        and not event.message.startswith("Readiness")  # its failures restart nothing
-    )[-2:]
-    if probe_failures:
-        return Explanation(life.called, f"{text}, as its probe had failed", probe_failures)
-    killed = [
-        Cause(fault.begin_s, f"the fault {fault.text} began", "fault")
-        for fault in records.faults_between(since_s, at_s)
-        if isinstance(fault.fault, KillContainers | KillProcess | OutOfMemory)
-        and container_name(life.last, fault.fault.container) in {"", name}
-        and PodQuery.parse(fault.fault.pods).matches(life.last)
-    ]
-    ended = termination(records, status)
-    text = f"{text}, as it was killed" if killed else f"{text}: {ended}" if ended else text
-    return Explanation(life.called, text, tuple(killed))
+    failure: list[Cause] = []
+    for event in life.events(records):
+        cause = Cause(event.at_s, f"{event.reason}: {event.message}", f"event {event.reason}")
+        if not since_s <= event.at_s <= at_s:
+            continue
+        why_killed = event.message.partition(f" {name} ")[2] if event.reason == "Killing" else ""
+        if event.message.startswith(("Liveness", "Startup")):
+            failure = [cause]  # which restarts nothing until there are enough of them
+        elif why_killed.startswith("failed"):
+            return Explanation(life.called, f"{text}, as its probe had failed", (*failure, cause))
+        elif why_killed.startswith("definition changed"):
+            return Explanation(life.called, f"{text}, as its image was changed", (cause,))
+    faults = records.faults_between(since_s, at_s)
+    if kills := [beginning(period) for period in faults if _kills(period.fault, life.last, status)]:
+        return Explanation(life.called, f"{text}, as it was killed", tuple(kills))
+    return Explanation(
+        life.called, f"{text}: {termination(records, status) or 'its status gives no reason'}"
+    )
 
 
-# -- pods that do not run --------------------------------------------------------------------------
-
-
-def _explain_not_ready(records: Records, life: _PodHistory) -> Explanation:
-    pod, node = life.last, life.node
-    now_s = records.now_s
-    trouble = node_trouble(records, node, now_s) if node else []
-    reason, remedy = reason_of(records, pod)
-    phase = field(pod, "status", "phase", default="Pending")
-    state = "is running and not ready" if phase == "Running" else f"is {phase.lower()}"
-    text = f"pod {life.called} {state}" + (f": {reason}" if reason else "")
-    if trouble:
-        text = f"pod {life.called} {state} on node {node}: {trouble[-1].text}"
-        return Explanation(life.called, text, tuple(trouble))
-    return Explanation(life.called, text, (), remedy)
+def _kills(fault: Fault, pod: Object, status: Object) -> bool:
+    """Return whether a fault fits a container and its end; a query may select only some pods."""
+    if not isinstance(fault, KillContainers | KillProcess | OutOfMemory):
+        return False
+    end = field(status, "lastState", "terminated", default={})
+    is_oom = end.get("reason") == "OOMKilled"
+    return (
+        is_oom == isinstance(fault, OutOfMemory)
+        and (isinstance(fault, KillProcess) or end.get("exitCode", _KILLED) == _KILLED)
+        and container_name(pod, fault.container) in {"", status["name"]}
+        and PodQuery.parse(fault.pods).matches(pod)
+    )
 
 
 def pods_named(records: Records, text: str) -> list[tuple[str, str]]:
-    """Return the namespace and name of each pod mentioned in a text."""
-    known = {name: namespace for namespace, name in records.names("pods")}
-    words = text.replace("/", " ").replace(",", " ").replace(";", " ").replace(":", " ").split()
-    return list(dict.fromkeys((known[word], word) for word in words if word in known))
+    """Return the namespace and name of each pod that a text may mean."""
+    known: dict[str, list[tuple[str, str]]] = {}
+    for key in records.names("pods"):
+        known.setdefault(key[1], []).append(key)
+    pods: list[tuple[str, str]] = []
+    for namespace, name in re.findall(r"(?:([\w-]+)/)?([\w.-]*\w)(?![\w.-]*/)", text):
+        keys = known.get(name, [])
+        pods += [(namespace, name)] if (namespace, name) in keys else keys
+    return list(dict.fromkeys(pods))

@@ -7,11 +7,12 @@ cause stays unexplained.
 
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from math import inf
 from typing import TYPE_CHECKING, Final, Protocol
 
 from kactors import classes
 from kactors.actors import Actor
-from kactors.api.meta import generation_of, get_condition, is_being_deleted
+from kactors.api.meta import generation_of, get_condition, is_being_deleted, labels_of, uid_of
 from kactors.api.objects import Object, field
 from kactors.api.redaction import Redactor
 from kactors.api.requests import ApiRequest, ApiResponse
@@ -26,7 +27,7 @@ from kactors.transport.link import LinkRule
 if TYPE_CHECKING:
     from kactors.scenario.runner.timeline import HostSpan, Overload
 
-#: Maximum changes that are kept, and maximum delete requests for each object.
+#: Maximum changes that are kept besides each object's last, and delete requests for each object.
 _CHANGES_MAX: Final = 30_000
 _DELETIONS_MAX: Final = 12
 _EVENTS_MAX: Final = 50
@@ -97,7 +98,7 @@ class FaultPeriod:
 
     def parts(self, host: str, others: Iterable[str]) -> bool:
         """Return whether the fault disconnects a host from some of the others."""
-        return self._has_rule(host, others, lambda rule: rule.cut or rule.clog or rule.loss >= 0.5)
+        return self._has_rule(host, others, lambda rule: rule.loses_all or rule.clog)
 
     def slows(self, host: str, others: Iterable[str]) -> bool:
         """Return whether the fault loses or delays packets between a host and some others."""
@@ -138,24 +139,19 @@ def _state(resource: str, obj: Object) -> object:
         return (
             field(obj, "spec", "nodeName"),
             is_being_deleted(obj),
+            labels_of(obj),
             [status.get("phase"), status.get("reason")],
             [
-                [
-                    condition["type"],
-                    condition["status"],
-                    condition.get("reason"),
-                    condition.get("message"),
-                ]
+                [condition.get(key) for key in ("type", "status", "reason", "message")]
                 for condition in status.get("conditions") or ()
             ],
             [
                 [
                     container.get("restartCount"),
                     *(container.get("state") or {}),
-                    _waiting_reason(container),
+                    field(container, "state", "waiting", "reason"),
                 ]
-                for part in ("initContainerStatuses", "containerStatuses")
-                for container in status.get(part) or ()
+                for container in container_statuses(obj)
             ],
         )
     if resource == "nodes":  # without a generation, and with signs of life
@@ -165,9 +161,10 @@ def _state(resource: str, obj: Object) -> object:
     return generation_of(obj) or obj.get("spec"), is_being_deleted(obj)  # Services have none
 
 
-def _waiting_reason(status: Object) -> str:
-    waiting: Object = (status.get("state") or {}).get("waiting") or {}
-    return str(waiting.get("reason", ""))
+def container_statuses(pod: Object) -> list[Object]:
+    """Return the statuses of a pod's init containers and containers."""
+    parts = ("initContainerStatuses", "containerStatuses")
+    return [status for part in parts for status in field(pod, "status", part, default=())]
 
 
 class Records:
@@ -194,7 +191,7 @@ class Records:
         self.masters = masters
         self.redactor = Redactor()
         self._clock = clock
-        self._order: deque[Key] = deque()
+        self._order: deque[tuple[Key, Change]] = deque()
         self._changes: dict[Key, deque[Change]] = {}
         self._authors: dict[int, Author] = {}
         self._deletions: dict[Key, deque[Author]] = {}
@@ -258,11 +255,14 @@ class Records:
             return
         key = (resource, change.namespace, change.name)
         self._changes.setdefault(key, deque()).append(change)
-        self._order.append(key)
+        self._order.append((key, change))
         if len(self._order) > _CHANGES_MAX:
-            oldest = self._order.popleft()
+            oldest, expired = self._order.popleft()
             changes = self._changes[oldest]
-            changes.popleft()
+            # The state of an object is kept until its next change expires, or it would seem absent.
+            while changes and (changes[0] is not expired or expired.after is None):
+                if changes.popleft() is expired:
+                    break
             if not changes:
                 del self._changes[oldest]
                 self._deletions.pop(oldest, None)
@@ -289,6 +289,21 @@ class Records:
     def history(self, resource: str, namespace: str, name: str) -> Sequence[Change]:
         """Return all changes of objects with this name, oldest first."""
         return tuple(self._changes.get((resource, namespace, name), ()))
+
+    def past(self, resource: str, namespace: str, name: str, at_s: float) -> Iterator[Change]:
+        """Yield the changes of objects with this name until a time, latest first."""
+        changes = reversed(self._changes.get((resource, namespace, name), ()))
+        return (change for change in changes if self.seconds(change.at_ns) <= at_s)
+
+    def state(self, resource: str, namespace: str, name: str, at_s: float) -> Object:
+        """Return an object as it was at a time; empty if it did not exist."""
+        return next((last.after or {} for last in self.past(resource, namespace, name, at_s)), {})
+
+    def pod(self, uid: str) -> Object:
+        """Return the last known state of the pod with a uid; empty if there was none."""
+        changes = (change for key in self.names("pods") for change in self.past("pods", *key, inf))
+        pods = (change.after or change.before or {} for change in changes)
+        return next((pod for pod in pods if uid_of(pod) == uid), {})
 
     def names(self, resource: str) -> Iterator[tuple[str, str]]:
         """Yield the namespace and name of each known object, even if deleted."""

@@ -6,10 +6,19 @@ The reasons are those that the scheduler, the volume binder, the kubelet and con
 from math import inf
 from typing import Final
 
-from kactors.api.meta import get_condition, is_being_deleted, is_true, name_of, namespace_of, uid_of
+from kactors.api.meta import (
+    get_condition,
+    is_being_deleted,
+    is_true,
+    name_of,
+    namespace_of,
+    owners_of,
+    uid_of,
+)
 from kactors.api.objects import Object, field
-from kactors.scenario.why.nodes import node_trouble, not_ready
-from kactors.scenario.why.records import RecordedEvent, Records
+from kactors.scenario.why.nodes import down_or_cut_off, node_trouble, not_ready
+from kactors.scenario.why.objects import Cause
+from kactors.scenario.why.records import RecordedEvent, Records, container_statuses
 
 _DELETED: Final = "it is being deleted"
 #: The reasons of Events about problems that keep all containers of a pod from starting.
@@ -58,27 +67,22 @@ def remedy_for(message: str) -> str:
     return next((remedy for part, remedy in _REMEDIES if part in message), "")
 
 
-def claim_problems(records: Records, pod: Object) -> list[tuple[str, str]]:
-    """Return why claims of a pod are not bound, each with a remedy."""
-    namespace, problems = namespace_of(pod), []
+def _claim_problem(records: Records, pod: Object, at_s: float) -> tuple[str, str] | None:
+    """Return why a claim of a pod is not bound at a time, with a remedy."""
+    namespace = namespace_of(pod)
     for volume in field(pod, "spec", "volumes", default=()):
         name = field(volume, "persistentVolumeClaim", "claimName", default="")
         if "ephemeral" in volume:
             name = f"{name_of(pod)}-{volume['name']}"
-        if not name:
-            continue
-        history = records.history("persistentvolumeclaims", namespace, name)
-        claim = history[-1].after if history else None
-        if claim is None:
-            problems.append((f"there is no PVC {name}", f"create the PersistentVolumeClaim {name}"))
-            continue
-        if field(claim, "spec", "volumeName"):
-            continue
-        wanted = field(claim, "spec", "storageClassName")
-        events = records.events("PersistentVolumeClaim", namespace, name)
-        detail = f": {events[-1].message}" if events else ""
-        problems.append((f"PVC {name} is not bound{detail}", _claim_remedy(wanted)))
-    return problems
+        claim = records.state("persistentvolumeclaims", namespace, name, at_s)
+        if name and not claim:
+            return f"there is no PVC {name}", f"create the PersistentVolumeClaim {name}"
+        if claim and not field(claim, "spec", "volumeName"):
+            events = records.events("PersistentVolumeClaim", namespace, name)
+            detail = f": {events[-1].message}" if events else ""
+            remedy = _claim_remedy(field(claim, "spec", "storageClassName"))
+            return f"PVC {name} is not bound{detail}", remedy
+    return None
 
 
 def _claim_remedy(wanted: str | None) -> str:
@@ -89,11 +93,15 @@ def _claim_remedy(wanted: str | None) -> str:
     return "create a default StorageClass, or a PersistentVolume that fits"
 
 
+def phase_text(pod: Object) -> str:
+    """Return the state of a pod that is not ready, such as ``is pending``."""
+    phase = field(pod, "status", "phase", default="Pending")
+    return "is running and not ready" if phase == "Running" else f"is {phase.lower()}"
+
+
 def state_of(records: Records, pod: Object, at_s: float = inf) -> str:
     """Return an unready pod's name and state at a time, with the reason and a remedy."""
-    phase = field(pod, "status", "phase", default="Pending")
-    state = "is running and not ready" if phase == "Running" else f"is {phase.lower()}"
-    why = problem_of(records, pod, at_s)
+    state, why = phase_text(pod), problem_of(records, pod, at_s)
     if is_being_deleted(pod):
         state, why = "is being deleted", "" if why == _DELETED else why
     return f"pod {name_of(pod)} {state}" + (f": {why}" if why else "")
@@ -101,12 +109,17 @@ def state_of(records: Records, pod: Object, at_s: float = inf) -> str:
 
 def problem_of(records: Records, pod: Object, at_s: float = inf) -> str:
     """Return why a pod is not ready at a time, with a remedy; empty if it is unknown."""
+    if trouble := trouble_around(records, pod, min(at_s, records.now_s)):
+        return trouble[-1].text
     reason, remedy = reason_of(records, pod, at_s)
-    node = field(pod, "spec", "nodeName", default="")
-    trouble = node_trouble(records, node, min(at_s, records.now_s)) if node else []
-    if trouble:
-        reason, remedy = trouble[-1].text, ""
     return f"{reason} ({remedy})" if reason and remedy else reason
+
+
+def trouble_around(records: Records, pod: Object, at_s: float) -> list[Cause]:
+    """Return the problems of a pod's node, and of the masters unless the pod has its own."""
+    node = field(pod, "spec", "nodeName", default="")
+    causes = down_or_cut_off if _own_problem(records, pod, at_s) else node_trouble
+    return causes(records, node, at_s) if node else []
 
 
 def reason_of(records: Records, pod: Object, at_s: float = inf) -> tuple[str, str]:
@@ -114,19 +127,29 @@ def reason_of(records: Records, pod: Object, at_s: float = inf) -> tuple[str, st
     if is_being_deleted(pod):
         return _DELETED, ""
     if not field(pod, "spec", "nodeName", default=""):
-        return _without_node(records, pod)
-    phase = field(pod, "status", "phase", default="Pending")
-    if phase == "Failed" and (message := field(pod, "status", "message")):
-        return f"{field(pod, 'status', 'reason', default=phase)}: {message.rstrip('. ')}", ""
+        return _without_node(records, pod, at_s)
+    return _own_problem(records, pod, at_s) or (_reason_in_status(records, pod), "")
+
+
+def _own_problem(records: Records, pod: Object, at_s: float) -> tuple[str, str] | None:
+    """Return the problem that the kubelet has reported of a pod, with a remedy."""
+    if field(pod, "status", "phase") == "Failed" and (message := field(pod, "status", "message")):
+        return f"{field(pod, 'status', 'reason', default='Failed')}: {message.rstrip('. ')}", ""
     events = _current_events(records, pod, at_s)
     if evictions := [event for event in events if event.reason == "Evicted"]:
         return f"Evicted: {evictions[-1].message.rstrip('. ')}", ""  # the phase follows later
-    for part in ("initContainerStatuses", "containerStatuses"):
-        for status in field(pod, "status", part, default=()):
-            ended, again = termination(records, status), _backs_off(status, events)
-            if ended and (again or (part.startswith("init") and "exit code 0" not in ended)):
-                remedy = remedy_for(ended) or "see the last lines of its log"
-                return f"CrashLoopBackOff: {ended}" if again else ended, remedy
+    statuses, inits = container_statuses(pod), field(pod, "status", "initContainerStatuses") or ()
+    for status in statuses:
+        ended, again = termination(records, status), _backs_off(status, events)
+        blocks = status in inits and not status.get("ready") and "exit code 0" not in ended
+        if ended and (again or blocks):
+            # What follows the colon is the container's own message.
+            remedy = remedy_for(ended.partition(":")[0]) or "see the last lines of its log"
+            return f"CrashLoopBackOff: {ended}" if again else ended, remedy
+    running = ["running" in (status.get("state") or {}) for status in statuses[len(inits) :]]
+    if running and all(running):
+        # All containers have started, and only these probes decide whether they are ready.
+        events = [event for event in events if event.message.startswith(("Readiness", "Startup"))]
     attaching = [event for event in events if event.reason.endswith("AttachVolume")]
     if attaching and attaching[-1].reason == "FailedAttachVolume":
         events = attaching[-1:]  # the kubelet's FailedMount only says that it is still waiting
@@ -136,16 +159,16 @@ def reason_of(records: Records, pod: Object, at_s: float = inf) -> tuple[str, st
             return f"{event.reason}: {event.message}", remedy_for(event.message)
     if events and events[-1].reason == "Pulling":
         return events[-1].message, ""
-    return _reason_in_status(records, pod, phase), ""
+    return None
 
 
-def _reason_in_status(records: Records, pod: Object, phase: str) -> str:
+def _reason_in_status(records: Records, pod: Object) -> str:
     """Return why a pod is not ready according to its conditions; empty if it is ready."""
-    ready = get_condition(pod, "Ready") or {}
+    ready, phase = get_condition(pod, "Ready") or {}, field(pod, "status", "phase") or "Pending"
     if ready.get("status") == "True":
         return ""
     if ready.get("message") or phase == "Pending":
-        return str(ready.get("message") or "its containers are being started")
+        return str(ready.get("message") or "its kubelet has not reported on it yet")
     if phase in {"Succeeded", "Failed"}:
         return "its containers have ended"
     return _marked_with_node(records, pod) or "its status gives no reason"
@@ -156,13 +179,13 @@ def _marked_with_node(records: Records, pod: Object) -> str:
 
     That controller changes only the condition ``Ready``, and leaves no message.
     """
-    node, marked_ns = field(pod, "spec", "nodeName"), 0
+    node, marked_s = field(pod, "spec", "nodeName"), -inf
     for change in records.history("pods", namespace_of(pod), name_of(pod)):
         if is_true(change.before or {}, "Ready"):
-            marked_ns = change.at_ns
+            marked_s = records.seconds(change.at_ns)
         if change.after is pod:
             break
-    causes = not_ready(records, node, marked_ns) if is_true(pod, "ContainersReady") else []
+    causes = not_ready(records, node, marked_s) if is_true(pod, "ContainersReady") else []
     if not causes:
         return ""
     after = f", after {causes[0].text}" if len(causes) > 1 else ""
@@ -205,14 +228,14 @@ def _backs_off(status: Object, events: list[RecordedEvent]) -> bool:
     return not has_completed and any(event.message.startswith(text) for event in events)
 
 
-def _without_node(records: Records, pod: Object) -> tuple[str, str]:
+def _without_node(records: Records, pod: Object, at_s: float) -> tuple[str, str]:
     """Return why a pod has no node, from its condition and the events of its claims."""
     scheduled = get_condition(pod, "PodScheduled")
     if scheduled is None:
         return "no scheduler has looked at it yet", ""
     message = str(scheduled.get("message") or scheduled.get("reason") or "")
-    if "claim" in message.lower() and (claims := claim_problems(records, pod)):
-        return claims[0]
+    if "claim" in message.lower() and (problem := _claim_problem(records, pod, at_s)):
+        return problem
     return short(message), remedy_for(message)
 
 
@@ -220,7 +243,10 @@ def not_created(records: Records, namespace: str, name: str) -> str:
     """Return why pods of a workload were not created; empty if it is unknown."""
     for kind in ("ReplicaSet", "StatefulSet", "DaemonSet", "Job"):
         for owner_namespace, owner in records.names(f"{kind.lower()}s"):
-            if owner_namespace != namespace or not (owner == name or owner.startswith(f"{name}-")):
+            obj = records.state(f"{kind.lower()}s", owner_namespace, owner, inf)
+            names = (owner, *(reference["name"] for reference in owners_of(obj)))
+            is_retired = field(obj, "spec", "replicas") == 0
+            if owner_namespace != namespace or name not in names or is_retired:
                 continue
             events = [
                 event

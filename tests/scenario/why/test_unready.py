@@ -3,7 +3,6 @@
 import pytest
 
 from kactors.scenario.runner.ground_truth import Change
-from kactors.scenario.why.pods import explain
 from kactors.scenario.why.records import Records
 from kactors.scenario.why.unready import reason_of
 
@@ -86,13 +85,13 @@ def test_a_crash_loop_is_named_before_the_status_names_it(story):
 @pytest.mark.parametrize(
     ("status", "reason"),
     [
-        ({"phase": "Pending"}, "its containers are being started"),
+        ({"phase": "Pending"}, "its kubelet has not reported on it yet"),
         ({"phase": "Running"}, "its status gives no reason"),
         ({"phase": "Succeeded"}, "its containers have ended"),
         ({"phase": "Failed", "reason": "Evicted", "message": "Rejected. "}, "Evicted: Rejected"),
     ],
 )
-def test_only_a_pending_pod_is_said_to_be_starting(story, status, reason):
+def test_a_status_without_conditions_is_explained_by_its_phase(story, status, reason):
     assert story.reason(story.status() | {"status": status}) == reason
 
 
@@ -102,10 +101,22 @@ def test_an_eviction_is_named_before_the_pod_has_failed(story):
     assert story.reason(story.status()) == "Evicted: The node was low on resource: memory"
 
 
-def test_a_pod_that_exits_cleanly_at_its_eviction_is_not_called_completed(story):
-    running = story.status(ready=True)
-    story.event("Evicted", "Too much. ")
-    ended = running | {"status": {"phase": "Succeeded"}}
-    story.records.changed(Change(0, story.now_ns, "pods", "default", "web", running, ended))
-    (explanation,) = explain(story.records, "web")
-    assert explanation.text == "pod web exited with code 0 when it was stopped: Too much."
+def test_no_remedy_is_guessed_from_the_message_of_a_container(story):
+    ended = {"terminated": {"exitCode": 1, "message": "the secret is too short"}}
+    crashed = story.status(state={"waiting": {"reason": "CrashLoopBackOff"}}, lastState=ended)
+    assert reason_of(story.records, crashed)[1] == "see the last lines of its log"
+
+
+def test_only_deleted_objects_are_forgotten_in_a_long_run(story, monkeypatch):
+    monkeypatch.setattr("kactors.scenario.why.records._CHANGES_MAX", 3)
+    service = {"spec": {"clusterIP": "None"}}
+    for name, before, after in (
+        ("kept", None, service),
+        ("gone", None, service),
+        ("gone", service, None),
+    ):
+        story.records.changed(Change(0, 0, "services", "default", name, before, after))
+    for count in range(9):
+        story.status(restartCount=count)
+    assert [*story.records.names("services")] == [("default", "kept")]
+    assert len(story.records.history("pods", "default", "web")) == 4

@@ -1,0 +1,1562 @@
+"""Explanations are true: each cause is planted alone, and the whole explanation is compared.
+
+Some rows add a bystander, such as a fault of another pod, which must not be blamed. In an expected
+text, ``*`` stands for the rest of a word, and ``...`` for the rest of a component's own message.
+"""
+
+import ast
+import re
+from pathlib import Path
+
+import attrs
+import pytest
+
+from kactors.actors import Address
+from kactors.actors.requester import HostRequester
+from kactors.api.kubelet_requests import ShutDown
+from kactors.cluster.traffic import Call, CallOutcome
+from kactors.faults import (
+    ClockJump,
+    DiskFull,
+    Loss,
+    OutOfMemory,
+    Partition,
+    Pause,
+    PodLoss,
+)
+from kactors.node.proxy.dataplane import Attempt
+from kactors.scenario import (
+    Always,
+    Apply,
+    At,
+    Bounce,
+    Calls,
+    Constant,
+    Cordon,
+    Crash,
+    Cut,
+    Delay,
+    Delete,
+    DeletePods,
+    Drain,
+    For,
+    KillContainers,
+    Patch,
+    Reboot,
+    Reset,
+    Scale,
+    Served,
+    SetImage,
+    StopActor,
+    Uncordon,
+    deployment,
+    service,
+    stateful_set,
+    why,
+)
+from kactors.scenario.report.answer import answer_of
+from kactors.scenario.runner.ground_truth import Change
+from kactors.scenario.runner.outcome import Violation
+from kactors.scenario.runner.timeline import Overload
+from kactors.scenario.why.calls import api_problem, call_problem
+from kactors.scenario.why.connections import FailedConnection
+from kactors.scenario.why.nodes import lasting_pressure
+from kactors.scenario.why.records import Author
+from kactors.scenario.why.unready import not_created, problem_of
+from kactors.scenario.workload import autoscaler, pod_template
+from tests.scenario.why.planting import (
+    CLOUD,
+    PLAIN,
+    THREE_MASTERS,
+    WITH_DNS,
+    Clusters,
+    asked,
+    deletions,
+    fate,
+    lost_calls,
+    restart,
+    text_of,
+)
+
+pytestmark = pytest.mark.slow
+
+NOW = {"start": At(5), "end": For(200)}
+BRIEFLY = {"start": At(5), "end": For(1)}
+
+
+def template_of(name, behaviour=(), **spec):
+    """Return a template of pods that start at once, by default on n1."""
+    return pod_template(
+        name, behaviour={"pull-seconds": 0, **dict(behaviour)}, **{"nodeName": "n1", **spec}
+    )
+
+
+def pod(name="db", namespace="default", **spec):
+    template = template_of(name, **spec)
+    metadata = {**template["metadata"], "name": name, "namespace": namespace}
+    return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": template["spec"]}
+
+
+def pending(**spec):
+    return pod(nodeName="", **spec)
+
+
+def database(**spec):
+    """Return a StatefulSet whose only pod is db-0 on n1."""
+    return stateful_set("db", 1, template=template_of("db", **spec))
+
+
+def other(kind, name, api="v1", **fields):
+    return {"apiVersion": api, "kind": kind, "metadata": {"name": name}, **fields}
+
+
+def requests(cpu):
+    return {"resources": {"requests": {"cpu": cpu}}}
+
+
+def probe(kind, **fields):
+    return {f"{kind}Probe": {"httpGet": {"port": 8080}, "periodSeconds": 1, **fields}}
+
+
+def hook(**handler):
+    return {"lifecycle": {"preStop": handler}}
+
+
+def taint(*keys, at_s=5):
+    taints = [{"key": key, "effect": "NoExecute"} for key in keys]
+    return Patch("n1", kind="nodes", patch={"spec": {"taints": taints}}, at_s=at_s)
+
+
+def delete(name="db-0", kind="pods", at_s=5):
+    return Delete(name, kind=kind, at_s=at_s)
+
+
+def scale(replicas, at_s=5):
+    return Scale("db", kind="statefulsets", replicas=replicas, at_s=at_s)
+
+
+def claim(**spec):
+    size = {"requests": {"storage": "1Gi"}}
+    spec = {"accessModes": ["ReadWriteOnce"], "resources": size, **spec}
+    return other("PersistentVolumeClaim", "data", spec=spec)
+
+
+def outside(*parts, policy="Local", spec=(), keep_alive=False, during=(21, 24), **more):
+    """Ask about calls through a load balancer, which has found its nodes after 20 s."""
+    balanced = service("db", type="LoadBalancer", externalTrafficPolicy=policy, **dict(spec))
+    calls = Calls("db", ["admin"], period_s=0.3, keep_alive=keep_alive)
+    return lost_calls(calls, balanced, *parts, on=CLOUD, during=during, **more)
+
+
+def api(*parts, on=THREE_MASTERS):
+    return asked(lambda run, _: [api_problem(run.records, 6, 7)], *parts, on=on, until=8)
+
+
+def connection(outcome, *parts):
+    """Ask about a real program on n2 whose last two connections to n1 have failed."""
+
+    def question(run, _):
+        now_ns = run.scene.now_ns
+        failure = FailedConnection("n2", "n1", "n1:80", outcome, "", now_ns, now_ns)
+        run.connections._by_caller["default/web"] = [failure, failure]
+        return [cause.text for cause in run.connections.of_pod("web")]
+
+    return asked(question, *parts, until=6)
+
+
+def headline(*parts, db=None):
+    """Ask for the first sentence of the report of a run that loses calls."""
+    parts = (db or database(), service("db"), Calls("db", ["n2"]), *parts)
+    goal = Always("served", Served("db"), after=3)
+    return asked(lambda _, outcome: [answer_of(outcome)], *parts, goal, on=WITH_DNS)
+
+
+def without_audit(run, _):
+    run.records.author = lambda _: None
+    return [text_of(run.explain("db")[-1])]
+
+
+def by_program(run, _):
+    """Ask as if a service account had made every change, and time 0 had come 100 s later."""
+    author = Author("system:serviceaccount:shop:cleaner", "", "delete", "", 0, 0)
+    run.records.author = lambda _: author
+    run.records.seconds = lambda at_ns: run.clock.seconds(at_ns) - 100
+    return [text_of(run.explain("db")[-1])]
+
+
+def succeeded_at_eviction(run, _):
+    running, about = (
+        run.truth.get("pods", "default", "db"),
+        {"kind": "Pod", "namespace": "default", "name": "db"},
+    )
+    run.records.record_event(
+        {"involvedObject": about, "reason": "Evicted", "message": "Too much. "}
+    )
+    ended = running | {"status": {"phase": "Succeeded"}}
+    run.records.changed(Change(0, run.scene.now_ns, "pods", "default", "db", running, ended))
+    return [text_of(run.explain("db")[-1])]
+
+
+def evicted(run, _):
+    """Evict the pod db, which no step does without a cordon, and ask about it."""
+    run.cluster.call(lambda client: client.resource("pods").evict("db", "default"))
+    run.run_for(1)
+    return [text_of(run.explain("db")[-1])]
+
+
+def shut_down(run, _):
+    """Announce the shutdown of n1 to its kubelet, which no fault does, and ask about the pod db."""
+    kubelet = Address("n1", "kubelet")
+    run.world.call(
+        "admin",
+        lambda system: HostRequester(system, "init").request(kubelet, ShutDown(), timeout=40),
+    )
+    run.run_for(1)
+    return [text_of(run.explain("db")[-1])]
+
+
+def overloaded(kind):
+    def question(run, _):
+        run.records.overloads = lambda: [Overload("m1", kind, 0, None, "m1 was busy")]
+        run.object_to(Violation("goal", "late", "it is late", 1))
+        return [*map(text_of, run.violations[-1].why)]
+
+    return asked(question, until=1)
+
+
+def mentioned(text, *parts):
+    """Ask about the pods that a violation mentions."""
+
+    def question(run, _):
+        run.object_to(Violation("goal", "wrong", text, 1))
+        return [*map(text_of, run.violations[-1].why)]
+
+    return asked(question, *parts, until=4)
+
+
+def recorded(outcome, attempt, *parts, **fields):
+    """Ask about a call that only rare timing or a real program would bring about."""
+    call = Call(0, 1, "n2", "db", outcome, attempt=attempt, **fields)
+    return asked(lambda run, _: [call_problem(run.records, call)], *parts, until=1)
+
+
+DB = (database(), service("db"))
+HEADLESS = service("db", clusterIP="None")
+NEVER_READY = {"behaviour": {"ready-seconds": "never"}, "container": probe("readiness")}
+NO_IMAGE = {"behaviour": {"image-tags": "2"}}
+EXITS = {"behaviour": {"run-seconds": 8, "exit-code": 3}}
+HANGS = {"behaviour": {"hang-seconds": 3}}
+WRITES = {"disk-bytes": 200_000_000}
+DISK_LIMIT = {"resources": {"limits": {"ephemeral-storage": "100Mi"}}}
+HELPER = {"name": "helper", "image": "helper:1"}
+SIDECAR = HELPER | {"restartPolicy": "Always"}
+KILLED_SIDECAR = KillContainers("default/db", container="helper", start=At(5), end=For(0.2))
+USES_CLAIM = {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]}
+HASTY = [{"operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 1}]
+ON_N1 = {"nodeSelector": {"kubernetes.io/hostname": "n1"}}
+URGENT = other("PriorityClass", "urgent", "scheduling.k8s.io/v1", value=1000)
+SHOP = other("Namespace", "shop")
+NO_SHOP = Delete("shop", kind="namespaces", namespace="", at_s=5)
+LOW = pending(container=requests("3"), **ON_N1)
+OUT_OF_SERVICE = "node.kubernetes.io/out-of-service"
+NO_CONTROLLERS = StopActor("m1/kube-controller-manager", start=At(19), end=For(200))
+LATE = {"start": At(20), "end": For(200)}
+TO_ZERO = scale(0, at_s=20)
+SPARE = pod("spare", nodeName="n2") | {"metadata": {"name": "spare", "labels": {"app": "db"}}}
+WITHOUT_ACCOUNT = deployment("web-api", 1, template=pod_template("web-api", serviceAccountName="x"))
+TWO_CONTAINERS = pod()
+TWO_CONTAINERS["spec"]["containers"].append(HELPER)
+
+
+def high(name):
+    return pod(name, nodeName="", container=requests("3"), priorityClassName="urgent", **ON_N1)
+
+
+def autoscaled(name, replicas):
+    workload = deployment(name, replicas, container=requests("100m"))
+    return workload, autoscaler(name, min_replicas=1, max_replicas=replicas - 1)
+
+
+ENDS = {
+    "ready": (fate("db", pod()), "pod db is ready on n1"),
+    "completed": (
+        fate("db", pod(behaviour={"run-seconds": 1}, restartPolicy="Never")),
+        "pod db has completed",
+    ),
+    "deleted": (
+        fate("db", pod(), delete("db")),
+        "pod db was deleted at 5.0 s by kubernetes-admin",
+        "kubernetes-admin deleted pod db",
+    ),
+    "scaled down": (
+        fate("db-0", database(), scale(0)),
+        (
+            "pod db-0 was deleted at 5.0 s by the StatefulSet controller: kubernetes-admin "
+            "changed spec.replicas from 1 to 0 of StatefulSet db"
+        ),
+        "kubernetes-admin changed spec.replicas from 1 to 0 of StatefulSet db",
+        "the StatefulSet controller deleted pod db-0",
+    ),
+    "rolled out, and scaled up meanwhile": (
+        deletions(
+            "web",
+            deployment("web", 1),
+            SetImage("web", image="web:2", behaviour={"pull-seconds": 4}, at_s=5),
+            Scale("web", replicas=2, at_s=6),
+            until=16,
+        ),
+        (
+            "pod web-* was deleted at * s by the ReplicaSet controller: kubernetes-admin changed "
+            "spec.template.metadata.annotations from nothing to "
+            "{'behaviour.kactors.dev/pull-seconds': '4'} and "
+            "spec.template.spec.containers[web].image from web:1 to web:2 of Deployment web"
+        ),
+        (
+            "kubernetes-admin changed spec.template.metadata.annotations from nothing to "
+            "{'behaviour.kactors.dev/pull-seconds': '4'} and "
+            "spec.template.spec.containers[web].image from web:1 to web:2 of Deployment web"
+        ),
+        "the Deployment controller changed spec.replicas from 1 to 0 of ReplicaSet web-*",
+        "the ReplicaSet controller deleted pod web-*",
+    ),
+    "autoscaled at the same time as another": (
+        deletions("web", *autoscaled("api", 3), *autoscaled("web", 2), until=20),
+        (
+            "pod web-* was deleted at * s by the ReplicaSet controller: HorizontalPodAutoscaler "
+            "web: New size: 1; reason: Current number of replicas above Spec.MaxReplicas"
+        ),
+        (
+            "HorizontalPodAutoscaler web: New size: 1; reason: Current number of replicas above "
+            "Spec.MaxReplicas"
+        ),
+        (
+            "the HorizontalPodAutoscaler controller changed spec.replicas from 2 to 1 of "
+            "Deployment web"
+        ),
+        "the Deployment controller changed spec.replicas from 2 to 1 of ReplicaSet web-*",
+        "the ReplicaSet controller deleted pod web-*",
+    ),
+    "owner deleted": (
+        fate("db-0", database(), delete("db", "statefulsets")),
+        (
+            "pod db-0 was deleted at 5.0 s by the garbage collector: kubernetes-admin deleted "
+            "StatefulSet db"
+        ),
+        "kubernetes-admin deleted StatefulSet db",
+        "the garbage collector deleted pod db-0, as its owner StatefulSet db was gone",
+    ),
+    "namespace deleted": (
+        fate("shop/db", SHOP, pod(namespace="shop"), NO_SHOP, until=15),
+        (
+            "pod shop/db was deleted at * s by the namespace controller: kubernetes-admin deleted "
+            "Namespace shop"
+        ),
+        "kubernetes-admin deleted Namespace shop",
+        "the namespace controller deleted pod shop/db, as namespace shop was being deleted",
+    ),
+    "deleted by one of two faults": (
+        fate(
+            "db",
+            pod(),
+            pod("web"),
+            DeletePods("default/db", start=At(5)),
+            DeletePods("default/web", start=At(5)),
+        ),
+        "pod db was deleted at 5.0 s by a fault: the fault DeletePods('default/db') began",
+        "the fault DeletePods('default/db') began",
+        "a fault deleted pod db",
+    ),
+    "deleted without a record": (
+        asked(without_audit, pod(), delete("db")),
+        "pod db was deleted at 5.0 s",
+        "pod db was deleted; there is no record of who deleted it",
+    ),
+    "evicted after the node was uncordoned": (
+        asked(evicted, pod(), Cordon("n1", at_s=2), Uncordon("n1", at_s=3), until=5),
+        "pod db was evicted at 5.0 s from node n1 by kubernetes-admin",
+        "kubernetes-admin evicted pod db (Eviction API: evicting)",
+    ),
+    "many fields changed": (
+        deletions(
+            "web",
+            deployment("web", 1),
+            Patch(
+                "web",
+                patch={"spec": {"replicas": 0, "minReadySeconds": 1, "revisionHistoryLimit": 1}},
+                at_s=5,
+            ),
+        ),
+        (
+            "pod web-* was deleted at 5.0 s by the ReplicaSet controller: kubernetes-admin "
+            "changed spec.minReadySeconds from nothing to 1 and spec.replicas from 1 to 0 and 1 "
+            "more fields of Deployment web"
+        ),
+        (
+            "kubernetes-admin changed spec.minReadySeconds from nothing to 1 and spec.replicas "
+            "from 1 to 0 and 1 more fields of Deployment web"
+        ),
+        (
+            "the Deployment controller changed spec.minReadySeconds from nothing to 1 and "
+            "spec.replicas from 1 to 0 of ReplicaSet web-*"
+        ),
+        "the ReplicaSet controller deleted pod web-*",
+    ),
+    "node shut down": (
+        asked(shut_down, pod(), until=5),
+        (
+            "pod db was ended by the shutdown of the kubelet of n1: Pod was terminated in "
+            "response to imminent node shutdown."
+        ),
+        "Terminated: Pod was terminated in response to imminent node shutdown.",
+    ),
+    "evicted, and reported as succeeded": (
+        asked(succeeded_at_eviction, pod(), until=3),
+        "pod db exited with code 0 when it was stopped: Too much.",
+    ),
+    "preempted by the kubelet": (
+        fate(
+            "db",
+            pod(container=requests("3"), behaviour={"term-exit-code": 1}),
+            Apply(
+                (pod("agent", container=requests("3"), priorityClassName="system-node-critical"),),
+                at_s=5,
+            ),
+        ),
+        "pod db was preempted by the kubelet of n1: Preempted in order to admit critical pod",
+        "Preempting: Preempted in order to admit critical pod",
+    ),
+    "preempted, as was a later pod of its name": (
+        fate(
+            "db",
+            URGENT,
+            LOW,
+            Apply((high("first"),), at_s=3),
+            delete("first", at_s=7),
+            Apply((LOW,), at_s=9),
+            Apply((high("second"),), at_s=12),
+            index=0,
+            until=15,
+        ),
+        (
+            "pod db was preempted at 3.0 s on node n1: pod first of priority 1000 needed the "
+            "resources of pod db, which has priority 0"
+        ),
+        "pod first of priority 1000 needed the resources of pod db, which has priority 0",
+        (
+            "the scheduler preempted pod db (default-scheduler: preempting to accommodate a "
+            "higher priority pod)"
+        ),
+    ),
+    "namespace deleted for the second time": (
+        asked(
+            lambda run, _: [*run.explain("shop/db")[-1].lines()][1:2],
+            SHOP,
+            NO_SHOP,
+            Apply((SHOP, pod(namespace="shop")), at_s=15),
+            attrs.evolve(NO_SHOP, at_s=20),
+            until=30,
+        ),
+        "     20.0 s  kubernetes-admin deleted Namespace shop",
+    ),
+    "deleted by a program during the start": (
+        asked(by_program, pod(), delete("db")),
+        "pod db was deleted 95.0 s before time 0 by the service account shop/cleaner",
+        "the service account shop/cleaner deleted pod db",
+    ),
+    "drained": (
+        fate("db", pod(), Drain("n1", at_s=5)),
+        (
+            "pod db was evicted at 5.0 s from node n1 by kubernetes-admin: kubernetes-admin "
+            "cordoned node n1"
+        ),
+        "kubernetes-admin cordoned node n1",
+        "kubernetes-admin evicted pod db (Eviction API: evicting)",
+    ),
+    "tainted": (
+        fate("db", pod(), taint("broken")),
+        (
+            "pod db was evicted at 5.0 s, as it does not tolerate the taints of node n1: "
+            "kubernetes-admin gave node n1 the taint broken:NoExecute"
+        ),
+        "kubernetes-admin gave node n1 the taint broken:NoExecute",
+        "the node controller evicted pod db (Taint manager: deleting due to NoExecute taint)",
+    ),
+    "tainted, and then with a tolerated taint": (
+        fate(
+            "db",
+            pod(
+                tolerations=[
+                    {
+                        "key": "broken",
+                        "operator": "Exists",
+                        "effect": "NoExecute",
+                        "tolerationSeconds": 3,
+                    },
+                    {"key": "slow", "operator": "Exists"},
+                ]
+            ),
+            taint("broken"),
+            taint("broken", "slow", at_s=6),
+        ),
+        (
+            "pod db was evicted at * s, as it does not tolerate the taints of node n1: "
+            "kubernetes-admin gave node n1 the taint broken:NoExecute"
+        ),
+        "kubernetes-admin gave node n1 the taint broken:NoExecute",
+        "the node controller evicted pod db (Taint manager: deleting due to NoExecute taint)",
+    ),
+    "tainted long after an outage": (
+        fate(
+            "db",
+            pod(),
+            Cut("n1", "m1", start=At(2), end=For(60)),
+            taint(OUT_OF_SERVICE, at_s=120),
+            until=123,
+        ),
+        (
+            "pod db was evicted at 120.0 s, as it does not tolerate the taints of node n1: "
+            "kubernetes-admin gave node n1 the taint node.kubernetes.io/out-of-service:NoExecute"
+        ),
+        "kubernetes-admin gave node n1 the taint node.kubernetes.io/out-of-service:NoExecute",
+        "the node controller evicted pod db (Taint manager: deleting due to NoExecute taint)",
+    ),
+    "node crashed while its clock jumped": (
+        fate(
+            "db",
+            pod(tolerations=HASTY),
+            ClockJump("n1", 1, start=At(5)),
+            Crash("n1", start=At(5)),
+            until=75,
+        ),
+        (
+            "pod db was evicted at * s, as it does not tolerate the taints of node n1: the fault "
+            "Crash('n1') began; it stays until its kubelet has confirmed its termination"
+        ),
+        "the fault Crash('n1') began",
+        "host n1 was down",
+        "node n1 became not ready: Kubelet stopped posting node status.",
+        "the node controller gave node n1 the taint node.kubernetes.io/unreachable:NoExecute",
+        "the node controller evicted pod db (Taint manager: deleting due to NoExecute taint)",
+        (
+            "To do: start node n1 again; if it is permanently lost, delete its Node, or give it "
+            "the taint node.kubernetes.io/out-of-service:NoExecute"
+        ),
+    ),
+    "node lost most packets": (
+        fate("db", pod(tolerations=HASTY), Loss("n1", "m1", 0.99, **NOW), until=75),
+        (
+            "pod db was evicted at * s, as it does not tolerate the taints of node n1: the fault "
+            "Loss('n1', 'm1', 0.99) lost or delayed packets"
+        ),
+        "the fault Loss('n1', 'm1', 0.99) lost or delayed packets",
+        "node n1 became not ready: Kubelet stopped posting node status.",
+        "the node controller gave node n1 the taint node.kubernetes.io/unreachable:NoExecute",
+        "the node controller evicted pod db (Taint manager: deleting due to NoExecute taint)",
+    ),
+    "node out of service": (
+        fate("db", pod(), Crash("n1", start=At(3)), taint(OUT_OF_SERVICE)),
+        (
+            "pod db was evicted at 5.0 s, as it does not tolerate the taints of node n1: "
+            "kubernetes-admin gave node n1 the taint node.kubernetes.io/out-of-service:NoExecute; "
+            "it stays until the pod garbage collector finds its node NotReady or gone"
+        ),
+        "kubernetes-admin gave node n1 the taint node.kubernetes.io/out-of-service:NoExecute",
+        "the node controller evicted pod db (Taint manager: deleting due to NoExecute taint)",
+    ),
+    "node deleted": (
+        fate("db", pod(), Crash("n1", start=At(3)), delete("n1", "nodes"), until=75),
+        "pod db was deleted at * s, as its node n1 was gone: kubernetes-admin deleted node n1",
+        "kubernetes-admin deleted node n1",
+        "the pod garbage collector deleted pod db (PodGC: node no longer exists)",
+    ),
+    "deleted while the master is down": (
+        fate(
+            "db",
+            pod(behaviour={"stop-seconds": 20}),
+            delete("db", at_s=3),
+            Crash("m1", start=At(5)),
+        ),
+        "pod db was deleted at 3.0 s by kubernetes-admin",
+        "kubernetes-admin deleted pod db",
+    ),
+    "preempted": (
+        fate("db", URGENT, LOW, Apply((high("high"),), at_s=5)),
+        (
+            "pod db was preempted at 5.0 s on node n1: pod high of priority 1000 needed the "
+            "resources of pod db, which has priority 0"
+        ),
+        "pod high of priority 1000 needed the resources of pod db, which has priority 0",
+        (
+            "the scheduler preempted pod db (default-scheduler: preempting to accommodate a "
+            "higher priority pod)"
+        ),
+    ),
+    "wrote too much": (
+        fate("db", pod(behaviour=WRITES, container=DISK_LIMIT), until=25),
+        (
+            "pod db was evicted by the kubelet of n1: Pod ephemeral local storage usage exceeds "
+            "the total limit of containers 100Mi."
+        ),
+        ("Evicted: Pod ephemeral local storage usage exceeds the total limit of containers 100Mi."),
+        "To do: raise the limit, or write less",
+    ),
+    "full disk": (
+        fate("db", pod(), DiskFull("n1", **NOW), until=25),
+        (
+            "pod db was evicted by the kubelet of n1: The node was low on resource: "
+            "ephemeral-storage. ..."
+        ),
+        "Evicted: The node was low on resource: ephemeral-storage. ...",
+        "To do: let the pod request what it uses, or give the node more",
+    ),
+    "too big for its node": (
+        fate("db", pod(container=requests("300"))),
+        "pod db was refused by the kubelet of n1: Pod was rejected: ...",
+        "OutOfcpu: Pod was rejected: ...",
+    ),
+    "deadline": (
+        fate("db", pod(activeDeadlineSeconds=3)),
+        (
+            "pod db ran longer than its activeDeadlineSeconds, says the kubelet of n1: Pod was "
+            "active on the node longer than the specified deadline"
+        ),
+        "DeadlineExceeded: Pod was active on the node longer than the specified deadline",
+    ),
+    "exited": (
+        fate("db", pod(**EXITS, restartPolicy="Never")),
+        "pod db failed at * s: container db ended with Error, exit code 3",
+    ),
+    "init container exited": (
+        fate("db", pod(**EXITS, restartPolicy="Never", initContainers=[HELPER])),
+        "pod db failed at * s: container helper ended with Error, exit code 3",
+    ),
+    "ready on a crashed node": (
+        fate("db", pod(), Crash("n1", start=At(5))),
+        "pod db is ready on n1 by its last status, but host n1 was down (for 7 s so far)",
+        "the fault Crash('n1') began",
+        "host n1 was down",
+    ),
+    "ready on a node that is cut off": (
+        fate("db", pod(), Cut("n1", "m1", **NOW)),
+        (
+            "pod db is ready on n1 by its last status, but the fault Cut('n1', 'm1') cut n1 off "
+            "from masters (for 7 s so far)"
+        ),
+        "the fault Cut('n1', 'm1') cut n1 off from masters",
+    ),
+    "ready on a node that loses half its packets": (
+        fate("db", pod(), Loss("n1", "m1", 0.5, **NOW)),
+        "pod db is ready on n1",
+    ),
+    "ready on a node that reaches two of three masters": (
+        fate("db", pod(), Cut("n1", "m2", **NOW), on=THREE_MASTERS),
+        "pod db is ready on n1",
+    ),
+    "misspelt": (fate("bd", pod()), "there was no pod 'bd' in namespace 'default': there were db"),
+    "no pod at all": (
+        fate("db"),
+        "there was no pod 'db' in namespace 'default': there were none at all",
+    ),
+    "one name in two namespaces": (
+        mentioned("default/db is wrong", pod(), SHOP, pod(namespace="shop", **NO_IMAGE)),
+        "pod db is ready on n1",
+    ),
+}
+RESTARTS = {
+    "reboot": (
+        restart("db", pod(), Reboot("n1", **BRIEFLY), until=20),
+        "container db of pod db was restarted at * s, as host n1 had been down",
+        "the fault Reboot('n1') began",
+        "host n1 was down until 6.0 s",
+    ),
+    "reboot, second container": (
+        restart("db", TWO_CONTAINERS, Bounce("n1", **BRIEFLY), until=30),
+        "container helper of pod db was restarted at * s, as host n1 had been down",
+        "the fault Bounce('n1') began",
+        "host n1 was down until 6.0 s",
+    ),
+    "exit": (
+        restart("db", pod(**EXITS)),
+        ("container db of pod db was restarted at * s: container db ended with Error, exit code 3"),
+    ),
+    "exit after a pause": (
+        restart("db", pod(**EXITS), Pause("n1", **BRIEFLY)),
+        ("container db of pod db was restarted at * s: container db ended with Error, exit code 3"),
+    ),
+    "exit after a few failed probes": (
+        restart(
+            "db",
+            pod(
+                behaviour={**EXITS["behaviour"], "up-seconds": 3},
+                container=probe("liveness", failureThreshold=9),
+            ),
+        ),
+        ("container db of pod db was restarted at * s: container db ended with Error, exit code 3"),
+    ),
+    "exit after another pod was killed": (
+        restart(
+            "db",
+            pod("cache"),
+            pod(**EXITS),
+            KillContainers("default/?count=1", start=At(5), end=For(0.2)),
+        ),
+        ("container db of pod db was restarted at * s: container db ended with Error, exit code 3"),
+    ),
+    "liveness probe": (
+        restart(
+            "db",
+            pod(**HANGS, container=probe("liveness"), terminationGracePeriodSeconds=1),
+            until=11,
+        ),
+        "container db of pod db was restarted at * s, as its probe had failed",
+        "Unhealthy: Liveness probe failed: ...",
+        "Killing: Container db failed liveness probe, will be restarted",
+    ),
+    "new image": (
+        restart(
+            "db",
+            pod(),
+            Patch(
+                "db",
+                kind="pods",
+                patch={"spec": {"containers": [{"name": "db", "image": "db:2"}]}},
+                at_s=5,
+            ),
+        ),
+        "container db of pod db was restarted at * s, as its image was changed",
+        "Killing: Container db definition changed, will be restarted",
+    ),
+    "killed": (
+        restart("db", pod(), KillContainers("default/db", start=At(5), end=For(0.2))),
+        "container db of pod db was restarted at * s, as it was killed",
+        "the fault KillContainers('default/db') began",
+    ),
+    "out of memory": (
+        restart("db", pod(), OutOfMemory("default/db", start=At(5))),
+        "container db of pod db was restarted at * s, as it was killed",
+        "the fault OutOfMemory('default/db') began",
+    ),
+    "sidecar killed": (
+        restart("db", pod(initContainers=[SIDECAR]), KILLED_SIDECAR),
+        "container helper of pod db was restarted at * s, as it was killed",
+        "the fault KillContainers('default/db', container='helper') began",
+    ),
+}
+WAITS = {
+    "too big": (
+        fate("db", pending(container=requests("300"))),
+        "pod db is pending: 0/2 nodes are available: 2 Insufficient cpu",
+        "To do: add nodes, free resources on them, or lower the pod's requests",
+    ),
+    "selector": (
+        fate("db", pending(nodeSelector={"disk": "ssd"})),
+        (
+            "pod db is pending: 0/2 nodes are available: 2 node(s) didn't match Pod's node "
+            "affinity/selector"
+        ),
+        "To do: label a node to match the pod, or change its selector",
+    ),
+    "gate": (
+        fate("db", pending(schedulingGates=[{"name": "example.com/wait"}])),
+        "pod db is pending: Scheduling is blocked due to non-empty scheduling gates",
+        "To do: remove the gates in spec.schedulingGates",
+    ),
+    "no scheduler": (
+        fate("db", pending(schedulerName="absent")),
+        "pod db is pending: no scheduler has looked at it yet",
+    ),
+    "no claim": (
+        fate("db", pending(**USES_CLAIM)),
+        "pod db is pending: there is no PVC data",
+        "To do: create the PersistentVolumeClaim data",
+    ),
+    "no class": (
+        fate("db", claim(storageClassName="fast"), pending(**USES_CLAIM)),
+        ('pod db is pending: PVC data is not bound: storageclass.storage.k8s.io "fast" not found'),
+        "To do: create the StorageClass fast, check its provisioner, or name another class",
+    ),
+    "no volume": (
+        fate("db", claim(storageClassName=""), pending(**USES_CLAIM)),
+        (
+            "pod db is pending: PVC data is not bound: no persistent volumes available for this "
+            "claim and no storage class is set"
+        ),
+        ("To do: create a PersistentVolume without a class that fits, or set a class in the PVC"),
+    ),
+    "no default class": (
+        fate(
+            "db",
+            delete("standard", "storageclasses", at_s=1),
+            Apply((claim(), pending(**USES_CLAIM)), at_s=2),
+        ),
+        (
+            "pod db is pending: PVC data is not bound: no persistent volumes available for this "
+            "claim and no storage class is set"
+        ),
+        "To do: create a default StorageClass, or a PersistentVolume that fits",
+    ),
+    "no ConfigMap": (
+        fate("db", pod(container={"envFrom": [{"configMapRef": {"name": "settings"}}]})),
+        'pod db is pending: Failed: Error: configmap "settings" not found',
+        "To do: create the ConfigMap that the pod names",
+    ),
+    "no image": (
+        fate("db", pod(**NO_IMAGE)),
+        'pod db is pending: Failed: Failed to pull image "db:1": ...',
+        "To do: push the image to its registry, or correct its name or tag",
+    ),
+    "no image, while a master of three is down": (
+        fate("db", pod(**NO_IMAGE), Crash("m2", start=At(5)), on=THREE_MASTERS),
+        'pod db is pending: Failed: Failed to pull image "db:1": ...',
+        "To do: push the image to its registry, or correct its name or tag",
+    ),
+    "no image, while the only master is down": (
+        fate("db", pod(**NO_IMAGE), Crash("m1", start=At(5))),
+        'pod db is pending: Failed: Failed to pull image "db:1": ...',
+        "To do: push the image to its registry, or correct its name or tag",
+    ),
+    "slow pull": (
+        fate("db", pod(behaviour={"pull-seconds": 60})),
+        'pod db is pending: Pulling image "db:1"',
+    ),
+    "slow start after a failed pull": (
+        fate(
+            "db",
+            pod(
+                behaviour={"image-tags": "2"}, container=probe("readiness", initialDelaySeconds=99)
+            ),
+            Patch(
+                "db",
+                kind="pods",
+                patch={"spec": {"containers": [{"name": "db", "image": "db:2"}]}},
+                at_s=5,
+            ),
+            until=20,
+        ),
+        "pod db is running and not ready: containers with unready status: [db]",
+    ),
+    "init container fails": (
+        fate("db", pod(behaviour={"exit-code": 1}, initContainers=[HELPER]), until=14),
+        "pod db is pending: CrashLoopBackOff: container helper ended with Error, exit code 1",
+        "To do: see the last lines of its log",
+    ),
+    "crash loop": (
+        fate("db", pod(behaviour={"run-seconds": 1, "exit-code": 3})),
+        (
+            "pod db is running and not ready: CrashLoopBackOff: container db ended with Error, "
+            "exit code 3"
+        ),
+        "To do: see the last lines of its log",
+    ),
+    "readiness probe": (
+        fate("db", pod(**NEVER_READY)),
+        (
+            "pod db is running and not ready: Unhealthy: Readiness probe failed: HTTP probe "
+            "failed with statuscode: 503"
+        ),
+    ),
+    "readiness probe, after a restart of a sidecar": (
+        fate("db", pod(**NEVER_READY, initContainers=[SIDECAR]), KILLED_SIDECAR),
+        (
+            "pod db is running and not ready: Unhealthy: Readiness probe failed: HTTP probe "
+            "failed with statuscode: 503"
+        ),
+    ),
+    "being deleted": (
+        asked(
+            lambda run, _: [problem_of(run.records, run.truth.get("pods", "default", "db"))],
+            pod(behaviour={"stop-seconds": 20}),
+            delete("db"),
+        ),
+        "it is being deleted",
+    ),
+    "no kubelet": (
+        fate("db", StopActor("n1/kubelet", start=At(1), end=For(99)), Apply((pod(),), at_s=5)),
+        "pod db is pending: its kubelet has not reported on it yet",
+    ),
+    "node down": (
+        fate("db", Crash("n1", start=At(1)), Apply((pod(),), at_s=5)),
+        "pod db is pending on node n1: host n1 was down",
+        "the fault Crash('n1') began",
+        "host n1 was down",
+    ),
+    "marked with its node": (
+        fate("db", pod(), StopActor("n1/kubelet", **NOW), until=70),
+        "pod db is running and not ready: it was marked so when node n1 became not ready",
+    ),
+    "marked with its node, which is back": (
+        fate("db", pod(), Cut("n1", "m1", start=At(5), end=For(62)), until=68),
+        (
+            "pod db is running and not ready: it was marked so when node n1 became not ready, "
+            "after the fault Cut('n1', 'm1') cut n1 off from masters until 67.0 s"
+        ),
+    ),
+    "status overwritten": (
+        fate(
+            "db",
+            pod(),
+            StopActor("n1/kubelet", **NOW),
+            Patch(
+                "db",
+                kind="pods",
+                subresource="status",
+                patch={"status": {"conditions": [{"type": "Ready", "status": "False"}]}},
+                at_s=6,
+            ),
+        ),
+        "pod db is running and not ready: its status gives no reason",
+    ),
+    "not created": (
+        fate("web-api", WITHOUT_ACCOUNT),
+        (
+            "there was no pod 'web-api' in namespace 'default': ReplicaSet web-api-* could not "
+            "create a pod: Error creating: ..."
+        ),
+    ),
+    "another workload is not created": (
+        asked(lambda run, _: [not_created(run.records, "default", "web")], WITHOUT_ACCOUNT),
+        "",
+    ),
+    "not created until it was corrected": (
+        asked(
+            lambda run, _: [not_created(run.records, "default", "web-api")],
+            WITHOUT_ACCOUNT,
+            Apply(
+                (
+                    deployment(
+                        "web-api", 1, template=pod_template("web-api", serviceAccountName="default")
+                    ),
+                ),
+                at_s=5,
+            ),
+        ),
+        "",
+    ),
+    "disk pressure": (
+        asked(
+            lambda run, _: [*lasting_pressure(run.records, ["n1", "n2"])],
+            DiskFull("n1", **NOW),
+            until=25,
+        ),
+        (
+            "there is still DiskPressure on n1, which by default lasts for five minutes after the "
+            "shortage: if that is over, set a longer `converge`"
+        ),
+    ),
+}
+NAMES = {
+    "no Service": (lost_calls("db"), "no such name: there is no Service db in namespace default"),
+    "no Service in a namespace": (
+        lost_calls("db.shop"),
+        "no such name: there is no Service db in namespace shop",
+    ),
+    "Service created and deleted later": (
+        lost_calls("db", Apply(DB, at_s=10), delete("db", "services", at_s=11)),
+        "no such name: there is no Service db in namespace default",
+    ),
+    "Service deleted, and created again later": (
+        lost_calls("db", *DB, delete("db", "services"), Apply(DB, at_s=10)),
+        "no such name: kubernetes-admin deleted Service db at 5.0 s",
+    ),
+    "DNS cut off from the master": (
+        lost_calls("db", Cut("n3", "m1", start=At(1), end=For(99)), Apply(DB, at_s=2)),
+        "no such name: the DNS servers did not know it yet",
+    ),
+    "DNS down": (
+        lost_calls("db", *DB, Crash("n3", start=At(5))),
+        (
+            "the name db was not resolved: pod coredns-* on n3 did not answer: host n3 was down, "
+            "after the fault Crash('n3') began"
+        ),
+    ),
+    "alias": (
+        lost_calls(
+            "db",
+            other(
+                "Service",
+                "db",
+                spec={"type": "ExternalName", "externalName": "db.shop.svc.cluster.local"},
+            ),
+        ),
+        (
+            "no such name: Service db is an alias of db.shop.svc.cluster.local, which was not "
+            "resolved"
+        ),
+    ),
+    "headless Service scaled down": (
+        lost_calls("db", database(), HEADLESS, scale(0), during=(7, 9)),
+        (
+            "no such name: db exists only with a ready pod: pod db-0 was deleted at 5.0 s by the "
+            "StatefulSet controller: kubernetes-admin changed spec.replicas from 1 to 0 of "
+            "StatefulSet db"
+        ),
+    ),
+    "name of a pod that is not ready": (
+        lost_calls("db-0.db", database(**NEVER_READY), HEADLESS),
+        (
+            "no such name: db-0.db exists only with a ready pod: no pod was ready: pod db-0 is "
+            "running and not ready: Unhealthy: Readiness probe failed: HTTP probe failed with "
+            "statuscode: 503"
+        ),
+    ),
+    "name of a pod that never was": (
+        lost_calls("db-1.db.default.svc", database(), HEADLESS),
+        ("no such name: db-1.db.default.svc exists only with a ready pod: it selects no pod db-1"),
+    ),
+}
+CALLS = {
+    "no such port, until later": (
+        lost_calls(
+            Calls("db", ["n2"], port=81),
+            *DB,
+            Patch(
+                "db",
+                kind="services",
+                patch=[{"op": "replace", "path": "/spec/ports/0/port", "value": 81}],
+                content_type="application/json-patch+json",
+                at_s=11.5,
+            ),
+        ),
+        "Service db has no port 81, only 80: give Calls one of these as its port",
+    ),
+    "no such named port": (
+        lost_calls("db", database(), service("db", ports=[{"port": 80, "targetPort": "http"}])),
+        "no address behind Service db: pod db-0 has no port named http",
+    ),
+    "wrong target port": (
+        lost_calls("db", database(), service("db", ports=[{"port": 80, "targetPort": 81}])),
+        "pod db-0 on n1 refused the connection: nothing listened on port 81",
+    ),
+    "wrong target port, while the master is down": (
+        lost_calls(
+            "db",
+            database(),
+            service("db", ports=[{"port": 80, "targetPort": 81}]),
+            Crash("m1", start=At(5)),
+        ),
+        "pod db-0 on n1 refused the connection: nothing listened on port 81",
+    ),
+    "no pod": (lost_calls("db", service("db")), "no address behind Service db: it selects no pod"),
+    "pod relabelled": (
+        lost_calls(
+            "db",
+            pod(),
+            service("db"),
+            Patch("db", kind="pods", patch={"metadata": {"labels": {"app": "old"}}}, at_s=5),
+        ),
+        "no address behind Service db: it selects no pod",
+    ),
+    "scaled down, and up again later": (
+        lost_calls("db", *DB, scale(0), scale(1, at_s=10), during=(7, 9)),
+        (
+            "no address behind Service db: pod db-0 was deleted at 5.0 s by the StatefulSet "
+            "controller: kubernetes-admin changed spec.replicas from 1 to 0 of StatefulSet db"
+        ),
+    ),
+    "pod is being deleted": (
+        lost_calls(
+            "db",
+            database(
+                behaviour={"ready-seconds": "never", "stop-seconds": 20},
+                container=probe("readiness"),
+            ),
+            service("db"),
+            delete(),
+        ),
+        "no address behind Service db: no pod was ready: pod db-0 is being deleted",
+    ),
+    "pod not ready": (
+        lost_calls("db", database(**NEVER_READY), service("db")),
+        (
+            "no address behind Service db: no pod was ready: pod db-0 is running and not ready: "
+            "Unhealthy: Readiness probe failed: HTTP probe failed with statuscode: 503"
+        ),
+    ),
+    "claim not bound, and deleted later": (
+        lost_calls(
+            "db",
+            claim(storageClassName="fast"),
+            pending(**USES_CLAIM),
+            service("db"),
+            delete("data", "persistentvolumeclaims", at_s=10),
+        ),
+        (
+            "no address behind Service db: no pod was ready: pod db is pending: PVC data is not "
+            'bound: storageclass.storage.k8s.io "fast" not found (create the StorageClass fast, '
+            "check its provisioner, or name another class)"
+        ),
+    ),
+    "pod has ended": (
+        lost_calls("db", pod(behaviour={"run-seconds": 1}, restartPolicy="Never"), service("db")),
+        (
+            "no address behind Service db: no pod was ready: pod db is succeeded: its containers "
+            "have ended"
+        ),
+    ),
+    "pod hangs": (
+        lost_calls("db", database(**HANGS), service("db")),
+        "pod db-0 on n1 did not answer, for an unknown reason",
+    ),
+    "pod hangs, and is deleted during the call": (
+        lost_calls("db", database(**HANGS), service("db"), scale(0, at_s=9.1)),
+        "pod db-0 on n1 did not answer, for an unknown reason",
+    ),
+    "node crashed": (
+        lost_calls("db", *DB, Crash("n1", start=At(5))),
+        "pod db-0 on n1 did not answer: host n1 was down, after the fault Crash('n1') began",
+    ),
+    "node crashed, pod deleted": (
+        lost_calls("db", *DB, Crash("n1", start=At(4)), delete()),
+        "pod db-0 on n1 did not answer: host n1 was down, after the fault Crash('n1') began",
+    ),
+    "cut": (
+        lost_calls("db", *DB, Cut("n1", "n2", **NOW)),
+        ("pod db-0 on n1 did not answer: the fault Cut('n1', 'n2') cut the link between n2 and n1"),
+    ),
+    "all packets lost": (
+        lost_calls("db", *DB, Loss("n1", "n2", 1.0, **NOW)),
+        (
+            "pod db-0 on n1 did not answer: the fault Loss('n1', 'n2', 1.0) cut the link between "
+            "n2 and n1"
+        ),
+    ),
+    "half of the packets lost": (
+        lost_calls("db", *DB, Loss("n1", "n2", 0.5, **NOW), during=(6, 15)),
+        (
+            "pod db-0 on n1 did not answer in time, while the fault Loss('n1', 'n2', 0.5) lost or "
+            "delayed packets"
+        ),
+    ),
+    "delay": (
+        lost_calls("db", *DB, Delay("n1", "n2", Constant(0.7), **NOW)),
+        (
+            "pod db-0 on n1 did not answer in time, while the fault Delay('n1', 'n2', "
+            "Constant(seconds=0.7)) lost or delayed packets"
+        ),
+    ),
+    "delay on the way to a headless Service": (
+        lost_calls(
+            Calls("db", ["n2"], port=8080),
+            database(),
+            HEADLESS,
+            Delay("n1", "n2", Constant(0.7), **NOW),
+        ),
+        "the fault Delay('n1', 'n2', Constant(seconds=0.7)) lost or delayed packets",
+    ),
+    "reset": (
+        lost_calls(
+            "db", *DB, Delay("n1", "n2", Constant(0.4), **NOW), Reset("n1", "n2", start=At(8))
+        ),
+        "the fault Reset broke the connection to n1",
+    ),
+    "one of two faults of pods": (
+        lost_calls(
+            "db",
+            *DB,
+            pod("web"),
+            PodLoss("default/web", 1.0, **NOW),
+            PodLoss("default/db-0", 1.0, **NOW),
+        ),
+        (
+            "pod db-0 on n1 was not reached: packets were lost or delayed in a pod's network, "
+            "after the fault PodLoss('default/db-0', 1.0) began"
+        ),
+    ),
+    "traffic policy": (
+        lost_calls("db", database(), service("db", internalTrafficPolicy="Local")),
+        "the Service drops it at this node",
+    ),
+    "address without a pod": (
+        lost_calls(Calls("db", ["n2"], port=81), database(), HEADLESS),
+        "*:81: refused, for an unknown reason",
+    ),
+    "proxy cut off": (
+        lost_calls("db", *DB, Cut("n2", "m1", start=At(4), end=For(99)), scale(0)),
+        (
+            "pod db-0 was deleted at 5.0 s, and a stale rule of the proxy of n2 (while the fault "
+            "Cut('n2', 'm1') cut n2 off from masters) still led to it"
+        ),
+    ),
+    "proxy cut off while the pod terminates": (
+        lost_calls(
+            "db",
+            database(behaviour={"stop-seconds": 3}),
+            service("db"),
+            delete(at_s=4),
+            Cut("n2", "m1", **NOW),
+            during=(10, 12),
+        ),
+        (
+            "pod db-0 was deleted at 4.0 s, and a stale rule of the proxy of n2 (while the fault "
+            "Cut('n2', 'm1') cut n2 off from masters) still led to it"
+        ),
+    ),
+    "proxy stopped before the pod was ready": (
+        lost_calls(
+            "db",
+            service("db"),
+            StopActor("n2/kube-proxy", start=At(2), end=For(99)),
+            Apply((database(),), at_s=3),
+        ),
+        (
+            "no address behind Service db in a stale rule of the proxy of n2 (while the fault "
+            "StopActor('n2/kube-proxy') was active); pod db-0 was ready"
+        ),
+    ),
+    "no selector": (
+        lost_calls(
+            "db",
+            *DB,
+            Patch("db", kind="services", patch={"spec": {"selector": None}}, at_s=3),
+            scale(0),
+        ),
+        "pod db-0 was deleted at 5.0 s, but Service db has no selector to update it",
+    ),
+    "address reused": (
+        recorded(CallOutcome.MISROUTED, Attempt(), pod="default/web", node="n1"),
+        (
+            "pod web on n1 answered, which is not behind the Service: a stale rule of the proxy "
+            "of n2"
+        ),
+    ),
+    "page not served": (
+        recorded(
+            CallOutcome.FAILED, Attempt(problem="statuscode: 500"), pod="default/db", node="n1"
+        ),
+        "pod db on n1 did not serve the page: statuscode: 500",
+    ),
+    "never sent": (recorded(CallOutcome.TIMED_OUT, Attempt()), "timed out: it had not left n2"),
+}
+BALANCED = {
+    "no load balancer yet": (
+        outside(
+            database(),
+            StopActor("m1/cloud-controller-manager", start=At(0), end=For(99)),
+            during=(1, 3),
+        ),
+        "no such name: Service db had no load balancer",
+    ),
+    "no pod": (outside(), "no address behind Service db: it selects no pod"),
+    "node crashed": (
+        outside(database(), Crash("n1", start=At(20))),
+        (
+            "the load balancer sent it to n1, which did not answer: host n1 was down, after the "
+            "fault Crash('n1') began"
+        ),
+    ),
+    "node of an open connection crashed": (
+        outside(
+            database(), Crash("n1", start=At(20)), keep_alive=True, during=(20, 20.4), until=24
+        ),
+        (
+            "an open connection led to n1, which did not answer: host n1 was down, after the "
+            "fault Crash('n1') began"
+        ),
+    ),
+    "cut between nodes": (
+        outside(database(), Cut("n1", "n2", **LATE), policy="Cluster"),
+        (
+            "the load balancer sent it to n2, where it got no answer; at that time, pod db-0 on "
+            "n1 could not answer: the fault Cut('n1', 'n2') cut the link between n2 and n1"
+        ),
+    ),
+    "proxies stopped": (
+        outside(
+            database(),
+            StopActor("n1/kube-proxy", **NOW),
+            StopActor("n2/kube-proxy", **NOW),
+            policy="Cluster",
+        ),
+        "no node had passed the health checks of the load balancer of Service db",
+    ),
+    "source ranges": (
+        outside(database(), spec={"loadBalancerSourceRanges": ["10.0.0.0/8"]}, policy="Cluster"),
+        (
+            "the load balancer sent it to n*, where it got no answer; at that time, the Service "
+            "admitted only clients in 10.0.0.0/8"
+        ),
+    ),
+    "pod hangs behind open source ranges": (
+        outside(database(**HANGS), spec={"loadBalancerSourceRanges": ["0.0.0.0/0"]}),
+        "the load balancer sent it to n1, where it got no answer, for an unknown reason",
+    ),
+    "wrong target port": (
+        outside(database(), spec={"ports": [{"port": 80, "targetPort": 81}]}),
+        "the load balancer sent it to n1, where it was refused, for an unknown reason",
+    ),
+    "fault of the pod": (
+        outside(database(), PodLoss("default/db-0", 1.0, **LATE)),
+        (
+            "the load balancer sent it to n1, where it got no answer; at that time, packets were "
+            "lost or delayed in a pod's network"
+        ),
+    ),
+    "delay": (
+        outside(database(), Delay("admin", "*", Constant(0.7), **LATE)),
+        (
+            "the load balancer sent it to n1, where it got no answer; at that time, the fault "
+            "Delay('admin', '*', Constant(seconds=0.7)) lost or delayed packets"
+        ),
+    ),
+    "loss between nodes": (
+        outside(database(), Loss("n1", "n2", 0.5, **LATE), policy="Cluster", during=(21, 30)),
+        (
+            "the load balancer sent it to n2, where it got no answer; at that time, the fault "
+            "Loss('n1', 'n2', 0.5) lost or delayed packets"
+        ),
+    ),
+    "no such port": (
+        lost_calls(
+            Calls("db", ["admin"], port=81),
+            database(),
+            service("db", type="LoadBalancer"),
+            on=CLOUD,
+        ),
+        "Service db has no port 81, only 80: give Calls one of these as its port",
+    ),
+    "Service deleted": (
+        outside(database(), delete("db", "services", at_s=20)),
+        "no such name: kubernetes-admin deleted Service db at 20.0 s",
+    ),
+    "short hook": (
+        outside(database(container=hook(sleep={"seconds": 1})), SPARE, TO_ZERO, during=(22, 24)),
+        (
+            "the load balancer sent it to n1, which had no ready pod left (externalTrafficPolicy: "
+            "Local): pod db-0 was deleted at 20.0 s; health checks take up to 10 s to notice "
+            "that, so the pod needs a longer preStop hook than that"
+        ),
+    ),
+    "instant command": (
+        outside(database(container=hook(exec={"command": ["drain"]})), SPARE, TO_ZERO),
+        (
+            "the load balancer sent it to n1, which had no ready pod left (externalTrafficPolicy: "
+            "Local): pod db-0 was deleted at 20.0 s; health checks take up to 10 s to notice "
+            "that; its exec preStop hook ends at once except in a real image: simulate its "
+            "duration with `preStop: {sleep: {seconds: N}}`"
+        ),
+    ),
+    "controllers just stopped": (
+        outside(pod(), SPARE, NO_CONTROLLERS, delete("db", at_s=20)),
+        (
+            "the load balancer sent it to n1, which had no ready pod left (externalTrafficPolicy: "
+            "Local): pod db was deleted at 20.0 s; health checks take up to 10 s to notice that; "
+            "since then, the fault StopActor('m1/kube-controller-manager') was active"
+        ),
+    ),
+    "no hook": (
+        outside(database(), SPARE, TO_ZERO),
+        (
+            "the load balancer sent it to n1, which had no ready pod left (externalTrafficPolicy: "
+            "Local): pod db-0 was deleted at 20.0 s; health checks take up to 10 s to notice "
+            "that, so the pod needs a longer preStop hook than that"
+        ),
+    ),
+    "instant hook": (
+        outside(database(container=hook(httpGet={"port": 8080})), SPARE, TO_ZERO),
+        (
+            "the load balancer sent it to n1, which had no ready pod left (externalTrafficPolicy: "
+            "Local): pod db-0 was deleted at 20.0 s; health checks take up to 10 s to notice "
+            "that; its httpGet preStop hook ends at once except in a real image: simulate its "
+            "duration with `preStop: {sleep: {seconds: N}}`"
+        ),
+    ),
+    "short grace period": (
+        outside(database(terminationGracePeriodSeconds=1), SPARE, TO_ZERO),
+        (
+            "the load balancer sent it to n1, which had no ready pod left (externalTrafficPolicy: "
+            "Local): pod db-0 was deleted at 20.0 s; health checks take up to 10 s to notice "
+            "that, and its grace period was only 1 s"
+        ),
+    ),
+    "hangs during its hook": (
+        outside(
+            database(container=hook(sleep={"seconds": 15}), behaviour={"hang-seconds": 20}),
+            SPARE,
+            TO_ZERO,
+        ),
+        (
+            "the load balancer sent it to n1, which had no ready pod left (externalTrafficPolicy: "
+            "Local): pod db-0 was deleted at 20.0 s, and did not answer during its preStop hook, "
+            "for an unknown reason"
+        ),
+    ),
+    "delay during its hook": (
+        outside(
+            database(container=hook(sleep={"seconds": 15})),
+            SPARE,
+            TO_ZERO,
+            Delay("admin", "n1", Constant(0.7), **LATE),
+        ),
+        (
+            "the load balancer sent it to n1, which had no ready pod left (externalTrafficPolicy: "
+            "Local): pod db-0 was deleted at 20.0 s; health checks take up to 10 s to notice "
+            "that, and the fault Delay('admin', 'n1', Constant(seconds=0.7)) lost or delayed "
+            "packets"
+        ),
+    ),
+    "controllers stopped": (
+        outside(pod(), SPARE, NO_CONTROLLERS, delete("db", at_s=20), during=(35, 38)),
+        (
+            "the load balancer sent it to n1, which had no ready pod left (externalTrafficPolicy: "
+            "Local): pod db was deleted at 20.0 s, but stale endpoints let the node pass its "
+            "health checks; since then, the fault StopActor('m1/kube-controller-manager') was "
+            "active"
+        ),
+    ),
+    "local pod not ready": (
+        outside(
+            database(
+                behaviour={"hang-seconds": 18}, container=probe("readiness", failureThreshold=1)
+            ),
+            SPARE,
+            during=(22, 24),
+        ),
+        (
+            "the load balancer sent it to n1, which had no ready pod left (externalTrafficPolicy: "
+            "Local): pod db-0 is running and not ready: Unhealthy: Readiness probe failed: ..."
+        ),
+    ),
+}
+OTHERS = {
+    "API: master down": (api(Crash("m1", start=At(5)), on=PLAIN), "host m1 was down"),
+    "API: node down": (api(Crash("n1", start=At(5)), on=PLAIN), ""),
+    "API: partition": (
+        api(Partition((("m1",), ("m2",), ("m3",)), **NOW)),
+        "the fault Partition((('m1',), ('m2',), ('m3',))) partitioned the masters",
+    ),
+    "API: half of the packets lost": (api(Loss("m1", "m2", 0.5, **NOW)), ""),
+    "finding: one of two faults": (
+        headline(Crash("n1", start=At(5)), ClockJump("n2", 1, start=At(5.5))),
+        (
+            "After Crash n1 at 5 s: served: * of * calls of db were not served; the latest, from "
+            "n2: pod db-0 on n1 did not answer: host n1 was down, after the fault Crash('n1') "
+            "began."
+        ),
+    ),
+    "finding: neither of two faults": (
+        headline(
+            ClockJump("n1", 1, start=At(1)),
+            ClockJump("n2", 1, start=At(2)),
+            db=database(behaviour={"hang-seconds": 6}),
+        ),
+        (
+            "served: * of * calls of db were not served; the latest, from n2: pod db-0 on n1 did "
+            "not answer, for an unknown reason."
+        ),
+    ),
+    "overload of processors": (
+        overloaded("cpu"),
+        "The control plane was overloaded",
+        "m1 was busy",
+        "To do: make these requests rarer or cheaper, or give the masters more cores",
+    ),
+    "overload of memory": (
+        overloaded("memory"),
+        "The control plane was overloaded",
+        "m1 was busy",
+        (
+            "To do: make these responses smaller, limit concurrent requests with the knob "
+            "apiserver.flow_control.requests_max, or give the masters more memory"
+        ),
+    ),
+    "connection: host down": (
+        connection("no answer", Crash("n1", start=At(5))),
+        (
+            "it called n1:80: no answer; host n1 was down, after the fault Crash('n1') began (2 "
+            "times)"
+        ),
+    ),
+    "connection: process stopped": (
+        connection("refused: nothing listens there", StopActor("n1/kubelet", **NOW)),
+        (
+            "it called n1:80: refused: nothing listens there; the fault StopActor('n1/kubelet') "
+            "had affected n1 (2 times)"
+        ),
+    ),
+    "connection: half of the packets lost": (
+        connection("no answer", Loss("*", "*", 0.5, **NOW)),
+        "it called n1:80: no answer; the fault Loss('*', '*', 0.5) had affected n1 (2 times)",
+    ),
+    "connection: reset": (
+        connection("the connection was reset", Reset("n1", "n2", start=At(5))),
+        (
+            "it called n1:80: the connection was reset; the fault Reset('n1', 'n2') had affected "
+            "n1 (2 times)"
+        ),
+    ),
+    "connection: another link is cut": (
+        connection("refused: nothing listens there", Cut("n1", "m1", **NOW)),
+        "it called n1:80: refused: nothing listens there (2 times)",
+    ),
+}
+CAUSES = {
+    f"{group}: {name}": row
+    for group, rows in {
+        "end": ENDS, "restart": RESTARTS, "wait": WAITS, "name": NAMES, "call": CALLS,
+        "outside": BALANCED, "other": OTHERS,
+    }.items()
+    for name, row in rows.items()
+}  # fmt: skip
+
+
+@pytest.fixture(scope="module")
+def clusters():
+    with Clusters() as started:
+        yield started
+
+
+@pytest.mark.parametrize("cause", CAUSES)
+def test_an_explanation_names_the_planted_cause_and_no_other(clusters, cause):
+    plant, *lines = CAUSES[cause]
+    pattern = re.escape("\n".join(lines)).replace(r"\.\.\.", ".*").replace(r"\*", r"\S*")
+
+    answers = clusters.answers(plant)
+
+    assert answers, "the cause had no effect"
+    assert {answer for answer in answers if not re.fullmatch(pattern, answer)} == set()
+
+
+#: Texts of the source that name no cause.
+_NO_CAUSES = {
+    "no new claims to deallocate", "preemption:", ", preemption:", "FailedConnection | None",
+    "Back-off restarting failed container",
+}  # fmt: skip
+#: The names of authors, and the advice for messages of the scheduler and the kubelet.
+_VOCABULARIES = {"_CONTROLLERS", "_USERS", "_REMEDIES"}
+#: The methods with which the source recognizes the messages of others.
+_MATCHING = {"startswith", "endswith", "removeprefix", "partition", "sub", "findall"}
+
+
+def _phrases(node):
+    """Yield the texts with a space that code can show."""
+    match node:
+        case ast.Expr(ast.Constant()) | ast.Compare():
+            return
+        case ast.AnnAssign(ast.Name(name)) if name in _VOCABULARIES:
+            return
+        case ast.Call(ast.Attribute(receiver, method)) if method in _MATCHING:
+            yield from _phrases(receiver)
+            return
+        case ast.Call(ast.Name("Cause"), [_, text, _]):
+            yield from _phrases(text)
+            return
+        case ast.Constant(str(text)) if " " in text and re.search("[a-z]", text):
+            yield from (part.strip() for part in re.split(r"\{\w+\}", text))
+    for child in ast.iter_child_nodes(node):
+        yield from _phrases(child)
+
+
+def _without_row(source):
+    expected = "\n".join(line for _, *lines in CAUSES.values() for line in lines)
+    return {phrase for phrase in _phrases(ast.parse(source)) if phrase not in expected}
+
+
+def test_every_cause_in_the_source_has_a_row():
+    sources = [path.read_text() for path in Path(why.__file__).parent.glob("*.py")]
+    assert set().union(*map(_without_row, sources)) == _NO_CAUSES
+
+
+def test_a_new_cause_without_a_row_is_noticed():
+    assert _without_row('text = f"pod {name} was struck by lightning"') == {
+        "was struck by lightning"
+    }
