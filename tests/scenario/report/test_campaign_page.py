@@ -113,7 +113,6 @@ def test_equal_campaigns_have_equal_pages() -> None:
     assert draw_campaign(campaign(one, other), 1.0) == draw_campaign(campaign(other, one), 1.0)
 
 
-def test_the_facts_of_a_campaign_are_escaped() -> None:
-    made = campaign(run("a", 1))
-    made.exact_reasons["of <lambda>"] = 1
-    assert "because of &lt;lambda&gt;" in draw_campaign(made, 10.0)
+def test_the_facts_of_a_campaign_are_escaped(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(Campaign, "exact_reasons", {"of <lambda>": 1})
+    assert "because of &lt;lambda&gt;" in draw_campaign(campaign(run("a", 1)), 10.0)
