@@ -53,15 +53,12 @@ def _compile(source: bytes, path: str) -> CodeType:
 
 
 class _Loader(SourceFileLoader):
-    def get_code(self, fullname: str) -> CodeType:
-        path = self.get_filename(fullname)
-        return _compile(self.get_data(path), path)
-
     def exec_module(self, module: ModuleType) -> None:
         thread = current.thread
         owner = thread.process if thread is not None and is_private(module.__name__) else None
         setattr(module, _HOOK, partial(_count_iteration, owner))
-        super().exec_module(module)
+        # Not in `get_code`, whose result `runpy` executes in a namespace without the hook.
+        exec(_compile(self.get_data(self.path), self.path), vars(module))  # noqa: S102
 
 
 class _Finder:

@@ -345,6 +345,8 @@ def _layout_of(samples: Sequence[Sample], latest: Sequence[Sample]) -> Layout:
     if shape is None:
         paths.pop("commit_index", None)
         paths.pop("first_index", None)
+    elif snapshots := _columns(latest, "compaction"):
+        paths["compaction"] = next(iter(snapshots))
     commit, log = (("commit_index", paths.get("commit_index", ())), ("log", paths.get("log", ())))
     # No member may have committed more than it has, and a new one has committed all that it has.
     offsets = [
@@ -352,14 +354,13 @@ def _layout_of(samples: Sequence[Sample], latest: Sequence[Sample]) -> Layout:
         for sample in samples
         if log in sample and sample.get(commit) is not None
     ]
-    is_indexed = "first_index" in paths or (shape is not None and shape.index is not None)
-    has_snapshots = bool(_columns(latest, "compaction"))
+    # If `start` returns only after the election, the first vote that is seen is a real one.
+    is_late = "term" in paths and first_value("term", paths["term"]) in filter(None, terms)
+    no_vote = first_value("vote", paths["vote"]) if "vote" in paths and not is_late else None
     first_offsets = [offset for offset in offsets if offset >= offsets[0] - 1]
     return Layout(
-        paths, roles, first_value("vote", paths["vote"]) if "vote" in paths else None, shape,
-        commit_offset=min(first_offsets, default=0),
+        paths, roles, no_vote, shape, commit_offset=min(first_offsets, default=0),
         first_index=(first_value("first_index", None) or 0) if "first_index" in paths else 0,
-        may_compact=not is_indexed and has_snapshots, has_snapshots=has_snapshots,
     )  # fmt: skip
 
 

@@ -123,11 +123,6 @@ class HostedRaft(Adapter):
         return facts
 
     @property
-    def has_clients(self) -> bool:
-        """True if clients learn results from the members themselves."""
-        return self.answers or bool(self.capabilities)
-
-    @property
     def unobserved(self) -> list[str]:
         """The parts of the members' state that were not found."""
         return [part for part in _RULES if part not in self.layout.paths]
@@ -174,9 +169,13 @@ class HostedRaft(Adapter):
     @property
     def summary(self) -> str:
         """A sentence about what was found, so that users can correct it."""
+        paths = dict(self.layout.paths)
+        if (shape := self.layout.shape) is not None:
+            fields = {"term": shape.term, "index": shape.index}
+            paths |= {f"an entry's {name}": path for name, path in fields.items() if path}
         places = ", ".join(
-            f"{part.replace('_', ' ')} in {'.'.join(path) if path else 'STATE'}"
-            for part, path in self.layout.paths.items()
+            f"{part.replace('_', ' ')} in {'.'.join(map(str, path)) if path else 'STATE'}"
+            for part, path in paths.items()
         )
         timeout = f"{'' if self._is_timed else 'guessed '}election timeout"
         text = f"{self.name}: {timeout} about {self.timeout_ms / 1000:g} s; "

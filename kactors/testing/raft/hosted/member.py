@@ -19,6 +19,7 @@ from kactors.programs.program import make_program
 from kactors.runtime.frames import awaiting, calling
 from kactors.search.user_code import Line, is_foreign, lines_of, located, location_of
 from kactors.storage.disk_faults import Chance, DiskOperation
+from kactors.storage.sim_disk import SimDisk
 from kactors.testing.raft.hosted.glue import (
     FOLDER,
     Address,
@@ -100,7 +101,8 @@ class HostedProcess(Process):
     def __init__(self, world: "HostedWorld", member: int) -> None:
         super().__init__(world, member, None, joining=False)  # type: ignore[arg-type]  # its disk is not read
         self.address = Address.of(member)
-        self.host = world.machines.hosts[self.address.name]
+        disk = SimDisk(seed=world.seed, host=self.address.name, latency=self)
+        self.host = world.machines.add_host(self.address.name, disk=disk)
         self.clocks = _HostClocks(world, self.host.machine)
         self.watch = Watch(self)
         self.promises = Promises(self)

@@ -75,6 +75,7 @@ class Promises:
     def __init__(self, member: "HostedProcess") -> None:
         self._member = member
         self._world = member.world
+        self._leaders = member.world.observer.leaders
         self._state = State()
         self._first_term: int | None = None
         self._highest_term = 0
@@ -118,10 +119,6 @@ class Promises:
             )
             self._recipients.clear()
             self._judge(has_acted=True)
-
-    @property
-    def _leaders(self) -> dict[int, int]:
-        return self._world.observer.leaders
 
     def _all(self) -> list["Promises"]:
         return [self._world.member(member).promises for member in self._world.processes]
@@ -220,7 +217,7 @@ class Promises:
         world, before = self._world, debt.state
         indexes = range(before.dropped + 1, before.last_index + 1)
         # A snapshot may have replaced the log, unless a command is still in its place.
-        if world.implementation.layout.has_snapshots and not any(
+        if "compaction" in world.implementation.layout.paths and not any(
             entry.commands and entry == before.entry(index)
             for index, entry in enumerate(self._states[0].log, self._states[0].dropped + 1)
         ):

@@ -90,8 +90,9 @@ def candidates(member: Any) -> Iterator[tuple[str, Path]]:
         for part, spelling in _SPELLINGS.items():
             others = (name for plain, name in by_name.items() if spelling.fullmatch(plain))
             yield from ((part, (*path, name)) for name in others)
-        for name, value in inner.items():
-            way = (*path, name)
+        # A list such as `applied_entries` looks like the log, too.
+        for name in sorted(inner, key=lambda name: plain_name(name) not in names.LOG):
+            value, way = inner[name], (*path, name)
             if _COMPACTION_NAME.search(plain_name(name)):
                 yield "compaction", way
                 continue  # a snapshot has a term and an index of its own
@@ -202,15 +203,15 @@ class LogShape:
     @classmethod
     def of(cls, log: list[Any], term: int | None) -> "LogShape | None":
         """Return the shape of a leader's log with several commands; None if it shows no terms."""
-        rows = [numbers_in(entry) for entry in log if commands_in(entry)]
-        columns = {path: [row.get(path, -1) for row in rows] for path in (rows[-1] if rows else ())}
+        last = next((numbers_in(entry) for entry in reversed(log) if commands_in(entry)), {})
         indexes = [
             path
-            for path, column in columns.items()
+            for path in last
             if len(log) > 1 and _counts_up([numbers_in(entry).get(path) for entry in log[1:]])
         ]
-        terms = [path for path in columns if "term" in plain_name(path[-1])]
-        terms += [path for path in columns if path not in indexes and columns[path][-1] == term]
+        terms = [path for path in last if _SPELLINGS["term"].fullmatch(plain_name(path[-1]))]
+        terms += [path for path in last if "term" in plain_name(path[-1])]
+        terms += [path for path in last if path not in indexes and last[path] == term]
         if not terms:
             return None
         index = next((path for path in indexes if path != terms[0] and len(log) > 2), None)
@@ -246,13 +247,12 @@ class Layout:
     """The places and the conventions of a Raft's state; a part that is missing is not observed.
 
     Attributes:
-        paths: the path of each part; None if the module's ``STATE`` points to it.
+        paths: the path of each part; None if the module's ``STATE`` points to it. The part
+            ``compaction`` is an attribute whose name suggests snapshots.
         roles: the roles of values that do not name one, by `role_key`.
         no_vote: the `vote_key` of a member that has not voted.
         commit_offset: turns a commit index into a number of entries.
         first_index: the value of ``first_index`` before any compaction.
-        may_compact: whether entries may leave the front of the log unnoticed.
-        has_snapshots: whether a member has an attribute whose name suggests snapshots.
     """
 
     paths: Mapping[str, Path | None] = attrs.field(factory=dict)
@@ -261,8 +261,6 @@ class Layout:
     shape: LogShape | None = None
     commit_offset: int = 0
     first_index: int = 0
-    may_compact: bool = False
-    has_snapshots: bool = False
 
 
 class State(NamedTuple):

@@ -148,8 +148,8 @@ class Watch:
         """Check the latest state against the rules."""
         world, member, before = self._world, self._member, self.state
         state, is_new, self._is_new = self._latest, self._is_new, False
-        if world.sees_logs and world.implementation.layout.may_compact:
-            self._look_for_compaction(state)
+        if world.sees_logs and self._has_lost_its_indexes(state, is_new=is_new):
+            world.lose_sight_of_logs(_COMPACTED)
         if not world.sees_logs:
             state = State(*state[:3])
         # By Figure 2 a follower's commit index may go back, and some let it pass their log's end.
@@ -189,13 +189,21 @@ class Watch:
         # A first term of -1 may follow None or 0, once the member has read its disk.
         view = view._replace(vote=None, role=role, term=max(0, view.term))
         if is_new:
-            disk: Any = _Stored(self)
+            disk: Any = self  # the real one cannot be read: a missing sync shows after a restart
             observer.started(member, view, self.state, disk)
         else:
             observer.stepped(member, view, self.state)
 
-    def _look_for_compaction(self, state: State) -> None:
-        observer = self._world.observer
+    def _has_lost_its_indexes(self, state: State, *, is_new: bool) -> bool:
+        """Return whether a log has been compacted, and nothing says by how many entries."""
+        observer, layout = self._world.observer, self._world.implementation.layout
+        if layout.shape is None or "first_index" in layout.paths:
+            return False
+        if layout.shape.index is not None:  # which tells, unless no entry is left
+            had_entries = state.role is Role.LEADER or (bool(self.state.log) and not is_new)
+            return had_entries and not state.log and state.commit_index > 0
+        if "compaction" not in layout.paths:
+            return False
         # The second entry, because the first may be a placeholder for the snapshot.
         first, second = observer.decided(2), state.entry(2)
         has_moved = (
@@ -208,8 +216,7 @@ class Watch:
             or state.last_index < self.state.commit_index
             or state.entry(1) != observer.decided(1)
         )
-        if has_moved or is_short or _has_lost_its_front(self.state.log, state.log):
-            self._world.lose_sight_of_logs(_COMPACTED)
+        return has_moved or is_short or _has_lost_its_front(self.state.log, state.log)
 
     def _check_vote(self, before: State, state: State) -> None:
         """Check that the member's vote cannot help two candidates of one term.
@@ -245,6 +252,15 @@ class Watch:
         is_replacing = self._is_new or self._latest.last_index < self.state.last_index
         return self.state if is_replacing else self._latest
 
+    @property
+    def last_index(self) -> int:
+        """The index of the last entry that is `stored`."""
+        return self.stored.last_index
+
+    def entry(self, index: int) -> Entry | None:
+        """Return an entry that is `stored`; None if it is not there."""
+        return self.stored.entry(index)
+
 
 def _has_lost_its_front(earlier: tuple[Entry, ...], log: tuple[Entry, ...]) -> bool:
     """Return whether the last commands of a log have moved to its front, after any placeholder."""
@@ -252,19 +268,3 @@ def _has_lost_its_front(earlier: tuple[Entry, ...], log: tuple[Entry, ...]) -> b
     return log[: len(earlier)] != earlier and any(
         log[1 : len(end) + 1] == end and any(entry.commands for entry in end) for end in ends
     )
-
-
-class _Stored:
-    """Stands for a member's disk, which cannot be read: a missing sync shows after a restart."""
-
-    def __init__(self, watch: Watch) -> None:
-        self._watch = watch
-
-    @property
-    def last_index(self) -> int:
-        """The index of the last entry."""
-        return self._watch.stored.last_index
-
-    def entry(self, index: int) -> Entry | None:
-        """Return an entry; None if it is not there."""
-        return self._watch.stored.entry(index)

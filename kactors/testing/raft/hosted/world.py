@@ -16,7 +16,6 @@ from kactors.programs.errors import NotSimulated
 from kactors.runtime.frames import calling
 from kactors.runtime.sim.errors import LivelockError, NeverAwaitsError
 from kactors.runtime.sim.timing import TimingName
-from kactors.storage.sim_disk import SimDisk
 from kactors.testing.raft.errors import HarnessError
 from kactors.testing.raft.hosted.busy_loops import preempting
 from kactors.testing.raft.hosted.evidence import Evidence
@@ -89,13 +88,6 @@ def _signals_held() -> Iterator[list[int]]:
             signal.raise_signal(held.pop())
 
 
-class _DiskLatency:
-    """Lets a member, which is created after its disk, decide how long a sync takes."""
-
-    def __init__(self, world: "HostedWorld", member: int) -> None:
-        self.draw_ns = lambda *arguments: world.member(member).draw_ns(*arguments)
-
-
 class HostedWorld(World):
     """A cluster of programs on simulated hosts.
 
@@ -148,9 +140,6 @@ class HostedWorld(World):
         self.busy_steps = self._committed = 0
         self._in_flight: dict[object, int] = {}
         for member in self.processes:
-            name = Address.of(member).name
-            disk = SimDisk(seed=seed, host=name, latency=_DiskLatency(self, member))
-            self.machines.add_host(name, disk=disk)
             self.processes[member] = HostedProcess(self, member)
         self.network = HostedNetwork(self, self._deliver_at)
         self._tick()
@@ -311,11 +300,12 @@ class HostedWorld(World):
                 "checked after that"
             )
         elif entry is not None and self.sees_logs:
-            self._committed = max(self._committed, index)
-            # A commit stands in for the answer only if there are no answers, and no reads either.
-            told = 0 if self.implementation.has_clients else member
+            answers, reads = self.implementation.answers, bool(self.implementation.capabilities)
             for number in commands_in(entry.commands):
-                self.clients.applied(told, command(number, 0), index)
+                # Without answers, a commit counts as one; but reads need not show it at once.
+                self.clients.applied(0 if answers or reads else member, command(number, 0), index)
+                self.clients.acknowledged += reads and not answers and index > self._committed
+            self._committed = max(self._committed, index)
 
     def lose_sight_of_logs(self, why: str) -> None:
         """Stop checking the rules about logs for the rest of the run."""

@@ -95,6 +95,46 @@ def test_the_term_of_an_entry_may_be_a_word_of_its_text(entry, place):
     assert LogShape.of(log, 2).term == (place,)
 
 
+def test_the_term_of_an_entry_is_not_that_of_the_entry_before():
+    assert LogShape.of([{"prev_term": 1, "term": 1, "command": "cmd000001"}], 1).term == ("term",)
+
+
+@pytest.mark.slow
+def test_the_summary_names_the_guesses_about_entries_and_snapshots(tmp_path, monkeypatch):
+    glue = "STATE = {'log': lambda node: [*enumerate(node.log)]}"
+
+    raft = load_variant(
+        tmp_path, monkeypatch, (STARTED, f"{STARTED}    node.snapshot = 0\n"), glue=glue
+    )
+
+    assert (
+        "compaction in snapshot, an entry's term in 1.term, an entry's index in 0" in raft.summary
+    )
+
+
+@pytest.mark.slow
+def test_the_vote_of_a_member_that_starts_after_the_election_is_a_real_one(tmp_path, monkeypatch):
+    waits = STARTED, f"{STARTED}    while not node.commit_index: await asyncio.sleep(0.05)\n"
+
+    assert load_variant(tmp_path, monkeypatch, waits).layout.no_vote is None
+
+
+@pytest.mark.slow
+def test_commits_count_for_a_raft_that_answers_reads_but_no_writes(tmp_path, monkeypatch):
+    raft = load_variant(tmp_path, monkeypatch, ("value)\n    return True", "value)"))
+
+    assert run(CALM, raft).acknowledged > 0
+
+
+@pytest.mark.slow
+def test_a_member_may_run_a_script_with_a_loop(tmp_path, monkeypatch):
+    (tmp_path / "script.py").write_text("while True: break")
+
+    raft = load_variant(tmp_path, monkeypatch, glue="import runpy\nrunpy.run_module('script')")
+
+    assert raft.limits == []
+
+
 @pytest.mark.slow
 def test_a_raft_that_takes_no_command_is_given_up_soon_and_still_timed(
     tmp_path, monkeypatch, worlds

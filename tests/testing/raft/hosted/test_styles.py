@@ -147,13 +147,20 @@ def test_a_late_import_may_probe_for_a_call(tmp_path, monkeypatch, caught, warni
             "no member was seen as a candidate",
         ),
         ("STATE = {'log': lambda n: n.log[n.commit_index // 12 * 8 :]}", "the log was compacted"),
+        (
+            "STATE = {'log': lambda node: [*enumerate(node.log)][node.commit_index // 8 * 8 :]}",
+            "the log was compacted",
+        ),
     ],
 )
 def test_what_is_not_checked_is_a_warning(tmp_path, monkeypatch, glue, warning):
     snapshot = ("self.server =", "self.snapshot = self.server =")
     raft = load_variant(tmp_path, monkeypatch, snapshot, glue=f"{glue}\nELECTION_TIMEOUT = 0.5")
 
-    assert warning in " ".join(run(attrs.evolve(STORM, calm=Calm.NONE), raft).limits)
+    outcome = run(attrs.evolve(STORM, calm=Calm.NONE), raft)
+
+    assert outcome.violation is None
+    assert warning in " ".join(outcome.limits)
 
 
 @pytest.mark.slow

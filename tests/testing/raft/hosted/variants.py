@@ -281,6 +281,14 @@ STYLES = {
     ),
     "compaction while it saves": (_WHILE_SAVING,),
     "a term of None, and then of -1": (_LATE_TERM, ("0, None,", "-1, None,")),
+    "a list of the applied entries": (
+        "",
+        ("saved = json", "self.applied_entries = []\n        saved = json"),
+        (
+            "self.commit_index += 1",
+            "self.applied_entries.append(self.log[self.commit_index]); self.commit_index += 1",
+        ),
+    ),
     "numbers as roles": (
         "",
         ('"follower"', "7"),
