@@ -140,8 +140,10 @@ def _hunt(
     subject = hunt.subject
     assert isinstance(subject, StoreSubject), "its source is a store"
     with hunt.runner.enforced(), progress("running the store without faults"):
-        check_store(subject.store)
+        violation = check_store(subject.store)
     campaign, failed = hunt.run(runs)
+    if violation and not campaign.failures:
+        raise click.UsageError(f"the store does not work without faults: {violation}")
     outcome = None if failed is None else failed.outcome
     if outcome is None and needs_outcome:
         with in_time(hunt.runner, "the run for --history"):

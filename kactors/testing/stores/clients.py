@@ -5,6 +5,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial
+from inspect import isclass
 from itertools import count, cycle
 from threading import Thread  # noqa: TID251 - the threads of programs are simulated
 from typing import Any, Final
@@ -79,7 +80,8 @@ class Clients:
         last_errors: why the final client is still waiting.
         stopping: set to end the random requests.
         awaited: the kind and description of what the final client still waits for, if anything.
-        succeeded: the operations of the administrator that were carried out, by name.
+        succeeded: the calls of ``cas`` and the operations that were carried out, by name.
+        methods: those of the user's clients; if a function makes them, known after a request.
     """
 
     def __init__(self, world: World, store: Store, schedule: Schedule) -> None:
@@ -91,12 +93,13 @@ class Clients:
         self.stopping = False
         self.awaited: tuple[str, str] | None = ("recovery", "no member has answered reads")
         self.succeeded: Counter[str] = Counter()
+        self.methods = set(dir(store.client))
         self._world = world
         self._store = store
         self._schedule = schedule
         self._members = tuple(store.members)
         self._start_ns = self._now_ns()
-        self._acknowledger = self._members[0]
+        self._acknowledger = self._answerer = self._members[0]
         #: For each stopped member, the reads that wait for it to wake.
         self._late: Counter[str] = Counter()
         self._leader: str | None = None
@@ -201,6 +204,7 @@ class Clients:
         with self._errors_noted(name):
             try:
                 with connections.to(member) as client:
+                    self.methods.update(dir(client))
                     if isinstance(action, Cas) and not hasattr(client, "cas"):
                         action = Put(action.key, action.new)
                         note(action=action)
@@ -215,6 +219,7 @@ class Clients:
                 raise
             if not isinstance(action, Get):
                 self._acknowledger = member
+            self.succeeded["cas"] += isinstance(action, Cas)
         return self.history[index]
 
     @contextmanager
@@ -234,7 +239,7 @@ class Clients:
     # -- the administrator ---------------------------------------------------------------
 
     def _administrate(self, name: str) -> None:
-        if hasattr(self._store.client, "is_leader"):
+        if "is_leader" in self.methods or not isclass(self._store.client):
             for member in self._members:
                 Thread(target=self._watch_leadership, args=(name, member)).start()
         for step in self._schedule.steps:
@@ -246,11 +251,12 @@ class Clients:
         connections = _Connections(self._store.client)
         has_led = False
         while not self.stopping:
-            with self._errors_noted(name), connections.to(member) as client:
-                leads = client.is_leader()
-                if leads and not has_led:  # a deposed leader may go on saying so
-                    self._leader = member
-                has_led = leads
+            if "is_leader" in self.methods:
+                with self._errors_noted(name), connections.to(member) as client:
+                    leads = client.is_leader()
+                    if leads and not has_led:  # a deposed leader may go on saying so
+                        self._leader = member
+                    has_led = leads
             time.sleep(_RETRY_S)
 
     def _take_step(self, name: str, step: Step) -> None:
@@ -276,7 +282,7 @@ class Clients:
         if self._schedule.open_loop:
             # A removal with an unknown outcome can take effect at any later time.
             removed = [step.member for step in self._schedule.steps if step.operation == "remove"]
-            for member in self._joined if hasattr(self._store.client, "read_local") else ():
+            for member in self._joined if "read_local" in self.methods else ():
                 if member not in (*removed, *damaged):
                     self._wait_until_caught_up(name, member)
             self.awaited = ("writes", "reads are answered, but no member has accepted a write")
@@ -287,9 +293,11 @@ class Clients:
     def _repeat_until_answered(self, name: str, make_action: Callable[[], Action]) -> Any:
         """Ask one member after the other; return the first answer."""
         errors: dict[str, str] = {}
-        for member in cycle(self._members):
+        # Not from the first member each time: if that was removed, it may hang until a timeout.
+        for member in cycle(self._beginning_with(self._answerer)):
             done = self._execute(name, _Connections(self._store.client), member, make_action())
             if done.return_ns is not None or self.ended:
+                self._answerer = member
                 break
             errors[member] = f"{self._last_error} from {member}"
             self.last_errors = ", ".join(errors.values())

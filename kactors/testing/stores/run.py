@@ -20,8 +20,14 @@ from kactors.search.signatures import LAST_WORDS, refined, without_details
 from kactors.search.subject import with_ideal_timing
 from kactors.testing.stores.clients import PAUSE_S, Clients
 from kactors.testing.stores.history import check_history
-from kactors.testing.stores.schedule import CLIENTS, STORM_S, Schedule, draw_schedule
-from kactors.testing.stores.store import Store, StoreError
+from kactors.testing.stores.schedule import (
+    CLIENTS,
+    STORM_S,
+    Schedule,
+    draw_schedule,
+    possible_faults,
+)
+from kactors.testing.stores.store import FAULTS, Store, StoreError
 
 __all__ = ["ANSWERS_MIN", "Schedule", "StoreOutcome", "StoreSubject", "check_store"]
 
@@ -47,7 +53,7 @@ class StoreOutcome:
         logs: the last lines that each member has written.
         faults: the numbers of planned, started and effective faults by kind.
         limits: the limits of the simulation and of the checker that the run has met.
-        untested: the store's operations that have not succeeded in this run.
+        untested: the store's operations, and its ``cas``, that have not succeeded in this run.
         symptom: what tells the violation from others of its kind.
         further: the texts of the other violations, by their signatures.
     """
@@ -139,12 +145,13 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
             if clients.mistake:
                 raise StoreError(clients.mistake)
             exits = [
-                _describe_exit(name, program, ending)
+                _describe_exit(name, ending)
                 for name, program in programs.items()
                 for ending in program.exits[early_exits[name] :]
                 if ending.status and program.host.name not in damaged
             ]
-            logs = {name: _last_lines(_output(program)) for name, program in programs.items()}
+            # The output of a Python program is not kept.
+            logs = {name: _last_lines(getattr(one, "output", "")) for name, one in programs.items()}
             faults, limits = injector.counts(), tuple(world.simulation.limits_met)
             assertions = world.simulation.unhandled.assertions()
         history = tuple(clients.history)
@@ -153,12 +160,13 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
         kind, symptom, violation = violations[0] if violations else ("", "", None)
         further = {refined(other, detail): text for other, detail, text in violations}
         further.pop(refined(kind, symptom), None)
+        operations = store.operations + ("cas",) * ("cas" in clients.methods)
         return StoreOutcome(
             schedule, violation, kind, symptom=symptom, further=further,
             answered=sum(operation.return_ns is not None for operation in history),
             unknown=sum(operation.unknown for operation in history),
             history=history, logs=logs, faults=faults, limits=(*limits, *own_limits),
-            untested=tuple(name for name in store.operations if not clients.succeeded[name]),
+            untested=tuple(name for name in operations if not clients.succeeded[name]),
         )  # fmt: skip
 
     def _recover(self, world: World, clients: Clients, damaged: tuple[str, ...]) -> None:
@@ -214,6 +222,11 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
         limits: tuple[str, ...] = (UNDECIDED,) if result.verdict is Verdict.UNKNOWN else ()
         if exits and self.store.may_exit:
             limits += (_MEMBER_ENDED,)
+        limits += tuple(
+            f"the fault {name} needs more members, so it was not tested"
+            for name in self.store.faults
+            if self.store.faults != FAULTS and not possible_faults(self.store, name)
+        )
         violations += [
             (promise, failure.symptom, f"not {promise}: {failure}") for failure in result.failures
         ]
@@ -238,13 +251,8 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
         return outcome.further
 
 
-def _output(program: Any) -> str:
-    """Return what an executable has written; that of a Python program is not kept."""
-    return str(getattr(program, "output", ""))
-
-
-def _describe_exit(name: str, program: Any, ending: Any) -> str:
-    last_words = LAST_WORDS.search(_output(program))
+def _describe_exit(name: str, ending: Any) -> str:
+    last_words = LAST_WORDS.search(ending.output)
     cause = last_words[0] if last_words else _last_lines(ending.output, 1) or ending.error or ""
     text = f"{name} has ended by itself with status {ending.status}"
     return f"{text}: {' '.join(str(cause).split())}" if cause else text
@@ -254,8 +262,8 @@ def _last_lines(text: str, count: int = _LOG_LINES) -> str:
     return "\n".join(text.splitlines()[-count:])
 
 
-def check_store(store: Store) -> None:
-    """Raise an error if a store does not work without faults.
+def check_store(store: Store) -> str | None:
+    """Run a store without faults; return the violation of that run, if it has one.
 
     Raises:
         StoreError: the store does not work; the message contains the output of its members.
@@ -268,3 +276,4 @@ def check_store(store: Store) -> None:
             f"\n--- {name}\n{_last_lines(text, 10)}" for name, text in outcome.logs.items() if text
         )
         raise StoreError(f"the store does not work without faults: {why}{logs}")
+    return outcome.violation

@@ -153,20 +153,16 @@ def draw_schedule(store: Store, seed: int, number: int) -> Schedule:
     )
 
 
+def possible_faults(store: Store, family: str) -> list[str]:
+    """Return the faults of a family for which a store has enough members."""
+    names = FAMILIES.get(family, (present_name(family),))
+    return [name for name in names if VOCABULARY[name].least_members <= len(store.members)]
+
+
 def _draw_faults(chance: Random, store: Store, periods: Periods) -> Iterator[Fault]:
     """Yield random faults, each of a family that the store names."""
     members = tuple(store.members)
-    possible = {
-        family: names
-        for family in store.faults
-        if (
-            names := [
-                name
-                for name in FAMILIES.get(family, (present_name(family),))
-                if VOCABULARY[name].least_members <= len(members)
-            ]
-        )
-    }
+    possible = {name: faults for name in store.faults if (faults := possible_faults(store, name))}
     if not possible:
         return
     weights = [_WEIGHTS.get(family, 1) for family in possible]

@@ -9,6 +9,7 @@ from typing import Any, Final
 import attrs
 
 from kactors.errors import KactorsError
+from kactors.faults.checks import as_tuple
 from kactors.faults.names import present_name
 from kactors.faults.vocabulary import VOCABULARY
 from kactors.runtime.user_modules import run_file
@@ -64,10 +65,9 @@ def _commands_as_tuples(members: Any) -> Any:
     if not isinstance(members, Mapping):
         return members
     return {
-        name: (command,) if isinstance(command, str) else tuple(command)
-        if isinstance(command, list | tuple) else command
+        name: (command,) if isinstance(command, str) else as_tuple(command)
         for name, command in members.items()
-    }  # fmt: skip
+    }
 
 
 def _names_as_tuple(names: Any) -> Any:

@@ -1,6 +1,8 @@
 """Operations of administrators, the checks after the faults, and the examples."""
 
 import os
+import time  # noqa: TID251 - clients get virtual time
+from functools import partial
 from pathlib import Path
 
 import attrs
@@ -109,6 +111,53 @@ def test_shrinking_leaves_the_operation_that_matters():
 )
 def test_those_that_belong_to_the_group_have_to_catch_up(lagging, steps, kind):
     assert in_memory(lagging=(lagging,))[0].run(schedule(*steps)).kind == kind
+
+
+@pytest.mark.slow
+def test_clients_that_a_function_makes_show_the_leader_and_who_lags():
+    store, asked = in_memory(lagging=("m3",))[0].store, set()
+
+    class Client(store.client):
+        def is_leader(self):
+            asked.add(self.member)
+            return super().is_leader()
+
+    outcome = StoreSubject(attrs.evolve(store, client=partial(Client))).run(schedule())
+
+    assert (outcome.kind, asked) == ("catch-up", set(MEMBERS))
+
+
+@pytest.mark.slow
+def test_a_removed_member_that_hangs_does_not_use_up_the_time_for_the_recovery():
+    store = in_memory()[0].store
+
+    class Client(store.client):
+        def read(self, key):
+            if self.member == "m1":
+                time.sleep(1)
+                raise TimeoutError
+            return super().read(key)
+
+    subject = StoreSubject(attrs.evolve(store, client=Client))
+
+    assert subject.run(schedule(("remove", "m1"))).violation is None
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("answer", [{}, {"succeeded": False}])
+def test_a_cas_that_is_never_answered_is_untested(answer):
+    store = in_memory()[0].store
+    store.client.cas = lambda *_: answer["succeeded"]
+
+    assert ("cas" in StoreSubject(store).run(schedule()).untested) == (not answer)
+
+
+@pytest.mark.slow
+def test_an_exit_is_explained_by_the_last_words_of_its_own_life():
+    first = "test -e /var/lib/x || { touch /var/lib/x; echo panic: no peers; exit 2; }"
+    command = f"sh -c '{first}; sleep 0.2; echo panic: no term; exit 2'"
+
+    assert in_memory(command, may_exit=False)[0].run(schedule()).violation.endswith("no term")
 
 
 @pytest.mark.slow

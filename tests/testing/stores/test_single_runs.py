@@ -75,6 +75,26 @@ def test_a_reboot_kills_the_members_of_a_store_without_sigterm(store, monkeypatc
     assert "Reboot" in result.output
 
 
+def test_a_fault_that_needs_more_members_is_a_warning(store):
+    assert "the fault ring needs more members" in store("--schedule", "0", "--fault", "ring").output
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("jobs_here")
+def test_a_hunt_does_not_pass_after_a_violation_without_faults(store, monkeypatch):
+    # Only the run without faults has two clients.
+    once = "if value[0] == 'r' and 'client-3' not in values: raise BrokenPromise('gone')"
+    text = STORE.replace(
+        "values[key] = value", f"values[key] = values[value[:8]] = value\n        {once}"
+    )
+    monkeypatch.setitem(globals(), "STORE", f"from kactors.testing import BrokenPromise{text}")
+
+    result = store("--runs", "1")
+
+    assert result.exit_code == 2
+    assert "without faults: reader-0: gone" in result.output
+
+
 def test_options_replace_the_faults_of_a_store(store):
     result = store("--schedule", "0", "--fault", "drift", "--json", "-")
     unknown = store("--operation", "transfer")
