@@ -12,11 +12,14 @@ from typing import Any, ClassVar, Final
 
 import attrs
 
+from kactors.api.errors import UnknownKind
 from kactors.api.meta import is_being_deleted, name_of, namespace_of, owner_of_controller, uid_of
 from kactors.api.objects import Object, field
 from kactors.api.redaction import REDACTED, is_sensitive
+from kactors.api.registry import REGISTRY
 from kactors.client.events import SPAM_BURST, WARNING
 from kactors.scenario.clients import HISTORIES
+from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.oracle import Oracle, Scene
 from kactors.scenario.oracles import ORACLES
 from kactors.scenario.runner.ground_truth import Change
@@ -46,7 +49,6 @@ _MASKED: Final = (
     "hostIP",
     "hostIPs",
     "hostname",
-    "image",
     "imageID",
     "images",
     "ip",
@@ -186,13 +188,10 @@ class EndObserver(Oracle):
         if plural == "ipaddresses":
             parent = field(obj, "spec", "parentRef", default={})
             return f"IPAddress of {parent.get('namespace')}/{parent.get('name')}"
-        if owner is not None and (owner["kind"], plural) == ("StatefulSet", "pods"):
-            return thing(plural, namespace, name)
-        if owner is not None:
-            named = thing("", namespace, owner["name"], owner)
-            whose = self._places.get(owner["uid"], named)
+        if owner is not None and (owner["kind"], plural) != ("StatefulSet", "pods"):
+            whose = self._places.get(owner["uid"], thing("", namespace, owner["name"], owner))
             return f"{plural} of {whose.rpartition(' of ')[2]}"
-        if made_up := field(obj, "metadata", "generateName", default=""):
+        if owner is None and (made_up := field(obj, "metadata", "generateName")):
             return thing(plural, namespace, f"{made_up}*")
         return thing(plural, namespace, name)
 
@@ -277,11 +276,16 @@ def differences(ours: End, theirs: End, kinds: Collection[str] = ()) -> Iterator
     Args:
         ours: the end with the built-in components.
         theirs: the end with the given programs.
-        kinds: plural names of the kinds that count, without Events; all by default.
+        kinds: the kinds that count, named as for kubectl; all by default, and Events.
+
+    Raises:
+        InvalidScenario: one of the kinds cannot be compared.
     """
-    for label in sorted({*ours.objects, *theirs.objects}):
+    groups = ours.objects | theirs.objects
+    plurals = {_plural_of(kind, {group.resource for group in groups.values()}) for kind in kinds}
+    for label in sorted(groups):
         mine, other = ours.objects.get(label), theirs.objects.get(label)
-        if kinds and (mine or other or Group("")).resource not in kinds:
+        if kinds and groups[label].resource not in plurals:
             continue
         if mine is None or other is None or mine.count != other.count:
             yield Difference(label, "", mine and mine.count, other and other.count)
@@ -299,6 +303,17 @@ def differences(ours: End, theirs: End, kinds: Collection[str] = ()) -> Iterator
             continue
         in_ours = (subject, reason) in ours.events
         yield Difference(subject, f"Event {reason}", in_ours, not in_ours)
+
+
+def _plural_of(kind: str, present: Collection[str]) -> str:
+    """Return the plural name of a built-in kind, or of a custom one of which there are objects."""
+    try:
+        plural = REGISTRY.by_name(kind).plural
+    except UnknownKind:
+        plural = custom if (custom := kind.partition(".")[0]) in present else ""
+    if plural in {"", *_LEFT_OUT}:
+        raise InvalidScenario(f"{kind!r} is not compared: give one of {', '.join(sorted(present))}")
+    return plural
 
 
 def _values(fields: Counter[tuple[str, str]], path: str, count: int) -> Any:
@@ -385,7 +400,7 @@ def compare(
     Raises:
         ProgramError: a command line names no program.
         ClusterError: a program does not do the work of its component.
-        InvalidTopology, InvalidScenario: the scenario is impossible.
+        InvalidTopology, InvalidScenario: the scenario is impossible, or leaves nothing to compare.
         GoalRaised: a goal's predicate raised.
     """
     commands = {"controller_manager": controller_manager, "scheduler": scheduler}
@@ -402,6 +417,8 @@ def compare(
     all_differences = list(_verdict_differences(ours, theirs))
     if our_end is not None and their_end is not None:  # both have come up
         all_differences += differences(our_end, their_end, kinds)
+    elif not all_differences:
+        raise InvalidScenario(f"both runs fail before their end: {ours.violations[0].text}")
     return Comparison(scenario.name, seed, replaced, theirs, ours, tuple(all_differences))
 
 
@@ -421,18 +438,12 @@ def _run_observed(
 
 def _verdict_differences(ours: Outcome, theirs: Outcome) -> Iterator[Difference]:
     """Yield the goals that only one run has met, and violations that only one run has."""
-    standings = zip(ours.goals, theirs.goals, strict=True)
-    for mine, other in standings:
+    for mine, other in zip(ours.goals, theirs.goals, strict=True):
         if mine.standing != other.standing:
             yield Difference(f"goal {mine.name!r}", "met", mine.standing, other.standing)
-    signatures = [
-        {
-            violation.signature: violation.text
-            for violation in outcome.violations
-            if violation.by != "goal"
-        }
+    here, there = (
+        {wrong.signature: wrong.text for wrong in outcome.violations if wrong.by != "goal"}
         for outcome in (ours, theirs)
-    ]
-    for signature in sorted({*signatures[0], *signatures[1]}):
-        if not all(signature in texts for texts in signatures):
-            yield Difference(signature, "violated", *(texts.get(signature) for texts in signatures))
+    )
+    for signature in sorted(here.keys() ^ there.keys()):
+        yield Difference(signature, "violated", here.get(signature), there.get(signature))

@@ -5,6 +5,7 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, cast
 
+import attrs
 import pytest
 
 from kactors.scenario import Eventually, Ready, Scenario, Topology
@@ -17,6 +18,7 @@ from kactors.scenario.comparison import (
     compare,
     differences,
 )
+from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.oracle import Scene
 
 PROGRAM = f"python3 {Path(__file__).parents[1]}/programs/control_plane.py manager"
@@ -72,6 +74,37 @@ def test_reasons_of_events_are_compared_unless_kinds_are_chosen() -> None:
     ours, theirs = End(events=frozenset({("pod web", "Killing")})), End()
     assert list(differences(ours, theirs)) == [Difference("pod web", "Event Killing", True, False)]
     assert not list(differences(ours, theirs, ["pods"]))
+
+
+@pytest.mark.parametrize("kind", ["pod", "Pod", "po", "widgets", "widgets.example.com"])
+def test_a_kind_is_chosen_by_any_of_its_names(kind: str) -> None:
+    ours = End({"pod web": _group(), "Widget a": Group("widgets", 1)})
+    assert len(list(differences(ours, End(), [kind]))) == 1
+
+
+@pytest.mark.parametrize("kind", ["podz", "events"])
+def test_a_kind_that_would_compare_nothing_is_refused(kind: str) -> None:
+    with pytest.raises(InvalidScenario, match="is not compared: give one of pods"):
+        list(differences(End({"pod web": _group()}), End(), [kind]))
+
+
+def test_images_are_compared() -> None:
+    def end_with(image: str) -> End:
+        pod = {"metadata": {"name": "a", "uid": "1"}, "spec": {"containers": [{"image": image}]}}
+        truth = SimpleNamespace(
+            on_change=[],
+            resources=lambda: [SimpleNamespace(plural="pods")],
+            objects=lambda plural: {"a": pod} if plural == "pods" else {},
+        )
+        observer = EndObserver(cast("Scene", SimpleNamespace(truth=truth)))
+        truth.on_change[0](SimpleNamespace(resource="pods", before=None, after=pod))
+        observer.finish(converged=True)
+        assert observer.end is not None
+        return observer.end
+
+    assert list(differences(end_with("web:1"), end_with("web:2"))) == [
+        Difference("pod a", "spec.containers[].image", "web:1", "web:2")
+    ]
 
 
 def test_events_about_pods_of_lost_nodes_are_those_of_all_pods() -> None:
@@ -133,3 +166,9 @@ def test_an_interrupted_comparison_keeps_what_there_is() -> None:
     assert found.ours is None
     assert found.theirs.interrupted
     assert found.as_json()["alike"] is None
+
+
+@pytest.mark.slow
+def test_runs_without_an_end_are_not_alike() -> None:
+    with pytest.raises(InvalidScenario, match=r"both runs fail before their end: .*never came up"):
+        compare(attrs.evolve(SCENARIO, come_up_s=1), 1)
