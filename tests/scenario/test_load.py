@@ -12,6 +12,7 @@ from kactors.scenario import (
     Delete,
     Listers,
     LoadServed,
+    Predicate,
     Scale,
     Watchers,
     Writers,
@@ -141,6 +142,51 @@ def test_a_load_that_the_api_refuses_ends_the_run() -> None:
 
     with pytest.raises(InvalidScenario, match=r"the load sync is refused: .*is invalid"):
         branched(calm(load=(Writers("sync", broken),)))
+
+
+@pytest.mark.slow
+def test_a_load_that_has_no_effect_is_warned_of() -> None:
+    loads = (
+        Listers("misspelt", pods_of="wbe"),
+        Writers("homeless", {**CONFIG_MAP, "metadata": {"name": "a", "namespace": "nowhere"}}),
+        Writers("small", {**CONFIG_MAP, "kind": "Secret"}, padding_bytes=10_000),
+        Writers("large", CONFIG_MAP, padding_bytes=10_000),
+    )
+
+    warnings = branched(calm(load=loads)).warnings
+
+    assert len(warnings) == 3
+    for words in (
+        "`misspelt` was served: no pod had the label `app=wbe`; did you mean `app=web`?",
+        '`homeless` was served: namespaces "nowhere" not found',
+        "padding_bytes of the load small was ignored",
+    ):
+        assert words in "\n".join(warnings)
+
+
+@pytest.mark.slow
+def test_writers_that_race_to_create_their_object_are_served() -> None:
+    writers = Writers("sync", CONFIG_MAP, count=20, period_s=0.01, until_s=0.1)
+
+    samples = branched(calm(load=(writers,))).timeline.samples
+
+    assert sum(sample.load["sync"].failed for sample in samples if sample.load) == 0
+
+
+class Padded(Predicate):
+    """The ConfigMap has its padding."""
+
+    def missing(self, view):
+        stored = view.truth.get("configmaps", "default", "state")
+        return "" if "padding" in stored.get("data", {}) else "it has none"
+
+
+@pytest.mark.slow
+def test_writers_pad_an_object_of_the_workload() -> None:
+    writers = Writers("sync", CONFIG_MAP, padding_bytes=10_000)
+    goal = Always("padded", Padded(), after=2)
+
+    assert calm(workload=(CONFIG_MAP,), load=(writers,), goals=(goal,)).run().violations == ()
 
 
 @pytest.mark.parametrize(

@@ -8,6 +8,7 @@ second request beside a slow one. Programs that overload real clusters wait a mi
 """
 
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from typing import Final, NamedTuple
 
 import attrs
@@ -16,6 +17,7 @@ from kactors.actors import RequestError
 from kactors.actors.reference import Ref
 from kactors.api.codec import decode, encode_value
 from kactors.api.errors import (
+    AlreadyExists,
     ApiError,
     BadRequest,
     Expired,
@@ -26,7 +28,7 @@ from kactors.api.errors import (
 )
 from kactors.api.meta import labels_of, namespace_of, uid_of
 from kactors.api.objects import Object
-from kactors.api.requests import DISCARD, ApiRequest, ApiWatch
+from kactors.api.requests import DISCARD, ApiRequest, ApiResponse, ApiWatch
 from kactors.apiserver.authentication.user import admin_user, service_account_user
 from kactors.client.errors import ClientError
 from kactors.client.rate_limiter import Backoff
@@ -129,11 +131,7 @@ class LoadRunner:
                     return _LoadResource(*await resource_of(client, load.manifest))
                 assert isinstance(load, Readers), f"{load!r} neither reads nor writes"
                 custom = await custom_resource(client, load.resource)
-                return (
-                    _LoadResource(*custom)
-                    if custom
-                    else _LoadResource(find_resource(load.resource), True)
-                )
+                return _LoadResource(*(custom or (find_resource(load.resource), True)))
             except UnknownKind as problem:
                 undefined_s += 1
                 if undefined_s > _DEFINED_WITHIN_S:
@@ -289,10 +287,7 @@ class _Client:
         request = ApiRequest(
             "list", *self.target.names, load.namespace, query=query, token=self.token
         )
-        response = await self._connection().request(request, timeout=load.timeout_s)
-        if response.code >= 400:
-            raise from_status(decode(response.body))
-        return response.revision
+        return (await self._send(request)).revision
 
     async def _watch(self, load: Watchers) -> None:
         """Read one watch to its end. Raises: `ApiError`, `RequestError`."""
@@ -313,28 +308,40 @@ class _Client:
     async def _write(self, load: Writers) -> None:
         """Create the object, or change it if it exists. Raises: `ApiError`, `RequestError`."""
         self.writes += 1
-        manifest = load.manifest
-        namespace = (namespace_of(manifest) or _NAMESPACE) if self.target.namespaced else ""
-        if name := manifest["metadata"].get("name"):
-            patch = {"metadata": {"annotations": {"write": f"{self.number}.{self.writes}"}}}
+        name = load.manifest["metadata"].get("name")
+        change = {"metadata": {"annotations": {"write": f"{self.number}.{self.writes}"}}}
+        stored = b""
+        if name:
+            with suppress(NotFound):
+                stored = await self._store(load, change, name)
+        if not stored:
             try:
-                await self._send_request("patch", namespace, name, patch)
-            except NotFound:
-                pass
-            else:
+                stored = await self._store(load, load.padded)
+            except AlreadyExists:  # another client was faster
                 return
-        await self._send_request("create", namespace, "", load.padded)
+        elif len(stored) < load.padding_bytes:  # somebody else has created it
+            stored = await self._store(load, load.padded, name)
+        if len(stored) < load.padding_bytes:
+            self.cluster.world.hosts[self.key[0]].machine.report_limit(
+                f"padding_bytes of the load {load.name} was ignored, because the API server drops "
+                "the field: write a ConfigMap, or a custom resource that keeps spec.padding"
+            )
 
-    async def _send_request(self, verb: str, namespace: str, name: str, body: Object) -> None:
+    async def _store(self, load: Writers, body: Object, name: str = "") -> bytes:
+        """Patch the object with a name, or else create one; return it as it is stored."""
         request = ApiRequest(
-            verb,
+            "patch" if name else "create",
             *self.target.names,
-            namespace,
+            (namespace_of(load.manifest) or _NAMESPACE) if self.target.namespaced else "",
             name,
             body=encode_value(body),
-            content_type=MERGE_PATCH if verb == "patch" else "",
+            content_type=MERGE_PATCH if name else "",
             token=self.token,
         )
+        return (await self._send(request)).body
+
+    async def _send(self, request: ApiRequest) -> ApiResponse:
         response = await self._connection().request(request, timeout=self.runner.load.timeout_s)
         if response.code >= 400:
             raise from_status(decode(response.body))
+        return response

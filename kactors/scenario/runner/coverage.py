@@ -215,6 +215,13 @@ def _untested_clients(environment: RunEnvironment) -> Untested:
             port = traffic.target.port
             missing = f"no pod answered on port {port}" if was_called else "none was made"
         yield f"calls {calls.service}", f"no call of `{calls.service}` was served: {missing}"
+    for load in environment.scenario.load:
+        samples = (sample.load.get(load.name) for sample in environment.timeline.samples)
+        if (log := environment.load.get(load.name)) and not any(s and s.done for s in samples):
+            problem, label = log.problem or "none has ended", f"app={load.pods_of}"
+            if load.pods_of and label not in (labels := environment.known.pod_labels):
+                problem = f"no pod had the label `{label}`{did_you_mean(label, labels)}"
+            yield f"load {load.name}", f"no request of the load `{load.name}` was served: {problem}"
     for name, histories in environment.histories.items():
         operations = [operation for history in histories for operation in history.operations]
         if all(operation.error is not None for operation in operations):
