@@ -16,7 +16,7 @@ from kactors.api.objects import Object, deep_copy, field
 from kactors.errors import UntestedWarning
 from kactors.plain_text import listed
 from kactors.scenario.errors import InvalidScenario
-from kactors.scenario.kustomizations import is_kustomization, render_kustomization
+from kactors.scenario.kustomizations import index_of, is_kustomization, render_kustomization
 from kactors.scenario.manifest_rendering import (
     ChartOptions,
     in_release,
@@ -51,7 +51,7 @@ def manifests(
             and those of other tools in a folder are skipped with a warning.
         values: files with values for the charts.
         set: single values for the charts, each as ``KEY=VALUE``.
-        namespace: the namespace for which the charts are rendered.
+        namespace: the namespace in which the charts are installed.
         upgrade: whether to render the charts for an upgrade, as for `HelmUpgrade`.
 
     Raises:
@@ -61,8 +61,12 @@ def manifests(
 
     files = (values,) if isinstance(values, str | Path) else values
     settings = (set,) if isinstance(set, str) else set
-    if (files or settings) and not any(chart_at(Path(path)) for path in paths):
-        raise InvalidScenario("values are given, but none of the paths is a Helm chart")
+    if not any(chart_at(Path(path)) for path in paths):
+        if files or settings:
+            raise InvalidScenario("values are given, but none of the paths is a Helm chart")
+        if namespace:
+            text = f"the namespace {namespace} applies only to charts: set it in each manifest"
+            warnings.warn(text, UserWarning, stacklevel=2)
     options = ChartOptions(values=files, settings=settings, namespace=namespace, is_upgrade=upgrade)
     objects: list[Object] = []
     for path in map(Path, paths):
@@ -72,11 +76,9 @@ def manifests(
         if not chart_at(path):
             objects += source.objects
             continue
-        objects += map(in_release, source.objects)
-        if (
-            read_source(path, attrs.evolve(options, earlier=None if upgrade else source)).objects
-            != source.objects
-        ):
+        objects += (in_release(obj, namespace) for obj in source.objects)
+        again = read_source(path, attrs.evolve(options, earlier=None if upgrade else source))
+        if again.objects != source.objects:
             text = (
                 f"{path} renders differently each time, as with random passwords, so only a replay "
                 "file repeats a run exactly: set those values"
@@ -155,8 +157,8 @@ def read_source(path: Path, options: ChartOptions | None = None) -> Source:
         return source
     if is_kustomization(path):
         entries = _parse_manifests(render_kustomization(path), f"`kubectl kustomize {path}`", False)
-        index = next(filter(is_kustomization, sorted(path.glob("[kK]ustomization*"))), path)
-        return _source_of((entry.obj, Origin(index)) for entry in entries)
+        origin = Origin(index_of(path) or path)
+        return _source_of((entry.obj, origin) for entry in entries)
     contents = _contents_of(path) if path.is_dir() else None
     files = files_in(path) if contents is None else contents.manifests
     found = [(e.obj, Origin(file, e.line)) for file in files for e in _entries_in(file)]

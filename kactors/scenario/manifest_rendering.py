@@ -102,10 +102,12 @@ class ChartOptions:
     earlier: "Source | None" = None
 
 
-def in_release(obj: Object) -> Object:
-    """Return an object with the annotation of a release."""
-    annotations = annotations_of(obj) | {RELEASE_NAME: "release"}
-    return {**obj, "metadata": {**obj["metadata"], "annotations": annotations}}
+def in_release(obj: Object, namespace: str = "") -> Object:
+    """Return an object with the annotation of a release, and with its namespace if it lacks one."""
+    metadata = {**obj["metadata"], "annotations": annotations_of(obj) | {RELEASE_NAME: "release"}}
+    if namespace and not metadata.get("namespace"):  # which cluster-scoped kinds ignore
+        metadata["namespace"] = namespace
+    return {**obj, "metadata": metadata}
 
 
 def is_chart(path: Path) -> bool:

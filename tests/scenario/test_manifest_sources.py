@@ -83,6 +83,19 @@ def test_missing_dependencies_of_a_chart_have_a_remedy(chart, tmp_path, monkeypa
         manifests(chart)
 
 
+@pytest.mark.slow
+@pytest.mark.skipif(not shutil.which("helm"), reason="needs helm")
+def test_objects_without_a_namespace_are_installed_in_that_of_the_release(chart):
+    write(chart, {"templates/other.yaml": CONFIG_MAP % "b, namespace: other"})
+    objects = manifests(chart, namespace="shop")
+    assert [obj["metadata"]["namespace"] for obj in objects] == ["shop", "other"]
+
+
+def test_a_namespace_without_a_chart_is_warned_of(tmp_path):
+    with pytest.warns(UserWarning, match="the namespace shop applies only to charts"):
+        manifests(write(tmp_path, {"a.yaml": CONFIG_MAP % "a"}), namespace="shop")
+
+
 def test_values_without_a_chart_are_refused(tmp_path):
     with pytest.raises(InvalidScenario, match="none of the paths is a Helm chart"):
         manifests(write(tmp_path, {"a.yaml": CONFIG_MAP % "a"}), values="values.yaml")
