@@ -197,7 +197,10 @@ def _load(path: Path, images: Sequence[str], text: str | None) -> LoadedScenario
     sys.modules[module.__name__] = module  # classes that are defined there are looked up by module
     _allow_imports_from(path.resolve().parent)
     with located(path, source):
-        exec(code, vars(module))  # noqa: S102 - scenario files are programs, and their users' own
+        try:
+            exec(code, vars(module))  # noqa: S102 - scenario files are their users' own programs
+        except SystemExit as problem:  # its status would pass for a verdict
+            raise InvalidScenario("the file exits while it is loaded: remove that") from problem
     declared = getattr(module, "SCENARIO", None)
     if not isinstance(declared, Scenario):
         have = "SCENARIO is not a Scenario" if declared is not None else "there is no SCENARIO"
@@ -226,7 +229,9 @@ def _allow_imports_from(folder: Path) -> None:
         if earlier in sys.path:
             sys.path.remove(earlier)
         for name in list(modules_beside(Path(earlier))):
-            del sys.modules[name]
+            while name:  # a package without __init__.py has no file, but holds on to its modules
+                sys.modules.pop(name, None)
+                name = name.rpartition(".")[0]
     _scenario_folders.clear()
     if str(folder) not in sys.path:
         _scenario_folders.append(str(folder))
@@ -323,7 +328,7 @@ def _remedy(problem: Exception) -> str:
     unexpected = _UNEXPECTED.search(str(problem))
     if isinstance(problem, TypeError) and unexpected is not None:
         kind, name = unexpected.groups()
-        return f"{kind} has no field {name!r}: {_suggestion(name, _fields_of(kind))}"
+        return f"{kind} has no field {name!r}: {_suggestion(kind, name)}"
     if isinstance(problem, KactorsError):
         return str(problem)
     if isinstance(problem, ImportError):
@@ -331,16 +336,11 @@ def _remedy(problem: Exception) -> str:
     return f"{type(problem).__name__}: {problem}: correct this line"
 
 
-def _fields_of(kind: str) -> list[str]:
+def _suggestion(kind: str, name: str) -> str:
     from kactors import scenario
 
     cls = getattr(scenario, kind, None)
-    if not isinstance(cls, type) or not attrs.has(cls):
-        return []
-    return [field.name for field in attrs.fields(cls)]
-
-
-def _suggestion(name: str, known: list[str]) -> str:
+    known = list(attrs.fields_dict(cls)) if isinstance(cls, type) and attrs.has(cls) else []
     near = get_close_matches(name, known, n=1, cutoff=0.5)
     if near:
         return f"did you mean {near[0]!r}?"

@@ -33,11 +33,13 @@ def shipped_scenarios() -> dict[str, Path]:
 
 def named_in(folder: Path, name: str) -> Path | None:
     """Return a scenario file in a directory, or a built-in one; None if neither exists."""
-    stem = name.replace("-", "_")
-    for file in (f"{stem}.py", f"{name}.yaml", f"{stem}.yaml", f"{name}.yml", f"{stem}.yml"):
+    stem, dashed = name.replace("-", "_"), name.replace("_", "-")
+    for file in (
+        f"{base}{end}" for end in (".py", ".yaml", ".yml") for base in (name, stem, dashed)
+    ):
         if "/" not in name and (folder / file).is_file():
             return folder / file
-    return shipped_scenarios().get(name.replace("_", "-"))
+    return shipped_scenarios().get(dashed)
 
 
 def find_scenario(path: Path) -> Path:

@@ -184,3 +184,18 @@ def test_a_refused_step_is_named_by_its_own_line(tmp_path, name):
     with pytest.raises(BrokenFile, match="is refused") as broken, located(loaded.path, text):
         run(loaded.scenario, 0)
     assert broken.value.line == line_of(text, "wrong")
+
+
+def test_a_file_that_exits_is_refused(tmp_path: Path) -> None:
+    (tmp_path / "script.py").write_text("import sys\nsys.exit(0)\n")
+    with pytest.raises(BrokenFile, match=r"script\.py:2: the file exits"):
+        load(tmp_path / "script.py")
+
+
+def test_each_scenario_imports_from_its_own_folder_of_helpers(tmp_path: Path) -> None:
+    for name in ("first", "second"):
+        (helpers := tmp_path / name / "_helpers").mkdir(parents=True)
+        (helpers / "shop.py").write_text(f"NAME = {name!r}")
+        path = tmp_path / name / "own.py"
+        path.write_text("from _helpers import shop\n" + LINES.replace('"tiny"', "shop.NAME"))
+        assert load(path).scenario.name == name

@@ -98,3 +98,10 @@ def test_an_installation_has_its_scenarios_inside_the_package(
     monkeypatch.setattr(shipped, "_INSTALLED", tmp_path)
 
     assert [path.name for path in shipped.shipped_scenarios.__wrapped__().values()] == ["one.py"]
+
+
+@pytest.mark.parametrize("name", ["master-loss", "master_loss"])
+def test_a_local_file_with_dashes_hides_the_built_in_scenario(name: str) -> None:
+    Path("scenarios").mkdir()
+    (own := Path("scenarios/master-loss.py")).write_text(LINES)
+    assert find_scenario(Path(name)) == own
