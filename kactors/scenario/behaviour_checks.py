@@ -9,47 +9,37 @@ from kactors.api.behaviour_annotations import (
     is_known_pod_key,
     unknown_pod_key,
 )
+from kactors.api.errors import UnknownKind
 from kactors.api.objects import Object
+from kactors.api.registry import REGISTRY
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.script.etcd_steps import AnyStep
-from kactors.scenario.script.steps import Apply, Patch, SetImage
-
-#: Kinds by the names that steps use; others have no behaviour.
-_KINDS = {
-    "daemonsets": "DaemonSet",
-    "deployments": "Deployment",
-    "jobs": "Job",
-    "pods": "Pod",
-    "replicasets": "ReplicaSet",
-    "services": "Service",
-    "statefulsets": "StatefulSet",
-}
+from kactors.scenario.script.steps import Patch, SetImage
 
 
-def check_behaviours(workload: Iterable[Object], script: Iterable[AnyStep]) -> None:
+def check_behaviours(objects: Iterable[Object], script: Iterable[AnyStep]) -> None:
     """Raise an error for invalid behaviour annotations; warn of those without effect.
 
     Raises:
         InvalidScenario: a pod has an unknown key.
     """
-    for name, kind, text in _problems(workload, script):
+    for name, kind, text in _problems(objects, script):
         if not is_known_pod_key(name) and (kind == "Pod" or not text.startswith("metadata.")):
             raise InvalidScenario(text, literal=name.removeprefix(PREFIX))
         warnings.warn(text, UserWarning, stacklevel=5)
 
 
 def _problems(
-    workload: Iterable[Object], script: Iterable[AnyStep]
+    objects: Iterable[Object], script: Iterable[AnyStep]
 ) -> Iterator[tuple[str, str, str]]:
     """Yield the name of each faulty annotation, the kind of its object, and the error."""
-    objects = [*workload, *(manifest for step in script for manifest in _applied_manifests(step))]
     for obj in objects:
         kind, name = obj.get("kind", ""), (obj.get("metadata") or {}).get("name", "")
         for annotation, text in annotation_problems(obj):
             yield annotation, kind, f"{text} ({kind} {name})"
     for step in script:
         if isinstance(step, Patch) and isinstance(step.patch, Mapping):
-            patch = {**step.patch, "kind": _KINDS.get(step.kind, step.kind)}
+            patch = {**step.patch, "kind": _kind_named(step.kind)}
             for annotation, text in annotation_problems(patch, patch=True):
                 yield annotation, patch["kind"], f"{text} ({step.summary})"
         if isinstance(step, SetImage):
@@ -58,5 +48,8 @@ def _problems(
                     yield key, "Pod", f"{unknown_pod_key(key)} ({step.summary})"
 
 
-def _applied_manifests(step: AnyStep) -> tuple[Object, ...]:
-    return step.manifests if isinstance(step, Apply) else ()
+def _kind_named(word: str) -> str:
+    try:
+        return REGISTRY.by_name(word).kind
+    except UnknownKind:
+        return word

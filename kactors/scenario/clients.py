@@ -13,7 +13,7 @@ import attrs
 
 from kactors import classes
 from kactors.actors.supervision import above, at_least
-from kactors.api.errors import AlreadyExists, ApiError, Conflict
+from kactors.api.errors import AlreadyExists, ApiError, Conflict, NotFound
 from kactors.api.objects import Object, field
 from kactors.checking.actions import Action, Cas, Get, Put
 from kactors.checking.operation import Operation
@@ -36,7 +36,7 @@ _PUTS: Final = 3
 
 
 def _name_tuple(names: Iterable[str]) -> tuple[str, ...]:
-    return tuple(names)
+    return (names,) if isinstance(names, str) and names else tuple(names)
 
 
 @classes.frozen(repr=False)
@@ -124,7 +124,8 @@ class Calls:
         ports = field(service or {}, "spec", "ports", default=())
         if self.port != 80 or len(ports) != 1 or ports[0]["port"] == 80:
             return self
-        return attrs.evolve(self, port=ports[0]["port"], protocol=ports[0].get("protocol", "TCP"))
+        protocol = ports[0].get("protocol", "TCP") if self.protocol == "TCP" else self.protocol
+        return attrs.evolve(self, port=ports[0]["port"], protocol=protocol)
 
 
 @classes.frozen(repr=False)
@@ -206,27 +207,19 @@ class ApiLoad:
             await sleep(clients.period_s * (0.5 + chance.random()))
 
 
+@attrs.define(eq=False)
 class _Client:
     """A client whose written values are unique in the run."""
 
-    def __init__(
-        self,
-        name: str,
-        maps: ResourceClient,
-        chance: Random,
-        operations: list[Operation],
-        under_way: dict[str, Operation],
-        sequence: Iterator[int],
-    ) -> None:
-        self._sequence = sequence
-        self._under_way = under_way
-        self._name = name
-        self._maps = maps
-        self._chance = chance
-        self._operations = operations
-        self._count = 0
-        #: The last read of each key: value and resource version.
-        self._read: dict[str, tuple[str | None, str]] = {}
+    _name: str
+    _maps: ResourceClient
+    _chance: Random
+    _operations: list[Operation]
+    _under_way: dict[str, Operation]
+    _sequence: Iterator[int]
+    _count: int = 0
+    #: The last read of each key: value and resource version.
+    _read: dict[str, tuple[str | None, str]] = attrs.field(factory=dict)
 
     async def act(self, key: str) -> None:
         """Execute an operation, and record it."""
@@ -242,14 +235,11 @@ class _Client:
     async def _read_key(self, key: str) -> None:
         begun = self._begin(Get(key))
         try:
-            config_map = await self._maps.get(key, _NAMESPACE)
-            read = (field(config_map, "data", "value"), config_map["metadata"]["resourceVersion"])
-        except ApiError as refused:
-            if refused.code != 404:
-                self._record_operation(begun, error=str(refused))
-                return
+            stored = await self._maps.get(key, _NAMESPACE)
+            read = (field(stored, "data", "value"), stored["metadata"]["resourceVersion"])
+        except NotFound:
             read = (None, "")
-        except ClientError as problem:
+        except (ApiError, ClientError) as problem:
             self._record_operation(begun, error=str(problem))
             return
         self._read[key] = read
@@ -258,11 +248,12 @@ class _Client:
     async def _put(self, key: str) -> None:
         """Update the object, which always exists."""
         value = self._next_value()
-        await self._write_and_record(Put(key, value), self._maps.update(_config_map(key, value)))
+        work = self._maps.update(config_map(key, value=value))
+        await self._write_and_record(Put(key, value), work)
 
     async def _compare_and_swap(self, key: str, value: str | None, version: str) -> None:
         new = self._next_value()
-        wanted = _config_map(key, new)
+        wanted = config_map(key, value=new)
         if version:
             wanted["metadata"]["resourceVersion"] = version
             work = self._maps.update(wanted)
@@ -275,15 +266,13 @@ class _Client:
         begun = self._under_way[self._name] = self._begin(action)
         try:
             await work
-        except (Conflict, AlreadyExists) as refused:
-            if swapped:
-                self._record_operation(begun, result=False)
-            else:
-                self._record_operation(begun, error=str(refused))
         except WriteOutcomeUnknown:
             self._end(begun)
         except (ApiError, ClientError) as refused:
-            self._record_operation(begun, error=str(refused))
+            if swapped and isinstance(refused, Conflict | AlreadyExists):
+                self._record_operation(begun, result=False)
+            else:
+                self._record_operation(begun, error=str(refused))
         else:
             self._record_operation(begun, result=True if swapped else None)
 
@@ -320,6 +309,7 @@ class _Client:
         return f"{self._name}/{self._count}"
 
 
-def _config_map(key: str, value: str) -> Object:
-    metadata = {"name": key, "namespace": _NAMESPACE}
-    return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {"value": value}}
+def config_map(name: str, **data: str) -> Object:
+    """Return a ConfigMap in the default namespace."""
+    metadata = {"name": name, "namespace": _NAMESPACE}
+    return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data}

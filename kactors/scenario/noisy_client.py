@@ -9,6 +9,7 @@ from kactors.client.controller import Controller, ControllerContext
 from kactors.client.errors import TerminalError
 from kactors.cluster.custom_controllers import CustomController
 from kactors.runtime import current_time
+from kactors.scenario.clients import config_map
 from kactors.scenario.errors import InvalidScenario
 
 _NAMESPACE: Final = "default"
@@ -83,12 +84,7 @@ class NoisyClient(Controller):
     async def _write_config_map(self, key: str) -> None:
         maps = self.client.resource("configmaps")
         self._count += 1
-        written = {
-            "apiVersion": "v1",
-            "kind": "ConfigMap",
-            "metadata": {"name": key, "namespace": _NAMESPACE},
-            "data": {"count": str(self._count)},
-        }
+        written = config_map(key, count=str(self._count))
         try:
             await maps.create(written)
         except AlreadyExists:

@@ -40,7 +40,7 @@ from kactors.scenario.detail import at_needed_detail, with_drawn_knobs
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.load.kinds import Listers, Load, Watchers, Writers
 from kactors.scenario.script.etcd_steps import AnyStep
-from kactors.scenario.script.steps import step_text
+from kactors.scenario.script.steps import Apply, object_tuple, step_text
 from kactors.scenario.size_limits import check_sizes
 from kactors.scenario.storms.storm import Storm, controller_faults
 from kactors.scenario.zones import (
@@ -71,10 +71,6 @@ ROLES: Final = ("@controllers", "@leader", "@scheduler")
 POD: Final = "@pod:"
 #: The seeds whose timing is ideal by default: those that people give to a single run.
 IDEAL_SEEDS: Final = range(10)
-
-
-def _object_tuple(objects: Iterable[Object]) -> tuple[Object, ...]:
-    return tuple(objects)
 
 
 def _step_tuple(steps: Iterable[AnyStep]) -> tuple[AnyStep, ...]:
@@ -202,8 +198,8 @@ class Scenario:
 
     name: str
     topology: Topology = attrs.field(factory=Topology)
-    workload: tuple[Object, ...] = attrs.field(default=(), converter=_object_tuple)
-    setup: tuple[Object, ...] = attrs.field(default=(), converter=_object_tuple)
+    workload: tuple[Object, ...] = attrs.field(default=(), converter=object_tuple)
+    setup: tuple[Object, ...] = attrs.field(default=(), converter=object_tuple)
     setup_s: float = attrs.field(default=1.0, validator=_require_positive)
     script: tuple[AnyStep, ...] = attrs.field(default=(), converter=_step_tuple)
     faults: FaultPlan | Storm = attrs.field(factory=FaultPlan)
@@ -239,8 +235,10 @@ class Scenario:
 
     def __attrs_post_init__(self) -> None:
         self._check_kinds()
-        check_sizes(self)
-        check_behaviours((*self.workload, *self.setup), self.script)
+        applied = (obj for step in self.script if isinstance(step, Apply) for obj in step.manifests)
+        objects = [*self.workload, *self.setup, *applied]
+        check_sizes(self, objects)
+        check_behaviours(objects, self.script)
         self._check_names()
         self._check_controllers()
         self._check_clients()
@@ -416,6 +414,14 @@ class Scenario:
                     f"two hosts would be named {clients.hosts[0]!r}: give each function once, "
                     "with count=, or rename it",
                     literal=clients.name,
+                )
+        callers = {*self.topology.node_names, *self.topology.zones, ADMIN_HOST}
+        for host in (host for calls in self.calls for host in calls.hosts):
+            # An autoscaler may add the node before time 0.
+            if host not in callers and (host in self.hosts or not can_grow(self.topology)):
+                raise InvalidScenario(
+                    f"calls cannot come from {host!r}: give worker nodes, zones or {ADMIN_HOST!r}",
+                    literal=host,
                 )
 
     def _check_plan(self, plan: FaultPlan) -> None:

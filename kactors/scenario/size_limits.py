@@ -12,7 +12,7 @@ from kactors.api.pod_counts import PODS_MAX, initial_pods
 from kactors.api.quantity import value as quantity_value
 from kactors.cluster.topology import Topology
 from kactors.scenario.errors import InvalidScenario
-from kactors.scenario.script.steps import Apply, Patch, Scale
+from kactors.scenario.script.steps import Patch, Scale
 
 if TYPE_CHECKING:
     from kactors.scenario.scenario import Scenario
@@ -30,7 +30,7 @@ _CALLS_MAX: Final = 20_000_000
 _SCALED: Final = ("deploy", "replica", "stateful", "sts", "rs", "rc", "job")
 
 
-def check_sizes(scenario: "Scenario") -> None:
+def check_sizes(scenario: "Scenario", objects: list[Object]) -> None:
     """Raise `InvalidScenario` with the limit and a remedy if a scenario is too large."""
     for name in ("chaos_s", "setup_s"):
         if (seconds := getattr(scenario, name)) > _DAYS_MAX * 86_400:
@@ -38,8 +38,6 @@ def check_sizes(scenario: "Scenario") -> None:
                 f"{name} is {seconds / 86_400:,.0f} days, and the limit is {_DAYS_MAX}: give a "
                 "shorter time, and run more seeds instead"
             )
-    applied = (obj for step in scenario.script if isinstance(step, Apply) for obj in step.manifests)
-    objects = [*scenario.workload, *scenario.setup, *applied]
     most = _OBJECTS_MAX + _OBJECTS_PER_NODE * scenario.topology.nodes
     if len(objects) > most:
         raise InvalidScenario(

@@ -3,6 +3,7 @@
 They return dicts as in Kubernetes' documentation; all other objects can be written as such dicts.
 """
 
+import warnings
 from collections.abc import Iterable, Mapping
 from typing import Any
 
@@ -90,7 +91,7 @@ def deployment(
         container: see `pod_template`.
         spec: further fields of the workload.
     """
-    template = pod_template(name, image, behaviour=behaviour, container=container)
+    template = _template_of(name, image, behaviour, container, spec)
     return _workload_manifest("Deployment", name, {"replicas": replicas}, template, spec)
 
 
@@ -107,9 +108,9 @@ def stateful_set(
 
     Its ``volumeClaimTemplates`` are mounted like the volumes of `pod_template`.
     """
-    template = pod_template(name, image, behaviour=behaviour, container=container)
+    template = _template_of(name, image, behaviour, container, spec)
     if claims := spec.get("volumeClaimTemplates"):
-        template = _with_mounts(spec.pop("template", template), claims)
+        template = _with_mounts(template, claims)
     first = {"replicas": replicas, "serviceName": name}
     return _workload_manifest("StatefulSet", name, first, template, spec)
 
@@ -123,24 +124,29 @@ def daemon_set(
     **spec: Any,
 ) -> Object:
     """Return a DaemonSet; arguments as for `deployment`."""
-    template = pod_template(name, image, behaviour=behaviour, container=container)
+    template = _template_of(name, image, behaviour, container, spec)
     return _workload_manifest("DaemonSet", name, {}, template, spec)
+
+
+def _template_of(name: str, image: str, behaviour: Any, container: Any, spec: Object) -> Any:
+    """Take the pod template out of the fields of a workload, or else make one."""
+    if "template" in spec and (image or behaviour or container):
+        text = f"image, behaviour and container of {name} are ignored: set them in its template"
+        warnings.warn(text, UserWarning, stacklevel=3)
+    return spec.pop("template", pod_template(name, image, behaviour=behaviour, container=container))
 
 
 def _workload_manifest(
     kind: str, name: str, first: Object, template: Object, spec: Object
 ) -> Object:
-    return {
-        "apiVersion": "apps/v1",
-        "kind": kind,
-        "metadata": {"name": name, "namespace": "default"},
-        "spec": {
-            **first,
-            "selector": {"matchLabels": {"app": name}},
-            "template": template,
-            **spec,
-        },
-    }
+    selector = {"matchLabels": {"app": name}}
+    spec = {**first, "selector": selector, "template": template, **spec}
+    return _manifest("apps/v1", kind, name, spec)
+
+
+def _manifest(api_version: str, kind: str, name: str, spec: Object) -> Object:
+    metadata = {"name": name, "namespace": "default"}
+    return {"apiVersion": api_version, "kind": kind, "metadata": metadata, "spec": spec}
 
 
 def disruption_budget(name: str, min_available: int | str) -> Object:
@@ -151,12 +157,8 @@ def disruption_budget(name: str, min_available: int | str) -> Object:
         min_available: the number or percentage of pods that evictions must leave, such as
             ``"50%"``.
     """
-    return {
-        "apiVersion": "policy/v1",
-        "kind": "PodDisruptionBudget",
-        "metadata": {"name": name, "namespace": "default"},
-        "spec": {"minAvailable": min_available, "selector": {"matchLabels": {"app": name}}},
-    }
+    spec = {"minAvailable": min_available, "selector": {"matchLabels": {"app": name}}}
+    return _manifest("policy/v1", "PodDisruptionBudget", name, spec)
 
 
 def autoscaler(name: str, min_replicas: int, max_replicas: int, *, cpu_percent: int = 60) -> Object:
@@ -172,17 +174,13 @@ def autoscaler(name: str, min_replicas: int, max_replicas: int, *, cpu_percent: 
         cpu_percent: the target for the average CPU usage, in percent of the requests.
     """
     target = {"type": "Utilization", "averageUtilization": cpu_percent}
-    return {
-        "apiVersion": "autoscaling/v2",
-        "kind": "HorizontalPodAutoscaler",
-        "metadata": {"name": name, "namespace": "default"},
-        "spec": {
-            "scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": name},
-            "minReplicas": min_replicas,
-            "maxReplicas": max_replicas,
-            "metrics": [{"type": "Resource", "resource": {"name": "cpu", "target": target}}],
-        },
+    spec = {
+        "scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": name},
+        "minReplicas": min_replicas,
+        "maxReplicas": max_replicas,
+        "metrics": [{"type": "Resource", "resource": {"name": "cpu", "target": target}}],
     }
+    return _manifest("autoscaling/v2", "HorizontalPodAutoscaler", name, spec)
 
 
 def job(name: str, completions: int, *, parallelism: int = 5, seconds: float = 5, **spec: Any
@@ -196,18 +194,10 @@ def job(name: str, completions: int, *, parallelism: int = 5, seconds: float = 5
         seconds: the duration of each pod.
         spec: further fields of the Job.
     """
-    behaviour = {"run-seconds": f"{seconds:g}"}
-    return {
-        "apiVersion": "batch/v1",
-        "kind": "Job",
-        "metadata": {"name": name, "namespace": "default"},
-        "spec": {
-            "completions": completions,
-            "parallelism": parallelism,
-            "template": pod_template(name, behaviour=behaviour, restartPolicy="Never"),
-            **spec,
-        },
-    }
+    behaviour = {"run-seconds": f"{seconds:.15g}"}
+    template = pod_template(name, behaviour=behaviour, restartPolicy="Never")
+    defaults = {"completions": completions, "parallelism": parallelism, "template": template}
+    return _manifest("batch/v1", "Job", name, defaults | spec)
 
 
 def service(name: str, **spec: Any) -> Object:
@@ -217,13 +207,5 @@ def service(name: str, **spec: Any) -> Object:
         name: the name of the Service, and the pods' label ``app``.
         spec: further fields of the Service, such as ``type="NodePort"``.
     """
-    return {
-        "apiVersion": "v1",
-        "kind": "Service",
-        "metadata": {"name": name, "namespace": "default"},
-        "spec": {
-            "selector": {"app": name},
-            "ports": [{"port": 80, "targetPort": _PORT}],
-            **spec,
-        },
-    }
+    defaults = {"selector": {"app": name}, "ports": [{"port": 80, "targetPort": _PORT}]}
+    return _manifest("v1", "Service", name, defaults | spec)

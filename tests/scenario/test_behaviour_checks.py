@@ -33,3 +33,11 @@ def test_an_annotation_without_effect_is_warned_of() -> None:
         tiny(workload=(deployment("web", 2), web))
     with pytest.warns(UserWarning, match="no effect without a readinessProbe"):
         tiny(workload=(deployment("web", 2, behaviour={"ready-seconds": 3}), service("web")))
+
+
+@pytest.mark.parametrize(
+    ("kind", "key"), [("storageclasses", "attach-seconds"), ("svc", "load-milli")]
+)
+def test_a_patch_may_set_the_annotations_of_its_kind(kind: str, key: str) -> None:
+    patch = {"metadata": {"annotations": {f"behaviour.kactors.dev/{key}": "5"}}}
+    assert tiny(script=(Patch("web", kind=kind, patch=patch, at_s=1),))  # and has not warned

@@ -9,6 +9,7 @@ from kactors.scenario import (
     Always,
     At,
     Bounce,
+    Calls,
     Crash,
     Eventually,
     FaultPlan,
@@ -56,6 +57,8 @@ def test_its_repr_is_its_source(scenario: Scenario) -> None:
         ({"goals": (Ready("x"),)}, "goals has Ready", ""),
         ({"script": ("kubectl",)}, "script has 'kubectl'", ""),
         ({"workload": ("web",)}, "workload has 'web'", ""),
+        ({"calls": (Calls("web", hosts=("n9",)),)}, "cannot come from 'n9'", "n9"),
+        ({"calls": (Calls("web", hosts="m1"),)}, "cannot come from 'm1'", "m1"),
         ({"faults": ()}, "give a FaultPlan or a Storm", ""),
     ],
 )
@@ -82,3 +85,8 @@ def test_only_a_storm_is_drawn() -> None:
     assert all(isinstance(fault, Bounce) for scenario in drawn for fault in scenario.plan)
     assert len({repr(scenario) for scenario in drawn}) > 10
     assert any(scenario.topology.knobs for scenario in drawn)
+
+
+def test_calls_keep_their_protocol_when_they_take_the_port_of_the_service() -> None:
+    fitted = Calls("web", protocol="UDP").fitted_to({"spec": {"ports": [{"port": 53}]}})
+    assert (fitted.port, fitted.protocol) == (53, "UDP")

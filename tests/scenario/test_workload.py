@@ -2,7 +2,7 @@
 
 import pytest
 
-from kactors.scenario import pod_template, stateful_set
+from kactors.scenario import deployment, job, pod_template, stateful_set
 
 CLAIMS = [
     {"metadata": {"name": "data"}},
@@ -36,3 +36,12 @@ def test_claims_are_mounted_unless_the_container_has_its_own_mounts(fields, moun
 def test_a_pod_template_mounts_its_volumes():
     assert pod_template("web", volumes=VOLUMES)["spec"]["containers"][0]["volumeMounts"] == [CACHE]
     assert "volumeMounts" not in pod_template("web")["spec"]["containers"][0]
+
+
+def test_a_behaviour_beside_a_template_is_warned_of():
+    with pytest.warns(UserWarning, match="are ignored: set them in its template"):
+        deployment("web", 1, behaviour={"exit-code": 1}, template=pod_template("web"))
+
+
+def test_the_duration_of_a_job_keeps_its_digits():
+    assert "'1234567'" in str(job("import", 1, seconds=1_234_567))
