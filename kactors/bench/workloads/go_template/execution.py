@@ -96,10 +96,11 @@ class Execution:
             is_empty = False
             self._step()
             for name, item in zip(reversed(names), (element, key), strict=False):
-                self._assign(name, item, scope)
+                self._owner(name, scope)[name] = item
             if self._run(branch.body, element, scope.new_child()) == "break":
                 break
-        return self._run(branch.otherwise, dot, scope) if is_empty else ""
+        jump = self._run(branch.otherwise, dot, scope) if is_empty else ""
+        return "" if jump == "break" else jump  # in Go, a break in the else ends this range, too
 
     def _elements(self, value: object, variables: int) -> Iterable[tuple[object, object]]:
         if isinstance(value, dict):
@@ -125,14 +126,9 @@ class Execution:
             assert isinstance(command, Call), "the parser allows only functions after |"
             value = self._call(command.name, (*command.arguments, Constant(value)), dot, scope)
         for name in pipeline.variables:
-            if pipeline.declares:
-                scope[name] = value
-            else:
-                self._assign(name, value, scope)
+            variables = scope if pipeline.declares else self._owner(name, scope)
+            variables[name] = value
         return value
-
-    def _assign(self, name: str, value: object, scope: Scope) -> None:
-        self._owner(name, scope)[name] = value
 
     def _owner(self, name: str, scope: Scope) -> Any:
         """Return the innermost variables that include this one."""

@@ -95,16 +95,14 @@ def _needs_arguments(*_values: object) -> object:
     raise TypeError
 
 
-def _float(value: Any) -> float:
+def _convertible(value: Any) -> Any:
     if _family(value) not in {float, str}:
         raise TypeError
-    return float(value)
+    return value
 
 
-def _int(value: Any) -> int:
-    if _family(value) not in {float, str}:
-        raise TypeError
-    return int(value)
+def _float(value: object) -> float:
+    return float(_convertible(value))
 
 
 def _json(value: object) -> str:
@@ -124,19 +122,11 @@ def _truncated(function: Callable[..., float]) -> Callable[..., int]:
     return lambda *numbers: int(function(*numbers))
 
 
-def _quotient(left: object, right: object) -> float:
-    return _float(left) / _float(right)
-
-
-def _difference(left: object, right: object) -> float:
-    return _float(left) - _float(right)
-
-
 _ARITHMETIC: Final[Mapping[str, Callable[..., float]]] = {
     "Add": lambda *numbers: sum(map(_float, numbers), 0.0),
-    "Divide": _quotient,
+    "Divide": lambda left, right: _float(left) / _float(right),
     "Multiply": lambda *numbers: math.prod(map(_float, numbers), start=1.0),
-    "Subtract": _difference,
+    "Subtract": lambda left, right: _float(left) - _float(right),
 }
 
 
@@ -166,7 +156,7 @@ FUNCTIONS: Final[Mapping[str, Callable[..., Any]]] = {
     "println": lambda *values: " ".join(map(text_of, values)) + "\n",
     "slice": _slice,
     "urlquery": lambda *values: quote_plus(_to_escape(values)),
-    "Int": _int,
+    "Int": lambda value: int(_convertible(value)),
     "JSON": _json,
     "Mod": _remainder,
     **{f"{name}Float": function for name, function in _ARITHMETIC.items()},

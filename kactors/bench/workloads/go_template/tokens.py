@@ -22,9 +22,8 @@ _TOKEN: Final = re.compile(
     re.VERBOSE,
 )
 _ESCAPE: Final = re.compile(
-    r"""\\(?:([abfnrtv\\'"])|([0-3][0-7]{2})|(x[\da-fA-F]{2}|u[\da-fA-F]{4}|U[\da-fA-F]{8})|)"""
+    rb"""\\(?:[abfnrtv\\'"]|[0-3][0-7]{2}|x[\da-fA-F]{2}|(u[\da-fA-F]{4}|U[\da-fA-F]{8})|)"""
 )
-_ESCAPED: Final = dict(zip("abfnrtv\\'\"", "\a\b\f\n\r\t\v\\'\"", strict=True))
 
 
 class Token(NamedTuple):
@@ -100,20 +99,19 @@ def constant_of(token: Token) -> str | int | float:
             return _number(token.text)
         if token.text.startswith("`"):
             return token.text[1:-1].replace("\r", "")
-        text = _ESCAPE.sub(_unescape, token.text[1:-1])
-        text.encode()  # refuses surrogates
-        return ord(text) if token.kind == "character" else text
+        data = _ESCAPE.sub(_unescape, token.text[1:-1].encode())
+        if token.kind == "string":
+            return data.decode(errors="replace")
+        return ord(data if len(data) == 1 else data.decode())
     except (ValueError, TypeError, OverflowError):
         raise BrokenTemplate(f"{token.text} is not a valid {token.kind}", token.line) from None
 
 
-def _unescape(match: re.Match[str]) -> str:
-    letter, octal, hexadecimal = match.groups()
-    if letter:
-        return _ESCAPED[letter]
-    if not octal and not hexadecimal:
+def _unescape(match: re.Match[bytes]) -> bytes:
+    """Return the bytes of an escape. Raises `ValueError` for an unknown one or a surrogate."""
+    if len(match[0]) == 1:
         raise ValueError(match[0])
-    return chr(int(octal, 8) if octal else int(hexadecimal[1:], 16))
+    return match[0].decode("unicode_escape").encode("utf-8" if match[1] else "latin-1")
 
 
 def _number(text: str) -> int | float:
