@@ -102,6 +102,8 @@ def network_chaos(
         return
     others = (targets or EVERYWHERE).hosts
     pairs = [(source, other) for source in sources.hosts for other in others if source != other]
+    if direction == "both":  # a link between hosts that are at both ends is struck only once
+        pairs = [pair for index, pair in enumerate(pairs) if pair[::-1] not in pairs[:index]]
     if not pairs:
         raise NoCounterpart(
             "selector and target select the same host: there is no link between them"
@@ -155,10 +157,8 @@ def _network_effects(spec: Spec) -> Iterator[NetworkEffect]:
             continue
         match part:
             case "delay":
-                mean, jitter = (
-                    seconds(settings.get("latency")),
-                    seconds(settings.get("jitter") or "0ms"),
-                )
+                mean = seconds(settings.get("latency"))
+                jitter = seconds(settings.get("jitter") or "0ms")
                 shortest, longest = round(max(0.0, mean - jitter), 9), round(mean + jitter, 9)
                 if longest > 0:
                     latency = Uniform(shortest, longest) if jitter else Constant(mean)
@@ -257,11 +257,13 @@ def io_chaos(
     errno = whole(spec.get("errno") or 0, "errno")
     if action == "fault" and not errno:
         raise InvalidManifest("action fault needs an errno, such as 5")
-    if action == "latency":
-        if not spec.get("delay"):
-            raise InvalidManifest("action latency needs a delay")
-        if share < 1 or spec.get("methods"):
-            yield "percent, methods: with action latency all operations take longer"
+    if action == "latency" and not spec.get("delay"):
+        raise InvalidManifest("action latency needs a delay")
+    is_partial = share < 1 or spec.get("methods")
+    if is_partial and action == "latency":
+        yield "percent, methods: with action latency all operations take longer"
+    if is_partial and action == "fault" and errno == _ENOSPC:
+        yield "percent, methods: with errno 28 the disk is full for all writes"
     for name in disk_hosts(sources):
         if action == "latency":
             yield slow_disk(name, seconds(spec["delay"]), span)

@@ -14,6 +14,7 @@ from kactors.api.quantity import value as value_of
 from kactors.cluster.pod_query import PodQuery
 from kactors.faults import (
     At,
+    Bounce,
     DeletePods,
     DiskFull,
     For,
@@ -42,7 +43,8 @@ from kactors.scenario.chaos_manifests.values import (
 Values = Mapping[str, str]
 _SIZE: Final = re.compile(r"(\d+)(kb|mb|gb|b)?", re.IGNORECASE)
 _SIZES: Final = {"": 1, "b": 1, "kb": 2**10, "mb": 2**20, "gb": 2**30}
-_SIDES: Final = {"all": "both", "egress": "to", "ingress": "from"}
+_SIDES: Final = {"egress": "to", "ingress": "from"}
+_RANGE: Final = re.compile(r"\d+-\d+")
 _SERVICE: Final = re.compile(r"([a-z0-9-]+)(?:\.([a-z0-9-]+)\.svc(?:\.cluster\.local)?\.?)?")
 
 
@@ -94,6 +96,8 @@ def _network_translator(action: str, field: str, variable: str, unit: str = "") 
 
 def _partition_faults(experiment: Experiment, span: Span) -> Iterator[Result]:
     policy = experiment.values["POLICY_TYPES"].lower()
+    if policy in _SIDES:
+        yield f"that POLICY_TYPES {policy} lets replies pass: here they are lost, which is harsher"
     spec = {"action": "partition", "direction": _SIDES.get(policy, "both")}
     for fault in network_chaos(spec, experiment.selection, experiment.targets, span):
         # Litmus creates a NetworkPolicy, which never blocks the pod's own node.
@@ -101,21 +105,15 @@ def _partition_faults(experiment: Experiment, span: Span) -> Iterator[Result]:
 
 
 def _pod_delete_faults(experiment: Experiment, span: Span) -> Iterator[Result]:
-    if not experiment.selection.pods:
-        yield from pod_chaos({"action": "pod-kill"}, experiment.selection, None, span)
-        return
-    grace = 0.0 if experiment.values["FORCE"].lower() == "true" else None
-    yield from _in_rounds(
+    grace = 0.0 if experiment.values["FORCE"].lower() in {"true", "t", "1"} else None
+    return _in_rounds(
         experiment, span, lambda pods, start: DeletePods(pods, grace=grace, start=start)
     )
 
 
 def _container_kill_faults(experiment: Experiment, span: Span) -> Iterator[Result]:
-    if not experiment.selection.pods:
-        yield from pod_chaos({"action": "pod-kill"}, experiment.selection, None, span)
-        return
     container = experiment.values.get("TARGET_CONTAINER", "#0")
-    yield from _in_rounds(
+    return _in_rounds(
         experiment,
         span,
         lambda pods, start: KillContainers(pods, container, start=start, end=For(AT_ONCE_S)),
@@ -126,6 +124,9 @@ def _in_rounds(
     experiment: Experiment, span: Span, make_fault: Callable[[str, At], Result]
 ) -> Iterator[Result]:
     """Yield the faults of a repeated action."""
+    if not experiment.selection.pods:
+        yield from pod_chaos({"action": "pod-kill"}, experiment.selection, None, span)
+        return
     interval = whole(experiment.values["CHAOS_INTERVAL"], "CHAOS_INTERVAL", 1)
     for number in range(int(-(-span.length_s // interval))):
         for pods in map(str, experiment.selection.pods):
@@ -153,13 +154,9 @@ def _io_stress_faults(experiment: Experiment, span: Span) -> Iterator[Result]:
 
 
 def _node_down_faults(experiment: Experiment, span: Span) -> Iterator[Result]:
-    if experiment.name == "node-poweroff":
-        yield from pod_chaos(
-            {"action": "pod-failure"}, attrs.evolve(experiment.selection, pods=()), None, span
-        )
-        return
+    fault = Bounce if experiment.name == "node-poweroff" else Reboot
     for host in experiment.selection.hosts:
-        yield Reboot(host, **span.times)
+        yield fault(host, **span.times)
 
 
 Translator: TypeAlias = Callable[[Experiment, Span], Iterator[Result]]
@@ -214,7 +211,7 @@ def experiment(
 
     Args:
         engine: the spec of the engine.
-        values: the environment variables.
+        values: the environment variables that are not empty.
         hosts: the available hosts.
 
     Raises:
@@ -225,13 +222,20 @@ def experiment(
         raise NoCounterpart(
             f"experiment {name}: {_INSTEAD.get(name, 'kactors has no equivalent fault')}"
         )
-    variables = {**_EXPERIMENTS[name][1], **{key: value for key, value in values.items() if value}}
+    variables, left_out = {**_EXPERIMENTS[name][1], **values}, []
+    for variable, value in values.items():
+        if ("_PERC" in variable or variable == "CHAOS_INTERVAL") and _RANGE.fullmatch(value):
+            variables[variable] = value.partition("-")[2]
+            left_out.append(f"{variable} {value}: the upper limit is taken, not a random value")
     if name.startswith("node-"):
         selection = _nodes(engine, variables, hosts, namespace)
     else:
         everywhere = name == "pod-network-partition"  # a NetworkPolicy is for all such pods
         selection = _pods(engine, variables, hosts, namespace, everywhere=everywhere)
-    left_out = []
+    if "NODE_LABEL" in values and values.get("NODES_AFFECTED_PERC", "0") not in {"0", "100"}:
+        left_out.append("NODES_AFFECTED_PERC: with NODE_LABEL it is a share of the nodes' pods")
+    if "|" in values.get("DESTINATION_HOSTS", ""):
+        left_out.append("the ports in DESTINATION_HOSTS: traffic to all ports is affected")
     if variables.get("TARGET_CONTAINER") and name != "container-kill":
         left_out.append("TARGET_CONTAINER: all containers are affected")
     if not name.startswith("node-") and not selection.pods:
@@ -250,12 +254,12 @@ def _nodes(engine: Mapping[str, Any], values: Values, hosts: Hosts, namespace: s
         names = (label.partition("=")[2],)
     if names:
         return ChaosTargets(tuple(map(hosts.known, names)))
-    share = _percentage_condition(values.get("NODES_AFFECTED_PERC"))
+    share = _percentage_condition(values.get("NODES_AFFECTED_PERC", ""))
     if label:
         query = PodQuery(namespaces=("*",), node_labels=label)
         return attrs.evolve(hosts.with_pods(attrs.evolve(query, **share)), pods=())
     info = engine.get("appinfo") or {}
-    if info.get("applabel") or engine.get("selectors"):
+    if "count" in share and (info.get("applabel") or engine.get("selectors")):
         return attrs.evolve(_pods(engine, values, hosts, namespace, everywhere=False), pods=())
     count = max(1, len(hosts.nodes) * int(share.get("percent_floor", 0)) // 100)
     return ChaosTargets(hosts.nodes[:count])
@@ -276,67 +280,56 @@ def _pods(
     info = engine.get("appinfo") or {}
     selectors = engine.get("selectors") or {}
     own = str(info.get("appns") or namespace or "default")
-    names = _split_at_commas(values.get("TARGET_PODS", ""))
-    share: dict[str, Any] = (
-        {} if everywhere else _percentage_condition(values.get("PODS_AFFECTED_PERC"))
-    )
+    share = {} if everywhere else _percentage_condition(values.get("PODS_AFFECTED_PERC", ""))
     label = values.get("NODE_LABEL", "")
-    if names:
-        return _selected(hosts, PodQuery(namespaces=(own,), names=names))
-    queries = [
-        PodQuery(
-            namespaces=(str(pod.get("namespace") or own),), names=_split_at_commas(pod.get("names"))
-        )
-        for pod in selectors.get("pods") or ()
-    ]
-    if queries:
-        return _union_of([_selected(hosts, query) for query in queries])
+    if text := values.get("TARGET_PODS"):
+        first, *_ = selectors.get("workloads") or selectors.get("pods") or [{}]
+        return _named_pods(hosts, str(first.get("namespace") or own), text)
+    if pods := selectors.get("pods"):
+        named = [(str(pod.get("namespace") or own), pod.get("names")) for pod in pods]
+        return _union_of([_named_pods(hosts, *pair) for pair in named])
+    queries = []
     for workload in selectors.get("workloads") or ():
         kind = str(workload.get("kind") or "").lower()
-        owners = tuple(f"{kind}/{name}" for name in _split_at_commas(workload.get("names"))) or (
-            kind,
-        )
-        labels = () if workload.get("names") else _split_at_commas(workload.get("labels"))
+        names = _split_at_commas(workload.get("names"))
+        owners = tuple(f"{kind}/{name}" for name in names) or (kind,)
+        labels = () if names else _split_at_commas(workload.get("labels"))
         workload_namespace = str(workload.get("namespace") or own)
         queries.append(PodQuery(namespaces=(workload_namespace,), owners=owners, any_labels=labels))
     if not queries:
         labels = _split_at_commas(info.get("applabel"))
         kind = str(info.get("appkind") or "").lower()
         query = PodQuery(namespaces=(own,), owners=(kind,) if kind and labels else ())
-        is_single = len(labels) == 1
-        queries = [
-            attrs.evolve(query, labels="".join(labels))
-            if is_single
-            else attrs.evolve(query, any_labels=labels)
-        ]
+        if len(labels) == 1:
+            query, labels = attrs.evolve(query, labels=labels[0]), ()
+        queries = [attrs.evolve(query, any_labels=labels)]
     selections = [
         hosts.with_pods(attrs.evolve(query, node_labels=label, **share)) for query in queries
     ]
     return selections[0] if share.get("count") else _union_of(selections)
 
 
-def _selected(hosts: Hosts, query: PodQuery) -> ChaosTargets:
-    """Return the selected pods; those of the control plane are represented by masters."""
-    masters = [name.rpartition("-")[2] for name in query.names]
-    if query.namespaces == ("kube-system",) and set(masters) <= set(hosts.masters):
+def _named_pods(hosts: Hosts, namespace: str, text: object) -> ChaosTargets:
+    """Return the pods in a list of names; masters represent those of the control plane."""
+    names = _split_at_commas(text)
+    masters = [name.rpartition("-")[2] for name in names]
+    if namespace == "kube-system" and set(masters) <= set(hosts.masters):
         return ChaosTargets(tuple(dict.fromkeys(masters)))
-    return hosts.with_pods(query)
+    return hosts.with_pods(PodQuery(namespaces=(namespace,), names=names))
 
 
 def _union_of(selections: Sequence[ChaosTargets]) -> ChaosTargets:
     """Return the union of several selections."""
     hosts = dict.fromkeys(host for selection in selections for host in selection.hosts)
-    return ChaosTargets(
-        tuple(hosts), tuple(query for selection in selections for query in selection.pods)
-    )
+    pods = (query for selection in selections for query in selection.pods)
+    return ChaosTargets(tuple(hosts), tuple(pods))
 
 
-def _percentage_condition(percent: str | None) -> dict[str, Any]:
-    """Return the query condition for a percentage of pods; for a range, its upper limit."""
-    _, _, last = (percent or "").rpartition("-")
-    if not last.isdecimal() or not int(last):  # what Go cannot read is 0, and 0 means one
+def _percentage_condition(percent: str) -> dict[str, Any]:
+    """Return the query condition for a percentage of pods."""
+    if not percent.isdecimal() or not int(percent):  # what Go cannot read is 0, and 0 means one
         return {"count": "1"}
-    return {"percent_floor": str(min(100, int(last)))}
+    return {"percent_floor": str(min(100, int(percent)))}
 
 
 def _destinations(

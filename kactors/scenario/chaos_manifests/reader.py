@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from math import inf
 from typing import Any, Final
 
 import attrs
@@ -21,6 +22,7 @@ from kactors.scenario.chaos_manifests.values import InvalidManifest, NoCounterpa
 Spec = Mapping[str, Any]
 
 _PAUSE: Final = "experiment.chaos-mesh.org/pause"
+_NO_EQUIVALENT: Final = "kactors has no equivalent fault"
 #: Kinds of Chaos Mesh without a corresponding fault, besides those of `KINDS`.
 _OTHER_KINDS: Final = (
     "AWSChaos", "AzureChaos", "DNSChaos", "GCPChaos", "HTTPChaos", "JVMChaos", "KernelChaos",
@@ -122,12 +124,8 @@ class _Reader:
         self._namespace = str(metadata.get("namespace") or "")
         group = str(document.get("apiVersion", "")).partition("/")[0]
         if kind not in _KINDS or group not in _GROUPS:
-            known = group in _GROUPS[1:] or (not group and kind in _OTHER_KINDS)
-            why = (
-                ("kactors has no equivalent fault")
-                if known
-                else "it is not a kind of Chaos Mesh or Litmus"
-            )
+            is_known = group in _GROUPS[1:] or (not group and kind in _OTHER_KINDS)
+            why = _NO_EQUIVALENT if is_known else "it is not a kind of Chaos Mesh or Litmus"
             self._record_ignored(f"kind {kind}: {why}")
             return
         spec = document.get("spec")
@@ -139,16 +137,16 @@ class _Reader:
         try:
             match kind:
                 case "Schedule":
-                    self._add_schedule(spec, 0.0, self._until_s)
+                    self._add_schedule(spec, 0.0, inf)
                 case "Workflow":
-                    self._add_workflow(spec, 0.0, self._until_s)
+                    self._add_workflow(spec, 0.0, inf)
                 case "ChaosExperiment":
                     definition = spec.get("definition") or {}
                     self._defaults[str(metadata.get("name"))] = self._variables(definition)
                 case "ChaosEngine":
                     self._add_engine(spec)
                 case _:
-                    self._add_experiment(kind, spec, 0.0, self._until_s)
+                    self._add_experiment(kind, spec, 0.0, inf)
         except (InvalidFaultError, InvalidManifest, MalformedSchedule) as problem:
             raise InvalidManifest(f"{self._name}: {problem}") from problem
         except (AttributeError, KeyError, TypeError, ValueError) as problem:
@@ -168,23 +166,38 @@ class _Reader:
             else:
                 self.faults.append(result)
 
+    def _span(self, subject: str, start_s: float, end_s: float) -> Span | None:
+        """Return the part of a period that the run has, if any, and name the rest."""
+        limit = f"the faults end at {self._until_s:g} s"
+        if start_s >= self._until_s:
+            self._record_ignored(f"{subject}: it does not begin before {limit}")
+        elif self._until_s < end_s < inf:
+            self._record_ignored(f"the last {end_s - self._until_s:g} s of {subject}: {limit}")
+        length_s = min(end_s, self._until_s) - start_s
+        return Span(round(start_s, 6), round(length_s, 6)) if length_s > 0 else None
+
     # -- Chaos Mesh ----------------------------------------------------------------------
 
-    def _add_experiment(self, kind: str, spec: Spec, start_s: float, end_s: float) -> float:
+    def _add_experiment(
+        self, kind: str, spec: Spec, start_s: float, end_s: float, subject: str = ""
+    ) -> float:
         """Add the faults of one experiment; return its end time."""
         if kind not in KINDS:
-            self._record_ignored(f"kind {kind}: kactors has no equivalent fault")
+            self._record_ignored(f"kind {kind}: {_NO_EQUIVALENT}")
             return start_s
         left_out = [*notes(CHAOS_MESH[kind], spec, kind)]
         once = is_one_shot(kind, spec)
-        length = seconds(spec["duration"]) if spec.get("duration") and not once else end_s - start_s
-        length = min(length, end_s - start_s)
-        if spec.get("remoteCluster") or length <= 0:
+        if once:
+            end_s = min(end_s, self._until_s)
+        elif spec.get("duration"):
+            end_s = min(end_s, start_s + seconds(spec["duration"]))
+        if spec.get("remoteCluster") or not (span := self._span(subject or kind, start_s, end_s)):
             self._record_ignored(*left_out)
             return start_s
-        span = Span(round(start_s, 6), round(length, 6))
         try:
             sources = self._hosts.selection(spec, self._namespace)
+            if len((spec.get("selector") or {}).get("pods") or ()) > 1:
+                left_out.append("selector.pods with several namespaces: each name counts in each")
             target = spec.get("target")
             targets = self._hosts.selection(target, self._namespace) if target else None
             if target and targets == sources and len(sources.hosts) == 1:  # one, and another one
@@ -194,7 +207,7 @@ class _Reader:
             self._add_results(results)
         except NoCounterpart as missing:
             self._record_ignored(str(missing))
-        return start_s if once else start_s + length
+        return start_s if once else end_s
 
     def _add_schedule(self, spec: Spec, start_s: float, end_s: float) -> None:
         """Add the repetitions of an experiment; time 0 is midnight.
@@ -208,29 +221,32 @@ class _Reader:
         policy = spec.get("concurrencyPolicy") or "Forbid"
         if policy not in {"Forbid", "Allow"}:
             raise InvalidManifest(f"concurrencyPolicy is {policy!r}: give Forbid or Allow")
-        late_s = float("inf")
+        late_s = inf
         if spec.get("startingDeadlineSeconds") is not None:
             late_s = whole(spec["startingDeadlineSeconds"], "startingDeadlineSeconds", 1)
         kind, inner = (
             ("Workflow", workflow) if workflow else _embedded_experiment(spec, spec.get("type"))
         )
-        free_s = start_s
-        due = [*_cron_times(str(spec.get("schedule")), start_s, end_s)]
+        free_s, last_s = start_s, min(end_s, self._until_s)
+        due = [*_cron_times(str(spec.get("schedule")), min(start_s, last_s), last_s)]
         if not due:
-            self._record_ignored(f"schedule {spec.get('schedule')!r}: not due before {end_s:g} s")
+            self._record_ignored(f"schedule {spec.get('schedule')!r}: not due before {last_s:g} s")
         for number, due_s in enumerate(due):
             begin_s = due_s
             if policy == "Forbid" and due_s < free_s:
-                following = due[number + 1] if number + 1 < len(due) else end_s
+                following = due[number + 1] if number + 1 < len(due) else last_s
                 if following <= free_s or free_s - due_s > late_s:
                     continue  # the latest run that was missed counts, and only in time
                 begin_s = free_s
-            if begin_s < end_s:
-                free_s = (
-                    self._add_workflow(inner, begin_s, end_s)
-                    if kind == "Workflow"
-                    else self._add_experiment(kind, inner, begin_s, end_s)
-                )
+            if begin_s >= last_s:
+                break
+            noted = len(self.ignored)
+            if kind == "Workflow":
+                free_s = self._add_workflow(inner, begin_s, end_s)
+            else:
+                free_s = self._add_experiment(kind, inner, begin_s, end_s)
+            if number:  # nothing is missed if the end of the run cuts off a repetition
+                del self.ignored[noted:]
 
     def _add_workflow(self, spec: Spec, start_s: float, end_s: float) -> float:
         """Add the experiments of a workflow; return its end time."""
@@ -287,7 +303,7 @@ class _Reader:
             raise InvalidManifest(
                 f"template {name!r} gives a duration to its {kind}: give the template a deadline"
             )
-        self._add_experiment(kind, spec, start_s, end_s)
+        self._add_experiment(kind, spec, start_s, end_s, f"template {name}")
         return end_s
 
     # -- Litmus --------------------------------------------------------------------------
@@ -303,18 +319,15 @@ class _Reader:
             name, inner = str(entry.get("name")), entry.get("spec") or {}
             if inner.get("probe"):
                 self._record_ignored(f"{name}: probe: goals of the scenario say what must hold")
+            if unread := [str(key) for key in inner if key not in {"components", "probe"}]:
+                self._record_ignored(f"{name}: {', '.join(unread)}: only components.env is read")
             values = self._defaults.get(name, {}) | self._variables(inner.get("components") or {})
-            known = {
-                variable: value
-                for variable, value in values.items()
-                if variable in LITMUS_VARIABLES
-            }
+            known = {key: value for key, value in values.items() if key in LITMUS_VARIABLES}
             try:
                 parsed = experiment(spec, name, known, self._hosts, self._namespace)
                 begin_s = start_s + parsed.ramp_s
-                length_s = min(parsed.length_s, self._until_s - begin_s)
-                span = Span(round(begin_s, 6), round(length_s, 6))
-                results = [*parsed.faults(span)] if length_s > 0 else []
+                span = self._span(name, begin_s, begin_s + parsed.length_s)
+                results = [*parsed.faults(span)] if span else []
             except NoCounterpart as missing:
                 self._record_ignored(str(missing))
                 continue

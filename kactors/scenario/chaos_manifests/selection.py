@@ -119,11 +119,8 @@ class Hosts:
 
     def _static_pods(self, selector: Spec, namespace: str) -> list[str]:
         """Return the masters whose control plane pods are selected."""
-        hosts = []
-        for pod in (selector.get("pods") or {}).get(_SYSTEM) or ():
-            host = str(pod).rpartition("-")[2]
-            if host in self.masters:
-                hosts.append(host)
+        pods = (selector.get("pods") or {}).get(_SYSTEM) or ()
+        hosts = [host for pod in pods if (host := str(pod).rpartition("-")[2]) in self.masters]
         labels = selector.get("labelSelectors") or {}
         parts = {str(labels.get(key)) for key in ("component", "k8s-app", "tier") if key in labels}
         # A manifest without any namespace is applied to one that nobody knows.
@@ -140,9 +137,9 @@ class Hosts:
         if selector.get("pods"):
             return []
         hosts = [self.known(str(name)) for name in _list_field(selector, "nodes")]
-        labels = dict(_mapping_field_items(selector, "nodeSelectors"))
+        labels = dict(pair.split("=", 1) for pair in _pairs(selector, "nodeSelectors"))
         if _HOSTNAME in labels and len(labels) == 1:
-            hosts.append(self.known(str(labels.pop(_HOSTNAME))))
+            hosts.append(self.known(labels.pop(_HOSTNAME)))
         elif labels and all(label in _ROLES for label in labels):
             labels.clear()
             hosts += self.masters
@@ -177,29 +174,18 @@ def _query(selector: Spec, namespace: str) -> PodQuery:
     if pods:  # nothing else counts then
         names = tuple(str(name) for namespace in pods for name in _list_field(pods, namespace))
         return PodQuery(namespaces=tuple(map(str, pods)), names=names)
-    labels = [
-        f"{key}={value}" for key, value in sorted(_mapping_field_items(selector, "labelSelectors"))
-    ]
+    labels = _pairs(selector, "labelSelectors")
     expressions = {"matchExpressions": _list_field(selector, "expressionSelectors")}
     try:
         labels += map(str, LabelSelector.from_object(expressions).requirements)
         query = PodQuery(
             namespaces=tuple(map(str, _list_field(selector, "namespaces") or (namespace,))),
             labels=",".join(labels),
-            annotations=tuple(
-                f"{key}={value}"
-                for key, value in sorted(_mapping_field_items(selector, "annotationSelectors"))
-            ),
-            fields=",".join(
-                f"{key}={value}"
-                for key, value in sorted(_mapping_field_items(selector, "fieldSelectors"))
-            ),
+            annotations=tuple(_pairs(selector, "annotationSelectors")),
+            fields=",".join(_pairs(selector, "fieldSelectors")),
             phases=tuple(map(str, _list_field(selector, "podPhaseSelectors"))),
             nodes=tuple(map(str, _list_field(selector, "nodes"))),
-            node_labels=",".join(
-                f"{key}={value}"
-                for key, value in sorted(_mapping_field_items(selector, "nodeSelectors"))
-            ),
+            node_labels=",".join(_pairs(selector, "nodeSelectors")),
         )
         return PodQuery.parse(str(query))
     except (AttributeError, MalformedSelector, TypeError) as problem:
@@ -213,8 +199,9 @@ def _list_field(selector: Spec, name: str) -> list[Any]:
     return items
 
 
-def _mapping_field_items(selector: Spec, name: str) -> list[tuple[str, Any]]:
+def _pairs(selector: Spec, name: str) -> list[str]:
+    """Return the entries of a mapping as ``KEY=VALUE``, sorted by their keys."""
     mapping = selector.get(name) or {}
     if not isinstance(mapping, Mapping):
         raise InvalidManifest(f"selector.{name} is {mapping!r}: give names with their values")
-    return [(str(key), value) for key, value in mapping.items()]
+    return [f"{key}={mapping[key]}" for key in sorted(mapping, key=str)]

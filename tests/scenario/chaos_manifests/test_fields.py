@@ -117,6 +117,18 @@ def test_modes_count_pods(mode: str, value: str | None, pods: str) -> None:
             "volumePath: the whole disk",
         ),
         (
+            "IOChaos",
+            {**NODE, "action": "fault", "errno": 28, "percent": 5},
+            ["DiskFull('n1'"],
+            "percent, methods: with errno 28",
+        ),
+        (
+            "PodChaos",
+            {"action": "pod-kill", "mode": "all", "selector": {"pods": {"a": ["p"], "b": ["q"]}}},
+            ["DeletePods('a,b/p,q'"],
+            "selector.pods with several namespaces",
+        ),
+        (
             "BlockChaos",
             {**NODE, "action": "delay", "delay": {"latency": "1ms"}, "volumeName": "data"},
             ["SlowDisk('n1', factor=11"],
@@ -209,6 +221,39 @@ def engine(name: str, *, info: dict[str, str] | None = None, **values: str) -> d
         ),
         (engine("node-restart", NODE_LABEL="kubernetes.io/hostname=n2"), ["Reboot('n2'"], ""),
         (engine("node-poweroff", TARGET_NODE="n2", SSH_USER="x"), ["Bounce('n2'"], "SSH_USER: "),
+        (
+            engine("node-io-stress", NODES_AFFECTED_PERC="100"),
+            ["SlowDisk('n1'", "SlowDisk('n2'", "SlowDisk('n3'"],
+            "",
+        ),
+        (
+            engine("node-io-stress", NODE_LABEL="a=1", NODES_AFFECTED_PERC="50"),
+            ["SlowDisk('@pod:"] * 3,
+            "NODES_AFFECTED_PERC: with NODE_LABEL",
+        ),
+        (
+            engine("pod-delete", CHAOS_INTERVAL="5-10", FORCE="1"),
+            ["DeletePods('shop/app=shop?owners=deployment&count=1', grace=0"] * 2,
+            "CHAOS_INTERVAL 5-10: ",
+        ),
+        (
+            engine("pod-network-loss", NETWORK_PACKET_LOSS_PERCENTAGE="20-50"),
+            ["PodLoss('shop/app=shop?owners=deployment&count=1', 0.5"],
+            "the upper limit",
+        ),
+        (engine("pod-network-loss", DESTINATION_HOSTS="db|5432"), ["PodLoss("], "all ports"),
+        (engine("pod-network-partition", POLICY_TYPES="egress"), ["PodPartition("], "replies"),
+        (
+            engine("pod-network-loss", info={}, TARGET_PODS="db-0")
+            | {"selectors": {"workloads": [{"kind": "statefulset", "namespace": "db"}]}},
+            ["PodLoss('db/db-0'"],
+            "",
+        ),
+        (
+            {"experiments": [{"name": "pod-network-loss", "spec": {"component": {"env": []}}}]},
+            ["PodLoss("],
+            "pod-network-loss: component: ",
+        ),
         (engine("pod-network-corruption"), ["PodCorrupt('shop/app=shop"], ""),
         (engine("pod-network-rate-limit"), ["PodThrottle('shop/app=shop"], ""),
         (
@@ -255,6 +300,41 @@ def test_litmus_waits_before_and_after_an_experiment() -> None:
         "Reboot('n1', start=At(10.0), end=For(20.0))",
         "Reboot('n1', start=At(50.0), end=For(20.0))",
     ]
+
+
+def serial(*deadlines: str | None) -> dict[str, Any]:
+    """Return the spec of a Workflow of losses, one after another."""
+    template = {"templateType": "NetworkChaos", "networkChaos": loss(duration=None)}
+    steps = [
+        {**template, "name": f"step{number}", "deadline": deadline}
+        for number, deadline in enumerate(deadlines, 1)
+    ]
+    entry = {"name": "all", "templateType": "Serial", "children": [step["name"] for step in steps]}
+    return {"entry": "all", "templates": [entry, *steps]}
+
+
+@pytest.mark.parametrize(
+    ("kind", "spec", "note"),
+    [
+        ("NetworkChaos", loss(duration="1m"), ""),
+        ("NetworkChaos", loss(duration=None), ""),
+        ("NetworkChaos", loss(duration="5m"), "the last 240 s of NetworkChaos: the faults end"),
+        ("Workflow", serial("1m", "10s"), "template step2: it does not begin before the faults"),
+        ("Workflow", serial(None, "10s"), "template step2: it does not begin before the faults"),
+        ("Workflow", serial("70s"), "the last 10 s of template step1: the faults end at 60 s"),
+        ("Schedule", {"schedule": "@every 25s", "networkChaos": loss()}, ""),
+        (
+            "ChaosEngine",
+            {"experiments": [{"name": "pod-network-loss"}, {"name": "pod-delete"}]},
+            "pod-delete: it does not begin before the faults end at 60 s",
+        ),
+    ],
+)
+def test_what_the_end_of_the_run_cuts_off_is_named(kind, spec, note):
+    _, ignored = read(kind, spec, until_s=60)
+
+    assert note in ignored
+    assert bool(note) == bool(ignored)
 
 
 def test_the_tables_of_the_guide_have_all_fields() -> None:

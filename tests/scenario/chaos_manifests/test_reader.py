@@ -49,6 +49,12 @@ FLOW = "action: pod-kill, mode: one, selector: {nodes: [n1]}"
         ),
         (
             "NetworkChaos",
+            NODES + "action: loss\nloss: {loss: '25'}\ndirection: both\n"
+            "target: {mode: all, selector: {nodes: [n1, n2]}}",
+            [f"Loss('n1', 'n2', 0.25, {WHEN})"],
+        ),
+        (
+            "NetworkChaos",
             ONE + "action: delay\ndelay: {latency: 90ms, jitter: 10ms}",
             [f"Delay('n1', '*', Uniform(low=0.08, high=0.1), one_way=True, {WHEN})"],
         ),
