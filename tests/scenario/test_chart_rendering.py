@@ -87,6 +87,12 @@ def test_an_installation_always_finds_the_same_objects_of_any_cluster(tmp_path):
 
 
 @needs_helm
+def test_a_vain_lookup_of_an_own_name_in_another_namespace_gets_a_warning(tmp_path):
+    source = read_source(chart_of(tmp_path, SECRET % KEPT.replace("default", "vault")))
+    assert "looks up Secret pw" in source.ignored[0]
+
+
+@needs_helm
 def test_a_chart_is_rendered_within_a_running_simulation(tmp_path):
     chart_of(tmp_path, answers('(lookup "v1" "Namespace" "" "within").status.phase'))
 

@@ -95,10 +95,8 @@ def helm_upgrade(chart: Path, options: ChartOptions, api: RenderingApi) -> bytes
 
 
 def _dry_run(chart: Path) -> list[str]:
-    return [
-        "--dry-run=server" if has_lookup(chart) else "--dry-run",
-        "--disable-openapi-validation",
-    ]
+    option = "--dry-run=server" if has_lookup(chart) else "--dry-run"
+    return [option, "--disable-openapi-validation"]
 
 
 def _documents_in(folder: Path, log: bytes) -> bytes | None:

@@ -8,7 +8,7 @@ from typing import Final
 
 import attrs
 
-from kactors.api.meta import name_of
+from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object, field
 from kactors.scenario.charts.api import Lookup, RenderingApi, type_of
 from kactors.scenario.charts.commands import has_lookup, helm_template, helm_upgrade
@@ -124,11 +124,15 @@ def _upgrade(chart: Path, options: ChartOptions, installation: Source) -> Source
 def _source_of(output: bytes, chart: Path, options: ChartOptions, api: RenderingApi) -> Source:
     source = parse_rendering(output, chart)
     _forget_allocations(source, [obj for call in api.lookups for obj in call.objects], options)
-    own = {(obj["kind"], name_of(obj)) for obj in source.objects}
+    own = {
+        (obj["kind"], namespace, name_of(obj))
+        for obj in source.objects
+        for namespace in ("", str(namespace_of(obj) or options.namespace or "default"))
+    }
     warnings = [
         _warning_about(call)
         for call in api.lookups
-        if not call.name or not (call.objects or (call.kind, call.name) in own)
+        if not call.name or not (call.objects or (call.kind, call.namespace, call.name) in own)
     ]
     return attrs.evolve(source, ignored=tuple(dict.fromkeys(warnings)))
 
