@@ -8,10 +8,10 @@ from kactors.cluster import SimulatedCluster
 from kactors.scenario import FaultPlan, HelmUpgrade, Topology, deployment, job, manifests
 from kactors.scenario.loader import load
 from kactors.scenario.manifest_files import read_source
-from kactors.scenario.manifest_rendering import ChartOptions, in_release
+from kactors.scenario.manifest_rendering import ChartOptions, Deployer, in_release
 from kactors.scenario.runner.run import Options, prepare
 from kactors.scenario.script.helm import HelmFailed
-from kactors.scenario.script.hooks import hooks_in_order
+from kactors.scenario.script.hooks import DEPLOYER, hooks_in_order
 from tests.scenario.generated_charts import Draft
 from tests.scenario.test_manifest_sources import CONFIG_MAP, write
 from tests.scenario.tiny import tiny
@@ -173,3 +173,32 @@ def test_a_three_way_merge_drops_an_unknown_field():
         cluster.apply(old)
         cluster.call(HelmUpgrade([new], previous=[old], at_s=0).perform)
         assert cluster.observer.object("configmaps", "a", "default")["data"] == new["data"]
+
+
+@pytest.mark.slow
+def test_a_hook_fails_although_its_job_is_deleted_as_soon_as_it_has_ended():
+    def upgrade(deployer, exit_code):
+        hook = hook_job("migrate", hook="pre-install")
+        hook["metadata"]["annotations"][DEPLOYER] = deployer
+        hook["spec"] |= {"backoffLimit": 0, "ttlSecondsAfterFinished": 0}
+        behaviour = hook["spec"]["template"]["metadata"]["annotations"]
+        behaviour["behaviour.kactors.dev/exit-code"] = exit_code
+        return HelmUpgrade([hook], at_s=0).perform
+
+    with SimulatedCluster(Topology.of(1, 1, dns_replicas=0, detail="fast")) as cluster:
+        cluster.wait_until_ready()
+        for deployer in (Deployer.HELM, Deployer.ARGO_CD):
+            cluster.call(upgrade(deployer.value, "0"))
+            with pytest.raises(HelmFailed, match="Job migrate: it has failed"):
+                cluster.call(upgrade(deployer.value, "1"))
+
+
+@pytest.mark.slow
+def test_the_namespace_of_a_cluster_scoped_object_does_not_make_it_another_one():
+    new = plain("ClusterRole", "a") | {"apiVersion": "rbac.authorization.k8s.io/v1"}
+    old = new | {"metadata": {"name": "a", "namespace": "shop"}}
+    with SimulatedCluster(Topology(masters=1, pools=(), detail="fast")) as cluster:
+        cluster.wait_until_ready()
+        cluster.call(HelmUpgrade([old], at_s=0).perform)
+        cluster.call(HelmUpgrade([new], previous=[old], at_s=0).perform)
+        assert cluster.observer.object("clusterroles", "a")

@@ -6,6 +6,8 @@ import attrs
 import pytest
 
 from kactors.api.objects import Object
+from kactors.client.errors import Unavailable
+from kactors.cluster import SimulatedCluster
 from kactors.scenario import (
     Always,
     Apply,
@@ -15,7 +17,9 @@ from kactors.scenario import (
     Cut,
     Delete,
     Drain,
+    DrainInTurn,
     Eventually,
+    Exec,
     FaultPlan,
     For,
     Gone,
@@ -43,7 +47,7 @@ from kactors.scenario import (
     service,
     stateful_set,
 )
-from kactors.scenario.errors import InvalidScenario
+from kactors.scenario.errors import InvalidScenario, StepFailed
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.run import run
 from tests.scenario.shared_starts import branched
@@ -126,6 +130,55 @@ def test_a_drain_ends_although_a_pod_that_tolerates_the_cordon_returns() -> None
     drain = Drain("n1", at_s=1, patience_s=6)
     outcome, _ = run(quick(workload=(web,), script=(drain,), faults=FaultPlan()), 0)
     assert [step.done for step in outcome.timeline.steps] == [True]
+
+
+def test_a_failed_step_says_what_it_lacked() -> None:
+    budget = {
+        "apiVersion": "policy/v1",
+        "kind": "PodDisruptionBudget",
+        "metadata": {"name": "web"},
+        "spec": {"maxUnavailable": 0, "selector": {}},
+    }
+    script = (RollBack("web", at_s=0, patience_s=1), Drain("n1", at_s=1, patience_s=3))
+    scenario = quick(workload=(deployment("web", 1), budget), script=script, faults=FaultPlan())
+    undo, drain = run(scenario, 0)[0].timeline.steps
+    assert "previous revision" in undo.problem
+    assert drain.problem.startswith("it had not ended after its patience of 3 s")
+
+
+def test_drains_in_turn_go_on_at_the_node_where_a_request_has_failed(monkeypatch) -> None:
+    """Otherwise two nodes would be cordoned at once."""
+    drained = []
+
+    async def drain(step, _client):
+        drained.append(step.node)
+        if len(drained) == 2:
+            raise Unavailable
+
+    monkeypatch.setattr(Drain, "perform", drain)
+    script = (DrainInTurn(("n1", "n2"), at_s=0),)
+    run(quick(topology=TWO, workload=(), goals=(), script=script, faults=FaultPlan()), 0)
+    assert drained == ["n1", "n2", "n2"]
+
+
+def test_a_command_runs_in_the_named_workload_and_not_in_one_with_a_longer_name() -> None:
+    workload = (deployment("web", 1), deployment("web-0-admin", 1))
+    scenario = quick(workload=workload, script=(Exec("web", "hostname", at_s=0),))
+    (step,) = run(scenario, 0)[0].timeline.steps
+    assert step.done
+    assert "admin" not in step.output
+
+
+def test_the_image_of_a_cron_job_is_set_and_a_service_has_none() -> None:
+    spec = {"schedule": "@daily", "jobTemplate": {"spec": job("report", 1)["spec"]}}
+    report = {"apiVersion": "batch/v1", "kind": "CronJob", "metadata": {"name": "report"}}
+    with SimulatedCluster(Topology(masters=1, pools=(), detail="fast")) as cluster:
+        cluster.wait_until_ready()
+        cluster.apply(report | {"spec": spec}, service("web"))
+        cluster.call(SetImage("report", kind="cronjobs", image="report:2", at_s=0).perform)
+        assert "report:2" in str(cluster.observer.object("cronjobs", "report", "default"))
+        with pytest.raises(StepFailed, match="has no containers"):
+            cluster.call(SetImage("web", kind="services", image="web:2", at_s=0).perform)
 
 
 def test_nodes_are_cordoned_and_uncordoned() -> None:

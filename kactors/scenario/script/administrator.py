@@ -21,6 +21,7 @@ from kactors.scenario.runner.view import ScenarioClock
 from kactors.scenario.script.etcd_steps import AnyStep, EtcdStep
 from kactors.scenario.script.helm import HelmFailed, HelmUpgrade
 from kactors.scenario.script.hooks import phases_of
+from kactors.scenario.script.node_steps import DrainInTurn, drain_in_turn
 from kactors.scenario.script.release_client import Failure
 from kactors.scenario.script.steps import Apply, step_text
 
@@ -155,7 +156,8 @@ class Administrator:
         begun_s = self._clock.now_s
         shown, mask = step_text(step, self._redactor), self._redactor.mask
         attempt = self._attempt_of(step)
-        tries, text, done = 0, "no answer", False
+        tries, done = 0, False
+        text = f"it had not ended after its patience of {step.patience_s:g} s, which you can raise"
         with move_on_after(step.patience_s):
             while not done:
                 tries += 1
@@ -163,9 +165,8 @@ class Administrator:
                     done, text = await self._try(attempt)
                 except StepFailed as failure:
                     text = str(failure)
-                    self.helm_failures += (
-                        failure.failures if isinstance(failure, HelmFailed) else ()
-                    )
+                    if isinstance(failure, HelmFailed):
+                        self.helm_failures += failure.failures
                     break
                 except _WRONG as refusal:
                     if (
@@ -223,7 +224,10 @@ class Administrator:
         """Return a function that tries a step once, always with the same client."""
         if isinstance(step, EtcdStep):
             return partial(step.perform, self._cluster.etcd_client())
-        return partial(step.perform, self._cluster.client(on_warning=partial(self._warned, step)))
+        client = self._cluster.client(on_warning=partial(self._warned, step))
+        if type(step) is DrainInTurn:  # a new beginning would leave a later node cordoned
+            return partial(drain_in_turn, client, list(step.nodes))
+        return partial(step.perform, client)
 
     def _warned(self, step: AnyStep, warning: str) -> None:
         if warning.startswith("unknown field"):

@@ -68,13 +68,9 @@ class RemoveMember(_OfMember):
 
     async def perform(self, etcd: EtcdClient) -> None:
         """Remove the member; do nothing if it does not exist."""
-        member = await self._find_member(etcd)
-        if member is None:
-            return
-        try:
-            await etcd.member_remove(member.id)
-        except MemberNotFound:
-            return
+        if member := await self._find_member(etcd):
+            with suppress(MemberNotFound):
+                await etcd.member_remove(member.id)
 
 
 @classes.frozen(repr=False)
@@ -83,10 +79,8 @@ class AddMember(_OfMember):
 
     async def perform(self, etcd: EtcdClient) -> None:
         """Add the member as a learner, unless it exists."""
-        try:
+        with suppress(PeerUrlExists):
             await etcd.member_add(str(MemberUrl(self.host)))
-        except PeerUrlExists:
-            return
 
 
 @classes.frozen(repr=False)
@@ -103,10 +97,8 @@ class PromoteMember(_OfMember):
         member = await self._find_member(etcd)
         if member is None:
             raise MemberNotFound
-        try:
+        with suppress(MemberNotLearner):
             await etcd.member_promote(member.id)
-        except MemberNotLearner:
-            return
 
 
 @classes.frozen(repr=False, kw_only=True)

@@ -35,7 +35,6 @@ from kactors.scenario.script.release_client import (
     Failure,
     ReleaseClient,
     has_ended,
-    has_failed,
     is_ready,
     key_of,
 )
@@ -65,8 +64,9 @@ class HelmUpgrade(Apply):
         server_side: whether to apply the objects as Helm 4 does, instead of a three-way merge.
         previous: the objects of the installed release; without any, the release is installed.
         rollback: whether this is ``helm rollback``, which has hooks of its own.
-        wait: whether to wait until the workloads are ready and the PVCs bound.
-        timeout_s: how long each hook may take, and the workloads.
+        wait: whether to wait until the workloads are ready and the PVCs bound. Unlike Helm 4, it
+            does not wait for ``minReadySeconds``.
+        timeout_s: how long each hook may take, and the workloads; ``patience_s`` limits the sum.
         keep_going: whether to go on after a failed hook or a timeout, and to fail only at the end.
             Existing objects other than hooks are then taken over, whoever owns them.
     """
@@ -193,8 +193,9 @@ async def _write(release: ReleaseClient, objects: Sequence[Object], *, create: b
     """
     is_written = True
     for obj in objects:
-        if release.action == "rollback" and key_of(obj) not in release.previous:
-            await _take_as_baseline(release, obj)
+        is_restored = release.action == "rollback" and key_of(obj) not in release.previous
+        if is_restored and not release.keep_going and (leftover := await release.stored(obj)):
+            release.previous[key_of(obj)] = leftover  # so the patch removes all other fields
         if not await release.write(obj, release.action, create=create):
             is_written = False
             if not (create or release.keep_going or await release.stored(obj)):
@@ -202,18 +203,12 @@ async def _write(release: ReleaseClient, objects: Sequence[Object], *, create: b
     return is_written
 
 
-async def _take_as_baseline(release: ReleaseClient, obj: Object) -> None:
-    """Let a patch remove all fields of a leftover object that its manifest lacks."""
-    if not release.keep_going and (stored := await release.stored(obj)):
-        release.previous[key_of(obj)] = stored
-
-
 async def _wait(release: ReleaseClient, objects: Sequence[Object]) -> bool:
     """Wait as ``statusWaiter.Wait``, for which a Job need not end, but must not have failed."""
     jobs = [obj for obj in objects if obj["kind"] == "Job"]
     awaited = [obj for obj in objects if obj["kind"] in AWAITED and obj["kind"] != "Job"]
     late = await release.late(awaited, _is_current)
-    failed = [job for job in jobs if has_failed(await release.stored(job) or {})]
+    failed = [job for job in jobs if await release.has_failed(job)]
     for obj in (late or failed)[:1]:
         text = f"it is not ready after {release.timeout_s:g} s" if late else "it has failed"
         release.failures.append(Failure("not-ready", release.action, obj, text))
@@ -261,7 +256,7 @@ async def _await_hook(release: ReleaseClient, hook: Object, phase: str) -> bool:
         return True
     if await release.late([hook], has_ended):
         text = f"it has not ended after {release.timeout_s:g} s"
-    elif has_failed(await release.stored(hook) or {}):
+    elif await release.has_failed(hook):
         text = "it has failed"
     else:
         return True

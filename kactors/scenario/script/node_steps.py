@@ -38,6 +38,12 @@ class DrainInTurn(Step):
 
     async def perform(self, client: Client) -> None:
         """Drain and uncordon the nodes."""
-        for node in self.nodes:
-            await Drain(node, at_s=self.at_s).perform(client)
-            await Uncordon(node, at_s=self.at_s).perform(client)
+        await drain_in_turn(client, list(self.nodes))
+
+
+async def drain_in_turn(client: Client, nodes: list[str]) -> None:
+    """Drain and uncordon nodes; each one that is done is removed from the list."""
+    while nodes:
+        await Drain(nodes[0], at_s=0).perform(client)
+        await Uncordon(nodes[0], at_s=0).perform(client)
+        del nodes[0]

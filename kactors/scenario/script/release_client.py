@@ -8,9 +8,11 @@ import attrs
 
 from kactors import classes
 from kactors.api.errors import AlreadyExists, ApiError, Invalid, NotFound, UnknownKind
-from kactors.api.meta import generation_of, is_true, name_of, namespace_of
+from kactors.api.meta import generation_of, is_true, name_of, namespace_of, revision_of
 from kactors.api.objects import Object, field
+from kactors.api.registry import REGISTRY
 from kactors.client.rest import Client
+from kactors.client.watch import DELETED
 from kactors.cluster.manifests import ensure_exists, located, patch_three_way
 from kactors.runtime import move_on_after, sleep
 from kactors.scenario.manifest_files import keys_of, texts_in
@@ -61,7 +63,9 @@ class Failure:
 
 def key_of(obj: Object) -> tuple[str, str, str]:
     """Return the kind, the namespace and the name of an object."""
-    return obj["kind"], namespace_of(obj) or "default", name_of(obj)
+    resource = REGISTRY.find_kind(obj.get("apiVersion", ""), obj["kind"])
+    namespace = "" if resource and not resource.namespaced else namespace_of(obj) or "default"
+    return obj["kind"], namespace, name_of(obj)
 
 
 @classes.define
@@ -83,6 +87,7 @@ class ReleaseClient:
     timeout_s: float
     keep_going: bool
     failures: list[Failure] = attrs.field(factory=list)
+    _created: dict[tuple[str, str, str], Object] = attrs.field(factory=dict, init=False)
 
     async def prepare(self) -> None:
         """Create the Namespaces and the CRDs, which any other object may need."""
@@ -153,9 +158,9 @@ class ReleaseClient:
     async def _send(self, obj: Object, old: Object | None, current: Object | None) -> None:
         objects, wanted = await located(self.client, obj)
         if self.server_side:
-            await objects.apply(wanted, field_manager="helm")
+            self._created[key_of(obj)] = await objects.apply(wanted, field_manager="helm")
         elif current is None:
-            await objects.create(wanted, field_manager="helm")
+            self._created[key_of(obj)] = await objects.create(wanted, field_manager="helm")
         elif has_sync_option(obj, "Replace=true"):
             version = {"resourceVersion": current["metadata"]["resourceVersion"]}
             wanted = wanted | {"metadata": wanted["metadata"] | version}
@@ -171,6 +176,21 @@ class ReleaseClient:
             return await objects.get(name_of(wanted), namespace_of(wanted))
         except (NotFound, UnknownKind):
             return None
+
+    async def has_failed(self, obj: Object) -> bool:
+        """Return whether a Job or a pod has failed, even if it has been deleted since."""
+        stored, created = await self.stored(obj), self._created.get(key_of(obj))
+        if stored or not created:
+            return _is_failed(stored or {})
+        objects, _ = await located(self.client, obj)
+        async with objects.watch(
+            namespace_of(created), revision=revision_of(created), timeout_seconds=1,
+            field_selector=f"metadata.name={name_of(obj)}",
+        ) as events:  # fmt: skip
+            async for event in events:
+                if event.type == DELETED:
+                    return _is_failed(event.object)
+        return False
 
     async def delete(self, obj: Object) -> bool:
         """Delete an object, but never a CRD; return whether it existed."""
@@ -200,8 +220,7 @@ class ReleaseClient:
         return [obj for obj in reversed(waiting) if not is_done(await self.stored(obj))]
 
 
-def has_failed(obj: Object) -> bool:
-    """Return whether a Job or a pod has failed."""
+def _is_failed(obj: Object) -> bool:
     return is_true(obj, "Failed") or field(obj, "status", "phase") == "Failed"
 
 
@@ -210,7 +229,7 @@ def has_ended(obj: Object | None) -> bool:
     if obj is None:  # its time to live is over
         return True
     is_done = is_true(obj, "Complete") or field(obj, "status", "phase") == "Succeeded"
-    return is_done or has_failed(obj)
+    return is_done or _is_failed(obj)
 
 
 def is_ready(obj: Object | None) -> bool:

@@ -8,6 +8,7 @@ import copy
 import shlex
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from typing import Final
 
 import attrs
@@ -35,6 +36,7 @@ from kactors.client.resources import MERGE_PATCH, STRATEGIC_MERGE_PATCH
 from kactors.client.rest import Client
 from kactors.cluster.components import KUBELET
 from kactors.cluster.manifests import custom_resource, kubectl_apply
+from kactors.cluster.pod_query import workload_of
 from kactors.faults.checks import as_call
 from kactors.runtime import current_time_ns, sleep
 from kactors.scenario.errors import InvalidScenario, StepFailed
@@ -119,9 +121,8 @@ class Apply(Step):
     def summary(self) -> str:
         """The kinds and names of the objects."""
         names = [f"{manifest.get('kind')} {name_of(manifest)}" for manifest in self.manifests]
-        return f"Apply {', '.join(names[:3])}" + (
-            f" and {len(names) - 3} more" if names[3:] else ""
-        )
+        more = f" and {len(names) - 3} more" if names[3:] else ""
+        return f"Apply {', '.join(names[:3])}{more}"
 
     async def perform(self, client: Client) -> None:
         """Apply the objects in order."""
@@ -174,10 +175,8 @@ class Delete(_OfObject):
         """Delete the object; no error if it does not exist."""
         options = {"propagationPolicy": self.propagation or "Background"}
         objects, namespace = await self._client_and_namespace(client)
-        try:
+        with suppress(NotFound):
             await objects.delete(self.name, namespace, options=options)
-        except NotFound:
-            return
 
 
 @classes.frozen(repr=False)
@@ -268,12 +267,14 @@ class SetImage(_OfObject):
         """Change the image in the pod template."""
         objects = client.resource(self.kind)
         workload = await objects.get(self.name, self.namespace)
-        container = field(workload, "spec", "template", "spec", "containers")[0]
-        change = {"containers": [{"name": container["name"], "image": self.image}]}
-        template: Object = {"spec": change}
+        if not (path := REGISTRY.by_name(self.kind).strategy.pod_spec):
+            raise StepFailed(f"{self.name} has no containers: give the kind of a workload")
+        name = field(workload, *path, "containers")[0]["name"]
+        patch: Object = {"spec": {"containers": [{"name": name, "image": self.image}]}}
         if self.behaviour:
-            template["metadata"] = {"annotations": behaviour_annotations(self.behaviour)}
-        patch = {"spec": {"template": template}}
+            patch["metadata"] = {"annotations": behaviour_annotations(self.behaviour)}
+        for key in reversed(path[:-1]):
+            patch = {key: patch}
         await objects.patch(self.name, patch, self.namespace, field_manager="kubectl-set")
 
 
@@ -293,12 +294,10 @@ class RollBack(Step):
         deployments = client.resource("deployments")
         deployment = await deployments.get(self.name, self.namespace)
         listed = await client.resource("replicasets").list(self.namespace)
-        owned = [
-            replica_set for replica_set in listed.items if is_controlled_by(replica_set, deployment)
-        ]
+        owned = [obj for obj in listed.items if is_controlled_by(obj, deployment)]
         owned.sort(key=lambda replica_set: int(annotations_of(replica_set).get(_REVISION, "0")))
         if len(owned) < 2:
-            raise NotFound("controllerrevisions", self.name, group="apps")
+            raise NotFound("previous revision of Deployment", self.name)
         template = without(owned[-2]["spec"]["template"], "metadata", "labels", "pod-template-hash")
         # From here on only this template is wanted: undoing twice would undo nothing.
         while True:
@@ -452,9 +451,11 @@ class Exec(Step):
     async def _running_pod(self, client: Client) -> Object:
         """Return the pod with the name, or else a pod of the workload, preferably a ready one."""
         pods = (await client.resource("pods").list(self.namespace)).items
-        named = [pod for pod in pods if name_of(pod) == self.name] or [
-            pod for pod in pods if name_of(pod).startswith(f"{self.name}-")
-        ]
+        named = (
+            [pod for pod in pods if name_of(pod) == self.name]
+            or [pod for pod in pods if workload_of(pod).endswith(f"/{self.name}")]
+            or [pod for pod in pods if name_of(pod).startswith(f"{self.name}-")]
+        )
         running = [pod for pod in named if field(pod, "status", "phase") == "Running"]
         if not running:
             raise NotFound("running pods", self.name)

@@ -26,7 +26,6 @@ from kactors.scenario.script.release_client import (
     Failure,
     ReleaseClient,
     has_ended,
-    has_failed,
     is_ready,
 )
 
@@ -99,7 +98,7 @@ async def _await_health(release: ReleaseClient, objects: Sequence[Object], phase
     for obj in awaited:
         if obj in late:
             text = f"it is not healthy after {release.timeout_s:g} s"
-        elif _runs_once(obj) and has_failed(await release.stored(obj) or {}):
+        elif _runs_once(obj) and await release.has_failed(obj):
             text = "it has failed"
         else:
             continue
