@@ -17,6 +17,7 @@ from hypothesis import strategies as st
 
 from kactors.resilience.inputs.gitops.repository import plain_url
 from kactors.resilience.inputs.gitops.variables import Variables
+from kactors.resilience.inputs.lifecycle import read_lifecycle
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import read_source
 from kactors.scenario.manifest_rendering import Deployer
@@ -36,6 +37,12 @@ from tests.resilience.checkouts import (
     write_chart,
 )
 from tests.resilience.releases import Web
+
+DEFINITION = {
+    "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
+    "metadata": {"name": "things.example.com"},
+    "spec": {"group": "example.com", "names": {"kind": "Thing"}, "versions": [{"name": "v1"}]},
+}  # fmt: skip
 
 
 def test_parameters_win_over_inline_values_and_those_over_files(read):
@@ -413,11 +420,14 @@ def test_argo_cd_replaces_variables_in_the_labels_and_images_of_kustomize(read):
     assert pod["spec"]["containers"][0]["image"] == "web:shop"
 
 
-def test_a_source_with_a_directory_ignores_the_kustomization_in_it(read):
+@pytest.mark.parametrize(
+    ("directory", "names"), [({"include": "b.yaml"}, "b"), ({"recurse": True}, "ab")]
+)
+def test_a_source_with_a_directory_ignores_the_kustomization_in_it(read, directory, names):
     write({f"web/{name}.yaml": resource("ConfigMap", name) for name in "ab"})
     write({"web/kustomization.yaml": {"resources": ["a.yaml"]}})
-    write({"app.yaml": application(path="web", directory={"include": "b.yaml"})})
-    assert [obj["metadata"]["name"] for obj in read("app.yaml").source.objects] == ["b"]
+    write({"app.yaml": application(path="web", directory=directory)})
+    assert [obj["metadata"]["name"] for obj in read("app.yaml").source.objects] == list(names)
 
 
 @pytest.mark.usefixtures("read")
@@ -435,3 +445,99 @@ def test_inline_values_win_over_a_target_path_only_at_the_top_level(read):
     release = helm_release(valuesFrom=references, values={"a": 1, "b": {"c": 1}})
     write({"web.yaml": [release, resource("ConfigMap", data={"values.yaml": "3"})]})
     assert values_of(read("web.yaml")) == {"a": 1, "b": {"c": 3}, "replicas": 2}
+
+
+def test_a_later_file_of_values_wins_over_a_target_path(read):
+    holder = {"kind": "ConfigMap", "name": "web"}
+    targets = [holder | {"valuesKey": "n", "targetPath": path} for path in "ab"]
+    data = {"n": "3", "values.yaml": "a: 1"}
+    release = helm_release(valuesFrom=[*targets, holder])
+    write({"web.yaml": [release, resource("ConfigMap", data=data)]})
+    assert values_of(read("web.yaml")) == {"a": 1, "b": 3, "replicas": 2}
+
+
+def test_a_pattern_does_not_repeat_a_values_file_that_is_listed(read):
+    write_chart("web")
+    helm = {"valueFiles": ["values.yaml", "values*.yaml"]}
+    write({"app.yaml": application(path="web", helm=helm), "web/values-a.yaml": {"replicas": 7}})
+    assert values_of(read("app.yaml")) == {"replicas": 7}
+
+
+def matrix(*generators):
+    return {"matrix": {"generators": list(generators)}}
+
+
+def elements(**parameters):
+    return {"list": {"elements": [parameters]}}
+
+
+def git_files(path):
+    return {"git": {"files": [{"path": path}]}}
+
+
+@pytest.mark.parametrize(
+    "generator",
+    [
+        matrix(elements(stage="prod"), git_files("{{stage}}/one.json")),
+        matrix(elements(values={"app": "a"}), elements(values={"app": "b"})),
+        git_files("prod/one.json"),
+        git_files("prod/list.json"),
+    ],
+)
+def test_an_application_set_generates_as_argo_cd_does(read, generator):
+    template = application("web", path="{{values.app}}")
+    write({
+        "set.yaml": resource("ApplicationSet", generators=[generator], template=template),
+        "prod/one.json": '{"values": {"app": "a"}}', "prod/list.json": '[{"values": {"app": "a"}}]',
+        "a/all.yaml": resource("ConfigMap", "a"),
+    })  # fmt: skip
+    assert named(read("set.yaml"), "ConfigMap", "a")
+
+
+def test_a_generator_without_applications_is_a_warning(read):
+    write({"set.yaml": resource("ApplicationSet", generators=[git_files("absent/*.json")])})
+    assert "generator 1 of ApplicationSet web yields nothing" in warnings_of(read("set.yaml"))
+
+
+@pytest.mark.parametrize(
+    ("text", "is_noted"),
+    [("${a.b}", True), ("${1}", True), ("${N-1}", True), ("$${a.b}", False), ("${N:=1}", False)],
+)
+def test_an_expression_that_is_no_variable_is_a_warning(text, is_noted):
+    variables = Variables({"N": "3"})
+    variables.substituted(resource("ConfigMap", data={"a": text}))
+    assert list(variables.notes.values()) == [["ConfigMap web"]] * is_noted
+
+
+def test_a_file_that_flux_cannot_decode_is_a_warning(read):
+    write({"ks.yaml": flux_kustomization("web", "web"), "web/all.yaml": Web().objects})
+    write({"web/values.yaml": {"a": 1}, "web/data.json": "{}"})
+    assert warnings_of(read("ks.yaml")).endswith("no manifests: web/values.yaml")
+
+
+def test_a_guess_among_different_sources_of_one_name_is_a_warning(read):
+    for stage, tag in (("a", "1.0.0"), ("b", "2.0.0")):
+        source = resource("OCIRepository", url="oci://charts.invalid/web", ref={"tag": tag})
+        write({f"{stage}/source.yaml": source})
+    write({"web.yaml": helm_release(chartRef={"kind": "OCIRepository", "name": "web"})})
+    assert "of several files with OCIRepository web, a/source.yaml" in warnings_of(read("web.yaml"))
+
+
+def test_a_chart_finds_the_crds_and_namespaces_beside_its_helm_release(read):
+    namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "jobs"}}
+    thing = {"apiVersion": "example.com/v1", "kind": "Thing", "metadata": {"name": "a"}}
+    hook = resource("ConfigMap", "hook")
+    hook["metadata"] |= {"namespace": "jobs", "annotations": {"helm.sh/hook": "pre-install"}}
+    write({"../charts/web/templates/more.yaml": [thing, hook]})
+    write({"web.yaml": [helm_release(), DEFINITION, namespace]})
+    source, options, *_ = read("web.yaml")
+    lifecycle = read_lifecycle(source.chart, options, source, None)
+    assert (lifecycle.refusals, lifecycle.diagnoses) == ([], [])
+
+
+def test_flux_adopts_a_crd_that_becomes_a_template(read):
+    write_chart("../old/web")
+    write({"../old/web/crds/a.yaml": DEFINITION, "../charts/web/templates/a.yaml": DEFINITION})
+    write({"web.yaml": helm_release()})
+    old, new = read("web.yaml", charts=Path("../old")), read("web.yaml")
+    assert read_lifecycle(new.source.chart, new.options, new.source, old.source).diagnoses == []

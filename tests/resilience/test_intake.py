@@ -103,3 +103,16 @@ def test_neither_defaults_nor_an_invalid_hook_of_the_deletion_fail_the_installat
     intake = take_in(deep_copy(web.objects), namespace="default", minor=37, is_chart=True)
     assert intake.refusals == ()
     assert "Job web is invalid" in intake.warnings[0]
+
+
+@pytest.mark.parametrize(
+    ("name", "is_made_up"), [("data-web-1", False), ("data-web-2", True), ("logs-web-0", True)]
+)
+def test_a_claim_that_a_stateful_set_creates_gets_no_stand_in(name, is_made_up):
+    web, backup = Web(), Web("backup")
+    web.as_kind("StatefulSet")
+    claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+    web.spec["volumeClaimTemplates"] = [{"metadata": {"name": "data"}, "spec": claim}]
+    backup.pod["volumes"] = [{"name": "data", "persistentVolumeClaim": {"claimName": name}}]
+    release = take_in([*web.objects, *backup.objects], namespace="default", minor=34).release
+    assert len(release.of_kind("PersistentVolumeClaim")) == is_made_up

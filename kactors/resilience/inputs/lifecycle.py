@@ -25,7 +25,13 @@ from kactors.scenario.manifest_rendering import (
     ChartOptions,
     Deployer,
 )
-from kactors.scenario.script.hooks import HELM_RELEASE, applier_of, phases_of, stays
+from kactors.scenario.script.hooks import (
+    HELM_RELEASE,
+    applier_of,
+    helm_release_of,
+    phases_of,
+    stays,
+)
 
 #: The events in which a release is upgraded to itself, upgraded from an older one, and rolled back.
 ROLLOUT: Final = "rollout"
@@ -136,8 +142,11 @@ def read_lifecycle(
         return Lifecycle(deployer=options.deployer, previous=previous)
     # Argo CD applies CRDs and Namespaces like all objects, and before those that need them.
     by_helm, namespace = options.deployer is not Deployer.ARGO_CD, options.namespace or "default"
-    refusals = list(undefined_kinds(source) if by_helm else ())
-    diagnoses = list(early_hooks((), source.objects, INSTALL, namespace) if by_helm else ())
+    # Flux applies the objects beside a HelmRelease before its chart.
+    by_flux = options.deployer is Deployer.FLUX
+    beside = [obj for obj in source.objects if by_flux and not helm_release_of(obj)]
+    refusals = [r for r in undefined_kinds(source) if by_helm and r.subject not in beside]
+    diagnoses = list(early_hooks(beside, source.objects, INSTALL, namespace) if by_helm else ())
     upgrades, warnings = {}, []
     for event, installed in ((ROLLOUT, source), (UPGRADE, old)):
         if installed is None:
@@ -161,9 +170,9 @@ def read_lifecycle(
         upgrades[event] = new.objects
         warnings += [text for text in new.ignored if text not in source.ignored]
         if by_helm:
-            diagnoses += early_hooks(installed.objects, new.objects, event, namespace)
+            diagnoses += early_hooks((*installed.objects, *beside), new.objects, event, namespace)
             diagnoses += unknown_kinds(installed, new, event)
-            diagnoses += moved_crds(installed, new, event, source)
+            diagnoses += moved_crds(installed, new, event, source, takes_ownership=by_flux)
     return Lifecycle(
         is_chart=True,
         deployer=options.deployer,

@@ -75,18 +75,27 @@ def _crds_of(source: Source) -> dict[str, Object]:
     return {name_of(o): o for o in source.objects if o["kind"] == "CustomResourceDefinition"}
 
 
-def moved_crds(old: Source, new: Source, event: str, at_install: Source) -> Iterator[Diagnosis]:
+def moved_crds(
+    old: Source, new: Source, event: str, at_install: Source, *, takes_ownership: bool
+) -> Iterator[Diagnosis]:
     """Yield the CRDs that become templates, which Helm does not own, or cease to be templates.
 
     Args:
         at_install: the new chart as an installation renders it.
+        takes_ownership: whether the upgrade adopts existing objects, as that of Flux does.
     """
     after, wanted = _crds_of(new), _crds_of(at_install)
     for name, crd in _crds_of(old).items():
         notes, heir = annotations_of(crd), after.get(name)
         was_owned = not old.is_in_crds(crd) and not phases_of(crd)
         is_owned = heir is not None and not new.is_in_crds(heir) and not phases_of(heir)
-        if heir and is_owned and not was_owned and RELEASE_NAME not in notes:
+        if (
+            heir
+            and is_owned
+            and not was_owned
+            and RELEASE_NAME not in notes
+            and not takes_ownership
+        ):
             yield Diagnosis(
                 Severity.BROKEN if old.chart else Severity.ADVICE, Cause.REFUSED,
                 f"the CRD {name} becomes a template, but the old release does not own it",

@@ -5,6 +5,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from kactors.api.objects import Object
+from kactors.resilience.inputs.release import CONTROLLERS
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.kustomizations import is_kustomization
 from kactors.scenario.manifest_files import Origin, Source, chart_at, read_source, texts_in
@@ -17,14 +18,6 @@ APPLICATION_GROUPS: Final = {
     "Kustomization": "kustomize.toolkit.fluxcd.io/",
     "HelmRelease": "helm.toolkit.fluxcd.io/",
 }
-_WORKLOADS: Final = (
-    "Deployment",
-    "StatefulSet",
-    "DaemonSet",
-    "ReplicaSet",
-    "ReplicationController",
-    "Pod",
-)
 #: Part of the warning about a missing application or overlay, which makes the gate inconclusive.
 LEFT_OUT: Final = "so the check is incomplete"
 #: Parts of the errors of helm and kustomize that `gitops` avoids.
@@ -65,7 +58,7 @@ def is_application(obj: Object) -> bool:
 
 def has_workloads(objects: Iterable[Object]) -> bool:
     """Return whether objects can be checked without the applications among them."""
-    return any(obj["kind"] in _WORKLOADS for obj in objects)
+    return any(obj["kind"] in {*CONTROLLERS, "Pod"} for obj in objects)
 
 
 def with_notes(problem: InvalidScenario, warnings: Iterable[str]) -> InvalidScenario:

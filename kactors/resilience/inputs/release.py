@@ -13,6 +13,7 @@ from kactors.api.labels import LabelSelector
 from kactors.api.meta import annotations_of, labels_of, name_of, namespace_of
 from kactors.api.objects import Object, field
 from kactors.node.claimed_volumes import claims_of
+from kactors.node.pods.containers import is_sidecar
 from kactors.node.pods.volumes import as_mounted
 from kactors.node.runtime.addresses import ports_of
 from kactors.resilience.inputs.backends import Backend, backends_of
@@ -36,7 +37,7 @@ PREFERRED: Final = "preferredDuringSchedulingIgnoredDuringExecution"
 #: The annotation of an object that the manifests name and lack, and that was made up.
 STAND_IN: Final = "kactors.dev/stand-in"
 
-_CONTROLLERS: Final = (
+CONTROLLERS: Final = (
     "Deployment", "StatefulSet", "DaemonSet", "ReplicaSet", "ReplicationController",
 )  # fmt: skip
 #: Labels that a StatefulSet gives to one of its pods.
@@ -49,7 +50,7 @@ def template_of(obj: Object) -> Object | None:
         return obj
     if obj["kind"] == "CronJob":
         obj = obj["spec"]["jobTemplate"]
-    elif obj["kind"] not in {*_CONTROLLERS, "Job"}:
+    elif obj["kind"] not in {*CONTROLLERS, "Job"}:
         return None
     template: Object = obj["spec"]["template"]
     return template
@@ -115,8 +116,7 @@ class Workload:
     @property
     def containers(self) -> list[Object]:
         """The containers that keep running, including sidecars among the init containers."""
-        initial = self.spec.get("initContainers") or ()
-        sidecars = [container for container in initial if container.get("restartPolicy")]
+        sidecars = filter(is_sidecar, self.spec.get("initContainers") or ())
         return [*self.spec["containers"], *sidecars]
 
     @property
@@ -292,10 +292,9 @@ class Release:
             for obj in self.objects
             if keeps_running(obj) and stays(obj) and not _is_awaited(obj)
         ]
-        labels = _labels_for(manifests)
         return tuple(
             Workload(label, manifest, self._autoscaler_of(manifest))
-            for label, manifest in zip(labels, manifests, strict=True)
+            for label, manifest in zip(_labels_for(manifests), manifests, strict=True)
         )
 
     @cached_property
@@ -478,15 +477,9 @@ def is_shared(claim: Object) -> bool:
 
 def _labels_for(manifests: Sequence[Object]) -> Iterator[str]:
     """Yield the shortest of the name, with its namespace, and with its kind that is unique."""
-    forms = [
-        (name_of(obj), f"{namespace_of(obj)}/{name_of(obj)}", _full_name(obj)) for obj in manifests
-    ]
+    forms = [["/".join(identity_of(obj)[-count:]) for count in (1, 2, 3)] for obj in manifests]
     counts = Counter(form for choices in forms for form in choices)
     return (next(form for form in choices if counts[form] == 1) for choices in forms)
-
-
-def _full_name(obj: Object) -> str:
-    return f"{obj['kind']}/{namespace_of(obj)}/{name_of(obj)}"
 
 
 Identity = tuple[str, str, str]

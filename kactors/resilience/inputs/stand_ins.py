@@ -6,6 +6,7 @@ from typing import Any, Final
 from kactors.api.meta import annotations_of, name_of, namespace_of
 from kactors.api.names import is_dns1123_subdomain
 from kactors.api.objects import Object, field
+from kactors.api.pod_counts import initial_pods
 from kactors.node.pods.volumes import as_mounted
 from kactors.plain_text import listed
 from kactors.resilience.inputs.custom_resources import CustomResources, title_of
@@ -28,6 +29,7 @@ _REFERENCES: Final = {
 def missing_objects(objects: Sequence[Object], custom: CustomResources) -> list[Object]:
     """Return a stand-in for each object that the given ones name and do not contain."""
     present = {*map(identity_of, objects), *_BUILT_IN}
+    sets = [obj for obj in objects if obj["kind"] == "StatefulSet"]
     missing: dict[Identity, Object] = {}
     for obj in objects:
         namespaces = [_new("Namespace", namespace_of(obj))] if namespace_of(obj) else []
@@ -38,13 +40,22 @@ def missing_objects(objects: Sequence[Object], custom: CustomResources) -> list[
     for identity, obj in missing.items():
         if "data" in obj and custom.named(*identity):
             obj["metadata"]["annotations"][STAND_IN] = "produced"
-    return list(missing.values())
+    return [need for need in missing.values() if not any(_is_claim_of(o, need) for o in sets)]
+
+
+def _is_claim_of(obj: Object, need: Object) -> bool:
+    """Return whether a StatefulSet creates a PVC itself, so that it would adopt a stand-in."""
+    stem, _, ordinal = name_of(need).rpartition("-")
+    stems = [f"{name_of(c)}-{name_of(obj)}" for c in obj["spec"].get("volumeClaimTemplates") or ()]
+    first = field(obj, "spec", "ordinals", "start", default=0)
+    is_replica = ordinal.isdecimal() and 0 <= int(ordinal) - first < initial_pods(obj)
+    is_near = identity_of(need)[:2] == ("PersistentVolumeClaim", namespace_of(obj))
+    return is_near and is_replica and stem in stems
 
 
 def has_valid_name(stand_in: Object) -> bool:
     """Return whether an object can exist; the API server does not check the names in volumes."""
-    faults = is_dns1123_subdomain(name_of(stand_in))
-    return not faults
+    return not is_dns1123_subdomain(name_of(stand_in))
 
 
 def produced_in(objects: Sequence[Object]) -> set[Identity]:

@@ -8,12 +8,12 @@ from collections.abc import Callable, Iterator
 from fnmatch import fnmatchcase
 from functools import partial
 from glob import glob
-from itertools import product
 from pathlib import Path
 from typing import Any, Final
 
 from kactors.api.manifest_folders import folder_contents
 from kactors.api.objects import Object, field
+from kactors.api.patch.merge_patch import apply_merge_patch
 from kactors.plain_text import listed
 from kactors.resilience.inputs.gitops import kustomize
 from kactors.resilience.inputs.gitops.chart_sources import (
@@ -23,7 +23,7 @@ from kactors.resilience.inputs.gitops.chart_sources import (
     remote_chart,
     values_files,
 )
-from kactors.resilience.inputs.gitops.fields import Fields, Manifest, parse_map
+from kactors.resilience.inputs.gitops.fields import Fields, Manifest, parse_map, parse_value
 from kactors.resilience.inputs.gitops.variables import map_strings, placeholder
 from kactors.resilience.inputs.gitops.workspace import Rendering, Workspace, combined, manifests_of
 from kactors.scenario.errors import InvalidScenario
@@ -36,6 +36,9 @@ from kactors.scenario.script.hooks import SYNC_OPTIONS
 _HARMLESS: Final = (
     "project|info|revisionHistoryLimit|server|name|automated|retry|passCredentials|skipTests"
     "|version|forceCommonLabels|forceCommonAnnotations"
+)
+_HARMLESS_IN_SETS: Final = (
+    "goTemplate(Options)?|syncPolicy|revision|requeueAfterSeconds|ignoreApplicationDifferences"
 )
 _HARMLESS_OPTION: Final = re.compile(r"CreateNamespace|ApplyOutOfSyncOnly|SkipDryRun|Prune=true")
 #: The options that the simulated sync reads from the annotation of each object.
@@ -101,7 +104,7 @@ def _render_source(
         return inside(root, folder / first / rest if first else root / rest)
 
     directory = source.map("directory")
-    if not directory.text("include") and not directory.text("exclude"):
+    if not any(map(directory.data.get, ("include", "exclude", "recurse"))):
         if is_kustomization(folder) and not (is_chart(folder) and source.data.get("helm")):
             return kustomize.build(space, folder, _overrides(source.map("kustomize"), expanded))
         if is_chart(folder):
@@ -134,6 +137,7 @@ def _render_chart(
     locate: Callable[[str], Path],
 ) -> Rendering:
     """Source: argo-cd ``helmTemplate``, ``ValuesYAML`` and ``cleanSetParameters``."""
+    files: list[Path] = []
     values: list[Path | Object] = []
     settings: list[str] = []
     may_be_missing = helm.get("ignoreMissingValueFiles", bool)
@@ -142,7 +146,11 @@ def _render_chart(
         if "://" in local:
             space.warnings.append(f"a remote values file of {application} was not read")
         else:
-            values += values_files(chart, locate(local), helm, may_be_missing=may_be_missing)
+            files.append(locate(local))
+    for file in files:
+        matches = values_files(chart, file, helm, may_be_missing=may_be_missing)
+        # A pattern does not repeat a file that has its own place in the order.
+        values += [match for match in matches if match == file or match not in (*files, *values)]
     values.append(
         helm.get("valuesObject", dict) or parse_map(helm.text("values"), f"values of {helm.owner}")
     )
@@ -193,10 +201,8 @@ def _overrides(fields: Fields, expanded: Callable[[str], str]) -> Object:
 
 def _directory(space: Workspace, fields: Fields, folder: Path) -> Iterator[Manifest]:
     """Source: argo-cd ``getPotentiallyValidManifestFile``."""
-    recurse, include, exclude = (
-        fields.get("recurse", bool),
-        *map(fields.text, ("include", "exclude")),
-    )
+    include, exclude = fields.text("include"), fields.text("exclude")
+    recurse = fields.get("recurse", bool)
     contents = folder_contents(folder, recursive=recurse)
     space.warnings += contents.ignored
     if programs := sorted(folder.glob("**/" * recurse + "*.jsonnet")):
@@ -217,12 +223,12 @@ def _matches(name: str, pattern: str) -> bool:
 def generated_applications(space: Workspace, application_set: Manifest) -> Iterator[Manifest]:
     """Yield the Applications whose templates only insert parameters; warn of the others."""
     spec = application_set.fields()
-    template = spec.get("template", dict) | {
-        "apiVersion": "argoproj.io/v1alpha1",
-        "kind": "Application",
-    }
-    for generator in spec.maps("generators"):
-        for parameters in _parameters(space, generator):
+    header = {"apiVersion": "argoproj.io/v1alpha1", "kind": "Application"}
+    template = spec.get("template", dict) | header
+    for number, generator in enumerate(spec.maps("generators"), 1):
+        if not (sets := list(_parameters(space, generator, {}))):
+            space.warnings.append(f"generator {number} of {application_set} yields nothing here")
+        for parameters in sets:
             obj = _filled(template, parameters)
             name = field(obj, "metadata", "name")
             needed = [name, field(obj, "spec", "destination", "namespace")]
@@ -237,13 +243,10 @@ def generated_applications(space: Workspace, application_set: Manifest) -> Itera
                     f"the template of {application_set} needs Argo CD: save the output of "
                     f"`argocd appset generate -o yaml` in the repository and check that{folder}"
                 )
-    space.warn_unread(
-        spec,
-        "goTemplate(Options)?|syncPolicy|revision|requeueAfterSeconds|ignoreApplicationDifferences",
-    )
+    space.warn_unread(spec, _HARMLESS_IN_SETS)
 
 
-def _filled(template: Object, parameters: Object) -> Any:
+def _filled(template: Any, parameters: Object) -> Any:
     values = {".".join(map(str, path)): value for path, value in leaves_of(parameters)}
 
     def value_of(match: re.Match[str]) -> str:
@@ -253,18 +256,30 @@ def _filled(template: Object, parameters: Object) -> Any:
     return map_strings(template, lambda text, _: _PARAMETER.sub(value_of, text))
 
 
-def _parameters(space: Workspace, generator: Fields) -> Iterator[Object]:
-    """Yield the parameters of the generators list, git and matrix; an empty set for others."""
+def _parameters(space: Workspace, generator: Fields, earlier: Object) -> Iterator[Object]:
+    """Yield the parameters of the generators list, git and matrix; an empty set for others.
+
+    In a matrix, a generator may use the ``earlier`` parameters, which also win over its own.
+
+    Source: argo-cd applicationset/generators/matrix.go and git.go, ``GenerateParams``.
+    """
     if generator.data.keys().isdisjoint(("list", "git", "matrix")):
         yield {}
-    yield from (e for e in generator.map("list").get("elements", list) if isinstance(e, dict))
+    elements = _filled(generator.map("list").get("elements", list), earlier)
+    yield from (element for element in elements if isinstance(element, dict))
     if factors := generator.map("matrix").maps("generators"):
-        for parts in product(*(_parameters(space, factor) for factor in factors)):
-            yield {key: value for part in parts for key, value in part.items()}
+        sets = [earlier]
+        for factor in factors:
+            sets = [apply_merge_patch(b, a) for a in sets for b in _parameters(space, factor, a)]
+        yield from sets
     git = generator.map("git")
     git.text("repoURL")  # that of the template is checked when an Application is rendered
+    values = {"values": given} if (given := git.get("values", dict)) else {}
     for key, is_wanted in (("directories", Path.is_dir), ("files", Path.is_file)):
-        patterns = {entry.required("path"): entry.get("exclude", bool) for entry in git.maps(key)}
+        patterns = {
+            _filled(entry.required("path"), earlier): entry.get("exclude", bool)
+            for entry in git.maps(key)
+        }
         root = space.repository.root_with(next(iter(patterns), "").partition("*")[0])
         matches: dict[bool, set[str]] = {False: set(), True: set()}
         for pattern, is_excluded in patterns.items():
@@ -272,12 +287,15 @@ def _parameters(space: Workspace, generator: Fields) -> Iterator[Object]:
         for path in map(Path, sorted(matches[False] - matches[True])):
             if is_wanted(file := inside(root, root / path)):
                 folder = path.parent if key == "files" else path
-                yield (parse_map(values_in(file), file) if key == "files" else {}) | {
+                place = {
                     **dict.fromkeys(("path", "path.path"), folder.as_posix()),
                     **{f"path.{number}": part for number, part in enumerate(folder.parts)},
                     "path.segments": list(folder.parts),
                     "path.basename": folder.name,
                     "path.basenameNormalized": re.sub(r"[^a-z0-9.-]", "-", folder.name.lower()),
                     "path.filename": path.name,
-                    "values": git.get("values", dict),
                 }
+                content = parse_value(values_in(file), file) if key == "files" else {}
+                holder = {"parameters": content if isinstance(content, list) else [content]}
+                for entry in Fields(holder, str(file)).maps("parameters"):
+                    yield entry.data | place | values

@@ -150,10 +150,8 @@ def _with_dependencies(space: Workspace, chart: Path, dependents: tuple[Path, ..
     copy = space.new_folder() / chart.resolve().name
     _write(_files(chart), copy)
     for number, name in enumerate(sorted(wanted.keys() - present)):
-        url, version = (
-            wanted[name].text("repository"),
-            locks.get(name, wanted[name]).text("version"),
-        )
+        url = wanted[name].text("repository")
+        version = locks.get(name, wanted[name]).text("version")
         if url.startswith("file://"):
             part = shortened(chart / url.removeprefix("file://"))
             if not is_chart(part):

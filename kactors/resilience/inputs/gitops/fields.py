@@ -107,12 +107,16 @@ class Manifest:
         return Manifest(self.obj | {"metadata": metadata}, self.origin)
 
 
-def parse_map(text: str | bytes, subject: object) -> Object:
-    """Return the first document of a YAML text, which must be a map or empty."""
+def parse_value(text: str | bytes, subject: object) -> Any:
+    """Return the first document of a YAML text; an empty map if it has none."""
     try:
-        value: Any = next((d.value for d in read_documents(text, []) if d.value is not None), {})
+        return next((d.value for d in read_documents(text, []) if d.value is not None), {})
     except MalformedDocument as problem:
         raise InvalidScenario(f"{subject}:{problem.line}: {problem.problem}") from None
-    if not isinstance(value, dict):
+
+
+def parse_map(text: str | bytes, subject: object) -> Object:
+    """Return the first document of a YAML text, which must be a map or empty."""
+    if not isinstance(value := parse_value(text, subject), dict):
         raise InvalidScenario(f"{subject} must contain a map")
     return value

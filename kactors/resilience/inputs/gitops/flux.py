@@ -13,7 +13,8 @@ from typing import Final
 
 import attrs
 
-from kactors.api.objects import Object
+from kactors.api.manifest_folders import folder_contents
+from kactors.api.objects import Object, field
 from kactors.plain_text import listed
 from kactors.resilience.inputs.gitops import kustomize
 from kactors.resilience.inputs.gitops.chart_sources import (
@@ -30,6 +31,7 @@ from kactors.resilience.inputs.gitops.variables import Variables, is_encrypted, 
 from kactors.resilience.inputs.gitops.workspace import Rendering, Workspace
 from kactors.resilience.inputs.reading import is_application
 from kactors.scenario.errors import InvalidScenario
+from kactors.scenario.kustomizations import is_kustomization
 from kactors.scenario.manifest_rendering import ChartOptions, Deployer, is_chart
 from kactors.scenario.script.hooks import FLUX_FORCE, FLUX_PRUNE, HELM_RELEASE
 from kactors.wire.yaml_writer import yaml_text
@@ -144,16 +146,15 @@ class Flux:
             is_near = not namespace or other.namespace in {"", namespace}
             return (other.obj["kind"], other.name) == (kind, name) and is_near
 
-        def nearness(other: Manifest) -> int:
-            return len(
-                {*user.origin.file.absolute().parents} & {*other.origin.file.absolute().parents}
-            )
-
         if built := next(filter(fits, self.built), None):
             return built
         matches = list(filter(fits, self.space.repository.manifests(kind, name)))
-        best = max(matches, key=nearness, default=None)
-        if best and any(match.obj.get("data") != best.obj.get("data") for match in matches):
+        folders = {*user.origin.file.absolute().parents}
+        best = max(
+            matches, key=lambda m: len(folders & {*m.origin.file.absolute().parents}), default=None
+        )
+        parts = ("data", "stringData", "spec")
+        if best and any(m.obj.get(part) != best.obj.get(part) for m in matches for part in parts):
             self.space.warnings.append(f"of several files with {best}, {best.origin.file} was used")
         return best
 
@@ -269,6 +270,10 @@ class Flux:
                 if not may_be_missing or (folder / name).exists()
             ],
         }
+        if not is_kustomization(folder):
+            others = folder_contents(folder, is_package=is_kustomization).others
+            if files := listed(file for file in others if file.suffix != ".json"):
+                self.space.warnings.append(f"Flux may fail on files that are no manifests: {files}")
         manifests = kustomize.build(self.space, folder, overrides, scope).manifests
         manifests = _with_metadata(manifests, spec)
         if spec.get("force", bool):
@@ -352,11 +357,8 @@ class Flux:
                 version = ref.text("semver") or ref.text("tag").partition("@")[0]
                 self.space.warn_unread(ref, "tag")
                 return remote_chart(self.space, url, name, version, release.origin), []
-        name, version, reference = (
-            template.required("chart"),
-            template.text("version"),
-            template.map("sourceRef"),
-        )
+        name, version = template.required("chart"), template.text("version")
+        reference = template.map("sourceRef")
         self._check_source(reference, user)
         if reference.text("kind") in {"", "HelmRepository"}:
             source = self._find(reference, user, "HelmRepository")
@@ -383,8 +385,7 @@ class Flux:
 
         Source: fluxcd/pkg chartutil/values.go, ``ChartValuesFromReferences``.
         """
-        settings: list[str] = []
-        strings: list[Object] = []
+        targets: dict[str, tuple[str, bool]] = {}  # the text, and whether it must stay a string
         for reference in spec.maps("valuesFrom"):
             key, target = reference.text("valuesKey") or "values.yaml", reference.text("targetPath")
             subject = f"the key {key} of {reference.text('kind')} {reference.text('name')}"
@@ -401,14 +402,19 @@ class Flux:
             if text is None and reference.get("optional", bool) and not may_be_external:
                 continue
             if text is None or text.startswith("ENC["):
-                settings += [f"{target}={placeholder(target)}"] * bool(target)
+                targets |= {target: (placeholder(target), False)} if target else {}
             elif not target:
-                values.append(parse_map(text, subject))
-            elif is_literal or text[:1] == text[-1:] in {"'", '"'}:
-                self.space.set_string(target, text if is_literal else text[1:-1], strings, settings)
+                values.append(later := parse_map(text, subject))
+                targets = {t: v for t, v in targets.items() if field(later, *t.split(".")) is None}
+            elif not is_literal and text[:1] == text[-1:] in {"'", '"'}:
+                targets[target] = text[1:-1], True
             else:
-                settings.append(f"{target}={text}")
-        values += (spec.get("values", dict), *strings)
+                targets[target] = text, is_literal
+        values.append(spec.get("values", dict))
+        settings = [f"{t}={text}" for t, (text, is_string) in targets.items() if not is_string]
+        for target, (text, is_string) in targets.items():
+            if is_string:
+                self.space.set_string(target, text, values, settings)
         return settings
 
 

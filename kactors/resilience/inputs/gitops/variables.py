@@ -11,6 +11,7 @@ from zlib import crc32
 import attrs
 
 from kactors.api.objects import Object, field
+from kactors.resilience.inputs.custom_resources import title_of
 from kactors.resilience.inputs.gitops.fields import parse_map
 from kactors.scenario.errors import InvalidScenario
 
@@ -18,6 +19,8 @@ _CIPHERTEXT: Final = re.compile(r"ENC\[AES256_GCM,[^\]]*type:(\w+)\]")
 _VARIABLE: Final = re.compile(
     r"\$\$|\$\{([A-Za-z_]\w*)(?:(:?[-=]|[:/#%^,])((?:\$\{[^}]*\}|[^}])*))?\}"
 )
+#: Such as ``${__field.name}`` in a dashboard, or ``${1}`` beside a regular expression.
+_NO_VARIABLE: Final = re.compile(r"\$\{(?![A-Za-z_]\w*[}:=/#%^,])")
 _SWITCH: Final = "kustomize.toolkit.fluxcd.io/substitute"
 _NUMERIC_KEY: Final = re.compile(r"(^port|Port|[rR]eplicas|Count|^number|^runAs\w+|^fsGroup)$")
 #: Values that pass validation, by the last word of a field's or a variable's name.
@@ -100,7 +103,12 @@ class Variables:
         # Descriptions in CRDs, such as Flux's own, quote variables that nobody means to set.
         is_quiet = obj.get("kind") == "CustomResourceDefinition"
         variables = attrs.evolve(self, notes={}) if is_quiet else self
-        return obj if "disabled" in switches else dict(map_strings(obj, variables._scalar))
+        if "disabled" in switches:
+            return obj
+        if self.values and _NO_VARIABLE.search(str(obj).replace("$$", "")):
+            warning = "Flux refuses or changes a ${ that begins no variable (write $${)"
+            variables.notes.setdefault(warning, []).append(title_of(obj))
+        return dict(map_strings(obj, variables._scalar))
 
     def _scalar(self, text: str, key: str) -> Any:
         self._has_guessed = False
