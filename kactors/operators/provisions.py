@@ -6,8 +6,9 @@ needs show in the run without faults, which is then repeated with them. Each is 
 
 import json
 import re
-from collections.abc import Iterator, Sequence
-from typing import Final
+from base64 import b64encode
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Any, Final
 
 import attrs
 
@@ -15,20 +16,19 @@ from kactors.api.meta import kind_of, name_of, namespace_of
 from kactors.api.objects import Object, field
 from kactors.api.registry import REGISTRY
 from kactors.cluster.cert_manager import GROUP
-from kactors.node.pods.containers import every_container
-from kactors.node.pods.environment import environment_references
-from kactors.node.pods.volumes import as_mounted, references_of
+from kactors.cluster.cert_manager_issuing import wanted_secret
 from kactors.operators.diagnosis import is_held_up, lasting_errors
 from kactors.operators.field_values import REFERENCE
 from kactors.operators.installation import Installation
 from kactors.operators.observation import Observed
-from kactors.operators.placeholders import keys_in, placeholder
 from kactors.scenario.manifest_files import leaves_of, texts_in
+from kactors.scenario.stand_ins import references_in, stand_in
 from kactors.scenario.why.objects import thing
 
 Labels = tuple[tuple[str, str], ...]
 
 _KINDS: Final = {"secrets": "Secret", "configmaps": "ConfigMap"}
+_USUAL_KEYS: Final = ("password", "token", "user", "username")
 #: The error of client-go for a kind without a CRD; loggers may have escaped its quotes.
 _NO_MATCH: Final = re.compile(r'no matches for kind \\*"(\w+)\\*" in version \\*"([\w.-]+)/(\w+)')
 _FAILED_WEBHOOK: Final = re.compile(r'failed calling webhook \\*"([\w.-]+)')
@@ -123,14 +123,9 @@ class Needs:
         wanted = dict.fromkeys(self._complained_about(observed), False)
         for pod in observed.unready:
             is_own = f"{namespace_of(pod)}/{name_of(pod)}" == own_pod
-            references = [*references_of(as_mounted(pod))]
-            references += (
-                ref for one in every_container(pod) for ref in environment_references(one)
-            )
-            for reference in references:
-                is_users = is_own or reference.name in named
-                if is_users and reference.resource in _KINDS and not reference.optional:
-                    wanted[reference.resource, namespace_of(pod), reference.name] = is_own
+            for kind, name, _ in references_in(pod["spec"]):
+                if is_own or name in named:
+                    wanted[f"{kind.lower()}s", namespace_of(pod), name] = is_own
         missing = [key for key in wanted if thing(*key) not in observed.configuration]
         hosts, objects = self.installation.program().aliases, list[Object]()
         for resource, namespace, name in missing:
@@ -213,6 +208,31 @@ def progress_of(observed: Observed | None) -> tuple[int, ...]:
         return (0,)
     written = {(event.resource, event.family, event.effect) for _, event in observed.writes}
     return 1, len(written), not lasting_errors(observed), not is_held_up(observed)
+
+
+def keys_in(value: Any) -> list[str]:
+    """Return the keys of Secrets and ConfigMaps that a spec selects."""
+    return [
+        text
+        for path, text in leaves_of(value)
+        if isinstance(text, str) and str(path[-1]).lower().endswith("key")
+        if text and all(letter.isalnum() or letter in "-_." for letter in text)
+    ]
+
+
+def placeholder(
+    kind: str, namespace: str, name: str, keys: Iterable[str] = (), hosts: Sequence[str] = ()
+) -> Object:
+    """Return a stand-in for a Secret or a ConfigMap, with the given keys and the usual ones.
+
+    A Secret also has a self-signed certificate for the ``hosts``, because many are meant for TLS.
+    """
+    data = dict.fromkeys(keys, "")  # empty, since operators parse configuration files
+    if kind == "Secret":
+        data = dict.fromkeys((*_USUAL_KEYS, *data), b64encode(b"placeholder").decode())
+        certificate = {"metadata": {"name": name}, "spec": {"isCA": True, "dnsNames": list(hosts)}}
+        data |= wanted_secret(certificate, {"metadata": {}}, None)["data"]
+    return stand_in(kind, name, namespace or "default", data=data)
 
 
 def _open_definition(kind: str, group: str, version: str) -> Object:

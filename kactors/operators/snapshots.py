@@ -13,12 +13,12 @@ from kactors.api.objects import Object, field
 from kactors.api.redaction import REDACTED, is_sensitive
 from kactors.api.registry import REGISTRY
 from kactors.operators.field_values import MARKER
-from kactors.operators.placeholders import LABEL
 from kactors.scenario.assertions.predicates import Predicate
 from kactors.scenario.runner.convergence import unsettled
 from kactors.scenario.runner.end_state import LEADER_RECORD, stable_status, true_conditions
 from kactors.scenario.runner.ground_truth import Change, GroundTruth
 from kactors.scenario.runner.view import View
+from kactors.scenario.stand_ins import is_stand_in
 from kactors.scenario.why.objects import thing
 
 #: The path of the fact that an object exists.
@@ -131,7 +131,7 @@ class Snapshots:
     def _of(self, plural: str, key: tuple[str, str], obj: Object) -> Iterator[Fact]:
         # The templates of workloads are compared instead of their pods, which may rightly lag.
         is_derived = plural == "pods" and (owner_of_controller(obj) or {}).get("kind") in _WORKLOADS
-        is_foreign = LEADER_RECORD in annotations_of(obj) or LABEL in labels_of(obj)
+        is_foreign = LEADER_RECORD in annotations_of(obj) or is_stand_in(obj)
         if is_derived or is_foreign or is_being_deleted(obj):
             return
         prefix = field(obj, "metadata", "generateName")

@@ -11,7 +11,7 @@ from kactors.api.objects import Object
 from kactors.api.patch.merge_patch import apply_merge_patch, create_merge_patch
 from kactors.api.registry import REGISTRY
 from kactors.client.resources import MERGE_PATCH
-from kactors.operators.placeholders import keys_in, placeholder
+from kactors.operators.provisions import keys_in, placeholder
 from kactors.operators.snapshots import Settled
 from kactors.operators.spec_changes import SpecChange
 from kactors.operators.spec_rules import Rule, Wrong

@@ -11,17 +11,13 @@ from typing import Final
 import attrs
 
 from kactors.api.dumps.dump import Dump
-from kactors.api.meta import (
-    labels_of,
-    name_of,
-    namespace_of,
-    owner_of_controller,
-)
+from kactors.api.meta import labels_of, name_of, namespace_of, owner_of_controller
 from kactors.api.objects import Object, deep_copy, field
 from kactors.api.pods import is_terminal
 from kactors.cluster.topology import NodePool, Topology
 from kactors.resilience.inputs.release import HOSTNAME
 from kactors.resilience.runs.sizing import pool_for_node
+from kactors.scenario.stand_ins import OWN_CLASSES, OWN_NAMESPACES
 from kactors.scheduler.resources import Resources, pod_requests
 from kactors.whatif.assumptions import with_priority
 
@@ -33,8 +29,6 @@ _SPEC: Final = (
     "priorityClassName", "restartPolicy", "terminationGracePeriodSeconds", "tolerations",
     "topologySpreadConstraints",
 )  # fmt: skip
-#: The cluster has these by itself.
-_OWN_NAMESPACES: Final = ("default", "kube-node-lease", "kube-public", "kube-system")
 #: Labels that differ between the pods of one controller: set by name, and by the node's place.
 _OF_ONE_POD: Final = (
     "apps.kubernetes.io/pod-index", "statefulset.kubernetes.io/pod-name",
@@ -42,7 +36,6 @@ _OF_ONE_POD: Final = (
 )  # fmt: skip
 #: The label by which a stand-in for a controller finds its pods, whatever labels they have.
 _OWNER: Final = "whatif.kactors.dev/owner"
-_OWN_CLASSES: Final = ("system-cluster-critical", "system-node-critical")
 
 
 @attrs.frozen
@@ -118,10 +111,10 @@ def _surroundings(dump: Dump) -> Iterator[Object]:
     """Yield namespaces, including those that only pods mention, and objects that affect pods."""
     pods = (namespace_of(pod) for pod in dump.of("Pod"))
     for name in dict.fromkeys([*map(name_of, dump.of("Namespace")), *pods]):
-        if name not in _OWN_NAMESPACES:
+        if name not in OWN_NAMESPACES:
             yield {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}
     for priority_class in dump.of("PriorityClass"):
-        if name_of(priority_class) not in _OWN_CLASSES:
+        if name_of(priority_class) not in OWN_CLASSES:
             yield _without_server_fields(
                 priority_class, "value", "globalDefault", "preemptionPolicy"
             )
@@ -132,7 +125,7 @@ def _surroundings(dump: Dump) -> Iterator[Object]:
 
 def _missing_classes(dump: Dump) -> Iterator[Object]:
     """Yield the missing priority classes that pods refer to."""
-    known = {*_OWN_CLASSES, *map(name_of, dump.of("PriorityClass"))}
+    known = {*OWN_CLASSES, *map(name_of, dump.of("PriorityClass"))}
     for pod in dump.of("Pod"):
         name = pod["spec"].get("priorityClassName")
         if name and name not in known:

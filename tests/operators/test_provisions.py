@@ -10,6 +10,7 @@ from kactors.operators.observation import Observed
 from kactors.operators.operator_pod import arguments_of
 from kactors.operators.provisions import Needs, Provisions
 from kactors.scenario import manifests
+from kactors.scenario.stand_ins import is_stand_in
 from tests.operators import test_operators
 from tests.operators.test_spec_changes import perturbed
 
@@ -48,6 +49,8 @@ def test_a_pending_pod_shows_which_nodes_and_secrets_are_missing():
     )
     (secret,) = found["a placeholder was created for Secret my-tls"].added
     assert (secret["kind"], secret["metadata"]["name"]) == ("Secret", "my-tls")
+    assert is_stand_in(secret)
+    assert is_stand_in({"metadata": {"labels": {"kactors.dev/placeholder": "true"}}})
 
 
 def test_an_ignored_sample_may_be_moved_and_a_failing_webhook_skipped(deploy):

@@ -447,6 +447,7 @@ def test_inline_values_win_over_a_target_path_only_at_the_top_level(read):
     assert values_of(read("web.yaml")) == {"a": 1, "b": {"c": 3}, "replicas": 2}
 
 
+@pytest.mark.slow
 def test_a_later_file_of_values_wins_over_a_target_path(read):
     holder = {"kind": "ConfigMap", "name": "web"}
     targets = [holder | {"valuesKey": "n", "targetPath": path} for path in "ab"]
@@ -456,6 +457,7 @@ def test_a_later_file_of_values_wins_over_a_target_path(read):
     assert values_of(read("web.yaml")) == {"a": 1, "b": 3, "replicas": 2}
 
 
+@pytest.mark.slow
 def test_a_pattern_does_not_repeat_a_values_file_that_is_listed(read):
     write_chart("web")
     helm = {"valueFiles": ["values.yaml", "values*.yaml"]}
@@ -515,6 +517,7 @@ def test_a_file_that_flux_cannot_decode_is_a_warning(read):
     assert warnings_of(read("ks.yaml")).endswith("no manifests: web/values.yaml")
 
 
+@pytest.mark.slow
 def test_a_guess_among_different_sources_of_one_name_is_a_warning(read):
     for stage, tag in (("a", "1.0.0"), ("b", "2.0.0")):
         source = resource("OCIRepository", url="oci://charts.invalid/web", ref={"tag": tag})
@@ -523,6 +526,7 @@ def test_a_guess_among_different_sources_of_one_name_is_a_warning(read):
     assert "of several files with OCIRepository web, a/source.yaml" in warnings_of(read("web.yaml"))
 
 
+@pytest.mark.slow
 def test_a_chart_finds_the_crds_and_namespaces_beside_its_helm_release(read):
     namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "jobs"}}
     thing = {"apiVersion": "example.com/v1", "kind": "Thing", "metadata": {"name": "a"}}
@@ -535,6 +539,7 @@ def test_a_chart_finds_the_crds_and_namespaces_beside_its_helm_release(read):
     assert (lifecycle.refusals, lifecycle.diagnoses) == ([], [])
 
 
+@pytest.mark.slow
 def test_flux_adopts_a_crd_that_becomes_a_template(read):
     write_chart("../old/web")
     write({"../old/web/crds/a.yaml": DEFINITION, "../charts/web/templates/a.yaml": DEFINITION})

@@ -9,6 +9,7 @@ from hypothesis import strategies as st
 from kactors.api.objects import deep_copy
 from kactors.resilience.diagnosis.services import broken_services
 from kactors.resilience.inputs.intake import take_in
+from kactors.resilience.inputs.release import Workload
 from kactors.resilience.patches import as_yaml
 from kactors.resilience.runs.assumptions import Assumptions
 from kactors.resilience.runs.installation import Installation
@@ -116,3 +117,21 @@ def test_a_claim_that_a_stateful_set_creates_gets_no_stand_in(name, is_made_up):
     backup.pod["volumes"] = [{"name": "data", "persistentVolumeClaim": {"claimName": name}}]
     release = take_in([*web.objects, *backup.objects], namespace="default", minor=34).release
     assert len(release.of_kind("PersistentVolumeClaim")) == is_made_up
+
+
+def test_a_custom_resource_before_its_crd_is_installed_for_programs():
+    web = Web()
+    web.add("example.com/v1", "Thing", {})
+    version = {"name": "v1", "served": True, "storage": True}
+    version["schema"] = {"openAPIV3Schema": {"type": "object"}}
+    names = {"plural": "things", "kind": "Thing"}
+    spec = {"group": "example.com", "scope": "Namespaced", "names": names, "versions": [version]}
+    web.add("apiextensions.k8s.io/v1", "CustomResourceDefinition", spec, "things.example.com")
+    assert take_in(web.objects, namespace="default", minor=34, has_programs=True).warnings == ()
+
+
+@pytest.mark.parametrize(("policy", "count"), [("Always", 2), ("Never", 1)])
+def test_only_an_init_container_that_always_restarts_keeps_running(policy, count):
+    web = Web()
+    web.pod["initContainers"] = [{"name": "first", "image": "first:1", "restartPolicy": policy}]
+    assert len(Workload("web", web.workload).containers) == count

@@ -11,10 +11,10 @@ from typing import Final
 import attrs
 
 from kactors.api.dumps.kinds import is_known, modernised
-from kactors.api.errors import ApiError, UnknownKind
+from kactors.api.errors import ApiError
 from kactors.api.features import MINOR
 from kactors.api.meta import annotations_of, name_of
-from kactors.api.objects import Object
+from kactors.api.objects import Object, field
 from kactors.api.patch.apply.merge import find_fault
 from kactors.api.patch.apply.shapes import shape_of
 from kactors.api.pod_counts import initial_pods
@@ -32,7 +32,6 @@ from kactors.api.schema.conform import conform
 from kactors.plain_text import listed
 from kactors.resilience.inputs.custom_resources import CustomResources, is_custom
 from kactors.resilience.inputs.release import (
-    STAND_IN,
     Identity,
     Release,
     identity_of,
@@ -50,13 +49,8 @@ from kactors.resilience.inputs.sync_rules import marked, sync_warnings, unmarked
 from kactors.resilience.terms import INSTALL, Refusal
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_rendering import Deployer
-from kactors.scenario.script.hooks import (
-    HOOK,
-    SYNC_HOOK,
-    is_synced,
-    phases_of,
-    sync_phases_of,
-)
+from kactors.scenario.script.hooks import HOOK, SYNC_HOOK, is_synced, phases_of, sync_phases_of
+from kactors.scenario.stand_ins import STAND_IN
 
 #: Each event runs in a cluster of its own, and again for each patch. At these sizes that is slow.
 _PODS_MAX: Final = 2_000
@@ -77,13 +71,6 @@ _COMPLETED: Final = {
 _BEFORE_OLDEST: Final = re.compile(r"(apps|extensions)/v1beta[12]")
 #: Kinds without which the rest of a chart can be tested, as their absence causes no finding.
 _DISPENSABLE: Final = ("Ingress", "IngressClass", "CronJob", "RoleBinding", "ClusterRoleBinding")
-#: Kinds that only a running program gives a meaning to, and what is not tested without them.
-_NEEDS_PROGRAM: Final = {
-    "APIService": "aggregated APIs were not called",
-}
-_NOT_TESTED: Final = {
-    "Node": "Nodes among the manifests were ignored (give them with --cluster)",
-}
 
 
 class InvalidObjects(InvalidScenario):
@@ -135,8 +122,11 @@ def take_in(
         InvalidObjects: an API server would refuse an object.
         InvalidScenario: the release is too large.
     """
-    table = table or Table()
+    table, objects = table or Table(), list(objects)
     reader, invalid = _Reader(namespace, minor, has_programs, is_chart, deployer, table), []
+    for obj in objects:  # a custom resource may come before its CRD
+        if has_programs and obj["kind"] == "CustomResourceDefinition" and not _is_never_run(obj):
+            reader.groups.add(str(field(obj, "spec", "group")))
     for obj in (marked(original, deployer) for original in objects):
         try:
             reader.add(obj)
@@ -197,7 +187,7 @@ class _Reader:
             return
         resource = _resource_of(obj)
         self._check_version(original, resource)
-        obj = _in_namespace(obj, self.namespace, resource is None or resource.namespaced)
+        obj = with_namespace(obj, self.namespace)
         identity, group = identity_of(obj), obj["apiVersion"].rpartition("/")[0]
         if not isinstance(identity[1], str):
             raise _invalid(obj, ["metadata.namespace must be a string: put it in quotes"])
@@ -223,8 +213,6 @@ class _Reader:
         reason = _why_left_out(obj, resource, self.has_programs, is_defined=is_defined)
         if reason is None:
             self.kept[identity] = obj
-            if obj["kind"] == "CustomResourceDefinition":
-                self.groups.add(obj["spec"]["group"])
             if resource is not None and keeps_running(obj):
                 self.workloads.add(identity)
         elif reason:
@@ -379,11 +367,7 @@ def _forget_addresses(spec: Object) -> None:
 
 
 def _is_served(obj: Object, minor: int) -> bool:
-    try:
-        public_registry(minor).of_object(obj)
-    except UnknownKind:
-        return False
-    return True
+    return public_registry(minor).find_kind(obj["apiVersion"], obj["kind"]) is not None
 
 
 def _resource_of(obj: Object) -> Resource | None:
@@ -392,12 +376,8 @@ def _resource_of(obj: Object) -> Resource | None:
     Raises:
         InvalidScenario: the kind or its version does not exist in a built-in group.
     """
-    try:
-        return REGISTRY.of_object(obj)
-    except UnknownKind:
-        pass
-    if is_custom(obj):
-        return None
+    if (resource := REGISTRY.find_kind(obj["apiVersion"], obj["kind"])) or is_custom(obj):
+        return resource
     versions = [other.api_version for other in REGISTRY if other.kind == obj["kind"]]
     hint = f"its apiVersion is {versions[0]}" if versions else "check the spelling of both"
     raise InvalidScenario(
@@ -407,15 +387,9 @@ def _resource_of(obj: Object) -> Resource | None:
 
 def with_namespace(obj: Object, namespace: str) -> Object:
     """Return an object in its own namespace or a given one; in none if its kind has none."""
-    try:
-        return _in_namespace(obj, namespace, REGISTRY.of_object(obj).namespaced)
-    except UnknownKind:
-        return _in_namespace(obj, namespace, True)
-
-
-def _in_namespace(obj: Object, namespace: str, namespaced: bool) -> Object:
+    resource = REGISTRY.find_kind(obj["apiVersion"], obj["kind"])
     metadata = {key: value for key, value in obj["metadata"].items() if key != "namespace"}
-    if namespaced:
+    if resource is None or resource.namespaced:
         metadata["namespace"] = obj["metadata"].get("namespace") or namespace
     return {**obj, "metadata": metadata}
 
@@ -429,8 +403,8 @@ def _why_left_out(
         return None if is_defined else ""  # `CustomResources` warns
     if _is_never_run(obj):
         return ""
-    if kind in _NOT_TESTED:
-        return _NOT_TESTED[kind]
-    if has_programs or keeps_running(obj):
-        return None
-    return "" if kind == "CustomResourceDefinition" else _NEEDS_PROGRAM.get(kind)
+    if kind == "Node":
+        return "Nodes among the manifests were ignored (give them with --cluster)"
+    # Only a running program gives a meaning to these.
+    reasons = {"APIService": "aggregated APIs were not called", "CustomResourceDefinition": ""}
+    return None if has_programs else reasons.get(kind)

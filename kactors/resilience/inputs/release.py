@@ -10,7 +10,7 @@ from typing import Final
 import attrs
 
 from kactors.api.labels import LabelSelector
-from kactors.api.meta import annotations_of, labels_of, name_of, namespace_of
+from kactors.api.meta import labels_of, name_of, namespace_of
 from kactors.api.objects import Object, field
 from kactors.node.claimed_volumes import claims_of
 from kactors.node.pods.containers import is_sidecar
@@ -29,13 +29,13 @@ from kactors.resilience.inputs.program_settings import (
 from kactors.resilience.inputs.resource_table import Table
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.script.hooks import phases_of, stays
+from kactors.scenario.stand_ins import STAND_IN as STAND_IN  # noqa: PLC0414
+from kactors.scenario.stand_ins import is_stand_in as is_stand_in  # noqa: PLC0414
 
 HOSTNAME: Final = "kubernetes.io/hostname"
 ZONE: Final = "topology.kubernetes.io/zone"
 REQUIRED: Final = "requiredDuringSchedulingIgnoredDuringExecution"
 PREFERRED: Final = "preferredDuringSchedulingIgnoredDuringExecution"
-#: The annotation of an object that the manifests name and lack, and that was made up.
-STAND_IN: Final = "kactors.dev/stand-in"
 
 CONTROLLERS: Final = (
     "Deployment", "StatefulSet", "DaemonSet", "ReplicaSet", "ReplicationController",
@@ -65,11 +65,6 @@ def keeps_running(obj: Object) -> bool:
     """Return whether an object makes pods that are meant to run forever."""
     template = template_of(obj)
     return template is not None and template["spec"].get("restartPolicy", "Always") == "Always"
-
-
-def is_stand_in(obj: Object) -> bool:
-    """Return whether an object was made up, because the manifests name it and lack it."""
-    return STAND_IN in annotations_of(obj)
 
 
 @attrs.frozen(eq=False, slots=False)
@@ -287,11 +282,9 @@ class Release:
     @cached_property
     def workloads(self) -> tuple[Workload, ...]:
         """The workloads, in the order of the objects."""
-        manifests = [
-            obj
-            for obj in self.objects
-            if keeps_running(obj) and stays(obj) and not _is_awaited(obj)
-        ]
+        lasting = (obj for obj in self.objects if keeps_running(obj) and stays(obj))
+        # Helm waits for the end of a pod that is a hook.
+        manifests = [obj for obj in lasting if obj["kind"] != "Pod" or not phases_of(obj)]
         return tuple(
             Workload(label, manifest, self._autoscaler_of(manifest))
             for label, manifest in zip(_labels_for(manifests), manifests, strict=True)
@@ -463,11 +456,6 @@ class Release:
             if (target["kind"], target["name"]) == wanted:
                 return autoscaler
         return None
-
-
-def _is_awaited(obj: Object) -> bool:
-    """Return whether an object is a pod whose end Helm waits for."""
-    return obj["kind"] == "Pod" and bool(phases_of(obj))
 
 
 def is_shared(claim: Object) -> bool:

@@ -1,29 +1,24 @@
 """Makes up the objects that a release expects to exist, or that operators would create for it."""
 
 from collections.abc import Iterator, Sequence
-from typing import Any, Final
+from typing import Final
 
 from kactors.api.meta import annotations_of, name_of, namespace_of
 from kactors.api.names import is_dns1123_subdomain
 from kactors.api.objects import Object, field
 from kactors.api.pod_counts import initial_pods
-from kactors.node.pods.volumes import as_mounted
 from kactors.plain_text import listed
 from kactors.resilience.inputs.custom_resources import CustomResources, title_of
-from kactors.resilience.inputs.release import STAND_IN, Identity, identity_of, template_of
+from kactors.resilience.inputs.release import Identity, identity_of, template_of
 from kactors.resilience.inputs.resource_table import matches
-from kactors.scenario.manifest_files import keys_of, leaves_of
+from kactors.scenario.manifest_files import keys_of
+from kactors.scenario.stand_ins import OWN_CLASSES, OWN_NAMESPACES, STAND_IN, stand_in
+from kactors.scenario.stand_ins import references_in as references_in  # noqa: PLC0414
 
 _BUILT_IN: Final = {
-    ("PriorityClass", "", "system-cluster-critical"),
-    ("PriorityClass", "", "system-node-critical"),
-    *(("Namespace", "", name) for name in ("default", "kube-system", "kube-public")),
+    *(("PriorityClass", "", name) for name in OWN_CLASSES),
+    *(("Namespace", "", name) for name in OWN_NAMESPACES),
 }
-#: The fields of a pod spec that name a ConfigMap or a Secret.
-_REFERENCES: Final = {
-    "configMap": "ConfigMap", "configMapRef": "ConfigMap", "configMapKeyRef": "ConfigMap",
-    "secret": "Secret", "secretRef": "Secret", "secretKeyRef": "Secret",
-}  # fmt: skip
 
 
 def missing_objects(objects: Sequence[Object], custom: CustomResources) -> list[Object]:
@@ -32,11 +27,11 @@ def missing_objects(objects: Sequence[Object], custom: CustomResources) -> list[
     sets = [obj for obj in objects if obj["kind"] == "StatefulSet"]
     missing: dict[Identity, Object] = {}
     for obj in objects:
-        namespaces = [_new("Namespace", namespace_of(obj))] if namespace_of(obj) else []
-        for stand_in in (*namespaces, *filter(has_valid_name, needs_of(obj))):
-            if identity_of(stand_in) not in present:
-                known = missing.setdefault(identity_of(stand_in), stand_in)
-                known.get("data", {}).update(stand_in.get("data", {}))
+        namespaces = [stand_in("Namespace", namespace_of(obj))] if namespace_of(obj) else []
+        for need in (*namespaces, *filter(has_valid_name, needs_of(obj))):
+            if identity_of(need) not in present:
+                known = missing.setdefault(identity_of(need), need)
+                known.get("data", {}).update(need.get("data", {}))
     for identity, obj in missing.items():
         if "data" in obj and custom.named(*identity):
             obj["metadata"]["annotations"][STAND_IN] = "produced"
@@ -53,9 +48,9 @@ def _is_claim_of(obj: Object, need: Object) -> bool:
     return is_near and is_replica and stem in stems
 
 
-def has_valid_name(stand_in: Object) -> bool:
+def has_valid_name(need: Object) -> bool:
     """Return whether an object can exist; the API server does not check the names in volumes."""
-    return not is_dns1123_subdomain(name_of(stand_in))
+    return not is_dns1123_subdomain(name_of(need))
 
 
 def produced_in(objects: Sequence[Object]) -> set[Identity]:
@@ -67,10 +62,8 @@ def autoscalers_for(custom: CustomResources) -> Iterator[Object]:
     """Yield a HorizontalPodAutoscaler for each custom resource that acts as one."""
     for scaler in custom.scalers:
         if spec := scaler.spec:
-            obj = _new(
-                "HorizontalPodAutoscaler", scaler.name, namespace_of(scaler.owner), spec=spec
-            )
-            yield obj | {"apiVersion": "autoscaling/v2"}
+            obj = stand_in("HorizontalPodAutoscaler", scaler.name, namespace_of(scaler.owner))
+            yield obj | {"apiVersion": "autoscaling/v2", "spec": spec}
 
 
 def with_produced_keys(objects: Sequence[Object], custom: CustomResources) -> Iterator[Object]:
@@ -111,33 +104,16 @@ def needs_of(obj: Object) -> Iterator[Object]:
     templates = list(map(name_of, obj["spec"].get("volumeClaimTemplates") or ()))
     account = spec.get("serviceAccountName") or spec.get("serviceAccount") or "default"
     if account != "default":
-        yield _new("ServiceAccount", account, namespace)
+        yield stand_in("ServiceAccount", account, namespace)
     if name := spec.get("priorityClassName"):
-        yield _new("PriorityClass", name, group="scheduling.k8s.io/", value=1000)
+        yield stand_in("PriorityClass", name, apiVersion="scheduling.k8s.io/v1", value=1000)
     if name := spec.get("runtimeClassName"):
-        yield _new("RuntimeClass", name, group="node.k8s.io/", handler="runc")
+        yield stand_in("RuntimeClass", name, apiVersion="node.k8s.io/v1", handler="runc")
     for volume in spec.get("volumes") or ():
         name = field(volume, "persistentVolumeClaim", "claimName")
         if name and volume["name"] not in templates:
             # Shared, because a finding must not rest on a property of a made-up object.
             claim = {"accessModes": ["ReadWriteMany"], "resources": {"requests": {"storage": "1"}}}
-            yield _new("PersistentVolumeClaim", name, namespace, spec=claim)
+            yield stand_in("PersistentVolumeClaim", name, namespace, spec=claim)
     for kind, name, keys in references_in(spec):
-        yield _new(kind, name, namespace, data=dict.fromkeys(keys, "MQ=="))
-
-
-def references_in(spec: Object) -> Iterator[tuple[str, str, list[str]]]:
-    """Yield the kind, the name and the keys of each ConfigMap and Secret that a pod spec needs."""
-    for path, source in leaves_of(as_mounted({"spec": spec})["spec"]):
-        kind = _REFERENCES.get(str(path[-1]))
-        if kind and isinstance(source, dict) and not source.get("optional"):
-            name = source.get("name") or source.get("secretName")
-            keys = [item["key"] for item in (source, *source.get("items", ())) if "key" in item]
-            if name and name != "kube-root-ca.crt":
-                yield kind, name, keys
-
-
-def _new(kind: str, name: str, namespace: str = "", group: str = "", **fields: Any) -> Object:
-    metadata: Object = {"name": name, "annotations": {STAND_IN: "true"}}
-    metadata |= {"namespace": namespace} if namespace else {}
-    return {"apiVersion": f"{group}v1", "kind": kind, "metadata": metadata, **fields}
+        yield stand_in(kind, name, namespace, data=dict.fromkeys(keys, "MQ=="))
