@@ -266,12 +266,12 @@ def _run_release(context: click.Context, path: Path) -> int:
     limits = Limits()
     limits.limit(context.params["max_time"])
     with loading_modules():
-        from kactors.resilience.command import BadOptions, check_release, write_files
+        from kactors.resilience.command import WRITERS, BadOptions, check_release, write_files
         from kactors.resilience.report.text import finding_lines, table_lines
         from kactors.search.overruns import cut_off_text, killed_if_stuck
 
     options, headlines = context.params, []
-    is_quiet = any(is_stdout(options[name]) for name in ("json_file", "markdown", "sarif"))
+    is_quiet = any(is_stdout(options[name]) for name in ("json_file", *WRITERS))
     result: Result | None = None
     try:
         with (

@@ -334,10 +334,11 @@ def _untested_workloads(
     trial: Trial, findings: Sequence[Finding], events: Collection[str]
 ) -> Iterator[str]:
     release = trial.installation.release
+    is_stuck = any(i.stuck for _, run in trial.runs for i in run.values() if i.event == DRAIN_ALL)
     for workload in release.workloads:
         label, row = workload.label, trial.row(workload.label)
         if label in trial.down:
-            is_finding = any(finding.workload == label for finding in findings)
+            is_finding = any((f.workload, f.severity) == (label, Severity.BROKEN) for f in findings)
             why = "" if is_finding else f": {trial.down[label]}"
             yield f"{label} was not tested, because it did not come up{why}"
         elif not trial.is_complete:
@@ -350,7 +351,7 @@ def _untested_workloads(
         elif "bad-rollout" in events and "bad-rollout" not in row and workload.rolls_out:
             yield f"{label} had no bad rollout: without a probe or a Service, nothing notices one"
         is_unprotected = workload.kind != "DaemonSet" and not release.budgets_of(workload)
-        if is_unprotected and DRAIN_ALL in row and not row[DRAIN_ALL].outage_s:
+        if is_unprotected and DRAIN_ALL in row and not (row[DRAIN_ALL].outage_s or is_stuck):
             meant = meant_budget(release, workload)
             yield (
                 f"{label} has no PodDisruptionBudget, and survived drain-all only because its "

@@ -121,3 +121,10 @@ def test_the_text_of_users_stays_text_in_pages_and_summaries():
 def test_the_help_and_the_guide_know_every_event_and_cause():
     assert tuple(map(event_name, ALL_EVENTS)) == run_release.EVENT_NAMES
     assert [name for name in (*ALL_EVENTS, *Cause) if f"`{name}`" not in GUIDE] == []
+
+
+@pytest.mark.slow
+@small_cluster()
+def test_a_report_on_standard_output_is_not_mixed_with_the_table():
+    output = kactors("run web.yaml --event drain --no-fixes --junit -").stdout
+    assert ET.fromstring(output).findall(".//testcase[failure]")

@@ -20,7 +20,7 @@ from kactors.resilience.diagnosis.near_misses import (
     spreads_over,
 )
 from kactors.resilience.inputs.application import why_not_application
-from kactors.resilience.inputs.release import HOSTNAME, Release, Workload
+from kactors.resilience.inputs.release import HOSTNAME, ZONE, Release, Workload
 from kactors.resilience.runs.assumptions import allowed_start_s
 from kactors.resilience.runs.events import DRAINS, LOSSES, ROLLOUTS
 from kactors.resilience.runs.impact import Impact, WaitReason
@@ -129,49 +129,57 @@ def unprobed_containers(installation: Installation, workload: Workload) -> dict[
 
 
 def _stuck_cause(installation: Installation, workload: Workload, impact: Impact) -> Cause:
-    release, wait_reason = installation.release, impact.wait_reason
+    release, wait_reason, pods = installation.release, impact.wait_reason, len(impact.nodes)
     if impact.event in DRAINS:
-        if wait_reason in {WaitReason.NONE, WaitReason.REFUSED}:
-            return Cause.BUDGET_BLOCKS if release.budgets_of(workload) else Cause.UNKNOWN
+        budgets = release.budgets_of(workload)
+        # A budget that permits an eviction may only be waiting for the pod that is refused.
+        is_closed = budgets[1:] or evicted_at_once(release, workload, pods) <= 0
+        if wait_reason is WaitReason.NONE or (wait_reason is WaitReason.REFUSED and is_closed):
+            return Cause.BUDGET_BLOCKS if budgets else Cause.UNKNOWN
         return Cause.PINNED if _is_pinned(installation, workload, impact) else Cause.UNKNOWN
-    if wait_reason is WaitReason.DISK:
+    at_once = replaced_at_once(workload, pods)
+    if wait_reason is WaitReason.DISK and at_once < pods:
         return Cause.DISK_IN_ROLLOUT
     has_quota = release.of_kind("ResourceQuota", workload.namespace)
     lacks_room = wait_reason is WaitReason.NO_NODE or (
         wait_reason is WaitReason.REFUSED and has_quota
     )
-    surges = workload.kind != "StatefulSet"
-    return Cause.NO_ROOM_FOR_SURGE if lacks_room and surges else Cause.UNKNOWN
+    return Cause.NO_ROOM_FOR_SURGE if lacks_room and not at_once else Cause.UNKNOWN
 
 
 def _outage_cause(installation: Installation, workload: Workload, impact: Impact) -> Cause:
-    pods = len(impact.nodes)
+    release, pods = installation.release, len(impact.nodes)
     spare = pods - installation.assumptions.of(workload).needed(pods)
     is_unprobed = bool(unprobed_containers(installation, workload))
-    has_disk = bool(installation.release.disks_of(workload))
+    has_disk = bool(release.disks_of(workload))
+    if impact.event == "control-plane":  # it takes no pod away, so more of them would not help
+        return Cause.UNKNOWN
     if workload.kind == "Pod":
         return Cause.NO_CONTROLLER
     if impact.event in ROLLOUTS:
-        at_once = _replaced_at_once(workload, pods)
+        at_once = replaced_at_once(workload, pods)
         if at_once <= spare:
-            is_exposed = is_unprobed or impact.event == "bad-rollout"
+            has_probe = release.main_container(workload).get("readinessProbe")
+            is_exposed = is_unprobed or (impact.event == "bad-rollout" and not has_probe)
             return Cause.NO_READINESS if is_exposed else Cause.UNKNOWN
         if not has_disk and (workload.kind == "Deployment" or at_once > 1):
             return Cause.STRATEGY
     if has_disk:
         return Cause.ONE_DISK
-    if _is_pinned(installation, workload, impact):
+    # A rollout strikes no node, but the nodes of a DaemonSet decide how many pods it has.
+    do_nodes_matter = impact.event not in ROLLOUTS or workload.kind == "DaemonSet"
+    if do_nodes_matter and _is_pinned(installation, workload, impact):
         return Cause.PINNED
     if not spare:
         return Cause.TOO_FEW_REPLICAS
     if impact.event in LOSSES and impact.struck > spare:
         return Cause.NOT_SPREAD
-    if impact.event in DRAINS and evicted_at_once(installation.release, workload, pods) > spare:
+    if impact.event in DRAINS and evicted_at_once(release, workload, pods) > spare:
         return Cause.NO_BUDGET
     return Cause.NO_READINESS if is_unprobed and impact.event in DRAINS else Cause.UNKNOWN
 
 
-def _replaced_at_once(workload: Workload, pods: int) -> int:
+def replaced_at_once(workload: Workload, pods: int) -> int:
     """Return how many pods a rollout may take away before a new one is ready."""
     spec = workload.manifest["spec"]
     if workload.kind != "Deployment":
@@ -187,17 +195,13 @@ def evicted_at_once(release: Release, workload: Workload, pods: int) -> int:
     allowed = [pods]
     for budget in release.budgets_of(workload):
         spec = budget["spec"]
+        # A budget that also covers other workloads may be satisfied by their pods alone.
+        total = sum(w.replicas for w in release.workloads if budget in release.budgets_of(w))
         if "maxUnavailable" in spec:
-            allowed.append(scaled_value(spec["maxUnavailable"], pods, round_up=True))
-        elif "minAvailable" in spec:
-            # A budget that also covers other workloads may be satisfied by their pods alone.
-            covered = [
-                other.replicas for other in release.workloads if budget in release.budgets_of(other)
-            ]
-            total = sum(covered)
-            allowed.append(total - scaled_value(spec["minAvailable"], total, round_up=True))
-        else:
-            allowed.append(0)
+            allowed.append(scaled_value(spec["maxUnavailable"], total, round_up=True))
+        else:  # one without any rule allows no eviction
+            least = scaled_value(spec.get("minAvailable", total), total, round_up=True)
+            allowed.append(total - least)
     return min(allowed)
 
 
@@ -267,7 +271,8 @@ def title_of(cause: Cause, installation: Installation, workload: Workload, impac
     }
     if cause in titles:
         return titles[cause]
-    effect = impact.stuck or ("it is down" if impact.outage_s else "it loses calls")
+    harm = "is down" if impact.outage_s else "loses calls"
+    effect = impact.stuck or f"it {harm} for an unknown reason"
     return f"{name} does not survive {impact.description}: {effect}"
 
 
@@ -275,6 +280,9 @@ def _why_together(release: Release, workload: Workload, impact: Impact) -> str:
     is_zonal = impact.event == "zone-loss"
     if slip := meant_spreading(release, workload):
         return slip[0]
+    if spreads_over(workload, ZONE if is_zonal else HOSTNAME):
+        where = "in one zone" if is_zonal else "on one node"
+        return f"the rules that spread the pods of {workload.label} leave too many of them {where}"
     if is_zonal and spreads_over(workload, HOSTNAME):
         return f"the pods of {workload.label} are kept on different nodes, but not zones"
     is_only_zonal = is_zonal and len({*impact.nodes}) > 1

@@ -2,9 +2,9 @@
 
 from collections.abc import Sequence
 
-from kactors.api.meta import name_of
 from kactors.api.objects import Object
 from kactors.plain_text import listed
+from kactors.resilience.inputs.custom_resources import title_of
 from kactors.resilience.patches import Change, patch_of
 from kactors.resilience.terms import Fix
 from kactors.scenario.manifest_rendering import Deployer
@@ -40,7 +40,7 @@ def wave_name(obj: Object) -> str:
 
 def hook_name(obj: Object, phase: str) -> str:
     """Return the name of a hook with one of Helm's phases, or of a synced object with its wave."""
-    name = f"{obj['kind']} {name_of(obj)}"
+    name = title_of(obj)
     return f"{name} in {wave_name(obj)}" if is_synced(obj) else f"the {phase} hook {name}"
 
 
@@ -91,9 +91,8 @@ def earlier_wave(missing: Sequence[Object], user: Object) -> Fix | None:
     is_early = sync_phases_of(user)[0] == "PreSync"
     wave = min(weight_of(user), -1) if is_early else weight_of(user)
     changes = [annotated(obj, {SYNC_WAVE: str(min(wave, weight_of(obj)))}) for obj in missing]
-    names = listed(f"{obj['kind']} {name_of(obj)}" for obj in missing)
-    summary = f"apply {names} by wave {wave}"
+    summary = f"apply {listed(map(title_of, missing))} by wave {wave}"
     if is_early:
         changes.append(annotated(user, {SYNC_HOOK: "Sync", SYNC_WAVE: str(wave)}))
-        summary += f", and make {user['kind']} {name_of(user)} a Sync hook of that wave"
+        summary += f", and make {title_of(user)} a Sync hook of that wave"
     return Fix(summary, tuple(changes))

@@ -131,16 +131,12 @@ def findings_of(
     diagnoses = [*_diagnoses(trial), *(baseline.lost_services(release) if baseline else ())]
     diagnoses.sort(key=lambda diagnosis: diagnosis.severity.rank)
     findings = _reported(trial, diagnoses)
-    explained = {
-        (diagnosis.workload, diagnosis.event, cause)
-        for diagnosis in diagnoses
-        for cause in (*diagnosis.replaces, Cause.UNKNOWN, Cause.DOES_NOT_START)
-        if cause is not Cause.DOES_NOT_START or diagnosis.severity is not Severity.ADVICE
-    }
     for workload in release.workloads:
+        own = [diagnosis for diagnosis in diagnoses if diagnosis.workload == workload.label]
         by_cause: dict[Cause, dict[str, list[Impact]]] = {}
         for cause, impact in _measured_causes(trial, workload, limits):
-            if (workload.label, impact.event, cause) not in explained:
+            severity = severity_of(cause, installation, workload, impact)
+            if not any(_explains(d, cause, severity) for d in own if d.event == impact.event):
                 by_cause.setdefault(cause, {}).setdefault(impact.event, []).append(impact)
         for cause, by_event in by_cause.items():
             impacts = [worst_of(of_event) for of_event in by_event.values()]
@@ -153,15 +149,21 @@ def findings_of(
             reported = [f for key, f in findings.items() if key[:2] == finding.key[:2]]
             if all(severity.rank < other.severity.rank for other in reported):
                 findings[finding.key] = finding
-    _join_dependents(findings)
+    _join_dependents(findings, limits)
     return findings
+
+
+def _explains(diagnosis: Diagnosis, cause: Cause, severity: Severity) -> bool:
+    """Return whether a diagnosis takes the place of a measured cause in its workload and event."""
+    is_vague = cause in {Cause.UNKNOWN, Cause.DOES_NOT_START}
+    return cause in diagnosis.replaces or (is_vague and diagnosis.severity.rank <= severity.rank)
 
 
 def _weight(cause: Cause, impact: Impact) -> tuple[Any, ...]:
     """Orders the impacts of a cause, so that the first shows it best."""
     if cause is Cause.STOPS_TOO_EARLY:
         return not impact.outage_s, impact.failures.get("stopping", 0)
-    return impact.severity
+    return cause is Cause.UNKNOWN and bool(impact.stuck), *impact.severity
 
 
 def _diagnoses(trial: Trial) -> Iterator[Diagnosis]:
@@ -229,20 +231,20 @@ def _measured_causes(
             yield cause, impact
 
 
-def _join_dependents(findings: dict[Key, Finding]) -> None:
+def _join_dependents(findings: dict[Key, Finding], limits: Limits) -> None:
     """Make an outage for want of another workload a part of that workload's findings."""
-    for key, dependent in list(findings.items()):
-        if dependent.cause is not Cause.DEPENDENCY:
-            continue
+    for dependent in [f for f in findings.values() if f.cause is Cause.DEPENDENCY]:
+        # An outage within its workload's limit has no finding, whatever else showed in the event.
         culprits = [
-            finding
-            for finding in findings.values()
+            (finding, own.event)
             for impact in dependent.impacts
-            if finding.workload in impact.waited_for
-            and finding.cause is not Cause.DEPENDENCY
-            and any(own.event == impact.event and own.own_outage_s for own in finding.impacts)
+            for finding in findings.values()
+            if finding.workload in impact.waited_for and finding.cause is not Cause.DEPENDENCY
+            for own in finding.impacts
+            if own.event == impact.event and own.own_outage_s
+            if own.full_outage_s > limits.outage_s(finding.workload, own.event)
         ]
-        for culprit in dict.fromkeys(culprits):
-            culprit.dependents.append(dependent.workload)
-        if culprits:
-            del findings[key]
+        if {event for _, event in culprits} == {*dependent.events}:
+            del findings[dependent.key]
+            for culprit in dict(culprits):
+                culprit.dependents.append(dependent.workload)

@@ -145,13 +145,14 @@ class Baseline:
         """
         try:
             document = json.loads(text)
+            entries = {
+                (entry["workload"], entry["cause"], entry.get("object")): entry
+                for entry in document["findings"]
+            }
             findings = {
                 # Earlier releases wrote no severity.
-                (entry["workload"], entry["cause"], entry.get("object")): (
-                    Severity(entry.get("severity", "broken")),
-                    len(entry["also"]) if "also" in entry else inf,
-                )
-                for entry in document["findings"]
+                key: (Severity(e.get("severity", "broken")), len(e["also"]) if "also" in e else inf)
+                for key, e in entries.items()
             }
             cells = {
                 (workload["name"], event): _parse_cell(cell)
@@ -164,10 +165,8 @@ class Baseline:
                 for service, port in (text.split(":") for text in workload.get("services", ()))
             }
             mistakes = {
-                (entry["workload"], entry["cause"], entry.get("object")): frozenset(
-                    entry.get("events", ())
-                )
-                for entry in document["findings"]
+                key: frozenset(entry.get("events", ()))
+                for key, entry in entries.items()
                 if entry.get("category", MISTAKE) == MISTAKE and not entry.get("hidden")
             }
         except (ValueError, TypeError, KeyError, AttributeError, RecursionError):

@@ -139,8 +139,7 @@ def _invalid_names(release: Release, owner: Workload) -> Iterator[Diagnosis]:
 def _missing_objects(release: Release, owner: Workload) -> Iterator[Diagnosis]:
     owners = (*release.workloads, *release.jobs)
     for kind, name, keys in _needs_of(owner):
-        objects = release.of_kind(kind)
-        if not any(is_stand_in(obj) and name_of(obj) == name for obj in objects):
+        if name not in map(name_of, filter(is_stand_in, release.of_kind(kind, owner.namespace))):
             continue
         guesses = release.custom.named(ANY, owner.namespace, name)
         is_told = any(guess.is_told(name) for guess in guesses)
@@ -154,7 +153,7 @@ def _missing_objects(release: Release, owner: Workload) -> Iterator[Diagnosis]:
         used = _names_in(users, kind)
         unused = [
             obj
-            for obj in objects
+            for obj in release.of_kind(kind)
             if not is_stand_in(obj)
             and {*keys} <= {*keys_of(obj)}
             and (namespace_of(obj) != owner.namespace) == (name_of(obj) == name)

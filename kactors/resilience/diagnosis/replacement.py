@@ -7,9 +7,9 @@ from collections.abc import Iterator
 
 from kactors.api.meta import name_of
 from kactors.api.objects import field
-from kactors.controllers.deployment.rolling import limits_of
 from kactors.node.claimed_volumes import claims_of
 from kactors.node.pods.volumes import as_mounted
+from kactors.resilience.diagnosis.causes import replaced_at_once
 from kactors.resilience.inputs.release import HOSTNAME, REQUIRED, Release, Workload, is_stand_in
 from kactors.resilience.patches import patch_of
 from kactors.resilience.runs.installation import Installation, hook_seconds
@@ -26,18 +26,10 @@ def hindered_replacements(trial: Trial, workload: Workload) -> Iterator[Diagnosi
     if rollout is None or rollout.stuck:
         return
     yield from _short_grace_period(workload)
-    if _needs_surge(workload):
+    if workload.kind == "Deployment" and not replaced_at_once(workload, workload.replicas):
         yield from _unknown_volume(trial.installation, workload)
         if not trial.installation.cluster.is_given:
             yield from _spare_node(workload)
-
-
-def _needs_surge(workload: Workload) -> bool:
-    """Return whether no old pod of a workload goes before a new one is ready."""
-    spec = workload.manifest["spec"]
-    if workload.kind != "Deployment" or spec["strategy"]["type"] == "Recreate":
-        return False
-    return not limits_of({"spec": spec | {"replicas": workload.replicas}}).max_unavailable
 
 
 def _unknown_volume(installation: Installation, workload: Workload) -> Iterator[Diagnosis]:
@@ -101,6 +93,9 @@ def _wrong_affinities(trial: Trial, workload: Workload) -> Iterator[Diagnosis]:
     for kind in ("podAffinity", "podAntiAffinity"):
         for term in field(workload.spec, "affinity", kind, REQUIRED, default=()):
             selected = [w for w in release.workloads if w.is_selected_by(term.get("labelSelector"))]
+            if "namespaceSelector" not in term:
+                namespaces = term.get("namespaces") or [workload.namespace]
+                selected = [other for other in selected if other.namespace in namespaces]
             others = [other.label for other in selected if other is not workload]
             if kind == "podAffinity" and not selected:
                 titles.append(f"the pod affinity of {label} selects no pod of the release")

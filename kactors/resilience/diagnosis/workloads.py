@@ -25,6 +25,7 @@ from kactors.resilience.runs.trial import Trial
 from kactors.resilience.terms import INSTALL, Cause, Diagnosis, Fix, Severity
 
 _CORDON: Final = {"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule"}
+_LOST: Final = {"key": "node.kubernetes.io/unreachable", "effect": "NoExecute"}
 
 
 def diagnose_workloads(trial: Trial) -> Iterator[Diagnosis]:
@@ -51,8 +52,11 @@ def _tolerated_cordon(trial: Trial, workload: Workload) -> Iterator[Diagnosis]:
     others = [toleration for toleration in tolerations if not tolerates(toleration, _CORDON)]
     if workload.kind in {"DaemonSet", "Pod"} or len(others) == len(tolerations):
         return
-    stays = [event for event in LOSSES if event in row and row[event].unending]
-    stays = stays if workload.kind == "Deployment" else []
+    # Only a Deployment replaces a pod that was evicted from a lost node.
+    is_held = workload.kind == "Deployment" and any(
+        tolerates(toleration, _LOST) for toleration in tolerations if toleration not in others
+    )
+    stays = [event for event in LOSSES if is_held and event in row and row[event].unending]
     change = patch_of(workload.manifest, workload.nested({"tolerations": others or None}))
     caveat = "Name the taints that it must tolerate by their keys."
     for event in (*stays, *(event for event in DRAINS if event in row)):
@@ -77,9 +81,9 @@ def _jobs_in_budgets(trial: Trial, workload: Workload) -> Iterator[Diagnosis]:
         ):
             continue
         rules = [*spec["selector"].get("matchExpressions", ())]
-        rules.append({"key": "job-name", "operator": "DoesNotExist"})
-        if rules[-1] in rules[:-1]:
+        if any(r["key"].endswith("job-name") and r["operator"] == "DoesNotExist" for r in rules):
             continue
+        rules.append({"key": "job-name", "operator": "DoesNotExist"})
         change = patch_of(
             budget, {"spec": {"selector": spec["selector"] | {"matchExpressions": rules}}}
         )
