@@ -136,16 +136,6 @@ class Judgement:
         }
 
 
-def accepted_warnings(warnings: Iterable[str], texts: Sequence[str]) -> tuple[list[str], list[str]]:
-    """Return the warnings that ``--accept-warning`` accepts, and one about each unused text."""
-    # A terminal wraps a warning, so a copied one has other white space.
-    parts = [" ".join(text.split()) for text in texts]
-    plain = {warning: " ".join(warning.split()) for warning in warnings}
-    accepted = [warning for warning in plain if any(part in plain[warning] for part in parts)]
-    unused = (part for part in parts if not any(part in text for text in plain.values()))
-    return accepted, [f"--accept-warning {part!r} matches no warning" for part in unused]
-
-
 def judge(
     coverage: Coverage | Mapping[str, Coverage],
     *,

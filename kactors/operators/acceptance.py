@@ -7,7 +7,7 @@ from typing import Final, Self
 
 import attrs
 
-from kactors.evidence.verdict import accepted_warnings
+from kactors.evidence.acceptance import Scope, accepted_scopes, accepted_warnings, parse_scope
 from kactors.operators.findings import Found, Perturbation, Sighting
 from kactors.operators.plans import PATTERNS
 from kactors.scenario.errors import InvalidScenario
@@ -22,11 +22,11 @@ class Acceptance:
 
     Attributes:
         known: what the findings of the baseline have shown.
-        scopes: the workload, which is empty for any, and the pattern of each ``--accept``.
+        scopes: the workload and the pattern of each ``--accept``, by its text.
     """
 
     known: frozenset[Sighting] = frozenset()
-    scopes: Sequence[tuple[str, str]] = ()
+    scopes: dict[str, Scope] = attrs.field(factory=dict)
     warnings: Sequence[str] = ()
 
     @classmethod
@@ -36,35 +36,25 @@ class Acceptance:
         Raises:
             InvalidScenario: the baseline is another file, or an ``--accept`` names no cause.
         """
-        scopes = [text.strip().rpartition(":")[::2] for text in accept]
-        for text, (_, cause) in zip(accept, scopes, strict=True):
-            if cause not in _CAUSES:
-                raise InvalidScenario(
-                    f"--accept {text}: there is no cause {cause!r}; give one of "
-                    f"{', '.join(_CAUSES)}, or accept a warning with --accept-warning"
-                )
+        scopes = {text: parse_scope(text, _CAUSES, InvalidScenario) for text in accept}
         return cls(_sightings_in(baseline) if baseline else frozenset(), scopes, warnings)
 
     def applied_to(self, result: Perturbation, left_out: Sequence[str]) -> Perturbation:
         """Return a result in which the accepted findings and warnings are marked."""
-        found = tuple(map(self._marked, result.found))
+        seen = {(one.workload, one.pattern) for found in result.found for one in found.sightings}
+        scopes, unused_scopes = accepted_scopes(seen, self.scopes)
+        found = tuple(self._marked(finding, scopes) for finding in result.found)
         accepted, unused = accepted_warnings(result.judgement(left_out).warnings, self.warnings)
-        unused += (
-            f"--accept {':'.join(filter(None, scope))} matches no finding"
-            for scope in self.scopes
-            if not any(_is_in(one, scope) for finding in found for one in finding.sightings)
-        )
-        warnings = (*result.warnings, *(unused if result.is_exhaustive else ()))
+        warnings = (*result.warnings, *(unused + unused_scopes if result.is_exhaustive else ()))
         return attrs.evolve(
             result, found=found, warnings=warnings, accepted_warnings=tuple(accepted)
         )
 
-    def _marked(self, finding: Found) -> Found:
+    def _marked(self, finding: Found, accepted: set[Scope]) -> Found:
         # Runs with similar damage are merged, so a new bug may be a part of an old finding.
         known = frozenset(filter(self._knows, finding.sightings))
-        new = finding.sightings - known
-        is_accepted = all(any(_is_in(one, scope) for scope in self.scopes) for one in new)
-        return attrs.evolve(finding, known=known, is_accepted=is_accepted and bool(new))
+        new = {(one.workload, one.pattern) for one in finding.sightings - known}
+        return attrs.evolve(finding, known=known, is_accepted=bool(new) and new <= accepted)
 
     def _knows(self, sighting: Sighting) -> bool:
         # As in `Found.shares_setting`: another pattern in another workload is another bug.
@@ -73,10 +63,6 @@ class Acceptance:
             and (known.workload == sighting.workload or known.pattern == sighting.pattern)
             for known in self.known
         )
-
-
-def _is_in(sighting: Sighting, scope: tuple[str, str]) -> bool:
-    return scope in {(sighting.workload, sighting.pattern), ("", sighting.pattern)}
 
 
 def _sightings_in(file: Path) -> frozenset[Sighting]:

@@ -10,7 +10,7 @@ from kactors.api.objects import Object, field
 from kactors.api.redaction import Redactor
 from kactors.api.releases import DEFAULT_RELEASE, minor_of
 from kactors.cluster.topology import FAST
-from kactors.evidence.verdict import accepted_warnings
+from kactors.evidence.acceptance import accepted_scopes, accepted_warnings
 from kactors.plain_text import listed
 from kactors.resilience.diagnosis.findings import Finding, findings_of
 from kactors.resilience.diagnosis.limits import Baseline, Limits, parse_accepted
@@ -167,7 +167,7 @@ class Check:
     ) -> Result:
         installation = self._installation(intake)
         limits = Limits.parse(self.max_outage, self.max_lost, intake.release)
-        accepted = {text: parse_accepted(text, intake.release) for text in self.accept}
+        scopes = {text: parse_accepted(text, intake.release) for text in self.accept}
         phases = iter(["the events"])
         cut_off: list[str] = []
 
@@ -186,6 +186,7 @@ class Check:
         def diagnose(trial: Trial) -> list[Finding]:
             baseline = self.baseline
             by_key = findings_of(trial, limits, baseline)
+            accepted, _ = accepted_scopes({key[:2] for key in by_key}, scopes)
             for key, finding in by_key.items():
                 mask_finding(redactor, finding)
                 finding.is_known = bool(
@@ -194,7 +195,7 @@ class Check:
                 if baseline and finding.is_mistake and self.fail_on == MISTAKE:
                     breaks = finding.severity is Severity.BROKEN and UPGRADE in finding.events
                     finding.is_known &= baseline.knows_mistake(key, breaks_upgrade=breaks)
-                finding.is_accepted = any(map(finding.is_in, accepted.values()))
+                finding.is_accepted = key[:2] in accepted
             return list(by_key.values())
 
         trial = run(installation, self.events) if intake.release.objects else Trial(installation)
@@ -209,11 +210,7 @@ class Check:
             take_in=self._take_in,
             chart=self.chart,
         )
-        unused = [
-            f"--accept {text} matches no finding"
-            for text, scope in accepted.items()
-            if trial.is_complete and not any(finding.is_in(scope) for finding in findings)
-        ]
+        unused = accepted_scopes({f.key[:2] for f in findings}, scopes)[1] * trial.is_complete
         result = self._result(intake, trial, findings, fix_search, unused, redactor=redactor)
         warnings = result.warnings
         on_table(
@@ -252,7 +249,7 @@ class Check:
             for text in (*texts, *warnings)
             for name in _DRAIN_ALL_NAMES
         }
-        matched, unmatched = accepted_warnings(spellings, self.accept_warning)
+        matched, unmatched = accepted_warnings([*spellings], self.accept_warning)
         accepted = dict.fromkeys(redactor.mask(spellings[text]) for text in matched)
         warnings |= dict.fromkeys(map(redactor.mask, unmatched) if trial.is_complete else ())
         unrendered = [text for text in self.ignored if LEFT_OUT in text and self.fail_on == MISTAKE]

@@ -206,6 +206,7 @@ def test_strict_mode_allows_accepted_warnings_but_no_outdated_acceptance():
     result = result_with(warnings=("it calls\n  port 80",))
     assert verdict(Acceptance(), result, strict=True) == "inconclusive"
     assert verdict(Acceptance(warnings=["calls port"]), result, strict=True) == "held"
+    assert verdict(Acceptance(warnings=[""]), result, strict=True) == "inconclusive"
 
     outdated = Acceptance.parse(None, ["crash"], ["calls port", "port 81"])
     assert outdated.applied_to(result, ()).judgement().warnings == (

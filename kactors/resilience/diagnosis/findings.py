@@ -85,10 +85,6 @@ class Finding:
         """The parts that identify it in another result."""
         return self.workload, self.cause.value, self.other_object
 
-    def is_in(self, scope: tuple[str, str]) -> bool:
-        """Return whether it has a workload, which may be empty for any, and a cause."""
-        return scope in {self.key[:2], ("", self.cause.value)}
-
     @property
     def events(self) -> list[str]:
         """The events in which it showed."""

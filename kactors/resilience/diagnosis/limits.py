@@ -3,12 +3,12 @@
 import json
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from difflib import get_close_matches
 from math import inf, sqrt
 from typing import Any, Final
 
 import attrs
 
+from kactors.evidence.acceptance import parse_scope
 from kactors.plain_text import parse_seconds
 from kactors.resilience.inputs.lifecycle import ROLLOUT, UPGRADE
 from kactors.resilience.inputs.release import Identity, Release, ServicePort, Workload, identity_of
@@ -100,16 +100,8 @@ def parse_accepted(setting: str, release: Release) -> tuple[str, str]:
     Raises:
         InvalidScenario: it names no cause, or nothing in the release.
     """
-    name, _, cause = (part.strip() for part in setting.rpartition(":"))
-    causes = [known.value for known in Cause]
-    if cause not in causes:
-        choices = ", ".join(get_close_matches(cause, causes) or causes)
-        raise InvalidScenario(
-            f"--accept {setting}: there is no cause {cause!r}; give one of {choices}, or accept a "
-            "warning with --accept-warning"
-        )
-    given = (*release.objects, *release.left_out)
-    objects = [f"{obj['kind']}/{obj['metadata']['name']}" for obj in given]
+    name, cause = parse_scope(setting, list(Cause), InvalidScenario)
+    objects = [f"{o['kind']}/{o['metadata']['name']}" for o in release.objects + release.left_out]
     try:
         return release.workload(name).label if name else "", cause
     except InvalidScenario as problem:

@@ -1,6 +1,6 @@
 """Raft implementations as subjects of `kactors.search`."""
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from copy import copy
 from functools import partial
@@ -9,6 +9,7 @@ from typing import Any, Final, Self
 import attrs
 
 from kactors import search
+from kactors.evidence.acceptance import unmatched
 from kactors.search import Hunt as AnyHunt
 from kactors.search import Subject, explore
 from kactors.search.signatures import refined
@@ -261,7 +262,7 @@ def hunt(
     result = explore(subject, seed, numbers, Hunt())
     result.limits += (
         *untested_sizes(subject.implementation, scope.members),
-        *unmatched(scope.known, result.ignored),
+        *unmatched("--known", {text: result.ignored.get(text) for text in scope.known}, "failure"),
     )
     warn_of(result.limits)
     if result.found is None:
@@ -271,13 +272,6 @@ def hunt(
         if doubt := calibration_doubt(subject.implementation, scope.known) or idle:
             raise Inconclusive(f"the test is inconclusive, because {doubt}")
     return result
-
-
-def unmatched(known: Iterable[str], ignored: Mapping[str, int]) -> list[str]:
-    """Return a warning for each text of a known failure that no run has had."""
-    return [
-        f"no failure matched the known text {text!r}" for text in known if not ignored.get(text)
-    ]
 
 
 def shrink(

@@ -289,7 +289,7 @@ def test_the_option_that_a_report_names_reveals_the_next_failure() -> None:
     assert (status, second["known"]) == (1, {words[1]: 1, "typo": 0})
     assert "ZeroDivisionError" in second["violation"]
     assert "may be a consequence" not in second["explanation"]
-    assert "no failure matched the known text 'typo'" in second["warnings"]
+    assert "--known typo matches no failure" in second["warnings"]
     assert any("ignored as known" in warning for warning in second["warnings"])
     for command in (f"kactors replay {second['file']}", second["replay"]):
         output = kactors(*shlex.split(command)[1:]).output

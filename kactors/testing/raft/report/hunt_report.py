@@ -6,6 +6,7 @@ from typing import Any, Final
 
 import attrs
 
+from kactors.evidence.acceptance import unmatched
 from kactors.evidence.verdict import Judgement
 from kactors.faults.injector import Counts
 from kactors.search.campaign import Campaign
@@ -20,7 +21,6 @@ from kactors.testing.raft.hosted.implementation import HostedRaft
 from kactors.testing.raft.run import ENDED_EARLY, KNOWN
 from kactors.testing.raft.schedules.schedule import Kind
 from kactors.testing.raft.source import RaftSource
-from kactors.testing.raft.subject import unmatched
 
 #: The number of schedules within which most bugs of a Raft appear.
 _SCHEDULES_MIN: Final = 100
@@ -51,7 +51,7 @@ def conclude(
     unplanned = (kind for kind in scope.faults if not body["faults"][kind.value]["armed"])
     silent = (*map(Kind, body["never_felt"]), *unplanned)
     labels = [kind.label for kind in silent if source.can_affect(kind)]
-    warnings = [*untested_faults(campaign, labels), *unmatched(scope.known, body["known"])]
+    warnings = [*untested_faults(campaign, labels), *unmatched("--known", body["known"], "failure")]
     if any(result.seed >= 0 for result in campaign.results):  # and not only a failed first check
         warnings += untested_sizes(tested, scope.members)
     is_short = runner.out_of_time and campaign.runs < _SCHEDULES_MIN

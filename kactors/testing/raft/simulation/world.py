@@ -10,6 +10,7 @@ from contextlib import closing
 from typing import Any, Final, Self
 
 from kactors.checking.raft_invariants import RaftObserver, Violation
+from kactors.evidence.acceptance import has_text
 from kactors.runtime.sim.timing import TimingName
 from kactors.search.cpu_limit import EndlessLoop
 from kactors.search.signatures import place_of, refined
@@ -376,7 +377,7 @@ def matching(known: Iterable[str], violation: Violation) -> list[str]:
     name = refined(violation.invariant, violation.place)
     if name.startswith(STOPPED):
         name += f" {violation.text}"
-    return [text for text in known if text.casefold() in name.casefold()]
+    return [text for text in known if has_text(name, text)]
 
 
 def is_stuck(violation: Violation) -> bool:
