@@ -249,10 +249,8 @@ def _refuse_other_options(context: click.Context, *, release: bool) -> None:
         name = parameter.name or ""
         is_given = context.get_parameter_source(name) is click.core.ParameterSource.COMMANDLINE
         if is_given and name not in _COMMON and (name in _OPTIONS) != release:
-            path, option = (
-                context.params["scenario"],
-                (parameter.opts + parameter.secondary_opts)[-1],
-            )
+            path = context.params["scenario"]
+            option = (parameter.opts + parameter.secondary_opts)[-1]
             raise click.UsageError(
                 f"{option} is for scenarios, and {path} has manifests. --write-events turns the "
                 "events into scenarios."

@@ -253,6 +253,7 @@ class Check:
         accepted = dict.fromkeys(redactor.mask(spellings[text]) for text in matched)
         warnings |= dict.fromkeys(map(redactor.mask, unmatched) if trial.is_complete else ())
         unrendered = [text for text in self.ignored if LEFT_OUT in text and self.fail_on == MISTAKE]
+        has_default_name = self.chart is not None and self.chart.options.release == "release"
         return Result(
             name=self.name,
             seed=self.seed,
@@ -268,11 +269,7 @@ class Check:
                 *(installation.assumptions.sentences(simulated) if intake.given else ()),
                 *installation.sentences(),
                 *intake.assumptions,
-                *(
-                    [_DEFAULT_NAME]
-                    if self.chart and self.chart.options.release == "release"
-                    else ()
-                ),
+                *[_DEFAULT_NAME] * has_default_name,
             ),
             origins=self.origins,
             redactor=redactor,

@@ -45,7 +45,6 @@ from kactors.scenario.path_kinds import STDIN
 WRITERS: Final[Mapping[str, Callable[[Result], str]]] = {
     "report": page.draw, "junit": text.junit, "markdown": text.markdown, "sarif": sarif,
 }  # fmt: skip
-_OF_CHARTS: Final = ("values", "settings", "release")
 #: Reports show what was found until an interruption, but inputs of later commands must be whole.
 _INCOMPLETE: Final = "the check was interrupted, so the earlier result is kept"
 
@@ -177,7 +176,7 @@ def _read(path: Path, options: Mapping[str, Any], scratch: Callable[[], Path]) -
 
 
 def _chart_options(options: Mapping[str, Any]) -> ChartOptions:
-    keys = (*_OF_CHARTS, "namespace", "kubernetes")
+    keys = ("values", "settings", "release", "namespace", "kubernetes")
     return ChartOptions(**{key: options[key] for key in keys if options[key]})
 
 

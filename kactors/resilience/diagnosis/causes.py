@@ -217,9 +217,7 @@ def title_of(cause: Cause, installation: Installation, workload: Workload, impac
     release, name = installation.release, workload.label
     traits, pods = installation.assumptions.of(workload), len(impact.nodes)
     budgets = release.budgets_of(workload)
-    rules = (
-        listed(f"{pdb['metadata']['name']} ({rule_of(pdb)})" for pdb in budgets) if budgets else ""
-    )
+    rules = listed(f"{pdb['metadata']['name']} ({rule_of(pdb)})" for pdb in budgets)
     disks = [claim["metadata"]["name"] for claim in release.disks_of(workload)]
     disk = f"the ReadWriteOnce volume {listed(disks)}" if disks else "a volume"
     strategy = field(workload.manifest, "spec", "strategy", "type")

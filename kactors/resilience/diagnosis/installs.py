@@ -164,11 +164,8 @@ def _needed_hooks(trial: Trial, workload: Workload) -> Iterator[Diagnosis]:
     early = [job for job in release.jobs if not is_later(job.manifest, workload.manifest)]
     late = [job for job in release.jobs if is_later(job.manifest, workload.manifest)]
     of_others = "\n".join((*map(release.settings_of, early), *texts_in(list(release.left_out))))
-    waiting = "\n".join(
-        texts_in(
-            [[c.get("command"), c.get("args")] for c in workload.spec.get("initContainers", ())]
-        )
-    )
+    commands = [[c.get("command"), c.get("args")] for c in workload.spec.get("initContainers", ())]
+    waiting = "\n".join(texts_in(commands))
     reasons = [
         (obj, f"needs {_names([obj])}, which is a post-install hook")
         for obj in objects

@@ -190,11 +190,8 @@ def _with_wrong_port(port: ServicePort, severity: Severity) -> Diagnosis:
         f"Service {name_of(port.service)} sends calls for port {port.port['port']} to the port "
         f"{port.target}, which {workload.label} does not declare"
     )
-    declared = [
-        declared.get("name") or declared["containerPort"]
-        for container in workload.containers
-        for declared in container.get("ports") or ()
-    ]
+    entries = [entry for c in workload.containers for entry in c.get("ports") or ()]
+    declared = [entry.get("name") or entry["containerPort"] for entry in entries]
     fix = None
     if len(declared) == 1 and severity is Severity.OUTAGE:
         # The whole list, because kustomize and the API server merge ports by different keys.
