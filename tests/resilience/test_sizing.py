@@ -100,3 +100,35 @@ def test_each_claim_gets_a_volume_and_only_a_disk_blocks_a_rollout():
     assert not result.trial.down
     assert {f.workload for f in result.findings if f.is_mistake} == {"disk", "default"}
     assert all(name in " ".join(result.assumptions) for name in ("longhorn", "local-path", "kept"))
+
+
+def add_pod(dump, node, requests):
+    spec = {"nodeName": node, "containers": [{"name": "a", "resources": {"requests": requests}}]}
+    metadata = {"name": f"on-{node}", "namespace": "other"}
+    dump.add({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})
+
+
+@pytest.mark.parametrize("resource", ["nvidia.com/gpu", "ephemeral-storage", "hugepages-2Mi"])
+def test_a_dumped_node_has_what_other_pods_leave_of_each_resource(resource):
+    dump = dump_of({})
+    dump.nodes[0]["status"]["allocatable"][resource] = "8"
+    add_pod(dump, "ip-0", {resource: "6"})
+    (node,) = like_dump(dump, release_of(Web().objects)).nodes
+    assert dict(node.pool.capacity).get(resource) == "2"
+
+
+def test_the_sample_of_a_large_dump_has_the_only_node_with_room():
+    dump = dump_of(*[{}] * 60)
+    for number in range(59):
+        add_pod(dump, f"ip-{number}", {"cpu": "4"})
+    nodes = like_dump(dump, release_of(Web().objects)).nodes
+    assert "ip-59" in [node.labels[HOSTNAME] for node in nodes]
+
+
+@pytest.mark.parametrize("replicas", [3, 4, 7])
+def test_pods_that_keep_apart_in_one_zone_have_a_spare_node_there(replicas):
+    web = Web()
+    web.spec["replicas"], web.pod["nodeSelector"] = replicas, {ZONE: "east"}
+    web.keep_apart(HOSTNAME)
+    release = release_of(web.objects)
+    assert len(sized_for(release).nodes_for(*release.workloads)) > replicas

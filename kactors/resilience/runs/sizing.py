@@ -1,8 +1,8 @@
 """The cluster for a release: one that is sized to fit, or the nodes of the user's own."""
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
-from itertools import groupby, islice
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import groupby
 from math import ceil
 from typing import Final
 
@@ -16,7 +16,7 @@ from kactors.api.pods import Amounts, amounts_of, is_terminal, total_requests
 from kactors.cluster.topology import NodePool, Topology
 from kactors.resilience.inputs.release import HOSTNAME, REQUIRED, ZONE, Release, Workload
 from kactors.scenario.manifest_files import leaves_of
-from kactors.scheduler.resources import Resources, pod_requests, resources_of
+from kactors.scheduler.resources import Resources, pod_requests
 
 _ZONES: Final = ("zone-a", "zone-b", "zone-c")
 _OS: Final = "kubernetes.io/os"
@@ -26,8 +26,6 @@ _NO_ZONE: Final = "unknown"
 _SMALLEST: Final = {"cpu": 4000, "memory": 16 << 30, "ephemeral-storage": 100 << 30}
 _PODS_PER_NODE: Final = 110
 _NODES_PER_ZONE_MIN: Final = 2
-#: Resources that the simulated kubelet offers.
-_CAPACITY: Final = ("cpu", "memory", "ephemeral-storage", "pods")
 #: Of a dump's nodes with the same zone, size and taints, this many are simulated.
 _ALIKE_MAX: Final = 6
 _NODES_MAX: Final = 48
@@ -139,7 +137,8 @@ def _nodes_per_zone(workloads: Sequence[Workload], zones: int) -> int:
             or any(port.get("hostPort") for port in ports)
             or workload.spec.get("hostNetwork")
         ):
-            counts += [min(workload.replicas, 3), ceil(1.25 * (workload.replicas + 1) / zones)]
+            allowed = len({*_named_values([workload.spec], ZONE)}) or zones
+            counts += [min(workload.replicas, 3), ceil(1.25 * (workload.replicas + 1) / allowed)]
     return max(counts)
 
 
@@ -150,10 +149,15 @@ def _capacity(workloads: Sequence[Workload], surviving_nodes: int) -> dict[str, 
         pods = max(min(workload.replicas, 10), ceil(workload.replicas / surviving_nodes))
         requests = total_requests(workload.spec, _requests_or_limits)
         total.update({key: 2 * pods * n for key, n in requests.items()})
-    amounts = {key: total[key] + _SMALLEST.get(key, 0) for key in (*_SMALLEST, *total)}
+    return _offering({key: total[key] + _SMALLEST.get(key, 0) for key in (*_SMALLEST, *total)})
+
+
+def _offering(room: Amounts) -> dict[str, str]:
+    """Return the capacity with which a node has some room for pods."""
     # Huge pages are taken out of the node's memory.
-    amounts["memory"] += sum(total[key] for key in total if key.startswith("hugepages-"))
-    return {key: f"{amount}m" if key == "cpu" else str(amount) for key, amount in amounts.items()}
+    if pages := sum(room[key] for key in room if key.startswith("hugepages-")):
+        room = room | {"memory": room.get("memory", 0) + pages}
+    return {key: f"{amount}m" if key == "cpu" else str(amount) for key, amount in room.items()}
 
 
 def _requests_or_limits(container: Object) -> Amounts:
@@ -227,23 +231,14 @@ def like_dump(dump: Dump, release: Release) -> Cluster:
             requests, _, _ = pod_requests(pod["spec"])
             others.setdefault(pod["spec"].get("nodeName") or "", []).append(requests)
     usable = [node for node in dump.nodes if not field(node, "spec", "unschedulable")] or dump.nodes
-    chosen = _sample(usable, release)
-    pools: list[NodePool] = []
-    for node in chosen:
-        pool = pool_for_node(node, others.get(name_of(node), ()))
-        labels = {HOSTNAME: name_of(node)} | labels_of(node)
-        allocatable = field(node, "status", "allocatable", default={})
-        devices = {key: str(amount) for key, amount in allocatable.items() if "/" in key}
-        capacity = devices | dict(pool.capacity)
-        pools.append(
-            attrs.evolve(
-                pool,
-                name=f"node-{len(pools)}",
-                labels=labels,
-                capacity=capacity,
-                default_labels=False,
-            )
+    chosen = _sample(usable, release, others)
+    pools = [
+        attrs.evolve(
+            pool_for_node(node, others.get(name_of(node), ())), name=f"node-{number}",
+            labels={HOSTNAME: name_of(node)} | labels_of(node), default_labels=False,
         )
+        for number, node in enumerate(chosen)
+    ]  # fmt: skip
     zones = {dict(pool.labels).get(ZONE) for pool in pools}
     topology = Topology(masters=1, pools=tuple(pools), zones=(_NO_ZONE,), dns_replicas=0)
     count = f"{len(chosen)} of the {len(dump.nodes)}" if len(chosen) < len(dump.nodes) else "the"
@@ -258,8 +253,10 @@ def _is_pod_of(workload: Workload, pod: Object) -> bool:
     return bool(selector) and selector.items() <= labels_of(pod).items()
 
 
-def _sample(nodes: Sequence[Object], release: Release) -> list[Object]:
-    """Return all nodes of a small cluster; of a large one, some of each kind.
+def _sample(
+    nodes: Sequence[Object], release: Release, others: Mapping[str, Sequence[Resources]]
+) -> list[Object]:
+    """Return all nodes of a small cluster; of a large one, the emptiest ones of each kind.
 
     Nodes are of one kind if they have the same zone, size and taints, and suit the same workloads.
     """
@@ -273,34 +270,34 @@ def _sample(nodes: Sequence[Object], release: Release) -> list[Object]:
         suited = [affinity.matches(labels_of(node), name_of(node)) for affinity in affinities]
         return repr((labels_of(node).get(ZONE), cpu, field(node, "spec", "taints"), suited))
 
-    groups = [list(islice(g, _ALIKE_MAX)) for _, g in groupby(sorted(nodes, key=shape), key=shape)]
+    def load(node: Object) -> float:
+        """Return the share that other pods take of the scarcest resource."""
+        room, pods = _room_of(node), others.get(name_of(node), ())
+        return max((_taken(pods, name) / room[name] for name in room if room[name]), default=0)
+
+    groups = [sorted(g, key=load)[:_ALIKE_MAX] for _, g in groupby(sorted(nodes, key=shape), shape)]
     per_group = max(1, _NODES_MAX // len(groups))
     return [node for group in groups for node in group[:per_group]]
 
 
+def _room_of(node: Object) -> Amounts:
+    status = node.get("status") or {}
+    return amounts_of(status.get("allocatable") or status.get("capacity") or {})
+
+
+def _taken(pods: Sequence[Resources], name: str) -> int:
+    return len(pods) if name == "pods" else sum(requests.get(name) for requests in pods)
+
+
 def pool_for_node(node: Object, static: Sequence[Resources]) -> NodePool:
     """Return a pool of one node like that of a dump, less the room of pods that do not run here."""
-    status = node.get("status") or {}
-    room = dict(status.get("allocatable") or status.get("capacity") or {})
-    if static and room:
-        left = resources_of(room)
-        room |= {
-            "cpu": f"{max(0, left.cpu_milli - sum(requests.cpu_milli for requests in static))}m",
-            "memory": str(
-                max(0, left.memory_bytes - sum(requests.memory_bytes for requests in static))
-            ),
-            "pods": str(max(0, left.pods - len(static))),
-        }
+    room = {name: max(0, amount - _taken(static, name)) for name, amount in _room_of(node).items()}
     taints: Sequence[Object] = field(node, "spec", "taints", default=())
-    own_taints = [
-        taint for taint in taints if not str(taint.get("key")).startswith("node.kubernetes.io/")
-    ]
+    own = [taint for taint in taints if not str(taint.get("key")).startswith("node.kubernetes.io/")]
     return NodePool(
         name="pool",
         count=1,
-        capacity={name: str(room[name]) for name in _CAPACITY if name in room},
+        capacity=_offering(room),
         labels={key: value for key, value in labels_of(node).items() if key != HOSTNAME},
-        taints=tuple(
-            (taint["key"], taint.get("value") or "", taint["effect"]) for taint in own_taints
-        ),
+        taints=tuple((taint["key"], taint.get("value") or "", taint["effect"]) for taint in own),
     )
