@@ -13,7 +13,7 @@ from kactors.faults.host import Bounce
 from kactors.faults.plan import FaultPlan
 from kactors.faults.when import At, For
 from kactors.resilience.inputs.lifecycle import ROLLBACK, UPGRADE
-from kactors.resilience.inputs.release import PREFERRED, Identity, Release, Workload, identity_of
+from kactors.resilience.inputs.release import PREFERRED, Identity, Workload, identity_of
 from kactors.resilience.runs.installation import Installation
 from kactors.resilience.runs.upgrades import Upgrade, self_upgrade
 from kactors.scenario.clients import Calls
@@ -45,8 +45,9 @@ LOSSES: Final = ("node-loss", "zone-loss")
 BEGIN_S: Final = 2
 #: This long after its loss a node is marked as not ready, and its pods get no calls any more.
 NOTICED_S: Final = 70
-#: Well beyond the five minutes for which pods tolerate a lost node by default.
+#: A loss lasts this long, or until slow pods have had the time to replace those that it evicts.
 LOSS_S: Final = 900
+_EVICTED_S: Final = NOTICED_S + 300
 CONTROL_PLANE_LOSS_S: Final = 120
 #: The image of a version that starts and never listens.
 BAD_IMAGE: Final = "never-ready:1"
@@ -136,12 +137,11 @@ def changes_for(upgrade: Upgrade, labels: Collection[str], refused: Refused) -> 
         labels: those of the workloads that have come up in both releases.
     """
     plan = _Planner(upgrade.new, dict.fromkeys(labels, ()), refused)
-    old, new = upgrade.old.release, upgrade.new.release
-    common = {port.address for port in old.ports if not port.is_broken}
+    common = {port.address for port in upgrade.old.release.ports if not port.is_broken}
     moved = tuple(
         after.label
         for before, after in upgrade.pairs
-        if main_port(old, before) != main_port(new, after)
+        if main_port(upgrade.old, before) != main_port(upgrade.new, after)
     )
     for kind in CHANGES:
         event = plan.event(kind, steps=upgrade.steps(BEGIN_S, rollback=kind == ROLLBACK))
@@ -154,12 +154,15 @@ def changes_for(upgrade: Upgrade, labels: Collection[str], refused: Refused) -> 
         yield attrs.evolve(event, scenario=scenario, prelude=prelude, moved=moved)
 
 
-def main_port(release: Release, workload: Workload) -> tuple[int, str] | None:
+def main_port(installation: Installation, workload: Workload) -> tuple[int, str] | None:
     """Return the number and the protocol of the port by which a workload is seen to serve."""
-    for port in release.ports_of(workload):
+    main = installation.release.main_container(workload)
+    for port in installation.release.ports_of(workload):
         container, number = port.served_by(workload)
         # The runtime knows only the TCP ports of real programs.
-        if container is release.main_container(workload) and port.protocol == "TCP":
+        if container is main and (
+            port.protocol == "TCP" or not installation.is_real(main["image"])
+        ):
             return number, port.protocol
     return None
 
@@ -191,7 +194,8 @@ class _Planner:
         hosts: Sequence[str] = (),
         only: Sequence[Workload] = (),
     ) -> Event:
-        down = For(CONTROL_PLANE_LOSS_S if kind == "control-plane" else LOSS_S)
+        loss_s = max(LOSS_S, _EVICTED_S + self.installation.start_s)
+        down = For(CONTROL_PLANE_LOSS_S if kind == "control-plane" else loss_s)
         scenario = attrs.evolve(
             self.installation.scenario,
             name=f"{kind}-{place}" if place else kind,

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Callable, Iterator
 from functools import cached_property
+from math import ceil
 from typing import Final
 
 import attrs
@@ -11,7 +12,7 @@ from kactors.api.behaviour_annotations import PREFIX, SIMULATED_WEBHOOKS
 from kactors.api.meta import annotations_of, name_of
 from kactors.api.objects import Object, deep_copy, field, put
 from kactors.cluster.dns import node_local_dns_manifests
-from kactors.plain_text import listed
+from kactors.plain_text import listed, parse_seconds
 from kactors.resilience.inputs.application import why_not_application
 from kactors.resilience.inputs.lifecycle import Lifecycle
 from kactors.resilience.inputs.network_policies import with_test_clients
@@ -41,7 +42,7 @@ from kactors.scenario.script.sync import by_wave
 WORKLOAD: Final = "kactors.dev/workload"
 #: Fields of a pod spec that wait for software which the simulated cluster lacks.
 _NEEDS_SOFTWARE: Final = ("readinessGates", "schedulingGates", "resourceClaims")
-_SLEEP: Final = re.compile(r"\bsleep +['\"]?(\d+)")
+_SLEEP: Final = re.compile(r"\bsleep +['\"]?(\d+(?:\.\d+)?[smh]?)")
 _ANNOTATION_NAME_MAX: Final = 63
 #: The longest pull of a simulated image, and more than the start of a real program usually takes.
 _PULL_S: Final = 7
@@ -83,10 +84,10 @@ class Installation:
     @cached_property
     def helm_timeout_s(self) -> float:
         """How long Helm waits for each hook and for the workloads; its default for programs."""
-        return max(60 + self._start_s, _HELM_TIMEOUT_S if self.images else 0)
+        return max(60 + self.start_s, _HELM_TIMEOUT_S if self.images else 0)
 
-    @property
-    def _start_s(self) -> float:
+    @cached_property
+    def start_s(self) -> float:
         """A time within which all workloads start."""
         in_turn = (self.patience_s(w) * _pods_in_turn(w) for w in self.release.workloads)
         return max(in_turn, default=0) + self._pulls_s
@@ -123,7 +124,7 @@ class Installation:
             setup_s=1 + max(map(self._unnoticed_start_s, self.release.workloads), default=0),
             images=self.images,
             come_up_s=_SPARE_S
-            + self._start_s
+            + self.start_s
             + (hooks + max(self.waves - 1, 0)) * self.helm_timeout_s,
         )
 
@@ -220,8 +221,11 @@ class Installation:
             for name in ("startupProbe", "readinessProbe")
             if (probe := container.get(name))
         ]
-        containers = len(spec["containers"]) + len(spec.get("initContainers") or ())
-        start_s = traits.start_s(workload) + 2 * max(probes, default=0) + _PULL_S * containers
+        initial = spec.get("initContainers") or ()
+        # The containers behind a sidecar start only when its startup probe has succeeded.
+        stages = 1 + sum("startupProbe" in container for container in initial)
+        start_s = stages * (traits.start_s(workload) + 2 * max(probes, default=0))
+        start_s += _PULL_S * (len(spec["containers"]) + len(initial))
         start_s += workload.manifest["spec"].get("minReadySeconds", 0)
         stop_s = traits.stop + max(map(hook_seconds, workload.containers))
         if any(self.is_real(container["image"]) for container in workload.containers):
@@ -249,7 +253,7 @@ class Installation:
             workload.label
             for workload in workloads
             for container in workload.containers
-            if _has_unknown_hook(container) and not self.is_real(container["image"])
+            if _sleep_s(container) is None and not self.is_real(container["image"])
         ]
         if hooked:
             yield f"The preStop hook of {listed(hooked)} keeps it serving for {HOOK_S} s."
@@ -383,23 +387,16 @@ def _simulate_container(container: Object, grace_s: int) -> None:
 
 def hook_seconds(container: Object) -> int:
     """Return how long the preStop hook of a container takes; 0 if it has none."""
-    hook = field(container, "lifecycle", "preStop")
-    if hook is None:
-        return 0
-    if "sleep" in hook:
-        return int(hook["sleep"].get("seconds", 0))
-    return HOOK_S if _has_unknown_hook(container) else sum(_sleeps_in(hook))
+    seconds = _sleep_s(container)
+    return HOOK_S if seconds is None else seconds
 
 
-def _sleeps_in(hook: Object) -> list[int]:
-    return list(map(int, _SLEEP.findall(" ".join(field(hook, "exec", "command", default=())))))
-
-
-def _has_unknown_hook(container: Object) -> bool:
-    """Return whether a container has a preStop hook that does more than sleep."""
+def _sleep_s(container: Object) -> int | None:
+    """Return how long a preStop hook sleeps; None if something else may take it longer."""
     hook = field(container, "lifecycle", "preStop")
     if hook is None or "sleep" in hook:
-        return False
-    return sum(_sleeps_in(hook)) < HOOK_S and not re.fullmatch(
-        r"(\S*sh -c )?\S*sleep \d+s?", " ".join(field(hook, "exec", "command", default=()))
-    )
+        return int(field(hook or {}, "sleep", "seconds", default=0))
+    command = " ".join(field(hook, "exec", "command", default=()))
+    seconds = ceil(sum(parse_seconds(text) or 0 for text in _SLEEP.findall(command)))
+    is_plain = re.fullmatch(rf"(\S*sh -c )?\S*{_SLEEP.pattern}", command)
+    return seconds if is_plain or seconds >= HOOK_S else None

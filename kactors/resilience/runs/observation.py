@@ -22,10 +22,10 @@ from kactors.api.meta import (
     uid_of,
 )
 from kactors.api.objects import Object, field
-from kactors.api.placement import tolerates
 from kactors.client.resources import JSON_PATCH
 from kactors.cluster.traffic import Call, CallOutcome, Traffic
 from kactors.controllers.pods import node_of
+from kactors.controllers.taint_eviction import tolerated_for
 from kactors.faults.injector import Injector
 from kactors.node.claimed_volumes import claims_of
 from kactors.node.machine import Life
@@ -112,12 +112,11 @@ class Observation:
         self, environment: RunEnvironment, installation: Installation, event: Event
     ) -> None:
         self._environment, self._installation, self._event = environment, installation, event
-        release = installation.release
         self._pods = self._first_pods = pods_by_workload(environment)
-        self._workloads = [w for w in release.workloads if w.label in self._first_pods]
+        self._workloads = [w for w in installation.release.workloads if w.label in self._pods]
         self._patience_s = max(map(installation.patience_s, self._workloads), default=0)
         self._ports = {
-            w.label: None if w.label in event.moved else main_port(release, w)
+            w.label: None if w.label in event.moved else main_port(installation, w)
             for w in self._workloads
         }
         self._has_helm = any(isinstance(step, HelmUpgrade) for step in event.scenario.script)
@@ -190,7 +189,7 @@ class Observation:
 
     def _start_clients(self) -> None:
         ports = self._installation.release.ports
-        behind = {port.host: [workload.label for workload in port.workloads] for port in ports}
+        behind = {port.address: [workload.label for workload in port.workloads] for port in ports}
         for calls in self._event.scenario.calls:
             # By address where there is one: a lookup would be most of the cost of a call.
             service = self._environment.truth.get("services", *calls.service_key) or {}
@@ -198,7 +197,7 @@ class Observation:
             name = f"{calls.service}.svc.cluster.local." if address == "None" else address
             target = attrs.evolve(calls.target, name=name)
             traffic = self._environment.cluster.add_traffic(target, calls.hosts)
-            self._traffic.append((traffic, behind[calls.service]))
+            self._traffic.append((traffic, behind[calls.service, calls.port, calls.protocol]))
 
     def _note_change(self, change: Change) -> None:
         pod = change.after or change.before or {}
@@ -310,11 +309,7 @@ class Observation:
         return any(
             node_of(pod) in self._event.hosts
             and not is_being_deleted(pod)
-            and all(
-                "tolerationSeconds" in toleration
-                for toleration in pod["spec"].get("tolerations", ())
-                if tolerates(toleration, _UNREACHABLE)
-            )
+            and tolerated_for(pod, [_UNREACHABLE]) < inf
             for pod in self._pods.get(workload.label, ())
         )
 
@@ -337,25 +332,18 @@ class Observation:
         unready = [pod for pod in pods if not is_true(pod, "Ready") and not is_being_deleted(pod)]
         reason = reason_of(environment.records, unready[0])[0] if unready else ""
         if self._event.kind in {"rollout", *CHANGES} and self._is_busy(workload):
-            return reason or self._failed_creation(workload) or "its old pods are not replaced"
-        if (
-            self._event.kind in DRAINS
-            and environment.admin.pending
-            and workload.kind != "DaemonSet"
-        ):
-            nodes = environment.truth.objects("nodes")
-            cordoned = [
-                name for (_, name), node in nodes.items() if node["spec"].get("unschedulable")
-            ]
+            key = workload.namespace, name_of(workload.manifest)
+            reason = reason or not_created(environment.records, *key)
+            return reason or "its old pods are not replaced"
+        is_draining = self._event.kind in DRAINS and environment.admin.pending
+        if is_draining and workload.kind != "DaemonSet":
+            nodes = environment.truth.objects("nodes").values()
+            cordoned = [name_of(node) for node in nodes if node["spec"].get("unschedulable")]
             if any(node_of(pod) in cordoned and not is_being_deleted(pod) for pod in pods):
                 return "its pod is not evicted" + (
                     f", as another one is not ready: {reason}" if reason else ""
                 )
         return ""
-
-    def _failed_creation(self, workload: Workload) -> str:
-        name = workload.manifest["metadata"]["name"]
-        return not_created(self._environment.records, namespace_of(workload.manifest), name)
 
     # -- the result ------------------------------------------------------------------------
 

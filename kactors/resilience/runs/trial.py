@@ -262,28 +262,26 @@ def _note(trial: Trial, event: Event, result: "_Observed | Death") -> None:
 def _placement(environment: RunEnvironment, trial: Trial) -> dict[str, list[str]]:
     """Return the nodes of the pods of each workload that has come up, and note the others."""
     placement = {}
-    pods_of = pods_by_workload(environment)
-    for workload in trial.installation.release.workloads:
+    pods_of, records = pods_by_workload(environment), environment.records
+    release = trial.installation.release
+    for workload in release.workloads:
         pods = pods_of.get(workload.label, [])
         unready = [pod for pod in pods if not is_true(pod, "Ready")]
         program = _note_program(environment, trial, workload, [*unready, *pods])
         if unready:
-            trial.down[workload.label] = reason_of(environment.records, unready[0])[0]
+            trial.down[workload.label] = reason_of(records, unready[0])[0]
             if any(trial.installation.is_real(c["image"]) for c in workload.containers):
                 for tail in environment.logs.tails_of_pod(workload.namespace, name_of(unready[0])):
                     lines = " | ".join(printable(line.text) for line in tail.lines[-_LOG_LINES:])
                     trial.warnings.append(f"the log of {tail.source} ends with: {lines}")
         elif len(pods) < workload.replicas:
-            refusal = not_created(
-                environment.records, workload.namespace, name_of(workload.manifest)
-            )
+            refusal = not_created(records, workload.namespace, name_of(workload.manifest))
             trial.down[workload.label] = refusal or "too few of its pods were created"
-        elif program and program.missed_port(trial.installation.release, workload):
+        elif program and program.missed_port(release, workload):
             trial.down[workload.label] = "its program listens at no port that a Service calls"
         elif pods:
             placement[workload.label] = sorted(map(node_of, pods))
         if workload.label in trial.down:
-            release = trial.installation.release
             trial.wait_reasons[workload.label] = wait_reason_of(environment, release, workload)
     return placement
 
@@ -334,12 +332,8 @@ def _has_upgraded(environment: RunEnvironment, installation: Installation, event
     if any(failure.reason != "not-ready" for failure in _failures_in(environment)):
         return False
     scenario, calm_s = installation.scenario, 0
-    for _ in range(
-        round(
-            scenario.come_up_s
-            * max((w.replicas for w in installation.release.workloads), default=1)
-        )
-    ):
+    pods = max((workload.replicas for workload in installation.release.workloads), default=1)
+    for _ in range(round(scenario.come_up_s * pods)):
         calm_s = 0 if any(unsettled(environment.second())) else calm_s + 1
         if calm_s > scenario.setup_s + 1:
             return environment.begin_unsettled()

@@ -23,6 +23,7 @@ from kactors.resilience.inputs.release import (
     template_of,
 )
 from kactors.resilience.inputs.stand_ins import produced_in
+from kactors.resilience.runs.assumptions import Assumptions
 from kactors.resilience.runs.installation import WORKLOAD, Installation
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.script.helm import HelmUpgrade
@@ -98,18 +99,25 @@ class Upgrade:
         return attrs.evolve(new, cluster=both.cluster)
 
     @cached_property
-    def old(self) -> Installation:
-        """The old release, in the same cluster."""
+    def _old_release(self) -> Release:
         heirs = {identity_of(obj): obj for obj in self.new.release.objects}
         previous = self.installation.lifecycle.previous or ()
         objects = [_adoptable(obj, heirs.get(identity_of(obj), obj)) for obj in previous]
-        release = Release((*_adopted_volumes(objects, self.new.release), *objects))
-        return attrs.evolve(self.new, release=release, lifecycle=Lifecycle(is_chart=True))
+        return Release((*_adopted_volumes(objects, self.new.release), *objects))
+
+    @cached_property
+    def old(self) -> Installation:
+        """The old release, in the same cluster, with the assumptions about its heirs."""
+        traits = {old.label: self.new.assumptions.of(new) for old, new in self.pairs}
+        return attrs.evolve(
+            self.new, release=self._old_release, assumptions=Assumptions(traits),
+            lifecycle=Lifecycle(is_chart=True),
+        )  # fmt: skip
 
     @cached_property
     def pairs(self) -> list[tuple[Workload, Workload]]:
         """Each old workload with the new one that has its name, or takes over its Service."""
-        old, new = self.old.release, self.new.release
+        old, new = self._old_release, self.new.release
         names = {(w.namespace, name_of(w.manifest)): w for w in new.workloads}
         same = {identity_of(w.manifest): w for w in new.workloads}
         kept = {identity_of(w.manifest) for w in old.workloads}
