@@ -1,6 +1,7 @@
 """The table, the assumptions, the limits and the baseline of a check."""
 
 import json
+import re
 
 import attrs
 import pytest
@@ -9,12 +10,17 @@ from kactors.api.dumps.dump import Dump
 from kactors.api.objects import deep_copy
 from kactors.resilience.check import Check
 from kactors.resilience.diagnosis.limits import Baseline
+from kactors.resilience.fixes.proposals import fix_for
+from kactors.resilience.inputs.lifecycle import Lifecycle
 from kactors.resilience.patches import patch_of
-from kactors.resilience.report import wording
+from kactors.resilience.report import page, wording
+from kactors.resilience.report.sarif import sarif
 from kactors.resilience.runs.chain import _first_outage
 from kactors.resilience.runs.events import BEGIN_S
 from kactors.resilience.runs.impact import Impact, Second
-from kactors.resilience.terms import Fix
+from kactors.resilience.runs.installation import hook_seconds
+from kactors.resilience.runs.upgrades import Upgrade
+from kactors.resilience.terms import Cause, Fix
 from kactors.scenario.errors import InvalidScenario
 from tests.resilience.passwords import with_passwords
 from tests.resilience.releases import HOSTNAME, MISTAKES, ZONE, Web
@@ -123,6 +129,17 @@ def test_a_finding_that_a_blocked_upgrade_has_hidden_is_reported():
         ("hidden", True),
     ]
     assert any("drain-all got stuck at blocking" in warning for warning in result.warnings)
+
+
+@pytest.mark.slow
+def test_a_patch_with_which_no_pod_starts_is_not_said_to_leave_the_finding(monkeypatch):
+    def harmful(cause, installation, workload):
+        spec = {"containers": [{"name": "web", "image": "<none>"}]}
+        return Fix("hope", (patch_of(workload.manifest, workload.nested(spec)),))
+
+    monkeypatch.setattr("kactors.resilience.fixes.search.fix_for", harmful)
+    result = check(SINGLE, fixes=True)
+    assert "as the workload did not come up" in wording.fix_text(result, result.findings)
 
 
 @pytest.mark.slow
@@ -270,3 +287,133 @@ def test_the_warning_about_a_missing_rollout_names_the_strategy():
     web.spec["updateStrategy"] = {"type": "OnDelete"}
     warnings = check(web.objects, events=("rollout",)).judgement.warnings
     assert any(text.endswith("its updateStrategy is OnDelete") for text in warnings)
+
+
+def installation_of(objects, **settings):
+    check = Check(**settings)
+    return check._installation(check._take_in(deep_copy(objects)))
+
+
+@pytest.mark.slow
+def test_calls_count_for_the_workload_behind_their_port_of_a_shared_service():
+    api, web = Web("api"), Web()
+    for part in (api, web):
+        part.spec["template"]["metadata"]["labels"] = {"app": part.name, "part": "shop"}
+    api.container["ports"][0]["name"] = api.container["readinessProbe"]["httpGet"]["port"] = "api"
+    del api.container["lifecycle"]
+    web.service["selector"] = {"part": "shop"}
+    web.service["ports"] = [
+        {"name": name, "port": port, "targetPort": name}
+        for name, port in (("api", 81), ("http", 80))
+    ]
+    result = check([api.workload, *web.objects], events=("rollout",))
+    assert all(result.trial.row(label)["rollout"].calls for label in ("api", "web"))
+    assert "web" not in [finding.workload for finding in result.findings]
+
+
+@pytest.mark.slow
+def test_a_pod_that_does_not_listen_at_its_udp_port_does_not_serve():
+    web = Web()
+    web.container["ports"][0]["protocol"] = web.service["ports"][0]["protocol"] = "UDP"
+    del web.container["readinessProbe"]
+    result = check(web.objects, events=("bad-rollout",))
+    assert result.trial.row("web")["bad-rollout"].unending
+    assert [finding.cause for finding in result.findings] == ["no-readiness-probe"]
+
+
+@pytest.mark.slow
+def test_a_rollout_is_not_stuck_while_a_container_waits_for_a_slow_sidecar():
+    web, probe = Web(), {"tcpSocket": {"port": 9000}, "periodSeconds": 2, "failureThreshold": 99}
+    proxy = {"name": "proxy", "image": "proxy:1", "restartPolicy": "Always"}
+    proxy["ports"] = [{"containerPort": 9000}]
+    web.pod["initContainers"] = [proxy | {"readinessProbe": probe, "startupProbe": probe}]
+    assert check([web.workload], events=("rollout",), assume=["start=60s"]).findings == ()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("tolerations", "start_s", "evicted_s"),
+    [([{"tolerationSeconds": 120}, {}], 10, 165), ([], 600, 345)],
+)
+def test_an_outage_that_kubernetes_ends_late_does_not_last_forever(tolerations, start_s, evicted_s):
+    web = Web()
+    web.spec["replicas"] = 1
+    web.pod["tolerations"] = [
+        {"operator": "Exists", "effect": "NoExecute"} | t for t in tolerations
+    ]
+    result = check([web.workload], events=("node-loss",), assume=[f"start={start_s}"])
+    outage_s = result.trial.row("web")["node-loss"].full_outage_s
+    assert outage_s == pytest.approx(evicted_s + start_s, abs=20)
+
+
+@pytest.mark.parametrize(
+    ("command", "seconds"),
+    [
+        ("sleep 2", 2), ("sleep 1m", 60), ("sleep 0.5", 1), ("sleep 20s; quit", 20),
+        ("sleep 1; quit", 5), ("quit", 5),
+    ],
+)  # fmt: skip
+def test_a_hook_takes_as_long_as_it_sleeps_and_other_work_five_seconds(command, seconds):
+    hook = {"exec": {"command": ["sh", "-c", command]}}
+    assert hook_seconds({"lifecycle": {"preStop": hook}}) == seconds
+
+
+def test_the_assumptions_about_a_workload_hold_under_its_old_name():
+    old = Web()
+    old.workload["metadata"]["name"] = "former"
+    lifecycle = Lifecycle(previous=deep_copy(old.objects))
+    before = Upgrade(installation_of(Web().objects, assume=["stop=7s"], lifecycle=lifecycle)).old
+    assert before.assumptions.of(*before.release.workloads).stop == 7
+
+
+@pytest.mark.slow
+def test_the_old_release_neither_gives_the_replicas_nor_counts_as_survived_if_it_is_down():
+    def result_after(old):
+        lifecycle = Lifecycle(previous=deep_copy([old.workload]))
+        return check([Web().workload], events=("rollout", "helm-upgrade"), lifecycle=lifecycle)
+
+    larger, broken = Web(), Web()
+    larger.spec["replicas"], broken.container["image"] = 3, "<none>"
+    assert result_after(larger).as_json()["workloads"][0]["replicas"] == 2
+    assert "survives the 1 of 9 events" in wording.answer(result_after(broken))
+
+
+@pytest.mark.parametrize(("kubernetes", "has_keys"), [("1.26", False), ("1.27", True)])
+def test_a_spread_constraint_has_only_fields_that_the_cluster_knows(kubernetes, has_keys):
+    installation = installation_of(MISTAKES["no_spread"].objects(), kubernetes=kubernetes)
+    fix = fix_for(Cause.NOT_SPREAD, installation, *installation.release.workloads)
+    assert ("matchLabelKeys" in str(fix.changes)) == has_keys
+
+
+def test_the_deployment_for_a_bare_pod_keeps_its_annotations():
+    objects = MISTAKES["bare_pod"].objects()
+    notes = objects[0]["metadata"]["annotations"] = {"example.com/inject": "true"}
+    installation = installation_of(objects)
+    _, added = fix_for(Cause.NO_CONTROLLER, installation, *installation.release.workloads).changes
+    assert added.document["spec"]["template"]["metadata"]["annotations"] == notes
+
+
+@pytest.mark.slow
+def test_the_page_has_rows_only_for_workloads(single, monkeypatch):
+    monkeypatch.setattr(page, "_ROWS_OPEN", 0)
+    other = attrs.evolve(single.findings[0], workload="Service/api")
+    assert "1 more workloads" in page.draw(attrs.evolve(single, findings=(other,)))
+
+
+@pytest.mark.slow
+def test_the_page_marks_a_worse_cell_that_has_no_finding(single):
+    result = attrs.evolve(single, findings=(), regressions={("web", "drain"): "it is longer"})
+    assert page.draw(result).count('class="found"') == 1
+
+
+@pytest.mark.slow
+def test_the_worst_event_of_the_page_is_one_whose_outage_never_ends(single):
+    (drain, impacts), *others = single.trial.runs
+    runs = [(drain, {"web": attrs.evolve(impacts["web"], unending=True)}), *others]
+    result = attrs.evolve(single, trial=attrs.evolve(single.trial, runs=runs))
+    assert re.findall("The worst event: (.*?)<", page.draw(result)) == [drain.description]
+
+
+@pytest.mark.slow
+def test_braces_are_no_placeholders_in_sarif(single):
+    assert "the value {{0}}" in sarif(attrs.evolve(single, warnings=("the value {0}",)))

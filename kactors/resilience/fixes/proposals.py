@@ -6,7 +6,7 @@ from itertools import count
 from math import ceil
 from typing import Final
 
-from kactors.api.meta import name_of, namespace_of
+from kactors.api.meta import annotations_of, name_of, namespace_of
 from kactors.api.objects import Object, field
 from kactors.resilience.diagnosis.causes import unprobed_containers
 from kactors.resilience.diagnosis.near_misses import meant_budget, meant_spreading, own_selector
@@ -21,6 +21,8 @@ from kactors.scenario.manifest_rendering import Deployer
 
 #: The first release in which a preStop hook can sleep without a program for it.
 _SLEEP_SINCE: Final = 30
+#: The first release in which a spread constraint has ``matchLabelKeys``.
+_LABEL_KEYS_SINCE: Final = 27
 _GRACE_S: Final = 30
 _PROBE_PERIOD_S: Final = 5
 _REPLICATES: Final = (
@@ -62,9 +64,7 @@ def fix_for(cause: Cause, installation: Installation, workload: Workload) -> Fix
 
 
 def _pod_patch(workload: Workload, spec: Object) -> Change:
-    if workload.kind == "Pod":
-        return patch_of(workload.manifest, {"spec": spec})
-    return patch_of(workload.manifest, {"spec": {"template": {"spec": spec}}})
+    return patch_of(workload.manifest, workload.nested(spec))
 
 
 def _container_patch(workload: Workload, fields: Mapping[str, Object], **spec: object) -> Change:
@@ -126,10 +126,8 @@ def _pre_stop_delay(installation: Installation, workload: Workload) -> Fix:
             )
     summary, spec = f"keep it serving for {HOOK_S} s with a preStop hook", {}
     if workload.spec["terminationGracePeriodSeconds"] <= HOOK_S:
-        summary, spec = (
-            f"{summary}, and a grace period that allows that",
-            {"terminationGracePeriodSeconds": _GRACE_S},
-        )
+        summary += ", and a grace period that allows that"
+        spec = {"terminationGracePeriodSeconds": _GRACE_S}
     if installation.is_simulated(workload):
         caveats.append(
             "The hook is not needed if the application keeps accepting connections for some "
@@ -183,23 +181,16 @@ def _budget_changes(installation: Installation, workload: Workload) -> Iterator[
     budgets = installation.release.budgets_of(workload)
     yield from map(deletion, budgets[1:])
     if not budgets:
-        taken = set(
-            map(name_of, installation.release.of_kind("PodDisruptionBudget", workload.namespace))
-        )
+        others = installation.release.of_kind("PodDisruptionBudget", workload.namespace)
         names = (name_of(workload.manifest) + (f"-{n}" if n > 1 else "") for n in count(1))
-        metadata = {
-            "name": next(n for n in names if n not in taken),
-            "namespace": workload.namespace,
+        name = next(name for name in names if name not in map(name_of, others))
+        budget = {
+            "apiVersion": "policy/v1",
+            "kind": "PodDisruptionBudget",
+            "metadata": {"name": name, "namespace": workload.namespace},
+            "spec": {"maxUnavailable": 1, "selector": own_selector(workload)},
         }
-        spec = {"maxUnavailable": 1, "selector": own_selector(workload)}
-        yield addition(
-            {
-                "apiVersion": "policy/v1",
-                "kind": "PodDisruptionBudget",
-                "metadata": metadata,
-                "spec": spec,
-            }
-        )
+        yield addition(budget)
     elif budgets[0]["spec"].get("maxUnavailable") != 1:
         former = {"minAvailable": None} if "minAvailable" in budgets[0]["spec"] else {}
         yield patch_of(budgets[0], {"spec": {**former, "maxUnavailable": 1}})
@@ -225,7 +216,8 @@ def _budget(installation: Installation, workload: Workload) -> Fix:
 def _controller(_: Installation, workload: Workload) -> Fix:
     pod = workload.manifest
     labels = workload.pod_labels or {"app": name_of(pod)}
-    template = {"metadata": {"labels": labels}, "spec": pod["spec"]}
+    notes = {"annotations": annotations_of(pod)} if annotations_of(pod) else {}
+    template = {"metadata": {"labels": labels, **notes}, "spec": pod["spec"]}
     deployment = {
         "apiVersion": "apps/v1",
         "kind": "Deployment",
@@ -273,7 +265,7 @@ def _spread(installation: Installation, workload: Workload) -> Fix | None:
         "whenUnsatisfiable": "DoNotSchedule",
         "labelSelector": own_selector(workload),
     }
-    if workload.kind == "Deployment":
+    if workload.kind == "Deployment" and installation.cluster.topology.minor >= _LABEL_KEYS_SINCE:
         # Otherwise the old pods count during a rollout, and the new ones may end up together.
         constraint["matchLabelKeys"] = ["pod-template-hash"]
     present = workload.spec.get("topologySpreadConstraints", ())

@@ -36,6 +36,7 @@ _ORDER: Final = list(Cause)
 #: Their fixes stop an old pod first, which the fix of the resulting outage would undo.
 _NEED_A_GAP: Final = (Cause.DISK_IN_ROLLOUT, Cause.NO_ROOM_FOR_SURGE)
 _OF_BUDGETS: Final = (Cause.NO_BUDGET, Cause.BUDGET_BLOCKS)
+_REMAINED: Final = "the finding remained"
 
 
 def changed(release: Release, changes: Iterable[Change], minor: int) -> Release:
@@ -87,6 +88,7 @@ class FixSearch:
 
     Attributes:
         fixed: the findings with a fix, in the order in which these were applied.
+        failures: why the events have not verified the fix of a finding.
         is_done: whether the search has run to its end.
         final: the trial of all events with all fixes; None if it was not reached.
         remaining: the findings of that trial, other than accepted ones.
@@ -106,6 +108,7 @@ class FixSearch:
     ) -> None:
         self.chart, self.take_in, self._progress = chart, take_in, progress
         self.fixed: list[Finding] = []
+        self.failures: dict[Finding, str] = {}
         self.is_done = False
         self.final: Trial | None = None
         self.remaining: list[Finding] = []
@@ -137,7 +140,8 @@ class FixSearch:
             self._judge(batch, troubles, trial, kinds)
             self.final = trial if kinds is self._events else None
         for finding in self._findings:
-            finding.verified &= all(finding.key != trouble.key for trouble in self.remaining)
+            if any(finding.key == trouble.key for trouble in self.remaining):
+                finding.verified, self.failures[finding] = False, _REMAINED
         self.is_done = not self._pending
 
     def _apply_next_fixes(self) -> list[Finding]:
@@ -247,6 +251,10 @@ class FixSearch:
 
         for trouble in batch:
             trouble.verified = is_gone(trouble)
+            if trouble.key in troubles:
+                self.failures[trouble] = _REMAINED
+            elif trouble.workload in trial.down:
+                self.failures[trouble] = "the workload did not come up"
         for key, trouble in list(self._pending.items()):
             if trouble.workload in latest and is_gone(trouble):
                 del self._pending[key]

@@ -94,14 +94,8 @@ def _fold(summary: str, content: str) -> str:
 
 def _table(result: Result) -> str:
     labels = _worst_first(result)
-    head = tag(
-        "thead",
-        tag(
-            "tr",
-            tag("th", "Workload")
-            + "".join(tag("th", _HEADS[e], title=ALL_EVENTS[e]) for e in result.trial.columns),
-        ),
-    )
+    events = "".join(tag("th", _HEADS[e], title=ALL_EVENTS[e]) for e in result.trial.columns)
+    head = tag("thead", tag("tr", tag("th", "Workload") + events))
 
     def table(part: Sequence[str]) -> str:
         rows = "".join(_table_row(result, label) for label in part)
@@ -118,7 +112,8 @@ def _worst_first(result: Result) -> list[str]:
     labels = [workload.label for workload in result.workloads]
     if len(labels) <= _ROWS_OPEN:
         return labels
-    return list(dict.fromkeys((*(finding.workload for finding in result.findings), *labels)))
+    troubled = (finding.workload for finding in result.findings if finding.workload in labels)
+    return list(dict.fromkeys((*troubled, *labels)))
 
 
 def _table_row(result: Result, label: str) -> str:
@@ -132,11 +127,12 @@ def _table_row(result: Result, label: str) -> str:
         title = (
             f"{wording.capitalized(impact.description)}: {impact.lost} of {impact.calls} calls lost"
         )
-        look = "accepted" if impact.outage_s else ""
+        look = "accepted" if impact.outage_s or findings else ""
+        fails = any(result.fails(finding) and not finding.is_brief for finding in findings)
+        if fails or (label, event) in result.failing_cells:
+            look = "found"
         if findings:
             text = tag("a", text, href=f"#finding-{result.number_of(findings[0])}")
-            fails = any(result.fails(finding) and not finding.is_brief for finding in findings)
-            look = "found" if fails or (label, event) in result.failing_cells else "accepted"
         cells.append(tag("td", text, class_=look, title=title))
     return tag("tr", "".join(cells))
 
@@ -150,13 +146,7 @@ def _timelines(result: Result) -> Iterator[str]:
     runs = [(event, impacts) for event, impacts in result.trial.runs if impacts]
     if not runs:
         return
-    worst = max(
-        runs,
-        key=lambda run: (
-            sum(i.outage_s for i in run[1].values()),
-            sum(i.lost for i in run[1].values()),
-        ),
-    )
+    worst = max(runs, key=lambda run: _harm(run[1].values()))
     keys = (
         key("pods", "pods that serve")
         + key("outage", "outage")
@@ -170,6 +160,12 @@ def _timelines(result: Result) -> Iterator[str]:
         if event is not worst[0]
     )
     yield _fold("The timelines of the other events", "".join(others))
+
+
+def _harm(impacts: Iterable[Impact]) -> list[int]:
+    """Orders runs. One with an outage that never ends is often short, as it is given up early."""
+    parts = ((i.unending, i.outage_s, bool(i.stuck), i.lost) for i in impacts)
+    return [sum(part) for part in zip(*parts, strict=True)]
 
 
 def _lanes(result: Result, impacts: Mapping[str, Impact]) -> str:
@@ -195,11 +191,8 @@ def _lane(impact: Impact, length: int) -> str:
         if down:
             shapes.append(rect(begin * scale, end * scale, 0, _LANE, "outage", f"outage {when}"))
             if (end - begin) * scale > 110:
-                text = (
-                    "stays down"
-                    if impact.unending and end == length
-                    else f"down for {end - begin} s"
-                )
+                stays = impact.unending and end == length
+                text = "stays down" if stays else f"down for {end - begin} s"
                 texts.append(text_at(begin * scale + 4, 3, text, "in-down"))
         else:
             top = _LANE * (1 - serving / most)
@@ -225,18 +218,11 @@ def _lost_calls(seconds: Sequence[Second], scale: float) -> Iterator[str]:
     # A second of a long run has two calls, whose share would only flicker.
     width = max(1, len(seconds) // 40)
     for begin in range(0, len(seconds), width):
-        part = [second for second in seconds[begin : begin + width] if not second.down]
+        part = seconds[begin : begin + width]
         calls, lost = sum(second.calls for second in part), sum(second.lost for second in part)
-        if lost and len(part) == len(seconds[begin : begin + width]):
-            top = min(_LANE * (1 - lost / calls), _LANE - 3)
-            yield rect(
-                begin * scale,
-                (begin + width) * scale,
-                top,
-                _LANE,
-                "calls",
-                f"{lost} of {calls} calls lost",
-            )
+        if lost and not any(second.down for second in part):
+            top, title = min(_LANE * (1 - lost / calls), _LANE - 3), f"{lost} of {calls} calls lost"
+            yield rect(begin * scale, (begin + width) * scale, top, _LANE, "calls", title)
 
 
 # -- findings and notes ----------------------------------------------------------------------------

@@ -222,11 +222,12 @@ class Result:
     def _workload_json(self, workload: Workload) -> dict[str, Any]:
         ports = self.trial.installation.release.ports_of(workload)
         row = self.trial.row(workload.label)
+        pods = max((len(impact.nodes) for impact in row.values()), default=0)
         return {
             "name": workload.label,
             "kind": workload.kind,
             "namespace": workload.namespace,
-            "replicas": max((len(impact.nodes) for impact in row.values()), default=0),
+            "replicas": pods if workload.kind == "DaemonSet" else workload.replicas,
             "services": [f"{name_of(port.service)}:{port.called_port}" for port in ports],
             "events": {event: impact.as_json() for event, impact in row.items()},
         }

@@ -116,8 +116,8 @@ def _location(result: Result, obj: Object) -> Object:
 
 
 def _escaped(text: str) -> str:
-    """Return a text in which SARIF finds no link."""
-    return re.sub(r"[\\\[\]]", r"\\\g<0>", text)
+    """Return a text in which SARIF finds no link and no placeholder."""
+    return re.sub(r"[\\\[\]]", r"\\\g<0>", text).replace("{", "{{").replace("}", "}}")
 
 
 def _uri(file: Path) -> str:

@@ -8,7 +8,8 @@ from typing import Final
 from kactors.resilience.diagnosis.findings import Finding
 from kactors.resilience.report import wording
 from kactors.resilience.report.result import Result
-from kactors.resilience.terms import event_name
+from kactors.resilience.runs.events import ALL_EVENTS
+from kactors.resilience.terms import INSTALL, event_name
 from kactors.search.junit import Case, junit_xml
 
 _WIDTH: Final = 96
@@ -161,9 +162,7 @@ def junit(result: Result) -> str:
 def _cases(result: Result, label: str) -> Iterator[Case]:
     new = [f for f in result.findings if f.workload == label and result.fails(f)]
     events = {*(event for finding in new for event in finding.events), *result.trial.row(label)}
-    for event in sorted(
-        events, key=list(dict.fromkeys(["install", *result.trial.columns, *sorted(events)])).index
-    ):
+    for event in filter(events.__contains__, (INSTALL, *ALL_EVENTS)):
         shown = [finding for finding in new if event in finding.events]
         messages = [finding.title for finding in shown]
         if worse := result.failing_cells.get((label, event)):

@@ -92,7 +92,7 @@ def _survival(result: Result) -> str:
     tested = [workload.label for workload in result.workloads if trial.row(workload.label)]
     share = "All" if len(tested) == len(result.workloads) else f"Of {len(result.workloads)},"
     subject = f"{share} {len(tested)} workloads survive" if tested[1:] else f"{tested[0]} survives"
-    events = len({event.kind for event, _ in trial.runs})
+    events = len({event.kind for event, impacts in trial.runs if impacts})
     scope = f"all {events} events"
     if events < len(trial.columns):
         scope = f"the {events} of {len(trial.columns)} events that were run"
@@ -188,7 +188,9 @@ def fix_text(result: Result, group: Sequence[Finding]) -> str:
     failed = [finding.workload for finding in group if finding.fix and not finding.verified]
     if not failed:
         return f"Fix, verified by running the events again: {text}."
-    reason = "the command was interrupted" if result.interrupted else "the finding remained"
+    reasons = (result.fix_search.failures.get(finding) for finding in group if finding.fix)
+    unrun = "the command was interrupted" if result.interrupted else "not all events were run again"
+    reason = next(filter(None, reasons), unrun)
     if brought := [finding.brings for finding in group if finding.brings]:
         reason = f"it causes finding {result.number_of(brought[0])}"
         text += ". The values and patches of all fixes leave it out"
