@@ -10,12 +10,12 @@ from kactors.api.objects import Object, field
 from kactors.api.pods import amounts_of
 from kactors.node.pods.security import security_context
 from kactors.resilience.inputs.custom_resources import title_of
-from kactors.resilience.inputs.release import Release, Workload, is_stand_in
+from kactors.resilience.inputs.release import Release, Workload
 from kactors.resilience.inputs.resource_table import matches
-from kactors.resilience.inputs.stand_ins import references_in
 from kactors.resilience.runs.trial import Trial
 from kactors.resilience.terms import Cause, Diagnosis, Severity
 from kactors.scenario.manifest_files import keys_of
+from kactors.scenario.stand_ins import is_stand_in, references_in
 
 #: No container runtime starts in fewer bytes. Such a limit has the wrong unit, as in ``512m``.
 _LEAST_MEMORY: Final = 1 << 20

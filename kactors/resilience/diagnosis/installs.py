@@ -16,13 +16,7 @@ from kactors.resilience.diagnosis.deployers import (
     wave_name,
 )
 from kactors.resilience.inputs.program_settings import has_name
-from kactors.resilience.inputs.release import (
-    Release,
-    Workload,
-    identity_of,
-    is_stand_in,
-    template_of,
-)
+from kactors.resilience.inputs.release import Release, Workload, identity_of, template_of
 from kactors.resilience.inputs.stand_ins import needs_of
 from kactors.resilience.patches import patch_of
 from kactors.resilience.runs.trial import Trial
@@ -44,6 +38,7 @@ from kactors.scenario.script.hooks import (
     weight_of,
 )
 from kactors.scenario.script.release_client import Failure
+from kactors.scenario.stand_ins import is_stand_in
 
 _DATABASE_PORTS: Final = (3306, 5432, 6379, 27017)
 

@@ -16,12 +16,13 @@ from kactors.resilience.inputs.application import account_of, accounts_in, roles
 from kactors.resilience.inputs.backends import INGRESS_PATHS, Backend, port_in
 from kactors.resilience.inputs.custom_resources import ANY, Product, title_of
 from kactors.resilience.inputs.program_settings import has_name
-from kactors.resilience.inputs.release import Release, Workload, is_stand_in
+from kactors.resilience.inputs.release import Release, Workload
 from kactors.resilience.inputs.resource_table import matches, values_at
-from kactors.resilience.inputs.stand_ins import has_valid_name, needs_of, references_in
+from kactors.resilience.inputs.stand_ins import has_valid_name, needs_of
 from kactors.resilience.patches import patch_of
 from kactors.resilience.terms import Cause, Diagnosis, Fix, Severity
 from kactors.scenario.manifest_files import keys_of, leaves_of
+from kactors.scenario.stand_ins import is_stand_in, references_in
 
 _INSTANCE: Final = ("app.kubernetes.io/instance", "release")
 #: The paths of the fields that name an object of each kind.

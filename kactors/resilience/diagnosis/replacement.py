@@ -10,11 +10,12 @@ from kactors.api.objects import field
 from kactors.node.claimed_volumes import claims_of
 from kactors.node.pods.volumes import as_mounted
 from kactors.resilience.diagnosis.causes import replaced_at_once
-from kactors.resilience.inputs.release import HOSTNAME, REQUIRED, Release, Workload, is_stand_in
+from kactors.resilience.inputs.release import HOSTNAME, REQUIRED, Release, Workload
 from kactors.resilience.patches import patch_of
 from kactors.resilience.runs.installation import Installation, hook_seconds
 from kactors.resilience.runs.trial import Trial
 from kactors.resilience.terms import Cause, Diagnosis, Fix, Severity
+from kactors.scenario.stand_ins import is_stand_in
 
 
 def hindered_replacements(trial: Trial, workload: Workload) -> Iterator[Diagnosis]:

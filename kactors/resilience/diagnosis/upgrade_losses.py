@@ -15,14 +15,7 @@ from kactors.plain_text import listed
 from kactors.resilience.diagnosis.deployers import keep_annotation
 from kactors.resilience.inputs.application import roles_of
 from kactors.resilience.inputs.program_settings import repository_of
-from kactors.resilience.inputs.release import (
-    Identity,
-    Release,
-    Workload,
-    identity_of,
-    is_stand_in,
-    template_of,
-)
+from kactors.resilience.inputs.release import Identity, Release, Workload, identity_of, template_of
 from kactors.resilience.inputs.stand_ins import needs_of, produced_in
 from kactors.resilience.runs.upgrades import Objects
 from kactors.resilience.terms import OF_ROLLOUTS, Cause, Diagnosis, Severity, severity_with_helm
@@ -40,6 +33,7 @@ from kactors.scenario.script.hooks import (
     is_upgrade_hook,
     phases_of,
 )
+from kactors.scenario.stand_ins import is_stand_in
 
 _STORES: Final = ("PersistentVolumeClaim", "Namespace")
 #: The fields with which a new PVC may get existing data.

@@ -10,14 +10,7 @@ from kactors.resilience.diagnosis.deployers import command_of, rerun_job
 from kactors.resilience.diagnosis.upgrade_losses import losses_between, why_recreated
 from kactors.resilience.inputs.application import why_not_application
 from kactors.resilience.inputs.lifecycle import ROLLBACK, ROLLOUT, UPGRADE
-from kactors.resilience.inputs.release import (
-    Release,
-    Workload,
-    identity_of,
-    is_stand_in,
-    template_of,
-)
-from kactors.resilience.inputs.stand_ins import references_in
+from kactors.resilience.inputs.release import Release, Workload, identity_of, template_of
 from kactors.resilience.patches import patch_of
 from kactors.resilience.runs.trial import Trial
 from kactors.resilience.runs.upgrades import Upgrade, upgraded
@@ -32,6 +25,7 @@ from kactors.scenario.script.hooks import (
     phases_of,
 )
 from kactors.scenario.script.release_client import Failure
+from kactors.scenario.stand_ins import is_stand_in, references_in
 
 #: The labels that charts conventionally give the version of the chart or of the application.
 _VERSIONS: Final = ("helm.sh/chart", "app.kubernetes.io/version", "chart")

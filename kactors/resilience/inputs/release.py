@@ -29,8 +29,6 @@ from kactors.resilience.inputs.program_settings import (
 from kactors.resilience.inputs.resource_table import Table
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.script.hooks import phases_of, stays
-from kactors.scenario.stand_ins import STAND_IN as STAND_IN  # noqa: PLC0414
-from kactors.scenario.stand_ins import is_stand_in as is_stand_in  # noqa: PLC0414
 
 HOSTNAME: Final = "kubernetes.io/hostname"
 ZONE: Final = "topology.kubernetes.io/zone"

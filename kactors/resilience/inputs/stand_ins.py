@@ -12,8 +12,13 @@ from kactors.resilience.inputs.custom_resources import CustomResources, title_of
 from kactors.resilience.inputs.release import Identity, identity_of, template_of
 from kactors.resilience.inputs.resource_table import matches
 from kactors.scenario.manifest_files import keys_of
-from kactors.scenario.stand_ins import OWN_CLASSES, OWN_NAMESPACES, STAND_IN, stand_in
-from kactors.scenario.stand_ins import references_in as references_in  # noqa: PLC0414
+from kactors.scenario.stand_ins import (
+    OWN_CLASSES,
+    OWN_NAMESPACES,
+    STAND_IN,
+    references_in,
+    stand_in,
+)
 
 _BUILT_IN: Final = {
     *(("PriorityClass", "", name) for name in OWN_CLASSES),

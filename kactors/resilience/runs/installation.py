@@ -23,7 +23,6 @@ from kactors.resilience.inputs.release import (
     Release,
     Workload,
     identity_of,
-    is_stand_in,
     template_of,
     usual_key,
 )
@@ -37,6 +36,7 @@ from kactors.scenario.manifest_rendering import in_release
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.script.hooks import is_synced, phases_of, stays
 from kactors.scenario.script.sync import by_wave
+from kactors.scenario.stand_ins import is_stand_in
 
 #: The annotation of a pod with the label of its workload.
 WORKLOAD: Final = "kactors.dev/workload"

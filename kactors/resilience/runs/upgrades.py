@@ -13,13 +13,11 @@ from kactors.api.registry import REGISTRY
 from kactors.plain_text import listed
 from kactors.resilience.inputs.lifecycle import ROLLOUT, UPGRADE, Lifecycle
 from kactors.resilience.inputs.release import (
-    STAND_IN,
     Identity,
     Release,
     ServicePort,
     Workload,
     identity_of,
-    is_stand_in,
     template_of,
 )
 from kactors.resilience.inputs.stand_ins import produced_in
@@ -35,6 +33,7 @@ from kactors.scenario.script.hooks import (
     phases_of,
 )
 from kactors.scenario.script.steps import Apply, Patch, Step
+from kactors.scenario.stand_ins import STAND_IN, is_stand_in
 
 Objects = dict[Identity, Object]
 
