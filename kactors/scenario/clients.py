@@ -28,6 +28,7 @@ from kactors.scenario.errors import InvalidScenario
 
 _NAMESPACE: Final = "default"
 HISTORIES: Final = "history-"
+HISTORY_NAME: Final = re.compile(rf"{HISTORIES}\d+")
 """The ConfigMaps of these clients have names that begin so."""
 
 #: Reads, and unconditional writes, among ten operations.

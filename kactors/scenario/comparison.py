@@ -18,7 +18,7 @@ from kactors.api.objects import Object, field
 from kactors.api.redaction import REDACTED, is_sensitive
 from kactors.api.registry import REGISTRY
 from kactors.client.events import SPAM_BURST, WARNING
-from kactors.scenario.clients import HISTORIES
+from kactors.scenario.clients import HISTORY_NAME
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.oracle import Oracle, Scene
 from kactors.scenario.oracles import ORACLES
@@ -206,7 +206,7 @@ class EndObserver(Oracle):
             for obj in truth.objects(resource.plural).values():
                 if resource.plural == "serviceaccounts" and not self._is_for_pods(obj):
                     continue
-                if resource.plural == "configmaps" and name_of(obj).startswith(HISTORIES):
+                if resource.plural == "configmaps" and HISTORY_NAME.fullmatch(name_of(obj)):
                     continue
                 label = self._places[uid_of(obj)]
                 group = objects.get(label) or Group(resource.plural)

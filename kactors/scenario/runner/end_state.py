@@ -34,7 +34,7 @@ from kactors.api.meta import (
 from kactors.api.objects import Object, field
 from kactors.api.registry import REGISTRY
 from kactors.cluster.clients import RIVAL_ANNOTATION
-from kactors.scenario.clients import HISTORIES
+from kactors.scenario.clients import HISTORY_NAME
 from kactors.scenario.runner.end_omissions import OmissionHistory, Omissions
 from kactors.scenario.runner.ground_truth import Change, GroundTruth
 from kactors.scenario.why.objects import thing
@@ -319,7 +319,7 @@ def _is_left_out(plural: str, obj: Object) -> bool:
     return (
         plural in _LEFT_OUT
         or LEADER_RECORD in annotations_of(obj)
-        or (plural == "configmaps" and bool(re.fullmatch(rf"{HISTORIES}\d+", name_of(obj))))
+        or (plural == "configmaps" and bool(HISTORY_NAME.fullmatch(name_of(obj))))
     )
 
 

@@ -122,11 +122,15 @@ def _truncated(function: Callable[..., float]) -> Callable[..., int]:
     return lambda *numbers: int(function(*numbers))
 
 
+def _of_floats(function: Callable[[float, float], float]) -> Callable[[object, object], float]:
+    return lambda left, right: function(_float(left), _float(right))
+
+
 _ARITHMETIC: Final[Mapping[str, Callable[..., float]]] = {
     "Add": lambda *numbers: sum(map(_float, numbers), 0.0),
-    "Divide": lambda left, right: _float(left) / _float(right),
+    "Divide": _of_floats(operator.truediv),
     "Multiply": lambda *numbers: math.prod(map(_float, numbers), start=1.0),
-    "Subtract": lambda left, right: _float(left) - _float(right),
+    "Subtract": _of_floats(operator.sub),
 }
 
 

@@ -23,7 +23,13 @@ from kactors.testing.raft.adapters.class_adapter.arguments import (
     required,
 )
 from kactors.testing.raft.adapters.class_adapter.clock import CLOCK, TimeSource
-from kactors.testing.raft.adapters.class_adapter.disk import ClassStorage, Disk, command_of, vote_of
+from kactors.testing.raft.adapters.class_adapter.disk import (
+    ClassStorage,
+    Disk,
+    LogReader,
+    command_of,
+    vote_of,
+)
 from kactors.testing.raft.adapters.class_adapter.handlers import Handlers
 from kactors.testing.raft.adapters.class_adapter.names import (
     UnknownShape,
@@ -111,7 +117,7 @@ class ClassMember:
         self._member = seat.member
         self._members = tuple(range(1, seat.knobs.members + 1))
         self._storage: ClassStorage = seat.storage
-        self._reader = self._storage.reader
+        self._reader: LogReader = self._storage.reader
         self._saved = self._storage.version
         self._outgoing: list[tuple[int, bytes]] = []
         self._number = 0
