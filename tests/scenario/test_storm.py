@@ -337,3 +337,31 @@ def test_a_partition_between_zones_follows_the_label_of_a_pool() -> None:
     )
     cuts = [fault for plan in plans for fault in plan if isinstance(fault, Partition)]
     assert (("m3", "n1", "n2"), ("m1", "m2")) in [cut.groups for cut in cuts]
+
+
+@pytest.mark.parametrize(("pattern", "repair"), [("crash", Restart), ("bit-rot", LoseDisk)])
+def test_a_later_seed_keeps_the_repair_of_a_host_that_was_struck_before(
+    pattern: str, repair: type[Fault]
+) -> None:
+    storm, later_repairs = Storm((pattern,), most=1, knobs=False), 0
+    for seed in range(40):
+        first = storm.draw(seed, "x", THREE, 10.0, unlimited=False).plan.faults
+        future = storm.draw(seed, "x", THREE, 10.0, unlimited=False, later_seeds=[(5, 99)]).plan
+        starts = [fault.start.seconds for fault in first if isinstance(fault.start, At)]
+        if starts[0] <= 5 < starts[-1]:
+            later_repairs += 1
+            assert isinstance(first[-1], repair)
+            assert first[-1] in future.faults
+        elif starts[0] > 5:
+            assert not set(first) & set(future)
+    assert later_repairs
+
+
+@pytest.mark.parametrize("pattern", ["late-writes", "outage"])
+def test_a_fault_may_begin_in_the_last_millisecond_of_chaos(pattern: str) -> None:
+    for seed in range(10):
+        assert Storm((pattern,), knobs=False).draw(seed, "x", THREE, 0.0004, unlimited=False).plan
+
+
+def test_a_single_pattern_needs_no_tuple() -> None:
+    assert Storm("bounce") == Storm(("bounce",))

@@ -41,16 +41,10 @@ def full_disk(draw: Draw) -> tuple[Fault, ...]:
     return _failing_disk(draw, lambda host, **when: disks.DiskFull(host, free, **when))
 
 
-def write_error(draw: Draw) -> tuple[Fault, ...]:
-    """Return a disk whose writes fail."""
+def disk_error(kind: Callable[..., Fault], draw: Draw) -> tuple[Fault, ...]:
+    """Return a disk on which a share of the writes, or of the syncs, fails."""
     share = draw.probability()
-    return _failing_disk(draw, lambda host, **when: disks.DiskWriteError(host, share, **when))
-
-
-def sync_error(draw: Draw) -> tuple[Fault, ...]:
-    """Return a disk whose syncs fail."""
-    share = draw.probability()
-    return _failing_disk(draw, lambda host, **when: disks.DiskSyncError(host, share, **when))
+    return _failing_disk(draw, lambda host, **when: kind(host, share, **when))
 
 
 def read_error(draw: Draw) -> tuple[Fault, ...]:
@@ -89,7 +83,7 @@ def torn_write(draw: Draw) -> tuple[Fault, ...]:
     return tuple(faults)
 
 
-def _lying_disk(draw: Draw, kind: Callable[..., Fault]) -> tuple[Fault, ...]:
+def lying_disk(kind: Callable[..., Fault], draw: Draw) -> tuple[Fault, ...]:
     """Return a disk that corrupts data silently, followed by its replacement.
 
     The damage only shows after a crash, so the host must not crash before its disk is replaced.
@@ -105,22 +99,12 @@ def _lying_disk(draw: Draw, kind: Callable[..., Fault]) -> tuple[Fault, ...]:
     )
 
 
-def lost_write(draw: Draw) -> tuple[Fault, ...]:
-    """Return a disk that loses acknowledged writes."""
-    return _lying_disk(draw, disks.LostWrite)
-
-
-def misdirected_write(draw: Draw) -> tuple[Fault, ...]:
-    """Return a disk that writes to wrong places."""
-    return _lying_disk(draw, disks.MisdirectedWrite)
-
-
 def bit_rot(draw: Draw) -> tuple[Fault, ...]:
     """Return a restart of a master with corrupted data, followed by a new disk.
 
     A member with a damaged log does not start, however often it is restarted.
     """
-    faults = _lying_disk(draw, disks.BitRot)
+    faults = lying_disk(disks.BitRot, draw)
     if not faults:
         return ()
     rot, _ = faults

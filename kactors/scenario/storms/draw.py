@@ -58,7 +58,7 @@ class Draw:
     def span(self) -> tuple[At, Until]:
         """Return a random start and end."""
         begin = self.start()
-        return At(begin), Until(milliseconds(begin + self.length()))
+        return period(begin, begin + self.length())
 
     def span_of_chaos(self) -> tuple[At, Until]:
         """Return a random start and end, both within the chaos phase.
@@ -67,7 +67,7 @@ class Draw:
         on the faulty host for ever.
         """
         begin, end = self.span()
-        return begin, Until(min(end.seconds, self.chaos_s))
+        return period(begin.seconds, min(end.seconds, self.chaos_s))
 
     def master(self) -> str:
         """Return a random master, often by a role such as ``@leader``."""
@@ -89,6 +89,12 @@ class Draw:
 
 FaultPattern = Callable[[Draw], tuple[Fault, ...]]
 """Draws faults; none if the cluster has no place for them."""
+
+
+def period(begin_s: float, end_s: float) -> tuple[At, Until]:
+    """Return a start and an end in milliseconds, which differ even at the very end of chaos."""
+    begin = At(milliseconds(begin_s))
+    return begin, Until(milliseconds(max(end_s, begin.seconds + 0.001)))
 
 
 def milliseconds(seconds: float) -> float:

@@ -6,6 +6,7 @@ it returns no faults.
 """
 
 from collections.abc import Callable, Mapping
+from functools import partial
 from typing import Any, Final
 
 import attrs
@@ -78,10 +79,11 @@ def _stretch(draw: Draw, span: tuple[At, Until]) -> _Stretch:
     return _Stretch(link, period, (end_s - begin.seconds) / silence_s)
 
 
-def _draw_cut(draw: Draw) -> tuple[Fault, ...]:
+def _draw_blockage(kind: Callable[..., Fault], draw: Draw) -> tuple[Fault, ...]:
+    """Return a fault that blocks a link, in one direction or in both."""
     span, one_way = draw.span(), bool(draw.chance.below(2))
     stretch = _stretch(draw, span)
-    return (network.Cut(*stretch.link, one_way=one_way, **stretch.period),)
+    return (kind(*stretch.link, one_way=one_way, **stretch.period),)
 
 
 def _draw_isolate(draw: Draw) -> tuple[Fault, ...]:
@@ -145,28 +147,17 @@ def _draw_loss(draw: Draw) -> tuple[Fault, ...]:
     return (network.Loss(*stretch.link, stretch.share(draw), **stretch.period),)
 
 
-def _draw_duplicate(draw: Draw) -> tuple[Fault, ...]:
+def _draw_disorder(kind: Callable[..., Fault], draw: Draw) -> tuple[Fault, ...]:
+    """Return a fault that delivers some messages twice, or out of order."""
     span, spread = draw.span(), draw.pick((0.01, 0.1, 1.0))
     stretch = _stretch(draw, span)
-    return (network.Duplicate(*stretch.link, stretch.share(draw), spread=spread, **stretch.period),)
-
-
-def _draw_reorder(draw: Draw) -> tuple[Fault, ...]:
-    span, spread = draw.span(), draw.pick((0.01, 0.1, 1.0))
-    stretch = _stretch(draw, span)
-    return (network.Reorder(*stretch.link, stretch.share(draw), spread=spread, **stretch.period),)
+    return (kind(*stretch.link, stretch.share(draw), spread=spread, **stretch.period),)
 
 
 def _draw_throttle(draw: Draw) -> tuple[Fault, ...]:
     span, rate = draw.span(), draw.pick((5e3, 2e4, 2e5))
     stretch = _stretch(draw, span)
     return (network.Throttle(*stretch.link, rate, **stretch.period),)
-
-
-def _draw_clog(draw: Draw) -> tuple[Fault, ...]:
-    span, one_way = draw.span(), bool(draw.chance.below(2))
-    stretch = _stretch(draw, span)
-    return (network.Clog(*stretch.link, one_way=one_way, **stretch.period),)
 
 
 def _draw_swizzle(draw: Draw) -> tuple[Fault, ...]:
@@ -186,25 +177,13 @@ def _draw_flapping(draw: Draw) -> tuple[Fault, ...]:
 # -- hosts and clocks ----------------------------------------------------------------------
 
 
-def _draw_downtime(draw: Draw, kind: Callable[..., Fault]) -> tuple[Fault, ...]:
+def _draw_downtime(kind: Callable[..., Fault], draw: Draw) -> tuple[Fault, ...]:
     """Return a fault that takes a host down for a while, if that is permitted."""
     host, (begin, end) = draw.host(), draw.span()
     forgets = kind is disks.LoseDisk
     if not draw.budget.permits(host, begin.seconds, end.seconds, forgets=forgets):
         return ()
     return (kind(host, start=begin, end=end),)
-
-
-def _draw_bounce(draw: Draw) -> tuple[Fault, ...]:
-    return _draw_downtime(draw, hosts.Bounce)
-
-
-def _draw_reboot(draw: Draw) -> tuple[Fault, ...]:
-    return _draw_downtime(draw, hosts.Reboot)
-
-
-def _draw_lost_disk(draw: Draw) -> tuple[Fault, ...]:
-    return _draw_downtime(draw, disks.LoseDisk)
 
 
 def _draw_crash(draw: Draw) -> tuple[Fault, ...]:
@@ -274,25 +253,12 @@ def _draw_clock_drift(draw: Draw) -> tuple[Fault, ...]:
 # -- pods ----------------------------------------------------------------------------------
 
 
-def _draw_pod_query(draw: Draw) -> str:
-    """Return a query for some of the pods on a random node."""
-    return f"*/?nodes={draw.pick(draw.topology.node_names)}&percent={draw.pick((1, 50, 100))}"
-
-
-def _draw_killed_process(draw: Draw) -> tuple[Fault, ...]:
+def _draw_pod_fault(kind: Callable[..., Fault], draw: Draw) -> tuple[Fault, ...]:
+    """Return a fault of some of the pods on a random node."""
     if not draw.topology.node_names:
         return ()
-    return (services.KillProcess(_draw_pod_query(draw), start=At(draw.start())),)
-
-
-def _draw_out_of_memory(draw: Draw) -> tuple[Fault, ...]:
-    if not draw.topology.node_names:
-        return ()
-    return (services.OutOfMemory(_draw_pod_query(draw), start=At(draw.start())),)
-
-
-def _draw_kill(draw: Draw) -> tuple[Fault, ...]:
-    return _draw_downtime(draw, hosts.Kill)
+    pods = f"*/?nodes={draw.pick(draw.topology.node_names)}&percent={draw.pick((1, 50, 100))}"
+    return (kind(pods, start=At(draw.start())),)
 
 
 def _draw_reset(draw: Draw) -> tuple[Fault, ...]:
@@ -308,26 +274,26 @@ def _draw_full_volume(draw: Draw) -> tuple[Fault, ...]:
 
 
 POD_PATTERNS: Final[Mapping[str, FaultPattern]] = {
-    "kill": _draw_kill,
+    "kill": partial(_draw_downtime, hosts.Kill),
     "reset": _draw_reset,
-    "kill-process": _draw_killed_process,
-    "out-of-memory": _draw_out_of_memory,
+    "kill-process": partial(_draw_pod_fault, services.KillProcess),
+    "out-of-memory": partial(_draw_pod_fault, services.OutOfMemory),
     "volume-full": _draw_full_volume,
 }
 """Patterns for applications, by name; a storm uses them only if it names them."""
 
 FAULT_PATTERNS: Final[Mapping[str, FaultPattern]] = {
-    "cut": _draw_cut,
+    "cut": partial(_draw_blockage, network.Cut),
     "isolate": _draw_isolate,
     "partition": _draw_partition,
     "bridge": _draw_bridge,
     "ring": _draw_ring,
     "delay": _draw_delay,
     "loss": _draw_loss,
-    "duplicate": _draw_duplicate,
-    "reorder": _draw_reorder,
+    "duplicate": partial(_draw_disorder, network.Duplicate),
+    "reorder": partial(_draw_disorder, network.Reorder),
     "throttle": _draw_throttle,
-    "clog": _draw_clog,
+    "clog": partial(_draw_blockage, network.Clog),
     "swizzle-clog": _draw_swizzle,
     "flapping-link": _draw_flapping,
     "drop": message_fault_patterns.drop,
@@ -337,8 +303,8 @@ FAULT_PATTERNS: Final[Mapping[str, FaultPattern]] = {
     "late-cache": message_fault_patterns.late_cache,
     "late-informer": message_fault_patterns.late_informer,
     "crash": _draw_crash,
-    "bounce": _draw_bounce,
-    "reboot": _draw_reboot,
+    "bounce": partial(_draw_downtime, hosts.Bounce),
+    "reboot": partial(_draw_downtime, hosts.Reboot),
     "rolling-bounce": _draw_rolling_restart,
     "pause": _draw_pause,
     "kill-actor": _kill_actor,
@@ -349,12 +315,12 @@ FAULT_PATTERNS: Final[Mapping[str, FaultPattern]] = {
     "stalled-disk": disk_fault_patterns.stalled_disk,
     "disk-full": disk_fault_patterns.full_disk,
     "disk-read-error": disk_fault_patterns.read_error,
-    "disk-write-error": disk_fault_patterns.write_error,
-    "disk-sync-error": disk_fault_patterns.sync_error,
+    "disk-write-error": partial(disk_fault_patterns.disk_error, disks.DiskWriteError),
+    "disk-sync-error": partial(disk_fault_patterns.disk_error, disks.DiskSyncError),
     "torn-write": disk_fault_patterns.torn_write,
-    "lose-disk": _draw_lost_disk,
-    "lost-write": disk_fault_patterns.lost_write,
-    "misdirected-write": disk_fault_patterns.misdirected_write,
+    "lose-disk": partial(_draw_downtime, disks.LoseDisk),
+    "lost-write": partial(disk_fault_patterns.lying_disk, disks.LostWrite),
+    "misdirected-write": partial(disk_fault_patterns.lying_disk, disks.MisdirectedWrite),
     "bit-rot": disk_fault_patterns.bit_rot,
 }
 """Every pattern, by its name."""

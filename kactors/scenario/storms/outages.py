@@ -17,7 +17,7 @@ from kactors.faults.host import Bounce
 from kactors.faults.message import Hold
 from kactors.faults.network import Isolate, Partition
 from kactors.faults.when import At, Messages, Until
-from kactors.scenario.storms.draw import Draw, milliseconds
+from kactors.scenario.storms.draw import Draw, period
 
 __all__ = ["Moment", "outage"]
 
@@ -56,7 +56,7 @@ def outage(draw: Draw, moments: Sequence[Moment]) -> tuple[Fault, ...]:
         host = moment.host
     left_s = draw.chaos_s - begin_s
     end_s = draw.chaos_s - draw.pick((0.0, _EARLY * left_s * draw.chance.random()))
-    span = At(milliseconds(begin_s)), Until(milliseconds(end_s))
+    span = period(begin_s, end_s)
     if host:
         return draw.pick((_node_down_faults, _node_isolation_faults))(draw, host, *span)
     kind: Callable[..., tuple[Fault, ...]] = draw.pick(

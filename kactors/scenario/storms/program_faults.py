@@ -21,6 +21,7 @@ from kactors.faults.network import Isolate
 from kactors.faults.plan import FaultPlan
 from kactors.faults.when import At, Delivered, For, Messages, Start, When
 from kactors.runtime.random import Random, stream
+from kactors.scenario.storms.aimed_faults import late_caches
 from kactors.scenario.storms.program_steps import ANSWER, GONE, ProgramStep
 
 _MOST: Final = 5
@@ -61,7 +62,7 @@ class Writer:
 
     def restarted(self, start: Start) -> Fault:
         """Return the fault that restarts the target."""
-        return Bounce(self.host, start=start, end=For(_RESTART_S))
+        return self.away(start, _RESTART_S)
 
     def away(self, start: Start, seconds: float) -> Fault:
         """Return the fault that pauses or disconnects the target for a while."""
@@ -137,13 +138,7 @@ def _draw_verb(chance: Random, writer: Writer) -> str:
 
 
 def _crash_after_write(chance: Random, writer: Writer, _: Topology, __: float) -> Faults:
-    return (
-        Bounce(
-            writer.host,
-            start=_draw_write_trigger(chance, writer),
-            end=For(_draw_seconds(chance, 3.0)),
-        ),
-    )
+    return (writer.away(_draw_write_trigger(chance, writer), _draw_seconds(chance, 3.0)),)
 
 
 def _draw_crash(chance: Random, writer: Writer, _: Topology, chaos_s: float) -> Faults:
@@ -151,17 +146,11 @@ def _draw_crash(chance: Random, writer: Writer, _: Topology, chaos_s: float) -> 
     return (Bounce(writer.host, start=_draw_time(chance, chaos_s), end=end),)
 
 
-def _lost_answer(chance: Random, writer: Writer, topology: Topology, chaos_s: float) -> Faults:
+def _lost_answer(chance: Random, writer: Writer, topology: Topology, _: float) -> Faults:
     """Return a fault after a write that loses the response: a failure or a disconnection."""
     if not writer.over_http:
-        return (
-            Isolate(
-                writer.host,
-                start=_draw_write_trigger(chance, writer),
-                end=For(_draw_seconds(chance, 5.0)),
-            ),
-        )
-    del chaos_s
+        start = _draw_write_trigger(chance, writer)
+        return (Isolate(writer.host, start=start, end=For(_draw_seconds(chance, 5.0))),)
     master = topology.master_names[chance.below(topology.masters)]
     return (KillActor(f"{master}/{HTTP_FRONT}", start=_draw_write_trigger(chance, writer)),)
 
@@ -190,11 +179,10 @@ def _stale_restart(chance: Random, writer: Writer, _: Topology, __: float) -> Fa
     """
     occurrence = 1 + int(_WRITES * chance.random() ** 3)
     delay = _DELAYS_S[chance.below(len(_DELAYS_S))]
-    events = Messages("etcd.watch_response", f"*/{ETCD}", f"*/{APISERVER}")
     asked = When(writer.changes("create"), occurrence)
     answered = When(writer.created(), occurrence, delay)
     return (
-        Hold(events, start=asked, end=For(_draw_seconds(chance, 8.0) + 1.0)),
+        late_caches(asked, _draw_seconds(chance, 8.0) + 1.0),
         Bounce(writer.host, start=answered, end=For(_draw_seconds(chance, 1.0))),
     )
 

@@ -64,7 +64,7 @@ class ProgramSteps:
         self._world = world
         self._masters = masters
         self._programs = programs
-        self.on_answer: Callable[[str, str], None] = _ignore
+        self.on_answer: Callable[[str, str], None] = lambda _asker, _asked: None
         self._caller = ""
         self._counts: dict[tuple[str, str], int] = {}
         self._began_ns = 0
@@ -117,7 +117,3 @@ class ProgramSteps:
         now_ns = self._world.simulation.kernel.now_ns
         at_s = (now_ns - self._began_ns) / NANOSECONDS
         self.parts[-1].append(ProgramStep(round(at_s, 6), host, verb, resource, number))
-
-
-def _ignore(_: str, __: str) -> None:
-    """Do nothing."""

@@ -5,7 +5,7 @@ are used with which weights, how many faults there are and how strong, and which
 extreme values. The result is an ordinary plan, which can be printed, replayed and shrunk.
 """
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from difflib import get_close_matches
 from functools import cache
 from typing import TYPE_CHECKING, Any, Final
@@ -22,7 +22,7 @@ from kactors.cluster.plan import Blueprint
 from kactors.cluster.topology import Topology
 from kactors.faults.checks import as_call
 from kactors.faults.fault import Fault
-from kactors.faults.host import Bounce, Pause
+from kactors.faults.host import Bounce, Pause, Restart
 from kactors.faults.names import present_name
 from kactors.faults.plan import FaultPlan
 from kactors.faults.when import At, For
@@ -31,7 +31,7 @@ from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.zones import can_grow
 
 if TYPE_CHECKING:
-    from kactors.scenario.storms.draw import Draw
+    from kactors.scenario.storms.draw import Draw, FaultPattern
     from kactors.scenario.storms.outages import Moment
 
 
@@ -65,7 +65,7 @@ class Drawn:
     knobs: tuple[tuple[str, Any], ...]
 
 
-def _patterns() -> "dict[str, Callable[[Draw], Iterable[Fault]]]":
+def _patterns() -> "dict[str, FaultPattern]":
     from kactors.scenario.storms.fault_patterns import FAULT_PATTERNS, POD_PATTERNS
     from kactors.scenario.storms.member_faults import MEMBER_PATTERNS
 
@@ -85,7 +85,7 @@ def storm_fault_names() -> tuple[str, ...]:
 
 
 def _name_tuple(names: Iterable[str]) -> tuple[str, ...]:
-    return tuple(names)
+    return (names,) if isinstance(names, str) else tuple(names)
 
 
 @classes.frozen(repr=False)
@@ -97,7 +97,8 @@ class Storm:
             ``kill``, ``reset``, ``kill-process``, ``out-of-memory``, ``volume-full``, ``stop``,
             ``deaf``, ``mute``, ``clock-back``, ``disk-error``, ``bounce-majority`` and
             ``bounce-all``.
-        most: the largest number of patterns.
+        most: the largest number of patterns, not counting ``outage`` and ``member-fault``; a run
+            never has more than 24.
         knobs: whether settings of the components are randomized, too.
     """
 
@@ -154,22 +155,22 @@ class Storm:
 
         budget = FaultBudget(topology.master_names, unlimited=unlimited)
         draw = Draw(stream(seed, "outage", name), topology, budget, chaos_s)
-        faults = self._draw_faults(draw, seed, name, moments)
+        groups = self._draw_faults(draw, seed, name, moments)
         for at_s, later_seed in later_seeds:
             budget.forget_after(at_s)
             draw = Draw(stream(later_seed, "outage", name), topology, budget, chaos_s, at_s)
             later = self._draw_faults(draw, later_seed, name, moments)
-            faults = [fault for fault in faults if not _begins_after(fault, at_s)]
-            faults += [fault for fault in later if _begins_after(fault, at_s)]
+            groups = [_cut_off(group, at_s) for group in groups]
+            groups += [[fault for fault in group if _begins_after(fault, at_s)] for group in later]
         knobs = topology.knobs
         if self.knobs:
             knobs = self._draw_knobs(stream(seed, "knobs", name), topology)
-        return Drawn(FaultPlan(tuple(faults)), knobs)
+        return Drawn(FaultPlan(tuple(fault for group in groups for fault in group)), knobs)
 
     def _draw_faults(
         self, draw: "Draw", seed: int, name: str, moments: "Sequence[Moment]"
-    ) -> list[Fault]:
-        """Return random faults; in some runs an outage, alone or among others.
+    ) -> list[Sequence[Fault]]:
+        """Return the faults of each drawn pattern; in some runs an outage, alone or among others.
 
         The outage, the member fault and the usual faults each have their own random stream, so that
         leaving one of them out does not change the others.
@@ -183,29 +184,29 @@ class Storm:
         from kactors.scenario.storms.member_faults import member_fault
         from kactors.scenario.storms.outages import outage
 
-        faults: list[Fault] = []
+        groups: list[Sequence[Fault]] = []
         only = set(self.patterns) == {OUTAGE}
         if only or (OUTAGE in self.patterns and draw.chance.chance(_OUTAGES)):
-            faults += outage(draw, moments)
+            groups.append(outage(draw, moments))
             if only or draw.chance.chance(_ALONE):
-                return faults
+                return groups
         if has_usual := bool(set(self.patterns) - {OUTAGE, MEMBER_FAULT}):
             usual = attrs.evolve(draw, chance=stream(seed, "storm", name))
-            faults += self._draw_usual_faults(usual)
+            groups += self._draw_usual_faults(usual)
         chance = stream(seed, "member fault", name)
         if MEMBER_FAULT in self.patterns and (not has_usual or chance.chance(_MEMBER_FAULTS)):
-            faults += member_fault(attrs.evolve(draw, chance=chance))
-        return faults
+            groups.append(member_fault(attrs.evolve(draw, chance=chance)))
+        return groups
 
-    def _draw_usual_faults(self, draw: "Draw") -> list[Fault]:
+    def _draw_usual_faults(self, draw: "Draw") -> list[Sequence[Fault]]:
         chance = draw.chance
         weights = self._weights(chance)
         length = min(self.most, _LENGTHS[chance.below(len(_LENGTHS))])
-        faults: list[Fault] = []
+        groups: list[Sequence[Fault]] = []
         for _ in range(length):
             (pattern,) = chance.choices(list(weights), list(weights.values()))
-            faults += _patterns()[present_name(pattern)](draw)
-        return faults
+            groups.append(_patterns()[present_name(pattern)](draw))
+        return groups
 
     def _weights(self, chance: Random) -> dict[str, int]:
         """Return the enabled patterns with their random weights."""
@@ -239,6 +240,22 @@ def unmet_need(topology: Topology, knob: str) -> str:
 
 def _begins_after(fault: Fault, at_s: float) -> bool:
     return isinstance(fault.start, At) and fault.start.seconds > at_s
+
+
+def _cut_off(group: Sequence[Fault], at_s: float) -> list[Fault]:
+    """Return the faults of a pattern that begin up to a time, and those that repair their host.
+
+    The budget relies on these: a crashed master is restarted, and a corrupted disk is replaced.
+    """
+    from kactors.faults.disk import LoseDisk
+
+    if all(_begins_after(fault, at_s) for fault in group):
+        return []
+    return [
+        fault
+        for fault in group
+        if isinstance(fault, Restart | LoseDisk) or not _begins_after(fault, at_s)
+    ]
 
 
 def _knobs_are_valid(topology: Topology, knobs: dict[str, Any]) -> bool:
