@@ -115,6 +115,17 @@ def test_short_forms_mean_what_python_says():
     assert load(Path("a.yaml"), text=BY_HAND).summary == "A node is lost while web grows."
 
 
+def test_equal_values_on_one_line_keep_their_own_spelling():
+    scenario = read(HEADER + "topology: {pools: {labels: {a: yes, b: true, c: 1.10, d: 1.1}}}")
+    labels = dict(scenario.topology.pools[0].labels)
+    assert labels == {"a": "yes", "b": "true", "c": "1.10", "d": "1.1"}
+
+
+def test_a_zone_has_the_hosts_of_the_topology_however_that_is_spelled():
+    body = "topology: {nodes: 14}\nfaults: {cutZone: zone-a, at: 1, for: 1}"
+    assert read(HEADER + body.replace("topology", "Topology")) == read(HEADER + body)
+
+
 def scenario_with(value):
     """Return a scenario that contains a value of the reference; None if it takes Python code."""
     if isinstance(value, Predicate):

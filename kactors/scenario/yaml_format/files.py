@@ -20,7 +20,16 @@ from kactors.scenario.errors import BrokenFile
 from kactors.scenario.manifest_files import leaves_of
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.yaml_format.records import Field, Record, in_yaml_terms
-from kactors.scenario.yaml_format.values import Choice, Count, Flag, Place, Schema, Text
+from kactors.scenario.yaml_format.values import (
+    Choice,
+    Count,
+    Flag,
+    Form,
+    Place,
+    Schema,
+    Text,
+    folded,
+)
 from kactors.scenario.yaml_format.vocabulary import record_of
 from kactors.search.job_files import YAML_SUFFIXES, split_selector
 from kactors.wire.documents import Document, MalformedDocument, decoded, read_documents
@@ -151,9 +160,16 @@ def _located(problem: Exception, place: Place) -> BrokenFile:
     return place.error(in_yaml_terms(message))
 
 
+def _read_ahead(place: Place, key: str, form: Form) -> Any:
+    """Return a field of a document that others need, in any spelling; None if it is not given."""
+    for spelling, value in place.document.value.items():
+        if folded(spelling) == key and value is not None:
+            return form.read(value, place / spelling)
+    return None
+
+
 def _name_in(place: Place) -> str:
-    name = next((value for key, value in place.document.value.items() if key.lower() == "name"), "")
-    return Text().read(name, place / "name") if name else place.file.stem.replace("_", "-")
+    return _read_ahead(place, "name", Text()) or place.file.stem.replace("_", "-")
 
 
 def _places(file: Path, text: str) -> dict[str, Place]:
@@ -203,13 +219,11 @@ def read_scenario(file: Path, text: str, name: str = "") -> ScenarioDocument:
         choices = ", ".join(f"{file}:{other}" for other in places)
         raise BrokenFile(file, 0, f"this file {problem}: choose one of {choices}")
     place = places[name] if name else next(iter(places.values()))
-    form, value = _document_form(), place.document.value
+    form = _document_form()
     topology = form.field_of("topology")
     assert topology is not None
-    place.known["topology"] = Topology()
-    if value.get("topology") is not None:
-        place.known["topology"] = topology.form.read(value["topology"], place / "topology")
-    document: ScenarioDocument = form.read(value, place)
+    place.known["topology"] = _read_ahead(place, "topology", topology.form) or Topology()
+    document: ScenarioDocument = form.read(place.document.value, place)
     return document
 
 

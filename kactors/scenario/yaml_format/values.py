@@ -71,7 +71,10 @@ class Place:
 
     def as_typed(self, value: float) -> str:
         """Return the text that YAML has read as a number or a boolean, such as ``1.30``."""
-        for word in re.findall(r"[\w.+-]+", "".join(self.lines[self.line - 1 : self.line])):
+        line = "".join(self.lines[self.line - 1 : self.line])
+        # Earlier on the line, an equal value may be spelled otherwise: {a: yes, b: true}.
+        rest = re.split(rf"(?<![\w./-]){re.escape(self.key)}['\"]?\s*:", line, maxsplit=1)[-1]
+        for word in re.findall(r"[\w.+-]+", rest):
             with suppress(ValueError):
                 resolved = resolve_plain(word)
                 if type(resolved) is type(value) and resolved == value:
