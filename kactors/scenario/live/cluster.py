@@ -22,13 +22,13 @@ from kactors.cluster.live.control import HostControl
 from kactors.cluster.simulated import ADMIN_HOST
 from kactors.cluster.topology import Topology
 from kactors.cluster.traffic import Call, CallOutcome, Traffic, TrafficTarget
+from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.live import LiveHost
 from kactors.runtime.probes import Probes
 from kactors.runtime.sim.unhandled import UnhandledErrors
 from kactors.scenario.live.observer import LiveObserver, LiveTruth
 
 ResultT = TypeVar("ResultT")
-_NS: Final = 1_000_000_000
 
 
 class MainThread:
@@ -103,7 +103,7 @@ class _World:
     @property
     def time(self) -> float:
         """The time in seconds."""
-        return self.now_ns / _NS
+        return self.now_ns / NANOSECONDS
 
     def run_for(self, seconds: float) -> None:
         """Wait, and update the observer."""
@@ -150,7 +150,7 @@ class LiveCluster:
         hosts: dict[str, Any] = {name: _Machine(name, zones[name], control) for name in names}
         self.world = _World(self, {**hosts, ADMIN_HOST: _Outside(machine, self.main)}, seed)
         self.truth = LiveTruth(lambda: self.world.now_ns)
-        self.observer = LiveObserver(self.truth, machine.clock.monotonic_ns)
+        self.observer = LiveObserver(self.truth, machine.clock.monotonic_ns, control.up)
         control.on_change.append(self._on_host_event)
 
     def _on_host_event(self, host: str, event: str) -> None:

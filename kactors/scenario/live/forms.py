@@ -1,40 +1,44 @@
 """The parts of a scenario that are possible on a live cluster."""
 
-from collections.abc import Collection, Iterator
-from typing import Any
+from collections.abc import Iterator
+from typing import Any, Final
 
 import attrs
 
+from kactors.api.registry import REGISTRY
 from kactors.cluster.live.machines.link_faults import has_live_form
 from kactors.cluster.simulated import ADMIN_HOST
-from kactors.cluster.topology import Machine
+from kactors.cluster.topology import Topology
 from kactors.faults import disk, host, network
-from kactors.faults.fault import Fault
+from kactors.faults.fault import PEER, Fault
 from kactors.faults.network_fault import NetworkFault
 from kactors.faults.plan import FaultPlan
 from kactors.faults.when import When
-from kactors.scenario.assertions.absence import NoTwoLead
+from kactors.scenario.assertions.absence import Gone, NoTwoLead
 from kactors.scenario.assertions.client_predicates import FasterThan, Served
 from kactors.scenario.assertions.container_predicates import Logged
 from kactors.scenario.assertions.load_predicates import LoadServed, NoOutOfMemory
-from kactors.scenario.assertions.predicates import parts_of
-from kactors.scenario.scenario import Scenario
+from kactors.scenario.assertions.predicates import Predicate, parts_of
+from kactors.scenario.scenario import ROLES, Scenario
 from kactors.scenario.script.etcd_steps import EtcdStep
 from kactors.scenario.zones import initial_plan
 
 #: The predicates that read the state of simulated components.
-_SIMULATED_ONLY = {kind.__name__ for kind in (NoTwoLead, NoOutOfMemory, LoadServed, Logged)}
+_SIMULATED_ONLY: Final = (NoTwoLead, NoOutOfMemory, LoadServed, Logged)
+#: The settings of a topology that a live cluster does not take.
+_FIXED: Final = (
+    "pools", "zones", "dns_replicas", "cloud", "etcd_clients", "master_machine", "stands_for",
+)  # fmt: skip
 
 
-def _why_no_fault(fault: Fault, shared: Collection[str]) -> str:
-    """Return why a fault is impossible on a live cluster; empty if it is possible.
-
-    Args:
-        shared: the hosts that share a process.
-    """
+def _why_no_fault(fault: Fault, topology: Topology, *, containers: bool) -> str:
+    """Return why a fault is impossible on a live cluster; empty if it is possible."""
     if isinstance(fault.start, When) or isinstance(fault.end, When):
         return "triggers exist only in a simulation"
-    if isinstance(fault, disk.LoseDisk) and fault.host in shared:
+    targets = (*topology.master_names, *topology.node_names, *ROLES)
+    if others := [name for name in fault.hosts() if name.removeprefix(PEER) not in targets]:
+        return f"faults can be aimed at {others[0]} only in a simulation"
+    if isinstance(fault, disk.LoseDisk) and not containers and fault.host in topology.node_names:
         return f"the process of {fault.host} also has the disks of other hosts"
     return "" if fault.live else "the machine cannot do that"
 
@@ -56,6 +60,21 @@ def _what_is_missing(fault: Fault, *, containers: bool) -> str:
     return ""
 
 
+def named_resources(scenario: Scenario) -> list[str]:
+    """Return the built-in resources that the steps and goals of a scenario name."""
+    predicates = (part for goal in scenario.goals for part in parts_of(goal.predicate))
+    named = [getattr(part, "kind", "") for part in (*scenario.script, *predicates)]
+    return [kind.plural for kind in REGISTRY if kind.plural in named and "watch" in kind.verbs]
+
+
+def _can_be_checked(predicate: Predicate, scenario: Scenario, *, containers: bool) -> bool:
+    if isinstance(predicate, Served | FasterThan):
+        return containers and any(calls.service == predicate.service for calls in scenario.calls)
+    if isinstance(predicate, Gone):
+        return predicate.kind in named_resources(scenario)
+    return not isinstance(predicate, _SIMULATED_ONLY)
+
+
 def live_scenario(scenario: Scenario, *, containers: bool) -> tuple[Scenario, list[str]]:
     """Return the possible part of a scenario, and messages about the rest.
 
@@ -66,7 +85,7 @@ def live_scenario(scenario: Scenario, *, containers: bool) -> tuple[Scenario, li
     left_out = []
     faults = []
     for fault in initial_plan(scenario):
-        why = _why_no_fault(fault, () if containers else scenario.topology.node_names)
+        why = _why_no_fault(fault, scenario.topology, containers=containers)
         if not why:
             faults.append(fault)
             why = _what_is_missing(fault, containers=containers)
@@ -74,16 +93,11 @@ def live_scenario(scenario: Scenario, *, containers: bool) -> tuple[Scenario, li
             left_out.append(f"{fault!r}: {why}")
     goals = []
     for goal in scenario.goals:
-        parts = [type(part).__name__ for part in parts_of(goal.predicate)]
-        called = {calls.service for calls in scenario.calls} if containers else set()
-        needs_calls = any(
-            isinstance(part, Served | FasterThan) and part.service not in called
-            for part in parts_of(goal.predicate)
-        )
-        if _SIMULATED_ONLY.intersection(parts) or needs_calls:
-            left_out.append(f"goal {goal.name!r}: it can be checked only in a simulation")
-        else:
+        parts = parts_of(goal.predicate)
+        if all(_can_be_checked(part, scenario, containers=containers) for part in parts):
             goals.append(goal)
+        else:
+            left_out.append(f"goal {goal.name!r}: it can be checked only in a simulation")
     script = [step for step in scenario.script if not isinstance(step, EtcdStep)]
     left_out += [f"{step!r}: etcd is changed through its own interface" for step in scenario.script
                  if isinstance(step, EtcdStep)]  # fmt: skip
@@ -95,8 +109,10 @@ def live_scenario(scenario: Scenario, *, containers: bool) -> tuple[Scenario, li
         "topology": attrs.evolve(scenario.topology, controller_manager="", scheduler=""),
     }  # fmt: skip
     if not containers:
-        changes |= {"calls": (), "images": ()}
-        left_out += ["images: they need --runtime containerd"] if scenario.images else []
+        for name in ("calls", "images"):
+            if getattr(scenario, name):
+                changes[name] = ()
+                left_out.append(f"{name}: they need --runtime containerd")
     return attrs.evolve(scenario, **changes), left_out
 
 
@@ -110,7 +126,7 @@ def _unsupported_parts(scenario: Scenario) -> Iterator[str]:
         yield "calls through a load balancer: live clients call the cluster IP"
     for name, line in scenario.topology.replaced.items():
         yield f"{line!r} as {name}: it runs on simulated hosts; the built-in one runs"
-    if scenario.topology.master_machine != Machine() or scenario.topology.stands_for:
-        yield "master_machine and stands_for: live masters use the real processor and memory"
-    if scenario.topology.cloud is not None:
-        yield "the cloud: it is simulated"
+    plain = Topology.of(nodes=scenario.topology.nodes)
+    for name in _FIXED:
+        if getattr(scenario.topology, name) != getattr(plain, name):
+            yield f"{name} of the topology: a live cluster has its own setting"

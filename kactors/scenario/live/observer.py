@@ -4,7 +4,7 @@
 apiservers update it; other threads may read it.
 """
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from functools import partial
 from typing import Any, Final
 
@@ -21,15 +21,14 @@ from kactors.client.informer import ResourceEventHandlerFuncs, SharedInformerFac
 from kactors.cluster.live.events import Seen
 from kactors.cluster.observer import RunningContainer
 from kactors.runtime import open_nursery
+from kactors.runtime.clock import NANOSECONDS
 from kactors.scenario.runner.ground_truth import SIGNS_OF_LIFE, Change, Contradiction, Name
 from kactors.transport.envelope import Address
 
 _SYSTEM: Final = "kube-system"
 _ASK_SECONDS: Final = 1.0
-_NS: Final = 1_000_000_000
 
-
-#: The resources that goals and oracles read.
+#: The resources that goals and oracles read, whatever the scenario names.
 _RESOURCES: Final = (
     "configmaps", "cronjobs", "daemonsets", "deployments", "endpointslices", "jobs", "leases",
     "namespaces", "nodes", "persistentvolumeclaims", "pods", "replicasets", "services",
@@ -75,29 +74,24 @@ class LiveTruth:
         """Return all watched resources."""
         return tuple(resource for resource in REGISTRY if resource.plural in self._objects)
 
-    async def follow(self, informers: SharedInformerFactory) -> None:
-        """Start to watch all resources; return when their objects were read."""
-        for resource in _RESOURCES:
-            put, gone = partial(self._on_added, resource), partial(self._on_deleted, resource)
-            changed = partial(self._on_updated, resource)
+    async def follow(self, informers: SharedInformerFactory, named: Collection[str] = ()) -> None:
+        """Start to watch the usual resources and the named ones; return when they were read."""
+        for resource in dict.fromkeys((*_RESOURCES, *named)):
+            self._objects[resource], self._changed[resource] = {}, 0
+            put = partial(self._record_change, resource)
+            changed, gone = partial(self._on_updated, resource), partial(put, is_deleted=True)
             informers.informer(resource).add_handler(
                 ResourceEventHandlerFuncs(add=put, update=changed, delete=gone)
             )
         await informers.wait_for_cache_sync()
 
-    def _on_added(self, resource: str, obj: Object) -> None:
-        self._record_change(resource, obj, obj)
-
     def _on_updated(self, resource: str, old: Object, new: Object) -> None:
         if old is not new:  # a new list repeats objects that nobody has written
-            self._record_change(resource, new, new)
+            self._record_change(resource, new)
 
-    def _on_deleted(self, resource: str, obj: Object) -> None:
-        self._record_change(resource, obj, None)
-
-    def _record_change(self, resource: str, obj: Object, after: Object | None) -> None:
+    def _record_change(self, resource: str, obj: Object, *, is_deleted: bool = False) -> None:
         name = namespace_of(obj), name_of(obj)
-        before = self._objects[resource].get(name)
+        before, after = self._objects[resource].get(name), None if is_deleted else obj
         if after is None:
             self._objects[resource].pop(name, None)
         else:  # replaced in one step, so that a goal in another thread never misses it
@@ -118,15 +112,17 @@ class LiveObserver:
     Attributes:
         truth: the stored objects.
         now_ns: reads a clock that never jumps.
+        is_up: returns whether a host is not kept down.
         seen: the latest known health.
         on_made: never called: actors of other processes cannot be seen.
     """
 
     truth: LiveTruth
     now_ns: Callable[[], int]
+    is_up: Callable[[str], bool]
     seen: Seen = attrs.field(factory=Seen)
     on_made: list[Any] = attrs.field(factory=list)
-    _running: list[RunningContainer] = attrs.field(factory=list)
+    _running: dict[str, list[RunningContainer]] = attrs.field(factory=dict)
     _renewed: dict[str, tuple[str, int]] = attrs.field(factory=dict)
 
     def of_kind(self, kind: type) -> list[Any]:
@@ -170,22 +166,25 @@ class LiveObserver:
         now_ns = self.now_ns()
         if self._renewed.get(name, ("", 0))[0] != renewed:
             self._renewed[name] = (renewed, now_ns)
-        lasts = field(lease, "spec", "leaseDurationSeconds", default=15) * _NS
+        lasts = field(lease, "spec", "leaseDurationSeconds", default=15) * NANOSECONDS
         if self._renewed[name][1] + lasts < now_ns:
             return None
         return str(holder).partition("/")[0].partition("_")[0]
 
     def forget(self, node: str) -> None:
         """Record that a node was killed, so that it runs no containers."""
-        self._running = [container for container in self._running if container.node != node]
+        self._running.pop(node, None)
 
     def running(self) -> list[RunningContainer]:
         """Return the containers that were running at the last update."""
-        return list(self._running)
+        # Trio's thread changes the dictionary meanwhile.
+        return [container for of_node in self._running.copy().values() for container in of_node]
 
     async def look(self, requester: HostRequester, nodes: tuple[str, ...]) -> None:
         """Query the running containers of every node; without an answer, keep the last result."""
-        by_node: dict[str, list[RunningContainer]] = {}
+        # The containers of a pod that was deleted by force run on until their kubelet knows it.
+        pods = {known.pod_uid: (known.namespace, known.pod) for known in self.running()}
+        pods |= {uid_of(pod): name for name, pod in self.truth.objects("pods").items()}
 
         async def ask(node: str) -> None:
             """Query the running containers of one node."""
@@ -194,21 +193,17 @@ class LiveObserver:
                 usage = await requester.request(kubelet, GetUsage(), timeout=_ASK_SECONDS)
             except RequestError:
                 return
-            by_node[node] = [
+            if not self.is_up(node):  # it was killed while the answer was on its way
+                return
+            self._running[node] = [
                 RunningContainer(
-                    node, namespace_of(pods[container.pod_uid]), name_of(pods[container.pod_uid]),
-                    container.pod_uid, container.container, "", "", 0, "",
+                    node, *pods[container.pod_uid], container.pod_uid, container.container,
+                    "", "", 0, "",
                 )
                 for container in usage.containers
                 if container.pod_uid in pods
             ]  # fmt: skip
 
-        pods = {uid_of(pod): pod for pod in self.truth.objects("pods").values()}
         async with open_nursery() as nursery:
             for node in nodes:
                 nursery.start_soon(ask, node)
-        unchanged = [container for container in self._running if container.node not in by_node]
-        self._running = [
-            *unchanged,
-            *(container for containers in by_node.values() for container in containers),
-        ]

@@ -28,8 +28,9 @@ from kactors.cluster.live.supervisor import Supervisor, Wanted, supervisor
 from kactors.cluster.live.transports import transport_of
 from kactors.images import Images, load_images
 from kactors.images.names import full_reference
+from kactors.plain_text import parse_seconds
 from kactors.scenario.live.cluster import LiveCluster
-from kactors.scenario.live.forms import live_scenario
+from kactors.scenario.live.forms import live_scenario, named_resources
 from kactors.scenario.live.target import ClusterTarget
 from kactors.scenario.oracle import Oracle
 from kactors.scenario.oracles.endpoints import EndpointsMatch
@@ -116,7 +117,8 @@ def run_live(scenario: Scenario, seed: int, options: LiveOptions) -> Outcome:
         LiveClusterError, OSError: this machine cannot run the cluster.
     """
     real = bool(options.runtime)
-    scenario, left_out = live_scenario(scenario.drawn(seed), containers=real)
+    whole = scenario.drawn(seed)
+    scenario, left_out = live_scenario(whole, containers=real)
     for part in (*left_out, *_LEFT_OUT):
         options.without(part)
     warnings = [f"left out of the live run: {part}" for part in left_out]
@@ -133,7 +135,14 @@ def run_live(scenario: Scenario, seed: int, options: LiveOptions) -> Outcome:
         scenario = _with_real_containers(scenario, load_images(scenario.images))
     run = _Run(scenario, seed, options, data)
     with supervisor(data, wanted, run.note, faults=True) as cluster:
-        return run.start(cluster).with_warnings(warnings)
+        outcome = run.start(cluster)
+    # A run that has left out all faults, or all goals, has tested nothing.
+    coverage = attrs.evolve(
+        outcome.coverage,
+        faults_listed=max(outcome.coverage.faults_listed, len(whole.plan)),
+        goals_listed=len(whole.goals),
+    )
+    return attrs.evolve(outcome, coverage=coverage).with_warnings(warnings)
 
 
 class _Run:
@@ -179,7 +188,6 @@ class _Run:
         """
         self._ready, over = trio.Event(), trio.Event()
         outcomes: list[Outcome] = []
-        in_time: list[bool] = []
 
         async def until() -> str:
             await over.wait()
@@ -190,8 +198,7 @@ class _Run:
             try:
                 with trio.move_on_after(self._scenario.come_up_s):
                     await self._ready.wait()
-                    in_time.append(True)
-                if in_time:
+                if self._ready.is_set():
                     outcomes.append(await self._work(cluster))
             finally:
                 over.set()
@@ -237,7 +244,8 @@ async def run_on(
     """
     environment = LiveEnvironment(scenario, seed, cluster, target, options)
     start: Any = cluster.host.spawn
-    await cluster.truth.follow(SharedInformerFactory(cluster.client(), start))
+    informers = SharedInformerFactory(cluster.client(), start)
+    await cluster.truth.follow(informers, named_resources(scenario))
 
     def course() -> Outcome:
         environment.come_up()
@@ -290,12 +298,12 @@ def as_real(obj: Object, given: Images | None = None) -> Object:
     for metadata, spec in _templates(converted):
         annotations = annotations_of({"metadata": metadata})
         if spec.get("restartPolicy", "Always") != "Always" or f"{PREFIX}run-seconds" in annotations:
-            seconds = annotations.get(f"{PREFIX}run-seconds", _RUN_SECONDS)
+            seconds = parse_seconds(annotations.get(f"{PREFIX}run-seconds", _RUN_SECONDS))
             code = annotations.get(f"{PREFIX}exit-code", "0")
             for container in spec["containers"]:
                 if given is not None and given.find(container["image"]) is not None:
                     continue
-                if seconds.replace(".", "").isdecimal() and code.isdecimal():
+                if seconds is not None and code.isdecimal():
                     container.setdefault("command", ["sh", "-c", f"sleep {seconds}; exit {code}"])
     return converted
 

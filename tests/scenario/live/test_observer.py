@@ -1,9 +1,11 @@
 """The observer of clusters in real time: leaders by their renewals, and containers of nodes."""
 
+from collections.abc import Callable
+from types import SimpleNamespace
 from typing import Any
 
 from kactors.api.objects import Object
-from kactors.cluster.observer import RunningContainer
+from kactors.runtime import sim
 from kactors.scenario.live.observer import LiveObserver
 
 SECOND = 1_000_000_000
@@ -24,7 +26,7 @@ class Truth:
 def test_a_leader_is_who_renews_whatever_its_clock_says() -> None:
     truth: Any = Truth()
     now = [1000 * SECOND]
-    observer = LiveObserver(truth, lambda: now[0])
+    observer = LiveObserver(truth, lambda: now[0], lambda _: True)
     assert observer.scheduler_leader() == "m2"
     assert observer.controller_manager_leader() is None
     now[0] += 16 * SECOND
@@ -33,12 +35,47 @@ def test_a_leader_is_who_renews_whatever_its_clock_says() -> None:
     assert observer.scheduler_leader() == "m2"
 
 
-def test_nothing_runs_on_a_node_that_was_killed() -> None:
-    truth: Any = Truth()
-    observer = LiveObserver(truth, lambda: 0)
-    observer._running = [
-        RunningContainer(node, "default", f"web-{node}", "uid", "main", "", "", 0, "")
-        for node in ("n1", "n2")
-    ]
-    observer.forget("n1")
-    assert [container.node for container in observer.running()] == ["n2"]
+class Cluster:
+    """One pod, whose container runs on the node n1."""
+
+    def __init__(self) -> None:
+        self.pods: dict[tuple[str, str], Object] = {("default", "db-0"): {"metadata": {"uid": "u"}}}
+        self.up = True
+        self.before_answer: Callable[[], None] = lambda: None
+        truth: Any = self
+        self.observer = LiveObserver(truth, lambda: 0, lambda _: self.up)
+
+    def objects(self, _: str) -> dict[tuple[str, str], Object]:
+        """Return the pods."""
+        return self.pods
+
+    async def request(self, *_: object, timeout: float) -> Any:
+        """Answer as the kubelet."""
+        del timeout
+        self.before_answer()
+        return SimpleNamespace(containers=[SimpleNamespace(pod_uid="u", container="main")])
+
+    def kill(self) -> None:
+        """Kill the node."""
+        self.up = False
+        self.observer.forget("n1")
+
+    def look(self) -> list[str]:
+        """Update the observer, and return the running pods."""
+        requester: Any = self
+        sim.run(lambda: self.observer.look(requester, ("n1",)))
+        return [container.pod for container in self.observer.running()]
+
+
+def test_nothing_runs_on_a_node_that_was_killed_while_it_answered() -> None:
+    cluster = Cluster()
+    assert cluster.look() == ["db-0"]
+    cluster.before_answer = cluster.kill
+    assert cluster.look() == []
+
+
+def test_the_container_of_a_pod_that_was_deleted_by_force_is_still_seen() -> None:
+    cluster = Cluster()
+    assert cluster.look() == ["db-0"]
+    cluster.pods.clear()
+    assert cluster.look() == ["db-0"]

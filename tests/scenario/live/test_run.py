@@ -25,15 +25,30 @@ from kactors.cluster.live.events import Seen
 from kactors.cluster.live.process import Hosts, plans_of
 from kactors.cluster.live.transports import transport_of
 from kactors.cluster.plan import Blueprint
-from kactors.faults import At, Bounce, Cut, Delay, DiskFull, Exponential, FaultPlan, For, TornWrite
+from kactors.evidence.verdict import Coverage
+from kactors.faults import (
+    At,
+    Bounce,
+    Cut,
+    Delay,
+    DiskFull,
+    Exponential,
+    FaultPlan,
+    For,
+    Isolate,
+    TornWrite,
+)
 from kactors.scenario import (
     Always,
     ApiAnswers,
     ApiClients,
     Calls,
     Eventually,
+    Gone,
     Leads,
+    NodePool,
     NodesReady,
+    Not,
     NoTwoLead,
     Ready,
     Running,
@@ -47,12 +62,14 @@ from kactors.scenario import (
 )
 from kactors.scenario.live.cluster import LiveCluster
 from kactors.scenario.live.forms import live_scenario
-from kactors.scenario.live.run import LiveOptions, _Run, as_real, run_on
+from kactors.scenario.live.run import LiveOptions, _Run, as_real, run_live, run_on
 from kactors.scenario.live.target import ClusterTarget
+from kactors.scenario.noisy_client import noisy_client
 from kactors.scenario.report import draw
 from kactors.scenario.runner.outcome import Outcome
 from kactors.storage.live_disk import LiveDisk
 from kactors.transport.memory import MemoryHub
+from tests.scenario.tiny import tiny
 
 TOPOLOGY = Topology.of(masters=1, nodes=2, dns_replicas=0)
 
@@ -97,6 +114,7 @@ def test_a_scenario_has_its_verdict_and_its_timeline_in_real_time(
         api_clients=ApiClients(1),
         goals=(
             Always("pods run on", Running("web", pods=2)),
+            Always("any kind is observed", Not(Gone("serviceaccounts", "default"))),
             Eventually("there are more", Ready("web", replicas=3), after=1),
             Eventually("a scheduler leads", Leads("scheduler")),
             Eventually("clients are answered", ApiAnswers(1)),
@@ -116,6 +134,7 @@ def test_a_scenario_has_its_verdict_and_its_timeline_in_real_time(
     standing = {goal.name: goal.met for goal in outcome.goals}
     assert standing.pop("what cannot be is missed") is False
     assert standing["pods run on"], outcome.violations
+    assert standing["any kind is observed"]
     assert outcome.verdict == "violated"
     assert "what cannot be is missed" in outcome.violations[0].text
     assert outcome.timeline.samples[-1].pods["Ready"] >= 2
@@ -211,16 +230,60 @@ def test_what_has_no_live_form_is_left_out_and_named() -> None:
     assert [fault.kind for fault in found.plan] == ["Bounce", "Bounce", "Cut", "Delay", "DiskFull"]
     assert [goal.name for goal in found.goals] == ["nodes"]
     assert found.calls == ()
-    assert len(left_out) == 3
+    assert [text.partition(":")[0] for text in left_out[1:]] == [
+        "goal 'one leader'", "goal 'served'", "dns_replicas of the topology", "calls",
+    ]  # fmt: skip
+    assert left_out[0].startswith("TornWrite")
     real, more = live_scenario(scenario, containers=True)
     assert real.plan == found.plan
     assert [goal.name for goal in real.goals] == ["nodes", "served"]
     assert any("tc netem" in text for text in more)
 
 
+@pytest.mark.parametrize(
+    ("changes", "part"),
+    [
+        ({"topology": Topology(zones=("a", "b"))}, "zones of"),
+        ({"topology": Topology(pools=(NodePool(labels={"gpu": "yes"}),))}, "pools of"),
+        ({"goals": (Eventually("gone", Gone("widgets")),)}, "goal 'gone'"),
+        *(
+            ({"faults": FaultPlan((Isolate(host, start=At(1), end=For(1)),))}, f"aimed at {host}")
+            for host in ("noisy", "admin", "@pod:default/app=web")
+        ),
+    ],
+)
+def test_what_only_a_simulated_cluster_has_is_named(changes: dict[str, Any], part: str) -> None:
+    scenario = Scenario(name="x", controllers=(noisy_client("noisy"),), **changes)
+    possible, left_out = live_scenario(scenario, containers=False)
+    assert not possible.plan
+    assert not possible.goals
+    assert any(part in text for text in left_out)
+
+
+@pytest.mark.slow
+@pytest.mark.live
+@pytest.mark.parametrize(
+    ("changes", "reason"),
+    [
+        ({"faults": FaultPlan((TornWrite("m1", start=At(0), end=For(1)),))}, "faults started"),
+        ({"goals": (Always("one leader", NoTwoLead()),)}, "goals was judged"),
+    ],
+)
+def test_a_run_without_any_of_its_faults_or_goals_has_tested_nothing(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, changes: dict[str, Any], reason: str
+) -> None:
+    held = attrs.evolve(tiny(chaos_s=1, workload=()).run(), coverage=Coverage())
+    monkeypatch.setattr(_Run, "start", lambda *_: held)
+    scenario = Scenario(name="x", topology=TOPOLOGY, **changes)
+    outcome = run_live(scenario, 0, LiveOptions(data=tmp_path))
+    assert outcome.coverage.nothing_tested == f"none of the {reason}"
+
+
 def test_containers_end_as_their_simulated_ones_would() -> None:
     made = as_real(job("report", completions=1, seconds=2))
     container = made["spec"]["template"]["spec"]["containers"][0]
     assert container["command"] == ["sh", "-c", "sleep 2; exit 0"]
+    made = as_real(deployment("web", replicas=1, behaviour={"run-seconds": "2m"}))
+    assert made["spec"]["template"]["spec"]["containers"][0]["command"][2] == "sleep 120; exit 0"
     web = deployment("web", replicas=1)
     assert as_real(web) == web
