@@ -14,6 +14,7 @@ import attrs
 from kactors.checking import DeleteKey, Get, Operation, check
 from kactors.checking import Put as PutAction
 from kactors.checking import Txn as SeveralActions
+from kactors.checking.actions import keys_of
 from kactors.checking.ground_truth import Applied, check_ground_truth
 from kactors.checking.operation import time_text
 from kactors.checking.timeline import timeline
@@ -98,7 +99,7 @@ class Answers:
         """Yield the violations in all responses."""
         yield from self._check_against_model(model)
         yield from self._real_time(model)
-        yield from _check_single_keys(self._operations(), model)
+        yield from _check_single_keys([*filter(None, map(_operation, self.all))], model)
 
     def _check_against_model(self, model: Model) -> Iterator[Violation]:
         claimed: dict[int, RecordedRequest] = {}
@@ -143,9 +144,6 @@ class Answers:
             elif revision < floor and not getattr(asked.request, "serializable", False):
                 text = f"{asked}, although revision {floor} had been answered before."
                 yield Violation(Promise.REAL_TIME, text, "stale")
-
-    def _operations(self) -> list[Operation]:
-        return [operation for asked in self.all if (operation := _operation(asked)) is not None]
 
 
 def _compared_parts(answer: object) -> Facts:
@@ -215,7 +213,12 @@ def _check_single_keys(operations: Sequence[Operation], model: Model) -> Iterato
     log = [_entry(happened) for happened in model.history]
     for breach in check_ground_truth(log, operations, complete=False):
         yield Violation(Promise.ACKNOWLEDGED, _as_sentence(str(breach)), breach.breach.name)
-    strangers = _keys_of_complex_operations(model)
+    strangers = {  # the keys that other operations than simple ones have changed
+        key
+        for entry in log
+        if isinstance(entry.action, SeveralActions)
+        for key in keys_of(entry.action)
+    }
     alone = [
         operation
         for operation in operations
@@ -228,16 +231,6 @@ def _check_single_keys(operations: Sequence[Operation], model: Model) -> Iterato
 
 def _as_sentence(text: str) -> str:
     return f"{text[0].upper()}{text[1:]}."
-
-
-def _keys_of_complex_operations(model: Model) -> frozenset[bytes]:
-    """Return the keys that other operations than simple ones have changed."""
-    return frozenset(
-        kv.key
-        for happened in model.history
-        if isinstance(_entry(happened).action, SeveralActions)
-        for kv, _ in happened.changes
-    )
 
 
 def _entry(happened: ModelRevision) -> Applied:

@@ -7,7 +7,7 @@ transaction compares single keys, and is not nested.
 
 from bisect import bisect_right
 from collections.abc import Callable
-from operator import eq, gt, lt, ne
+from operator import attrgetter, eq, gt, lt, ne
 from typing import Any, Final
 
 import attrs
@@ -69,17 +69,14 @@ class Model:
         revision, compacted: as in the store.
         history: every revision after the first, in order.
         ended: ``{lease: when it ended by itself}``, by true time.
-        ttls: ``{lease: seconds}`` of all leases ever granted.
     """
 
-    def __init__(self, *, ttl_min: int) -> None:
+    def __init__(self) -> None:
         self.revision = 1
         self.compacted = 0
         self.history: list[ModelRevision] = []
         self.ended: dict[int, int] = {}
-        self.ttls: dict[int, int] = {}
-        self._ttl_min = ttl_min
-        self._leases: dict[int, int] = {}
+        self._leases: set[int] = set()
         self._live: dict[bytes, KeyValue] = {}
         self._versions: dict[bytes, list[KeyValue]] = {}
         self._pending: list[tuple[KeyValue, KeyValue | None]] = []
@@ -110,9 +107,8 @@ class Model:
             case Compact(revision=revision):
                 if self.compacted < revision <= self.revision:
                     self.compacted = revision
-            case LeaseGrant(id=lease, ttl=ttl):
-                if lease not in self._leases:
-                    self._leases[lease] = self.ttls[lease] = max(ttl, self._ttl_min)
+            case LeaseGrant(id=lease):
+                self._leases.add(lease)
             case LeaseRevoke(id=lease):
                 self._end_lease(lease, command, now_ns)
             case LeaseExpire(ids=leases, term=of_term) if of_term == term:
@@ -130,8 +126,7 @@ class Model:
             self.history.append(ModelRevision(self.revision, command, facts, changes, now_ns))
 
     def _end_lease(self, lease: int, command: object, now_ns: int) -> None:
-        if self._leases.pop(lease, None) is None:
-            return
+        self._leases.discard(lease)
         for key in sorted(key for key, kv in self._live.items() if kv.lease == lease):
             self._remove_key(key)
         self._commit_revision(command, (), now_ns)
@@ -214,7 +209,7 @@ class Model:
         state: dict[bytes, KeyValue] = {}
         for key in sorted(self._versions):
             versions = self._versions[key]
-            index = bisect_right(versions, revision, key=_mod_revision_of) - 1
+            index = bisect_right(versions, revision, key=attrgetter("mod_revision")) - 1
             if index >= 0 and versions[index].version:
                 state[key] = versions[index]
         return state
@@ -225,7 +220,3 @@ class Model:
         kvs = tuple(kv for key, kv in state.items() if within(key, request.key, request.range_end))
         cut = kvs[: request.limit] if request.limit else kvs
         return ("range", cut, len(cut) < len(kvs), len(kvs))
-
-
-def _mod_revision_of(kv: KeyValue) -> int:
-    return kv.mod_revision

@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from functools import partial
 
 import attrs
@@ -69,9 +70,8 @@ def run(schedule: Schedule, kind: type[Cluster] = Cluster) -> EtcdOutcome:
     current = _Run(schedule, cluster)
     try:
         try:
-            current.go_through()
-        except _Over:
-            pass
+            with suppress(_Over):
+                current.go_through()
         except Exception as bug:  # noqa: BLE001 - whatever it is, it is what was looked for
             text = f"The run ended with {type(bug).__name__}: {' '.join(str(bug).split()):.500}."
             cluster.truth.note(
@@ -113,7 +113,8 @@ class _Run:
             host.machine.spawn(work, host.system, records, number, worker, schedule.seed)
         self._injector.start()
         for begin_ms in range(0, schedule.chaos_ms, _SLICE_MS):
-            self._run_and_check(min(_SLICE_MS, schedule.chaos_ms - begin_ms) / 1000)
+            self._world.run_for(min(_SLICE_MS, schedule.chaos_ms - begin_ms) / 1000)
+            self._restart_and_check()
         self._injector.heal()
         records.resting = True
         self._run_until(lambda: not records.busy, _REST, "a client was not answered")
@@ -123,13 +124,11 @@ class _Run:
         host.machine.spawn(self._finale, host.system)
         self._run_until(lambda: self._finale_done, _CONVERGE, "no client could write")
         self._run_until(self._watches_are_current, _CONVERGE, "a watch did not deliver all events")
-        leases_end = self._truth.model
-        promise = Promise.LEASE_LATE
         self._run_until(
-            lambda: not leases_end.leases,
+            lambda: not self._truth.model.leases,
             _CONVERGE,
             "a lease that nobody keeps alive did not end",
-            promise,
+            Promise.LEASE_LATE,
         )
         self._run_until(
             self._cluster.agree, _CONVERGE, "the members did not apply the same entries in the end"
@@ -137,10 +136,6 @@ class _Run:
         self._check_final_state()
 
     # Passing time -----------------------------------------------------------------------------
-
-    def _run_and_check(self, seconds: float) -> None:
-        self._world.run_for(seconds)
-        self._restart_and_check()
 
     def _run_until(
         self,
@@ -193,12 +188,10 @@ class _Run:
 
     async def _retry_until_success(self, ask: Callable[[], Awaitable[object]]) -> None:
         while True:
-            try:
+            with suppress(*TROUBLE):
                 await ask()
-            except TROUBLE:
-                await sleep(0.1)
-            else:
                 return
+            await sleep(0.1)
 
     def _watches_are_current(self) -> bool:
         model = self._truth.model

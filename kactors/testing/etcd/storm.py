@@ -64,7 +64,7 @@ class _Draw:
 
     def __init__(self, rng: Rng, knobs: Knobs, seconds: float) -> None:
         self.rng = rng
-        self.members = tuple(f"m{number}" for number in range(1, knobs.members + 1))
+        self.members = tuple(knobs.member_hosts)
         self._seconds = seconds
         self._knobs = knobs
 
@@ -102,9 +102,10 @@ class _Draw:
         """Return a clock drift within the limit for leases, or slower than any real clock."""
         return self.pick((self._knobs.drift_ppm * 9 // 10, -400, -20_000))
 
-    def rest(self) -> tuple[str, ...]:
-        """Return the roles of all followers."""
-        return tuple(f"@f{number}" for number in range(1, len(self.members)))
+    def leader_cut_off(self, start: At | When, end: For) -> Partition:
+        """Return a partition between the leader and all followers."""
+        followers = tuple(f"@f{number}" for number in range(1, len(self.members)))
+        return Partition((("@leader",), followers), start=start, end=end)
 
 
 Maker = Callable[[_Draw], tuple[Fault, ...]]
@@ -119,7 +120,7 @@ def _leader_alone(draw: _Draw) -> tuple[Fault, ...]:
     """Disconnect the leader from all members, but not from clients."""
     if len(draw.members) < 2:
         return ()
-    return (Partition((("@leader",), draw.rest()), **draw.period()),)
+    return (draw.leader_cut_off(**draw.period()),)
 
 
 def _old_leader_returns(draw: _Draw) -> tuple[Fault, ...]:
@@ -127,10 +128,7 @@ def _old_leader_returns(draw: _Draw) -> tuple[Fault, ...]:
     if len(draw.members) < 2:
         return ()
     start = draw.at().seconds
-    return tuple(
-        Partition((("@leader",), draw.rest()), start=At(round(start + gap, 3)), end=For(2.5))
-        for gap in (0.0, 2.6)
-    )
+    return tuple(draw.leader_cut_off(At(round(start + gap, 3)), For(2.5)) for gap in (0.0, 2.6))
 
 
 def _rotate_leaders(draw: _Draw) -> tuple[Fault, ...]:
@@ -139,12 +137,7 @@ def _rotate_leaders(draw: _Draw) -> tuple[Fault, ...]:
         return ()
     span = draw.pick((2.5, 2.0, 3.5))
     return tuple(
-        Partition(
-            (("@leader",), draw.rest()),
-            start=At(round(0.5 + turn * (span + 0.3), 3)),
-            end=For(span),
-        )
-        for turn in range(4)
+        draw.leader_cut_off(At(round(0.5 + turn * (span + 0.3), 3)), For(span)) for turn in range(4)
     )
 
 
@@ -157,7 +150,7 @@ def _cut_at_handover(draw: _Draw) -> tuple[Fault, ...]:
         occurrence=1 + draw.rng.below(3),
         delay=draw.pick((0.0, 0.001, 0.02)),
     )
-    return (Partition((("@leader",), draw.rest()), start=start_trigger, end=For(3.0)),)
+    return (draw.leader_cut_off(start_trigger, For(3.0)),)
 
 
 def _conflict_and_bounce(draw: _Draw) -> tuple[Fault, ...]:
@@ -166,7 +159,7 @@ def _conflict_and_bounce(draw: _Draw) -> tuple[Fault, ...]:
         return ()
     start = draw.at().seconds
     return (
-        Partition((("@leader",), draw.rest()), start=At(start), end=For(2.5)),
+        draw.leader_cut_off(At(start), For(2.5)),
         Bounce("@old", start=At(round(start + 3.5 + draw.rng.below(10) / 10, 3)), end=For(0.3)),
     )
 
@@ -323,22 +316,17 @@ def _draw_knobs(rng: Rng) -> Knobs:
     )
 
 
-_MIXED: Final = (Work.WRITE, Work.READ, Work.TXN, Work.WATCH, Work.LEASE, Work.COMPACT, Work.MOVE)
-
-
 def _draw_works(rng: Rng) -> list[Work]:
     """Return two writers, a watch and a few other clients."""
     chosen = [Work.WRITE, Work.WRITE, (Work.WATCH, Work.SLOW_WATCH)[rng.below(2)]]
-    more = (*_MIXED, Work.READ, Work.SLOW_WATCH, Work.LEASE)
+    mixed = (Work.WRITE, Work.READ, Work.TXN, Work.WATCH, Work.LEASE, Work.COMPACT, Work.MOVE)
+    more = (*mixed, Work.READ, Work.SLOW_WATCH, Work.LEASE)
     return chosen + [_random_choice(rng, more) for _ in range(rng.below(7))]
 
 
 def _draw_lease_works(rng: Rng) -> list[Work]:
     """Return clients with many leases, and one that transfers leadership."""
-    return [Work.WRITE, *(Work.LEASE for _ in range(4 + rng.below(4))), *_MOVES[rng.below(2)]]
-
-
-_MOVES: Final = ((), (Work.MOVE,))
+    return [Work.WRITE, *[Work.LEASE] * (4 + rng.below(4)), *[Work.MOVE] * rng.below(2)]
 
 
 def _draw_worker(rng: Rng, work: Work, knobs: Knobs) -> Worker:

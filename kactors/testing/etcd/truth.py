@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 
 from kactors.etcd.key_range import KeyRange
 from kactors.etcd.server.applier import MemberUpdated
-from kactors.etcd.server.store import DEFAULT_TTL_MIN, Store
+from kactors.etcd.server.store import Store
 from kactors.raft.messages import Entry
 from kactors.testing.etcd.model import Model
 from kactors.testing.etcd.violation import Promise, Violation, shown
@@ -30,7 +30,7 @@ class Truth:
 
     def __init__(self, now_ns: Callable[[], int]) -> None:
         self.broken: Violation | None = None
-        self.model = Model(ttl_min=DEFAULT_TTL_MIN)
+        self.model = Model()
         self._now_ns = now_ns
         #: index -> (term, data, change); the first entry is at 1 or after the first snapshot.
         self._entries: dict[int, tuple[int, bytes, object]] = {}
@@ -82,7 +82,8 @@ class Truth:
                 "index",
             )
             return
-        self._check_changes(member, before, store)
+        self._compare_revisions_and_leases(member, store)
+        self._compare_history(member, store, self._after.get(before, (1, 0, ()))[0])
 
     def _check_applied_entry(self, member: str, entry: Entry) -> None:
         index = entry.index
@@ -115,11 +116,6 @@ class Truth:
             )
 
     # What they come to ------------------------------------------------------------------------
-
-    def _check_changes(self, member: str, before: int, store: Store) -> None:
-        """Check the changes of the last entries."""
-        self._compare_revisions_and_leases(member, store)
-        self._compare_history(member, store, self._after.get(before, (1, 0, ()))[0])
 
     def _compare_revisions_and_leases(self, member: str, store: Store) -> None:
         """Check revisions and leases."""

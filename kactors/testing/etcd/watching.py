@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from kactors.checking.watch import Broken, ChangeKind, Event, Response, check_watches
+from kactors.checking.watch import ChangeKind, Event, Response, check_watches
 from kactors.checking.watch import Watch as WatchRecord
 from kactors.etcd.client.session import Session
 from kactors.etcd.client.watch import ClientWatch
@@ -81,11 +81,8 @@ def watch_violations(model: Model, watches: Iterable[Watching]) -> Iterator[Viol
     events = _expected_events(model)
     records = [watch.record for watch in watches]
     for broken in check_watches(events, records, compacted=model.compacted):
-        yield _violation(broken)
-
-
-def _violation(broken: Broken) -> Violation:
-    return Violation(Promise.WATCH, f"In the {broken.watch}: {broken.text}.", broken.guarantee.name)
+        text = f"In the {broken.watch}: {broken.text}."
+        yield Violation(Promise.WATCH, text, broken.guarantee.name)
 
 
 def _expected_events(model: Model) -> Sequence[Event]:

@@ -12,7 +12,7 @@ from kactors.actors.requester import HostRequester
 from kactors.etcd.client import EtcdClient
 from kactors.etcd.client.client import create_revision, value, version
 from kactors.etcd.client_errors import ClusterUnavailable, OutcomeUnknown
-from kactors.etcd.errors import Compacted, EtcdError
+from kactors.etcd.errors import Compacted, EtcdError, FutureRevision
 from kactors.etcd.messages.kv import DeleteRange, Operation, Put, Range, Txn
 from kactors.etcd.messages.watch import Watch
 from kactors.runtime import sleep
@@ -20,7 +20,7 @@ from kactors.testing.etcd.answers import Answers
 from kactors.testing.etcd.cluster import Cluster
 from kactors.testing.etcd.model import Model
 from kactors.testing.etcd.schedule import Work, Worker
-from kactors.testing.etcd.violation import Promise, Violation
+from kactors.testing.etcd.violation import Promise, Violation, shown
 from kactors.testing.etcd.watching import Watching
 from kactors.testing.raft.schedules.dice import Dice
 
@@ -127,11 +127,10 @@ async def work(
 ) -> None:
     """Repeat a worker's work until the clients are stopped; watches continue."""
     state = ClientState(records, number, worker, system, seed)
-    records.busy += 1
     if worker.work in {Work.WATCH, Work.SLOW_WATCH}:
-        records.busy -= 1
         await _watch(state)
         return
+    records.busy += 1
     step = _STEPS[worker.work]
     while not records.resting:
         state.step += 1
@@ -144,7 +143,17 @@ async def work(
 async def _send_and_record(state: ClientState, request: Any) -> Any:
     session = state.client.session
     send = session.read if isinstance(request, Range) else session.write
-    answer = await state.records.answers.note(state.name, request, send(request))
+    try:
+        answer = await state.records.answers.note(state.name, request, send(request))
+    except (Compacted, FutureRevision) as refusal:
+        # Clients read only at revisions that they have seen, so none of them is in the future.
+        truth = state.records.cluster.truth
+        if isinstance(request, Range) and (
+            isinstance(refusal, FutureRevision) or request.revision >= truth.model.compacted
+        ):
+            text = f"Client {state.name} got {refusal!r} for {shown(request)}, which exists."
+            truth.note(Promise.ANSWER, text, "refused")
+        raise
     state.seen = max(state.seen, answer.header.revision)
     return answer
 

@@ -29,7 +29,7 @@ PUT1, PUT2 = Put(b"a", b"1"), Put(b"a", b"2", prev_kv=True)
 
 def model() -> Model:
     """A log of two puts of one key, at 10 ns and 30 ns."""
-    truth = Model(ttl_min=2)
+    truth = Model()
     truth.apply(1, PUT1, 10)
     truth.apply(1, PUT2, 30)
     return truth
@@ -121,7 +121,7 @@ def test_reads_that_say_they_may_be_stale_are_not_ordered() -> None:
 def test_transactions_are_compared_part_by_part() -> None:
     """The branch, and each answer in it; one that changed nothing needs no revision."""
     txn = Txn(success=(Put(b"t"), Range(b"a")))
-    log = Model(ttl_min=2)
+    log = Model()
     log.apply(1, txn, 10)
     parts = (PutResponse(header(2)), RangeResponse(header(2), (), False, 0))
     good = RecordedRequest("c1", txn, 0, 20, TxnResponse(header(2), True, parts))
@@ -141,7 +141,7 @@ def test_transactions_are_compared_part_by_part() -> None:
 
 def test_keys_of_transactions_are_left_to_the_model() -> None:
     """The search for an order knows single keys only, and must not be confused by others."""
-    log = Model(ttl_min=2)
+    log = Model()
     log.apply(1, Txn(success=(Put(b"a", b"t"),)), 10)
     kv = KeyValue(b"a", 2, 2, 1, b"t")
 

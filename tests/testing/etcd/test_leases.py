@@ -12,7 +12,7 @@ S = 1_000_000_000
 
 def ended(at_ns: int) -> Model:
     """A lease that ended by itself then."""
-    model = Model(ttl_min=2)
+    model = Model()
     model.apply(1, LeaseGrant(3, 1), 0)
     model.apply(1, LeaseExpire((1,), term=1), at_ns)
     return model
@@ -35,7 +35,7 @@ def test_the_text_says_how_early() -> None:
 
 def test_who_revokes_a_lease_may() -> None:
     """Only an end by itself can be early; a lease that lives on has not ended."""
-    model = Model(ttl_min=2)
+    model = Model()
     model.apply(1, LeaseGrant(3, 1), 0)
     model.apply(1, LeaseGrant(3, 2), 0)
     model.apply(1, LeaseRevoke(1), S)

@@ -108,7 +108,7 @@ def test_the_past_is_as_the_store_tells_it(
     commands: list[Command], request: Range, revision: int
 ) -> None:
     """A range at an old revision has the same answer from both."""
-    model, store = Model(ttl_min=2), Store()
+    model, store = Model(), Store()
     for index, command in enumerate(commands, start=1):
         model.apply(1, command, 0)
         store.apply(index, 1, command)
@@ -121,7 +121,7 @@ def test_the_past_is_as_the_store_tells_it(
 
 def test_every_revision_has_its_maker() -> None:
     """The first has none, nor has one that is not there yet."""
-    model = Model(ttl_min=2)
+    model = Model()
     put = Put(b"a", b"1", prev_kv=True)
     model.apply(1, put, 7)
 
@@ -135,7 +135,7 @@ def test_every_revision_has_its_maker() -> None:
 
 def test_leases_end_with_their_keys() -> None:
     """By themselves, which is remembered with its time, or because somebody wants it."""
-    model = Model(ttl_min=5)
+    model = Model()
     for lease_id in (1, 2, 3):
         model.apply(1, LeaseGrant(1, lease_id), 0)
         model.apply(1, Put(b"%d" % lease_id, lease=lease_id), 0)
@@ -146,13 +146,12 @@ def test_leases_end_with_their_keys() -> None:
 
     assert model.leases == (3,)
     assert model.ended == {1: 99}
-    assert model.ttls == {1: 5, 2: 5, 3: 5}
     assert list(model.state(model.revision)) == [b"3"]
 
 
 def test_what_is_refused_changes_nothing() -> None:
     """A key on a lease that is not there, also in a transaction, or a read of the forgotten."""
-    model = Model(ttl_min=2)
+    model = Model()
     for _ in range(3):
         model.apply(1, Put(b"a"), 0)
     model.apply(1, Compact(3), 0)
@@ -170,12 +169,12 @@ def test_what_is_refused_changes_nothing() -> None:
 def test_a_request_that_the_harness_never_makes_is_a_bug() -> None:
     """The model is as small as its clients' wishes; nested transactions are not among them."""
     with pytest.raises(AssertionError, match="no client of the harness"):
-        Model(ttl_min=2).apply(1, Txn(success=(Txn(),)), 0)
+        Model().apply(1, Txn(success=(Txn(),)), 0)
 
 
 def test_the_value_of_nothing_is_not_even_empty() -> None:
     """A comparison with the value of a key that is not there fails; numbers are 0."""
-    model = Model(ttl_min=2)
+    model = Model()
     model.apply(1, Txn((value(b"a").equals(b""),), (Put(b"yes"),), (Put(b"no"),)), 0)
     model.apply(1, Txn((version(b"a").equals(0),), (Put(b"zero"),)), 0)
 

@@ -172,6 +172,22 @@ def test_an_assertion_of_a_member_is_a_finding() -> None:
     assert violation.promise is Promise.NO_BUG
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        ("0 < revision < self.compacted", "0 < revision <= self.compacted"),
+        ("revision > self.read_revision", "revision >= self.read_revision"),
+    ],
+)
+def test_a_refused_read_of_a_revision_that_exists_is_a_finding(before: str, after: str) -> None:
+    with planted("kactors.etcd.mvcc.kvstore", "Mvcc.check_readable", before, after):
+        violation = run(attrs.evolve(PLAIN, workers=(Worker(Work.COMPACT),))).violation
+
+    assert violation is not None
+    assert violation.signature == ("ANSWER", "refused")
+
+
 def test_a_bug_of_the_harness_is_not_swallowed(monkeypatch: pytest.MonkeyPatch) -> None:
     """Every exception is reported with its name."""
 

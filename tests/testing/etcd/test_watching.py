@@ -16,7 +16,7 @@ SESSION: Any = None  # nobody is asked: responses are handed to the watch
 
 def model() -> Model:
     """Three revisions of one key: created, changed, deleted."""
-    truth = Model(ttl_min=2)
+    truth = Model()
     for command in (Put(b"k", b"1"), Put(b"k", b"2"), DeleteRange(b"k")):
         truth.apply(1, command, 0)
     return truth
