@@ -2,16 +2,25 @@
 
 from __future__ import annotations
 
+import json
+from collections.abc import Iterable
+from itertools import count
 from typing import TYPE_CHECKING, Any, Final
 
 import attrs
-import orjson
 
 from kactors.actors import Actor, handles
 from kactors.checking.events import Event as HistoryEvent
-from kactors.runtime import Event, current_time_ns, move_on_after, sleep
-from kactors.testing.maelstrom.messages import Line, NodeFailed, Shape, check_answer, line_of
-from kactors.testing.maelstrom.workloads.workload import PRECONDITION_FAILED
+from kactors.runtime import Event, current_time_ns, move_on_after, open_nursery, sleep
+from kactors.runtime.clock import NANOSECONDS
+from kactors.testing.maelstrom.messages import (
+    Line,
+    NodeFailed,
+    RequestFailed,
+    Shape,
+    check_answer,
+    line_of,
+)
 
 if TYPE_CHECKING:
     from kactors.testing.maelstrom.cluster import Cluster
@@ -22,24 +31,8 @@ Body = dict[str, Any]
 TIMEOUT_S: Final = 5.0
 #: Between the end of the faults and the last reads.
 _RECOVERY_S: Final = 10.0
+#: For how long each of the last operations is repeated until it succeeds.
 _FINAL_S: Final = 10.0
-#: Errors after which a request was not carried out, and never will be.
-_PRECONDITION_FAILED: Final = 22
-_DEFINITE: Final = frozenset({1, 10, 11, 12, 14, 20, 21, 22, 30})
-
-
-class RequestFailed(Exception):
-    """A node has answered with an error, or not at all.
-
-    Attributes:
-        code: as the protocol numbers errors; 0 for a timeout.
-        definite: whether the request was certainly not carried out.
-    """
-
-    def __init__(self, code: int, text: str) -> None:
-        super().__init__(text)
-        self.code = code
-        self.definite = code in _DEFINITE
 
 
 class Client:
@@ -48,6 +41,7 @@ class Client:
     Attributes:
         name: under which the node knows it.
         node: whom it asks.
+        message_ids: start at 1 for each client, as in Maelstrom.
         offsets: the next offset of a log's consumer by key.
     """
 
@@ -55,6 +49,7 @@ class Client:
         self._clients = clients
         self.name = name
         self.node = node
+        self.message_ids = count(1)
         self.offsets: dict[str, int] = {}
 
     async def call(self, body: Body, timeout: float = TIMEOUT_S, **fields: Shape) -> Body:
@@ -92,41 +87,44 @@ class Clients(Actor):
         history: every event, as Jepsen writes them.
         final_from: the position of the first event after the recovery.
         last_acknowledger: the node that has last acknowledged an operation other than a read.
+        unread_nodes: the nodes on which no client has completed its final operations.
     """
 
     def __init__(self, cluster: Cluster, workload: Workload, settings: Settings) -> None:
         self._cluster = cluster
         self._workload = workload
         self._settings = settings
-        self._pending: dict[tuple[str, int], _Pending] = {}
-        self._last_id = 0
-        self._last_client = 0
-        self._crashes = [0] * settings.concurrency
+        self._pending: dict[tuple[str, float], _Pending] = {}
+        self._names = (f"c{number}" for number in count(1))
+        # Workers beyond the concurrency make only the final reads, so that every node is read.
+        self._processes = list(range(max(settings.concurrency, settings.node_count)))
+        self._workers = [self._new_client(worker) for worker in self._processes]
         self._free = list(range(settings.concurrency))
         self._freed = Event()
         self.history: list[HistoryEvent] = []
         self.final_from = 0
         self.last_acknowledger = ""
+        self.unread_nodes: set[str] = set()
 
     async def on_start(self) -> None:
         """Start when all nodes are initialised."""
         self._chance = self.random("requests")
-        self._workers = [self._new_client(number) for number in range(self._settings.concurrency)]
         self.start_soon(self._run)
 
     @handles
     def deliver(self, line: Line) -> None:
         """Process a response; late ones are ignored."""
-        message = orjson.loads(line.text)
-        pending = self._pending.pop((message["dest"], message["body"].get("in_reply_to")), None)
-        if pending is not None:
+        message = json.loads(line.text)
+        reply_to = message["body"].get("in_reply_to")
+        if isinstance(reply_to, int | float) and (
+            pending := self._pending.pop((message["dest"], reply_to), None)
+        ):
             pending.body = message["body"]
             pending.answered.set()
 
     async def call(self, client: Client, body: Body, timeout: float) -> Body:
         """Send a request for a client; see `Client.call`."""
-        self._last_id += 1
-        key = client.name, self._last_id
+        key = client.name, next(client.message_ids)
         pending = self._pending[key] = _Pending()
         address = self._cluster.address(client.node)
         assert address is not None
@@ -143,9 +141,8 @@ class Clients(Actor):
         return pending.body
 
     def _new_client(self, worker: int) -> Client:
-        self._last_client += 1
         nodes = self._cluster.nodes
-        return Client(self, f"c{self._last_client}", nodes[worker % len(nodes)])
+        return Client(self, next(self._names), nodes[worker % len(nodes)])
 
     async def _run(self) -> None:
         """Prepare the nodes, generate operations, then run the final ones."""
@@ -163,13 +160,13 @@ class Clients(Actor):
             await self._wait_for_free()
         self._cluster.end_faults()
         self.final_from = len(self.history)
-        if final := self._workload.final():
+        finals = [self._workload.final(client) for client in self._workers]
+        if any(finals):
             await sleep(_RECOVERY_S)
-            for worker in range(self._settings.concurrency):
-                self._free.remove(worker)
-                self.start_soon(self._finish, worker, final)
-            while len(self._free) < self._settings.concurrency:
-                await self._wait_for_free()
+            self.unread_nodes.update(self._cluster.nodes)
+            async with open_nursery() as nursery:
+                for worker, final in enumerate(finals):
+                    nursery.start_soon(self._finish, worker, final)
         self._cluster.end()
 
     async def _generate(self) -> None:
@@ -188,44 +185,41 @@ class Clients(Actor):
         self._freed = Event()
         await self._freed.wait()
 
-    def _release_worker(self, worker: int) -> None:
-        self._free.append(worker)
-        self._free.sort()
-        self._freed.set()
-
     async def _work(self, worker: int, name: str, value: Any) -> None:
         """Execute one operation, then release its worker."""
         await self._invoke(worker, name, value)
-        self._release_worker(worker)
+        self._free = sorted([*self._free, worker])
+        self._freed.set()
 
-    async def _finish(self, worker: int, final: list[tuple[str, Any]]) -> None:
+    async def _finish(self, worker: int, final: Iterable[tuple[str, Any]]) -> None:
         """Execute the final operations of a worker, with retries."""
-        with move_on_after(_FINAL_S):
-            for name, value in final:
-                while not await self._invoke(worker, name, value):
-                    await sleep(0.5)
-        self._release_worker(worker)
+        for name, value in final:
+            end_ns = current_time_ns() + _FINAL_S * NANOSECONDS
+            while not await self._invoke(worker, name, value):
+                if current_time_ns() >= end_ns:
+                    return
+                await sleep(0.5)
+        self.unread_nodes.discard(self._workers[worker].node)
 
     async def _invoke(self, worker: int, name: str, value: Any) -> bool:
         """Execute one operation, and record its events; return whether it succeeded."""
-        process = worker + self._crashes[worker] * self._settings.concurrency
+        process, client = self._processes[worker], self._workers[worker]
         self._record_event(process, "invoke", name, value)
         try:
-            answer = await self._workload.invoke(self._workers[worker], name, value)
+            answer = await self._workload.invoke(client, name, value)
         except RequestFailed as problem:
             certain = problem.definite or name in self._workload.idempotent
-            text = PRECONDITION_FAILED if problem.code == _PRECONDITION_FAILED else str(problem)
-            self._record_event(process, "fail" if certain else "info", name, value, text)
+            self._record_event(process, "fail" if certain else "info", name, value, str(problem))
             if not certain:  # Its process may still be at it: a new one goes on.
-                self._crashes[worker] += 1
-                self._workers[worker] = self._new_client(worker)
+                self._processes[worker] += len(self._processes)
+                client.name = next(self._names)
             return False
         except NodeFailed as failure:
             self._cluster.fail(str(failure))
             return True
         self._record_event(process, "ok", name, answer)
         if name != "read":
-            self.last_acknowledger = self._workers[worker].node
+            self.last_acknowledger = client.node
         return True
 
     def _record_event(

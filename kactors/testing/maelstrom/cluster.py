@@ -84,8 +84,11 @@ class Cluster:
     def run(self) -> None:
         """Run until the end of the test, or until a node fails."""
         limit = self._settings.time_limit + 120.0
-        if not self.world.run_until(self._is_over, timeout=limit):
-            self.fail(f"the test has not ended after {limit:g} s of virtual time")
+        events = 0
+        while not self.world.run_until(self._is_over, timeout=limit):
+            if events == (events := len(self.clients.history)):  # long logs take long to read
+                self.fail(f"the clients have done nothing for {limit:g} s of virtual time")
+                return
 
     def close(self) -> None:
         """Stop all processes."""

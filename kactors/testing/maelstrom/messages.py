@@ -1,5 +1,6 @@
 """Messages as lines of JSON, and the schemas of responses."""
 
+import json
 from collections.abc import Mapping
 from typing import Any, Final, TypeAlias
 
@@ -17,6 +18,20 @@ class NodeFailed(KactorsError):
     """A node has ended, or has violated the protocol."""
 
 
+class RequestFailed(Exception):
+    """A node has answered with an error, or not at all.
+
+    Attributes:
+        code: as the protocol numbers errors; 0 for a timeout.
+        definite: whether the request was not carried out, and never will be.
+    """
+
+    def __init__(self, code: int, text: str) -> None:
+        super().__init__(text)
+        self.code = code
+        self.definite = code in {1, 10, 11, 12, 14, 20, 21, 22, 30}
+
+
 #: The form of a value: a type (`object` for any value), a list with the form of its items, a tuple
 #: with the form of each item, ``{str: form}``, a set of forms of which one fits, or a text itself.
 Shape: TypeAlias = (
@@ -32,9 +47,14 @@ class Line:
     text: str
 
 
+def json_text(value: Any) -> str:
+    """Return a value as JSON; unlike orjson, with integers of any size."""
+    return json.dumps(value, separators=(",", ":"), ensure_ascii=False)
+
+
 def line_of(source: str, target: str, body: dict[str, Any]) -> str:
     """Return a message as a line of JSON."""
-    return orjson.dumps({"src": source, "dest": target, "body": body}).decode()
+    return json_text({"src": source, "dest": target, "body": body})
 
 
 def parse(name: str, text: str) -> dict[str, Any]:
@@ -88,10 +108,9 @@ def check_answer(
     if not problem and (unknown := [name for name in body if name not in expected]):
         problem = f"there is no field {unknown[0]!r} in this answer"
     if problem:
-        shown = orjson.dumps(body, default=str).decode()
         raise NodeFailed(
-            f"{node} has answered {request['type']!r} with {shown[:300]}: {problem}. Maelstrom "
-            f"accepts only the fields {', '.join(expected)}"
+            f"{node} has answered {request['type']!r} with {json_text(body):.300}: {problem}. "
+            f"Maelstrom accepts only the fields {', '.join(expected)}"
         )
 
 

@@ -35,7 +35,7 @@ def _partition(chance: Random, nodes: Sequence[str], start: At, end: For) -> lis
         return []
     shape = chance.below(3)
     if shape == 2 and len(mixed) >= 5:  # a ring in which each node reaches its neighbours
-        reach = len(mixed) // 4 + 1
+        reach = (len(mixed) + 2) // 4  # the least with which it reaches a majority
         return [
             Partition(((mixed[index],), (mixed[other],)), start=start, end=end)
             for index in range(len(mixed))
@@ -44,14 +44,6 @@ def _partition(chance: Random, nodes: Sequence[str], start: At, end: For) -> lis
         ]
     size = 1 if shape == 0 else max(1, (len(mixed) - 1) // 2)
     return [Partition((tuple(mixed[:size]), tuple(mixed[size:])), start=start, end=end)]
-
-
-def _draw_kills(chance: Random, nodes: Sequence[str], start: At, end: For) -> list[Fault]:
-    return [Bounce(node, start=start, end=end) for node in _draw_nodes(chance, nodes)]
-
-
-def _draw_pauses(chance: Random, nodes: Sequence[str], start: At, end: For) -> list[Fault]:
-    return [Pause(node, start=start, end=end) for node in _draw_nodes(chance, nodes)]
 
 
 def _draw_clock_fault(chance: Random, nodes: Sequence[str], start: At, end: For) -> list[Fault]:
@@ -78,11 +70,14 @@ def _packet(
     return [fault_of(*link, start=start, end=end) for link in combinations(nodes, 2)]
 
 
-def _draw_nodes(chance: Random, nodes: Sequence[str]) -> list[str]:
-    """Return a random selection: one node, a minority or, rarely, all."""
+def _strike_nodes(
+    kind: Callable[..., Fault], chance: Random, nodes: Sequence[str], start: At, end: For
+) -> list[Fault]:
+    """Return a fault for each of a random selection: one node, a minority or, rarely, all."""
     mixed = list(nodes)
     chance.shuffle(mixed)
-    return sorted(mixed[: (1, 1, max(1, (len(mixed) - 1) // 2), len(mixed))[chance.below(4)]])
+    size = (1, 1, max(1, (len(mixed) - 1) // 2), len(mixed))[chance.below(4)]
+    return [kind(node, start=start, end=end) for node in sorted(mixed[:size])]
 
 
 def _draw_named(
@@ -95,14 +90,14 @@ def _draw_named(
 FAULTS: Final[Mapping[str, Draw]] = {
     **{name: partial(_draw_named, name) for name in VOCABULARY},
     "partition": _partition,
-    "pause": _draw_pauses,
+    "pause": partial(_strike_nodes, Pause),
     **{name: partial(_packet, (name,)) for name in ("loss", "duplicate", "reorder")},
 }
 """The faults by their names; partitions and pauses have the shapes that they have in Jepsen."""
 
 NEMESES: Final[Mapping[str, Draw]] = {
     **FAULTS,
-    "kill": _draw_kills,
+    "kill": partial(_strike_nodes, Bounce),
     "clock": _draw_clock_fault,
     "packet": partial(_packet, tuple(_PACKET_FAULTS)),
 }

@@ -6,13 +6,14 @@ from typing import TYPE_CHECKING, Final
 
 from kactors.actors import Actor, handles
 from kactors.programs.native.supervisor import TracerError
+from kactors.runtime import sleep
 from kactors.testing.maelstrom.messages import CannotStart, Line, NodeFailed, line_of, parse
 
 if TYPE_CHECKING:
     from kactors.testing.maelstrom.cluster import Cluster
     from kactors.testing.maelstrom.process import NodeProcess
 
-_INIT_TIMEOUT_S: Final = 10.0
+_INIT_TIMEOUT_S: Final = 10
 
 
 class Node(Actor):
@@ -36,7 +37,7 @@ class Node(Actor):
         body = {"type": "init", "msg_id": 1, "node_id": process.name, "node_ids": names}
         process.write(line_of(self._cluster.starter, process.name, body))
         self.start_soon(self._run)
-        self.after(_INIT_TIMEOUT_S, self._check_initialised)
+        self.start_soon(self._check_initialised)
 
     @handles
     def deliver(self, line: Line) -> None:
@@ -74,9 +75,12 @@ class Node(Actor):
         self._cluster.count(self._process.name, target)
         self.send(address, Line(text))
 
-    def _check_initialised(self) -> None:
-        if not self._initialised and not self._cluster.has_broken_disk(self._process.name):
-            self._cluster.fail(
-                f"{self._process.name} has not answered 'init' with 'init_ok' within "
-                f"{_INIT_TIMEOUT_S:.0f} s"
-            )
+    async def _check_initialised(self) -> None:
+        """Fail the run unless ``init`` is answered; time with faults does not count."""
+        cluster, name, calm_s = self._cluster, self._process.name, 0
+        while not self._initialised and not cluster.has_broken_disk(name):
+            if calm_s == _INIT_TIMEOUT_S:
+                cluster.fail(f"{name} has not answered 'init' with 'init_ok' within {calm_s} s")
+                return
+            await sleep(1)
+            calm_s += cluster.injector is None or not cluster.injector.active()

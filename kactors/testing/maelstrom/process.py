@@ -44,6 +44,13 @@ def why_no_tracer() -> str:
     return ""
 
 
+def end_of(file: Path, size: int) -> str:
+    """Return the last bytes of a file as text."""
+    with file.open("rb") as log:
+        log.seek(max(0, file.stat().st_size - size))
+        return log.read().decode(errors="replace")
+
+
 class NodeProcess(ABC):
     """The program of a node, across the restarts of its host.
 
@@ -107,10 +114,7 @@ class NodeProcess(ABC):
 
     def last_errors(self) -> str:
         """Return the end of its standard error."""
-        with self.log.open("rb") as log:
-            log.seek(max(0, self.log.stat().st_size - 4096))
-            lines = log.read().decode(errors="replace").strip().splitlines()
-        return "\n".join(lines[-_LAST_LINES:])
+        return "\n".join(end_of(self.log, 4096).strip().splitlines()[-_LAST_LINES:])
 
     def _take_output(self, data: bytes, is_error: bool) -> None:
         self._count_output(len(data), 0 if is_error else data.count(b"\n"))

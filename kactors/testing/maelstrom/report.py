@@ -1,12 +1,12 @@
 """The result of ``kactors maelstrom``, as JSON and as text."""
 
 import sys
-from pathlib import Path
 from typing import Any, Final
 
 from kactors.evidence.verdict import Judgement
 from kactors.search.campaign import Campaign
 from kactors.search.subject_hunt import verdict_text
+from kactors.testing.maelstrom.process import end_of
 from kactors.testing.maelstrom.run import MaelstromOutcome
 from kactors.testing.maelstrom.settings import Settings
 
@@ -56,17 +56,11 @@ def as_text(outcome: MaelstromOutcome, count: int, judgement: Judgement) -> str:
     return "\n".join(lines)
 
 
-def _end_of(file: Path, size: int) -> str:
-    with file.open("rb") as log:
-        log.seek(max(0, file.stat().st_size - size))
-        return log.read().decode(errors="replace")
-
-
 def logs_of(settings: Settings, size: int = sys.maxsize) -> dict[str, str]:
     """Return what each node of a test has written to standard error, or its last bytes."""
     files = {name: settings.folder / f"{name}.log" for name in settings.nodes}
     return {
-        name: _end_of(file, size)
+        name: end_of(file, size)
         for name, file in files.items()
         if file.is_file()  # missing if another machine ran the test
     }

@@ -17,6 +17,7 @@ from kactors.safe_output import NewFile, replace_files, warns_unwritten
 from kactors.search import Subject, items_of
 from kactors.search.signatures import LAST_WORDS, refined, without_details
 from kactors.testing.maelstrom.cluster import Cluster
+from kactors.testing.maelstrom.messages import json_text
 from kactors.testing.maelstrom.workloads import WORKLOADS
 from kactors.testing.maelstrom.workloads.workload import Finding, OperationHistory
 
@@ -216,6 +217,11 @@ def run_test(settings: Settings) -> MaelstromOutcome:
         problems.append(
             f"available for {share:.1%} of the requests, less than {settings.availability:.1%}"
         )
+    unread = [
+        f"the final reads of {node} failed, so its state was not checked"
+        for node in sorted(cluster.clients.unread_nodes)
+        if not cluster.failure
+    ]
     facts = {
         "requests": asked,
         "answered": answered,
@@ -232,7 +238,7 @@ def run_test(settings: Settings) -> MaelstromOutcome:
         virtual_s=cluster.world.time,
         real_time=cluster.real_time,
         faults=faults,
-        limits=(*cluster.world.simulation.limits_met, *finding.limits),
+        limits=(*cluster.world.simulation.limits_met, *finding.limits, *unread),
         signatures=finding.signatures,
     )
 
@@ -246,7 +252,7 @@ def save(outcome: MaelstromOutcome) -> None:
 def _write_results(outcome: MaelstromOutcome) -> None:
     folder = outcome.settings.folder
     folder.mkdir(parents=True, exist_ok=True)  # another machine may have run it
-    lines = [orjson.dumps(_history_entry(event), default=str) for event in outcome.events]
+    lines = [json_text(_history_entry(event)).encode() for event in outcome.events]
     body = {
         "valid": not outcome.problems,
         "workload": outcome.settings.workload,

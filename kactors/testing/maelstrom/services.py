@@ -4,12 +4,11 @@ A service answers one request after the other. `SERVICES` contains them by the n
 ``seq-kv`` and ``lww-kv`` return older states where their consistency model allows it.
 """
 
+import json
 from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import Callable, Mapping
 from typing import Any, Final
-
-import orjson
 
 from kactors.actors import Actor, Address, handles
 from kactors.runtime import Random
@@ -28,16 +27,16 @@ class Service(ABC):
         """Return the body of the response to a request."""
 
 
-def _key(value: Any) -> bytes:
+def _key(value: Any) -> str:
     """Return a hashable form of a JSON value."""
-    return orjson.dumps(value, option=orjson.OPT_SORT_KEYS)
+    return json.dumps(value, sort_keys=True)
 
 
 def _unknown_request_error(body: Body) -> Body:
     return {"type": "error", "code": 10, "text": f"there is no request {body.get('type')!r} here"}
 
 
-def _apply(store: Mapping[bytes, Any], body: Body) -> tuple[Body, dict[bytes, Any] | None]:
+def _apply(store: Mapping[str, Any], body: Body) -> tuple[Body, dict[str, Any] | None]:
     """Return the response to a request, and the new store if it has changed."""
     key = _key(body.get("key"))
     match body.get("type"):
@@ -62,7 +61,7 @@ class LinearizableStore(Service):
 
     def __init__(self, chance: Random) -> None:
         del chance
-        self._store: dict[bytes, Any] = {}
+        self._store: dict[str, Any] = {}
 
     def answer(self, client: str, body: Body) -> Body:
         """Answer from the latest state."""
@@ -77,21 +76,19 @@ class SequentialStore(Service):
 
     def __init__(self, chance: Random) -> None:
         self._chance = chance
-        self._states: deque[dict[bytes, Any]] = deque([{}], maxlen=_HISTORY)
+        self._states: deque[dict[str, Any]] = deque([{}], maxlen=_HISTORY)
         self._last = 0
         self._seen: dict[str, int] = {}
 
     def answer(self, client: str, body: Body) -> Body:
-        """Answer from a random state that the client may see; writes use the latest one."""
+        """Answer from a random state that the client may see; changes use the latest one."""
         oldest = self._last - len(self._states) + 1
         seen = max(self._seen.get(client, 0), oldest)
         index = seen + self._chance.below(self._last - seen + 1)
         answer, changed = _apply(self._states[index - oldest], body)
-        if changed is not None:
+        if changed not in (None, self._states[index - oldest]):
             answer, changed = _apply(self._states[-1], body)
-            index = self._last
-        if changed is not None:
-            self._states.append(changed)
+            self._states.append(changed or self._states[-1])
             self._last = index = self._last + 1
         self._seen[client] = index
         return answer
@@ -103,7 +100,7 @@ class LastWriteWinsStore(Service):
     def __init__(self, chance: Random) -> None:
         self._chance = chance
         self._clocks = [0, 0]
-        self._replicas: list[dict[bytes, tuple[int, Any]]] = [{}, {}]
+        self._replicas: list[dict[str, tuple[int, Any]]] = [{}, {}]
 
     def answer(self, client: str, body: Body) -> Body:
         """Merge one replica into another, and answer from a random one."""
@@ -156,7 +153,7 @@ class ServiceActor(Actor):
     @handles
     def deliver(self, line: Line, sender: Address) -> None:
         """Answer one request."""
-        request = orjson.loads(line.text)
+        request = json.loads(line.text)
         body = self._service.answer(request["src"], request["body"])
         body = {**body, "in_reply_to": request["body"].get("msg_id")}
         self.send(sender, Line(line_of(request["dest"], request["src"], body)))

@@ -51,6 +51,24 @@ def test_a_sequential_store_may_answer_late_but_never_goes_back() -> None:
     assert store.answer("writer", read("x"))["value"] == 19
 
 
+@pytest.mark.parametrize(
+    "request_body", [write("x", 0), {"type": "cas", "key": "x", "from": 0, "to": 0}]
+)
+def test_a_write_that_changes_nothing_may_take_place_in_the_past(
+    request_body: dict[str, Any],
+) -> None:
+    """As in Maelstrom, it does not bring its client up to date."""
+    seen = set()
+    for seed in range(10):
+        store = service("seq-kv", seed)
+        for key in "xyz":
+            store.answer("writer", write(key, 0))
+        if "code" not in store.answer("reader", request_body):
+            seen.add(store.answer("reader", read("z"))["type"])
+
+    assert seen == {"read_ok", "error"}
+
+
 def test_the_last_write_wins_in_the_end_and_not_before() -> None:
     store = service("lww-kv")
     store.answer("n0", write("x", 1))

@@ -6,11 +6,13 @@ from typing import Any
 import pytest
 
 from kactors.checking.events import Event
+from kactors.faults import At, For
 from kactors.runtime.random import stream
 from kactors.testing.maelstrom.messages import NodeFailed, Shape, check_answer
+from kactors.testing.maelstrom.nemesis import FAULTS
 from kactors.testing.maelstrom.settings import Settings
 from kactors.testing.maelstrom.workloads import WORKLOADS
-from kactors.testing.maelstrom.workloads.elements import TOPOLOGIES, topology
+from kactors.testing.maelstrom.workloads.elements import TOPOLOGIES
 from kactors.testing.maelstrom.workloads.workload import (
     PRECONDITION_FAILED,
     Finding,
@@ -106,6 +108,19 @@ CASES: list[tuple[str, list[Line], list[Line], str]] = [
     ("kafka", done(0, "send", ["a", 9], ["a", 0, 9]), [], "lost write: 9"),
     (
         "kafka",
+        [*done(0, "send", ["a", 9], ["a", 0, 9]), *done(1, "poll", None, {"a": [[0, 9], [1, 9]]})],
+        [],
+        "duplicate: log a has 9 at the offsets 0 and 1",
+    ),
+    (
+        "kafka",
+        [(0, "fail", "send", ["a", 9]), *done(1, "poll", None, {"a": [[0, 9]]})],
+        [],
+        "aborted read: log a has 9 at offset 0",
+    ),
+    ("kafka", [(0, "info", "send", ["a", 9]), *done(1, "poll", None, {"a": [[0, 9]]})], [], ""),
+    (
+        "kafka",
         [*done(0, "send", ["a", 9], ["a", 0, 9]), *done(1, "send", ["a", 8], ["a", 0, 8])],
         [],
         "inconsistent offsets",
@@ -148,11 +163,21 @@ def test_a_checker_objects_to_what_is_wrong(
 @pytest.mark.parametrize("name", TOPOLOGIES)
 def test_neighbours_are_neighbours_of_each_other(name: str) -> None:
     nodes = [f"n{number}" for number in range(7)]
-    found = topology(name, nodes)
+    found = TOPOLOGIES[name](nodes)
 
     assert sorted(found) == nodes
     assert all(one in found[other] for one in nodes for other in found[one])
-    assert topology("grid", ["n0"]) == {"n0": []}
+    assert TOPOLOGIES["grid"](["n0"]) == {"n0": []}
+
+
+@pytest.mark.parametrize("size", range(2, 10))
+def test_every_partition_cuts_a_link_and_a_ring_leaves_each_node_a_majority(size: int) -> None:
+    nodes = [f"n{number}" for number in range(size)]
+    for seed in range(12):
+        faults = FAULTS["partition"](stream(seed), nodes, At(1), For(1))
+
+        assert faults
+        assert sum("n0" in fault.hosts() for fault in faults) < size / 2 or len(faults) == 1
 
 
 STEP: Shape = {("r", object, list), ("append", object, object)}

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from math import ceil, sqrt
 from typing import TYPE_CHECKING, Any, Final
 
+from kactors.checking.edn import plain
 from kactors.testing.maelstrom.workloads.workload import Finding, OperationHistory, Workload
 
 if TYPE_CHECKING:
@@ -41,41 +43,33 @@ def _total_topology(nodes: Sequence[str]) -> Neighbours:
     return {name: [other for other in nodes if other != name] for name in nodes}
 
 
-def _tree_topology(branches: int) -> Callable[[Sequence[str]], Neighbours]:
-    def arrange_as_tree(nodes: Sequence[str]) -> Neighbours:
-        neighbours: Neighbours = {name: [] for name in nodes}
-        for number, name in enumerate(nodes[1:], 1):
-            parent = nodes[(number - 1) // branches]
-            neighbours[name].append(parent)
-            neighbours[parent].append(name)
-        return neighbours
-
-    return arrange_as_tree
+def _tree_topology(branches: int, nodes: Sequence[str]) -> Neighbours:
+    neighbours: Neighbours = {name: [] for name in nodes}
+    for number, name in enumerate(nodes[1:], 1):
+        parent = nodes[(number - 1) // branches]
+        neighbours[name].append(parent)
+        neighbours[parent].append(name)
+    return neighbours
 
 
 TOPOLOGIES: Final[Mapping[str, Callable[[Sequence[str]], Neighbours]]] = {
     "grid": _grid,
     "line": _line_topology,
     "total": _total_topology,
-    "tree": _tree_topology(2),
-    "tree2": _tree_topology(2),
-    "tree3": _tree_topology(3),
-    "tree4": _tree_topology(4),
+    "tree": partial(_tree_topology, 2),
+    "tree2": partial(_tree_topology, 2),
+    "tree3": partial(_tree_topology, 3),
+    "tree4": partial(_tree_topology, 4),
 }
-
-
-def topology(name: str, nodes: Sequence[str]) -> Neighbours:
-    """Return the neighbours of each node."""
-    return TOPOLOGIES[name](nodes)
-
-
 _SHOWN_MAX = 5
 
 
 class GrowOnlySet(Workload):
     """``g-set``: finally, every node returns all added elements."""
 
-    add = "add"
+    reads_finally = True
+    #: The request that adds, its field, and the field with the result of a read.
+    add, add_field, read_field = "add", "element", "value"
     _added = -1
 
     def next(self) -> tuple[str, Any]:
@@ -88,13 +82,10 @@ class GrowOnlySet(Workload):
     async def invoke(self, client: Client, name: str, value: Any) -> Any:
         """Execute an operation."""
         if name == "read":
-            return (await client.call({"type": "read"}, value=[object]))["value"] or []
-        await client.call({"type": "add", "element": value})
+            fields: dict[str, Any] = {self.read_field: [object]}
+            return (await client.call({"type": "read"}, **fields))[self.read_field] or []
+        await client.call({"type": self.add, self.add_field: value})
         return value
-
-    def final(self) -> list[tuple[str, Any]]:
-        """Return the last operation of a client, a read."""
-        return [("read", None)]
 
     def check(self, history: OperationHistory) -> Finding:
         """Return missing, duplicate and unexpected elements."""
@@ -103,27 +94,26 @@ class GrowOnlySet(Workload):
         problems: dict[str, str] = {}
         final = list(history.final("read"))
         for read in history.ended("read"):
-            seen = Counter(map(_hashable, read.value))
+            seen = Counter(map(plain, read.value))
             made_up = [element for element in seen if element not in asked]
             repeated = [element for element, count in seen.items() if count > 1]
             if made_up:
                 problems.setdefault(
                     "made up",
-                    f"{_process_text(read)} read {_join_first_few(made_up)}, which was never sent",
+                    f"process {read.process} read {_join_first_few(made_up)}, which was never sent",
                 )
             if repeated:
                 problems.setdefault(
                     "repeated",
-                    f"{_process_text(read)} read {_join_first_few(repeated)} more than once",
+                    f"process {read.process} read {_join_first_few(repeated)} more than once",
                 )
         for read in final:
-            missing = sorted(acknowledged.difference(map(_hashable, read.value)))
+            missing = sorted(acknowledged.difference(map(plain, read.value)))
             if missing:
                 problems.setdefault(
                     "lost",
-                    f"lost: {_process_text(read)} did not read {_join_first_few(missing)} after "
-                    "the recovery, though "
-                    "acknowledged",
+                    f"lost: process {read.process} did not read {_join_first_few(missing)} after "
+                    "the recovery, though acknowledged",
                 )
         if not final:
             problems["unread"] = "no read was answered after the recovery"
@@ -134,27 +124,12 @@ class GrowOnlySet(Workload):
 class Broadcast(GrowOnlySet):
     """``broadcast``: nodes forward every message to their neighbours."""
 
-    add = "broadcast"
+    add, add_field, read_field = "broadcast", "message", "messages"
 
     async def prepare(self, client: Client) -> None:
         """Send the topology to a node."""
-        neighbours = topology(self.settings.topology, self.settings.nodes)
+        neighbours = TOPOLOGIES[self.settings.topology](self.settings.nodes)
         await client.call({"type": "topology", "topology": neighbours})
-
-    async def invoke(self, client: Client, name: str, value: Any) -> Any:
-        """Execute an operation."""
-        if name == "read":
-            return (await client.call({"type": "read"}, messages=[object]))["messages"] or []
-        await client.call({"type": "broadcast", "message": value})
-        return value
-
-
-def _hashable(value: Any) -> Any:
-    return value if isinstance(value, str | int | float | None) else repr(value)
-
-
-def _process_text(event: Any) -> str:
-    return f"process {event.process}"
 
 
 def _join_first_few(values: list[Any]) -> str:

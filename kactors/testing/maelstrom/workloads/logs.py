@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 from collections import defaultdict
+from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any, ClassVar, Final
 
+from kactors.checking.edn import plain
 from kactors.testing.maelstrom.workloads.workload import Finding, OperationHistory, Workload
 
 if TYPE_CHECKING:
     from kactors.testing.maelstrom.clients import Client
 
-_LAST_POLLS: Final = 12
+#: The number of polls without a new message after which a client has read everything.
+_EMPTY_POLLS: Final = 12
 
 
 class Logs(Workload):
@@ -60,15 +63,23 @@ class Logs(Workload):
         answer = await client.call(request, msgs={str: [(int, object)]})
         messages = {key: pairs or [] for key, pairs in answer["msgs"].items()}
         last = {key: max(offset for offset, _ in pairs) for key, pairs in messages.items() if pairs}
-        for key, offset in last.items():
-            client.offsets[key] = max(client.offsets.get(key, 0), offset + 1)
         if last:
             await client.call({"type": "commit_offsets", "offsets": last})
+        # Only after the commit, because the history does not show the messages of a failed poll.
+        for key, offset in last.items():
+            client.offsets[key] = max(client.offsets.get(key, 0), offset + 1)
         return messages
 
-    def final(self) -> list[tuple[str, Any]]:
-        """Return reads of all logs from the beginning."""
-        return [("rewind", self._log_keys), *[("poll", None)] * _LAST_POLLS]
+    def final(self, client: Client) -> Iterator[tuple[str, Any]]:
+        """Yield reads of all logs from the beginning, however few messages a poll returns."""
+        yield "rewind", self._log_keys
+        empty_polls = 0
+        for _ in range(self._sent + _EMPTY_POLLS):  # a node may invent messages without end
+            offsets = dict(client.offsets)
+            yield "poll", None
+            empty_polls += client.offsets == offsets
+            if empty_polls == _EMPTY_POLLS:
+                return
 
     def check(self, history: OperationHistory) -> Finding:
         """Return lost, duplicate, skipped and reordered messages."""
@@ -95,16 +106,37 @@ class _Logs:
                     self._polled[key].add(offset)
         self._check_order()
         self._check_lost()
+        self._check_origins()
         messages = sum(map(len, self._at.values()))
         return Finding(tuple(self._problems.values()), {"messages": messages})
+
+    def _note(self, problem: str) -> None:
+        """Keep the first problem of each kind, which is the text before the colon."""
+        self._problems.setdefault(problem.partition(":")[0], problem)
 
     def _record_message_at(self, key: str, offset: int, text: Any) -> None:
         known = self._at[key].setdefault(offset, text)
         if known != text:
-            self._problems.setdefault(
-                "inconsistent",
-                f"inconsistent offsets: log {key} has {known!r} and {text!r} at offset {offset}",
+            self._note(
+                f"inconsistent offsets: log {key} has {known!r} and {text!r} at offset {offset}"
             )
+
+    def _check_origins(self) -> None:
+        """Check that each message in a log was sent, and is there once."""
+        sends = (*self._history.ended("send"), *self._history.ended("send", "info"))
+        sent = {(event.value[0], event.value[-1]) for event in sends}
+        for key, log in self._at.items():
+            offsets: dict[Any, int] = {}
+            for offset, text in log.items():
+                if (key, plain(text)) not in sent:
+                    self._note(
+                        f"aborted read: log {key} has {text!r} at offset {offset}, which was "
+                        "refused or never sent"
+                    )
+                elif (first := offsets.setdefault(text, offset)) != offset:
+                    self._note(
+                        f"duplicate: log {key} has {text!r} at the offsets {first} and {offset}"
+                    )
 
     def _check_order(self) -> None:
         """Check that the offsets of each process increase without gaps."""
@@ -119,10 +151,9 @@ class _Logs:
                 key, offset, _ = event.value
                 before = sent.get((event.process, key), -1)
                 if offset <= before:
-                    self._problems.setdefault(
-                        "send",
+                    self._note(
                         f"nonmonotonic send: process {event.process} got offset {offset} of log "
-                        f"{key} after {before}",
+                        f"{key} after {before}"
                     )
                 sent[event.process, key] = offset
             elif event.f == "poll":
@@ -135,25 +166,22 @@ class _Logs:
         if before is None:
             return
         if offset <= before:
-            self._problems.setdefault(
-                "poll",
+            self._note(
                 f"nonmonotonic poll: process {process} read offset {offset} of log {key} after "
-                f"{before}",
+                f"{before}"
             )
         skipped = [other for other in self._at[key] if before < other < offset]
         if skipped:
-            self._problems.setdefault(
-                "skip",
+            self._note(
                 f"poll skip: process {process} read offset {offset} of log {key} after {before}, "
-                f"and not {min(skipped)}",
+                f"and not {min(skipped)}"
             )
 
     def _check_lost(self) -> None:
         for event in self._history.ended("send"):
             key, offset, text = event.value
             if offset not in self._polled[key]:
-                self._problems.setdefault(
-                    "lost",
+                self._note(
                     f"lost write: {text!r} was acknowledged at offset {offset} of log {key}, and "
-                    "nobody has read it there, even after the recovery",
+                    "nobody has read it there, even after the recovery"
                 )

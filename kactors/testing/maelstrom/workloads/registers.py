@@ -7,13 +7,22 @@ from typing import TYPE_CHECKING, Any, Final
 from kactors.checking.any_history import history_of
 from kactors.checking.events import invocations
 from kactors.checking.linearizability import UNDECIDED, Verdict, check
-from kactors.testing.maelstrom.workloads.workload import Finding, OperationHistory, Workload
+from kactors.testing.maelstrom.messages import RequestFailed
+from kactors.testing.maelstrom.workloads.workload import (
+    PRECONDITION_FAILED,
+    Finding,
+    OperationHistory,
+    Workload,
+)
 
 if TYPE_CHECKING:
     from kactors.testing.maelstrom.clients import Client
 
 _KEYS_AT_ONCE: Final = 2
 _OPERATIONS_PER_KEY: Final = 60
+#: The codes of errors.
+_NO_SUCH_KEY: Final = 20
+_OTHER_VALUE: Final = 22
 
 
 class Registers(Workload):
@@ -38,14 +47,20 @@ class Registers(Workload):
         """Execute an operation."""
         key, argument = value
         timeout = max(10 * self.settings.latency_ms / 1000, 1.0)
-        if name == "read":
-            answer = await client.call({"type": "read", "key": key}, timeout, value=object)
-            return [key, answer["value"]]
-        if name == "write":
-            await client.call({"type": "write", "key": key, "value": argument}, timeout)
-        else:
-            old, new = argument
-            await client.call({"type": "cas", "key": key, "from": old, "to": new}, timeout)
+        request = {"type": name, "key": key}
+        try:
+            if name == "read":
+                return [key, (await client.call(request, timeout, value=object))["value"]]
+            if name == "write":
+                await client.call({**request, "value": argument}, timeout)
+            else:
+                await client.call({**request, "from": argument[0], "to": argument[1]}, timeout)
+        except RequestFailed as error:
+            if name == "read" and error.code == _NO_SUCH_KEY:
+                return [key, None]  # a result like any other, which shows lost writes
+            if name == "cas" and error.code in {_NO_SUCH_KEY, _OTHER_VALUE}:
+                raise RequestFailed(error.code, PRECONDITION_FAILED) from error
+            raise
         return value
 
     def check(self, history: OperationHistory) -> Finding:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import TYPE_CHECKING, Any
 
 from kactors.checking.edn import plain
 from kactors.checking.events import invocations
@@ -15,8 +15,6 @@ if TYPE_CHECKING:
 class Echo(Workload):
     """``echo``: a node returns what it receives."""
 
-    idempotent: ClassVar[frozenset[str]] = frozenset()
-
     def next(self) -> tuple[str, Any]:
         """Return a random text to send."""
         return "echo", f"Please echo {self.chance.below(128)}"
@@ -27,24 +25,19 @@ class Echo(Workload):
         return (await client.call({"type": "echo", "echo": value}, echo=object))["echo"]
 
     def check(self, history: OperationHistory) -> Finding:
-        """Return the first answer that differs from its request."""
-        pairs = [
-            invocation
-            for invocation in invocations(history.events)
-            if invocation.end and invocation.outcome == "ok"
-        ]
-        wrong = [
-            f"process {pair.invoke.process} sent {pair.invoke.value!r} and got {pair.end.value!r}"
-            for pair in pairs
-            if pair.end is not None and pair.end.value != pair.invoke.value
-        ]
-        return Finding(tuple(wrong[:1]), {"echoes": len(pairs)})
+        """Return the first answer that differs from its request or, without faults, is missing."""
+        may_fail = self.settings.nemesis or self.settings.plan
+        facts = {"echoes": len(list(history.ended("echo")))}
+        for call in invocations(history.events):
+            end, text = call.end, call.invoke.value
+            if end and (end.value != text or (end.error and not may_fail)):
+                answer = end.error or repr(end.value)
+                return Finding((f"process {end.process} sent {text!r} and got {answer}",), facts)
+        return Finding((), facts)
 
 
 class UniqueIds(Workload):
     """``unique-ids``: every identifier is unique."""
-
-    idempotent: ClassVar[frozenset[str]] = frozenset()
 
     def next(self) -> tuple[str, Any]:
         """Return a request for an identifier."""
@@ -69,6 +62,7 @@ class UniqueIds(Workload):
 class Counter(Workload):
     """``pn-counter``: finally, every node returns the sum of all additions."""
 
+    reads_finally = True
     lowest = -5
 
     def next(self) -> tuple[str, Any]:
@@ -83,10 +77,6 @@ class Counter(Workload):
             return (await client.call({"type": "read"}, value=int))["value"]
         await client.call({"type": "add", "delta": value})
         return value
-
-    def final(self) -> list[tuple[str, Any]]:
-        """Return a final read."""
-        return [("read", None)]
 
     def check(self, history: OperationHistory) -> Finding:
         """Return final reads that no subset of the unacknowledged additions can explain."""

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 from kactors.checking.events import invocations
 from kactors.checking.isolation import check_isolation, strongest_of
-from kactors.testing.maelstrom.messages import Shape
+from kactors.testing.maelstrom.messages import NodeFailed, Shape
 from kactors.testing.maelstrom.workloads.workload import Finding, OperationHistory, Workload
 
 if TYPE_CHECKING:
@@ -18,7 +18,6 @@ if TYPE_CHECKING:
 class ListAppend(Workload):
     """Appends unique values to lists; each key is replaced after some values."""
 
-    idempotent: ClassVar[frozenset[str]] = frozenset()
     write = "append"
     read: ClassVar[Any] = list
 
@@ -48,7 +47,13 @@ class ListAppend(Workload):
         """Execute a transaction; return it with the values that were read."""
         del name
         step: Shape = {("r", object, self.read), (self.write, object, object)}
-        return (await client.call({"type": "txn", "txn": value}, txn=[step]))["txn"]
+        steps = (await client.call({"type": "txn", "txn": value}, txn=[step]))["txn"] or []
+        if [[kind, key, None if kind == "r" else held] for kind, key, held in steps] != value:
+            raise NodeFailed(
+                f"{client.node} has answered the transaction {value} with other operations: "
+                f"{steps}; fill in only the values of its reads"
+            )
+        return steps
 
     def check(self, history: OperationHistory) -> Finding:
         """Return the anomalies that the selected consistency model forbids."""

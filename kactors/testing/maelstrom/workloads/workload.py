@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any, ClassVar, Final
 
 import attrs
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from kactors.testing.maelstrom.clients import Client
     from kactors.testing.maelstrom.settings import Settings
 
-#: The error of a compare-and-set that found another value.
+#: The error of a compare-and-set that found another value, or none.
 PRECONDITION_FAILED: Final = "precondition failed"
 #: One in five comparisons succeeds at random, so this many contain a success.
 _LUCKLESS_MAX: Final = 60
@@ -82,9 +82,11 @@ class Workload(ABC):
 
     Attributes:
         idempotent: operations that change nothing, so that an unknown outcome is a failure.
+        reads_finally: whether each client ends with a read.
     """
 
     idempotent: ClassVar[frozenset[str]] = frozenset({"read"})
+    reads_finally: ClassVar[bool] = False
 
     def __init__(self, settings: Settings, chance: Random) -> None:
         self.settings = settings
@@ -105,9 +107,10 @@ class Workload(ABC):
             RequestFailed: the request was not executed, or its outcome is unknown.
         """
 
-    def final(self) -> list[tuple[str, Any]]:
-        """Return the final operations of each client, after the faults."""
-        return []
+    def final(self, client: Client) -> Iterable[tuple[str, Any]]:
+        """Return the final operations of a client, after the faults."""
+        del client
+        return [("read", None)] if self.reads_finally else []
 
     @abstractmethod
     def check(self, history: OperationHistory) -> Finding:

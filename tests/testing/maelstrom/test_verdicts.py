@@ -1,0 +1,156 @@
+"""Small nodes that are right or wrong in one way, and the verdicts about them."""
+
+import sys
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from kactors.faults import At, Bounce, FaultPlan, For, Isolate
+from kactors.testing.maelstrom.process import why_no_tracer
+from kactors.testing.maelstrom.run import MaelstromOutcome, run_test, save
+from kactors.testing.maelstrom.settings import Settings
+
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.skipif(bool(why_no_tracer()), reason="needs Linux and a C compiler"),
+]
+
+#: A correct node for a cluster of one. Its argument is code that may change each ``answer``.
+NODE = """
+import json, sys
+store, count = {}, 0
+def send(target, body):
+    print(json.dumps({"src": name, "dest": target, "body": body}), flush=True)
+def error(code):
+    return {"type": "error", "code": code}
+for line in sys.stdin:
+    request = json.loads(line)
+    body, name, count = request["body"], request["dest"], count + 1
+    kind, key = body["type"], body.get("key")
+    answer = {"type": kind + "_ok"}
+    if kind == "echo":
+        answer["echo"] = body["echo"]
+    elif kind == "generate":
+        answer["id"] = count
+    elif kind == "add":
+        store[count] = body["delta"]
+    elif kind == "read" and key is None:
+        answer["value"] = sum(store.values())
+    elif kind in ("read", "cas") and key not in store:
+        answer = error(20)
+    elif kind == "read":
+        answer["value"] = store[key]
+    elif kind == "cas" and store[key] != body["from"]:
+        answer = error(22)
+    elif kind in ("write", "cas"):
+        store[key] = body.get("value", body.get("to"))
+    elif kind == "send":
+        answer["offset"] = len(store.setdefault(key, []))
+        store[key].append([answer["offset"], body["msg"]])
+    elif kind == "poll":
+        answer["msgs"] = {k: store.get(k, [])[at : at + 1] for k, at in body["offsets"].items()}
+    elif kind == "list_committed_offsets":
+        answer["offsets"] = {}
+    elif kind == "txn":
+        answer["txn"] = [
+            [f, k, store.get(k) if f == "r" else store.update({k: v}) or v]
+            for f, k, v in body["txn"]
+        ]
+    exec(sys.argv[1])
+    if answer:
+        send(request["src"], {"in_reply_to": body["msg_id"], **answer})
+"""
+ENDLESS_LOGS = """
+if kind == 'poll':
+    answer['msgs'] = {k: [[at, 1]] for k, at in body['offsets'].items()}
+"""
+STARTS_ONCE = """
+import os
+if os.path.exists('started') and kind == 'init':
+    answer = None
+open('started', 'w').close()
+"""
+BOUNCE = Bounce("n0", start=At(1), end=For(0.1))
+
+
+def outcome_of(folder: Path, workload: str, code: str, **changes: Any) -> MaelstromOutcome:
+    """Test `NODE` with a change of its answers."""
+    fields = {"node_count": 1, "concurrency": 1, "time_limit": 3.0, "rate": 20.0, **changes}
+    command = (sys.executable, "-S", "-c", NODE, code)
+    return run_test(Settings(workload=workload, command=command, folder=folder, **fields))
+
+
+@pytest.mark.parametrize(
+    ("workload", "code", "changes"),
+    [
+        pytest.param("kafka", "", {"key_count": 1, "concurrency": 5, "rate": 50}, id="short polls"),
+        pytest.param(
+            "kafka", "if kind == 'poll': import time; time.sleep(4)",
+            {"key_count": 1, "time_limit": 200.0}, id="slow polls",
+        ),
+        pytest.param(
+            "kafka", "if kind == 'commit_offsets' and count % 5 == 0: answer = error(11)", {},
+            id="a refused commit",
+        ),
+        pytest.param(
+            "kafka", "if kind == 'poll' and count % 9 == 0: answer = error(13)", {"key_count": 1},
+            id="a poll with an unknown outcome",
+        ),
+        pytest.param("lin-kv", "", {"time_limit": 0.5, "seed": 3}, id="a cas of a missing key"),
+        pytest.param("unique-ids", "if 'id' in answer: answer['id'] += 2**100", {}, id="long ids"),
+        pytest.param("txn-rw-register", "", {}, id="transactions"),
+        pytest.param("echo", "", {"plan": FaultPlan((BOUNCE,)), "rate": 50.0}, id="a lost request"),
+        pytest.param(
+            "echo",
+            "while kind == 'init':\n import select; send('lin-tso', {'type': 'ts'})\n"
+            " if select.select([0], [], [], 1)[0] and 'ts_ok' in sys.stdin.readline(): break",
+            {
+                "plan": FaultPlan((BOUNCE, Isolate("n0", start=At(1), end=For(12)))),
+                "time_limit": 20.0,
+            },
+            id="a start that waits for the end of a fault",
+        ),
+    ],
+)  # fmt: skip
+def test_a_correct_node_passes(
+    tmp_path: Path, workload: str, code: str, changes: dict[str, Any]
+) -> None:
+    outcome = outcome_of(tmp_path, workload, code, **changes)
+    save(outcome)
+
+    assert (outcome.problems, outcome.limits) == ((), ())
+
+
+@pytest.mark.parametrize(
+    ("workload", "code", "changes", "problem"),
+    [
+        ("unique-ids", "if 'id' in answer: answer['id'] = body['msg_id']", {"concurrency": 2},
+         "both got the id"),
+        ("echo", "if count == 5: answer = None", {}, "no answer within 5 s"),
+        ("echo", "if count > 1: answer['in_reply_to'] = [1]", {}, "no answer within 5 s"),
+        ("g-counter", "if kind == 'add': answer = error(22); store.clear()", {},
+         "operations 'add' succeeded"),
+        ("g-counter", "", {"node_count": 2}, "after the recovery, instead of"),
+        ("lin-kv", "if kind == 'read' and count % 5 == 0: answer = error(20)", {"rate": 50.0},
+         "not linearizable"),
+        ("txn-rw-register", "if kind == 'txn': answer['txn'] = []", {}, "other operations"),
+        ("txn-rw-register", "if kind == 'txn': answer['txn'] = [['w', 1, [1]]]", {},
+         "other operations"),
+        ("kafka", ENDLESS_LOGS, {}, "inconsistent offsets"),
+        ("echo", STARTS_ONCE, {"plan": FaultPlan((BOUNCE,)), "time_limit": 15.0},
+         "has not answered 'init'"),
+    ],
+)  # fmt: skip
+def test_a_wrong_node_fails(
+    tmp_path: Path, workload: str, code: str, changes: dict[str, Any], problem: str
+) -> None:
+    assert problem in "\n".join(outcome_of(tmp_path, workload, code, **changes).problems)
+
+
+def test_a_node_that_cannot_be_read_in_the_end_is_named(tmp_path: Path) -> None:
+    code = "store.clear()\nif name == 'n1' and count > 1: answer = error(11)\n"
+    outcome = outcome_of(tmp_path, "g-counter", code, node_count=2, concurrency=2, rate=0.0)
+
+    assert outcome.problems == ()
+    assert outcome.limits == ("the final reads of n1 failed, so its state was not checked",)
