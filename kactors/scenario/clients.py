@@ -28,8 +28,8 @@ from kactors.scenario.errors import InvalidScenario
 
 _NAMESPACE: Final = "default"
 HISTORIES: Final = "history-"
-HISTORY_NAME: Final = re.compile(rf"{HISTORIES}\d+")
 """The ConfigMaps of these clients have names that begin so."""
+HISTORY_NAME: Final = re.compile(rf"{HISTORIES}\d+")
 
 #: Reads, and unconditional writes, among ten operations.
 _READS: Final = 5
