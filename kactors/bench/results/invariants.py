@@ -6,43 +6,67 @@ Each function only reads objects, and returns a description of each violation.
 import math
 from collections import Counter, defaultdict
 from collections.abc import Container, Iterable, Iterator, Sequence
+from itertools import dropwhile
 
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import key_of, labels_of, name_of, namespace_of
 from kactors.api.objects import Object, field
-from kactors.api.placement import RequiredNodeAffinity
+from kactors.api.placement import RequiredNodeAffinity, find_untolerated, with_spread_label_keys
 from kactors.bench.results.record import WorkloadRecord
-from kactors.bench.workloads.operations import Churn, CreatePods, Operation
+from kactors.bench.workloads.operations import (
+    Churn,
+    CreateNodes,
+    CreateObjects,
+    CreatePods,
+    DeletePods,
+    Operation,
+    UpdateAny,
+)
 from kactors.scheduler.resources import Resources, pod_requests, resources_of
 
 Amounts = Counter[str]
 
 
 def violations(record: WorkloadRecord) -> list[str]:
-    """Return descriptions of all violations at the end of a run."""
-    nodes, pods = record.nodes, record.pods
+    """Return descriptions of all violations at the end of a run, and warn of omitted checks."""
+    nodes, pods, steps = record.nodes, record.pods, record.workload.operations
+    # The pods of a dump were placed in the past, and their rules do not bind them afterwards.
+    dumped = (obj for step in steps if isinstance(step, CreateObjects) for obj in step.objects)
+    given_keys = {key_of(obj) for obj in dumped if obj["kind"] == "Pod" and _node_of(obj)}
+    given = [pod for pod in pods if key_of(pod) in given_keys]
+    placed = [pod for pod in pods if key_of(pod) not in given_keys]
+    inherited = set(over_committed(nodes, given))
     # No kubelet refuses a resize that does not fit, and the scheduler is not to blame for it.
     unresized = [pod for pod in pods if _node_of(pod) not in record.resized]
-    problems = [
-        *over_committed(nodes, unresized, record.devices),
-        *misplaced(nodes, pods),
-        *uneven(nodes, pods),
-        *needless_evictions(nodes, pods, record.evicted),
-    ]
+    excesses = over_committed(nodes, unresized, record.devices)
+    problems = [*(text for text in excesses if text not in inherited), *misplaced(nodes, placed)]
+    if _only_adds_pods(steps):
+        problems += uneven(nodes, placed, [*given, *record.evicted])
+        problems += needless_evictions(nodes, pods, record.evicted)
+    elif record.evicted or any(map(_hard_constraints, placed)):
+        record.warnings.append(
+            "topology spread and the need for evictions were not checked, because the workload "
+            "deletes or changes objects, or adds nodes, after its first pods"
+        )
     if record.complete:
-        operations = [
-            operation
-            for operation in record.workload.operations
-            if isinstance(operation, CreatePods)
-        ]
-        namespaces = dict.fromkeys(operation.namespace for operation in operations)
+        creations = [step for step in steps if isinstance(step, CreatePods)]
+        namespaces = {step.namespace for step in creations}
         there = [pod for pod in pods if namespace_of(pod) in namespaces]
-        unwaited = _unwaited_namespaces(record.workload.operations)
+        unwaited = _unwaited_namespaces(steps)
         problems += unscheduled(pod for pod in there if namespace_of(pod) not in unwaited)
         evicted = [pod for pod in record.evicted if namespace_of(pod) in namespaces]
-        created = sum(operation.count for operation in operations) - record.deleted
-        problems += lost(created, there, evicted)
+        problems += lost(sum(step.count for step in creations) - record.deleted, there, evicted)
     return problems
+
+
+def _only_adds_pods(operations: Sequence[Operation]) -> bool:
+    """Return whether the objects at the end still show why each pod was placed or evicted."""
+    return not any(
+        isinstance(step, CreateNodes | DeletePods | UpdateAny)
+        or (isinstance(step, Churn) and step.recreate)
+        or (isinstance(step, CreatePods) and step.seconds)
+        for step in dropwhile(lambda step: not isinstance(step, Churn | CreatePods), operations)
+    )
 
 
 def _unwaited_namespaces(operations: Sequence[Operation]) -> set[str]:
@@ -97,48 +121,69 @@ def misplaced(nodes: Iterable[Object], pods: Iterable[Object]) -> Iterator[str]:
             yield f"pod {key_of(pod)} is on the node {node}, which its affinity excludes"
 
 
-def uneven(nodes: Sequence[Object], pods: Sequence[Object]) -> Iterator[str]:
+def uneven(
+    nodes: Sequence[Object], pods: Sequence[Object], others: Sequence[Object] = ()
+) -> Iterator[str]:
     """Yield the violated topology spread constraints, except soft ones.
 
-    This is reliable only if no pod was deleted: each pod was allowed to exceed the emptiest domain
-    by the constraint's skew, and domains can then never become emptier.
+    A pod may exceed the emptiest domain by its constraint's skew, and domains only fill up. So the
+    pods with the same rules never exceed it by more, whereas pods without these rules may.
+
+    Args:
+        others: the pods that have filled domains, but whose own placement is not judged.
     """
-    for (namespace, key, skew, selector_text), pod in _constraints(pods).items():
-        wanted = RequiredNodeAffinity.of_pod(pod)
-        domains = {
-            name_of(node): labels_of(node)[key]
-            for node in nodes
-            if key in labels_of(node) and wanted.matches(labels_of(node), name_of(node))
-        }
-        selector = LabelSelector.parse(selector_text)
-        counts = Counter(dict.fromkeys(domains.values(), 0))
-        for other in pods:
-            node = _node_of(other)
-            same = namespace_of(other) == namespace and selector.matches(labels_of(other))
-            if same and node in domains:
-                counts[domains[node]] += 1
-        if counts and max(counts.values()) - min(counts.values()) > skew:
-            yield (
-                f"pods of the namespace {namespace} with {selector_text!r} are spread over {key} "
-                f"as {dict(sorted(counts.items()))}, which exceeds the skew of {skew}"
-            )
-
-
-def _constraints(pods: Iterable[Object]) -> dict[tuple[str, str, int, str], Object]:
-    """Return the hard topology spread constraints, each with one of its pods."""
-    by_key: dict[tuple[str, str, int, str], Object] = {}
+    groups: dict[str, list[Object]] = defaultdict(list)
     for pod in pods:
-        for constraint in pod["spec"].get("topologySpreadConstraints") or ():
-            if constraint["whenUnsatisfiable"] == "DoNotSchedule":
-                selector = str(LabelSelector.from_object(constraint.get("labelSelector")))
-                key = (
-                    namespace_of(pod),
-                    constraint["topologyKey"],
-                    constraint["maxSkew"],
-                    selector,
+        if constraints := _hard_constraints(pod):
+            rules = [pod["spec"].get(name) for name in ("nodeSelector", "affinity", "tolerations")]
+            groups[repr((namespace_of(pod), constraints, rules))].append(pod)
+    for group in groups.values():
+        namespace = namespace_of(group[0])
+        neighbors = [pod for pod in (*pods, *others) if namespace_of(pod) == namespace]
+        for constraint in _hard_constraints(group[0]):
+            key, skew = constraint["topologyKey"], constraint["maxSkew"]
+            selector = LabelSelector.from_object(constraint.get("labelSelector"))
+            eligible = _eligible_nodes(nodes, group[0], constraint)
+            domains = {name_of(node): labels_of(node)[key] for node in eligible}
+            own, counts = (_pods_by_domain(part, selector, domains) for part in (group, neighbors))
+            if own and max(own.values()) - min(counts.values()) > skew:
+                yield (
+                    f"pods of the namespace {namespace} with {str(selector)!r} are spread over "
+                    f"{key} as {dict(sorted(counts.items()))}, which exceeds the skew of {skew}"
                 )
-                by_key.setdefault(key, pod)
-    return by_key
+
+
+def _hard_constraints(pod: Object) -> list[Object]:
+    spec = with_spread_label_keys(pod["spec"], labels_of(pod))
+    constraints = spec.get("topologySpreadConstraints") or ()
+    return [entry for entry in constraints if entry["whenUnsatisfiable"] == "DoNotSchedule"]
+
+
+def _eligible_nodes(nodes: Iterable[Object], pod: Object, constraint: Object) -> Iterator[Object]:
+    """Yield the nodes that count for one of a pod's spread constraints."""
+    keys = {entry["topologyKey"] for entry in _hard_constraints(pod)}
+    wanted, tolerations = RequiredNodeAffinity.of_pod(pod), pod["spec"].get("tolerations") or ()
+    ignores_affinity = constraint.get("nodeAffinityPolicy") == "Ignore"
+    honors_taints = constraint.get("nodeTaintsPolicy") == "Honor"
+    for node in nodes:
+        labels, taints = labels_of(node), field(node, "spec", "taints") or ()
+        if (
+            keys <= labels.keys()
+            and (ignores_affinity or wanted.matches(labels, name_of(node)))
+            and not (honors_taints and find_untolerated(taints, tolerations))
+        ):
+            yield node
+
+
+def _pods_by_domain(
+    pods: Iterable[Object], selector: LabelSelector, domains: dict[str, str]
+) -> Counter[str]:
+    """Count the matching pods; for the scheduler, an empty selector matches none."""
+    counts = Counter(dict.fromkeys(domains.values(), 0))
+    for pod in () if selector.everything else pods:
+        if _node_of(pod) in domains and selector.matches(labels_of(pod)):
+            counts[domains[_node_of(pod)]] += 1
+    return counts
 
 
 def needless_evictions(
@@ -151,12 +196,26 @@ def needless_evictions(
     used = _requests_by_node((*pods, *evicted))
     # A run may end between an eviction and the binding of the pod that needed the room.
     waiting = max((_priority(pod) for pod in pods if not _node_of(pod)), default=-math.inf)
-    gone = dict.fromkeys(_node_of(pod) for pod in evicted if _priority(pod) >= waiting)
+    gone = {_node_of(pod) for pod in evicted if _priority(pod) >= waiting}
+    gone -= {_node_of(pod) for pod in (*pods, *evicted) if _needs_more_than_room(pod)}
     for node in nodes:
         name = name_of(node)
         has = _allocatable_amounts(node)
         if name in gone and all(amount <= has[resource] for resource, amount in used[name].items()):
             yield f"node {name} had room for everything, and yet pods were evicted from it"
+
+
+def _needs_more_than_room(pod: Object) -> bool:
+    spec = pod["spec"]
+    return bool(
+        field(spec, "affinity", "podAntiAffinity")
+        or _hard_constraints(pod)
+        or spec.get("resourceClaims")
+        or any("persistentVolumeClaim" in volume for volume in spec.get("volumes") or ())
+        or any(
+            port.get("hostPort") for one in spec["containers"] for port in one.get("ports") or ()
+        )
+    )
 
 
 def lost(created: int, pods: Sequence[Object], evicted: Sequence[Object]) -> Iterator[str]:
@@ -177,8 +236,7 @@ def _priority(pod: Object) -> int:
 
 
 def _node_of(pod: Object) -> str:
-    node_name: str = field(pod, "spec", "nodeName") or ""
-    return node_name
+    return str(field(pod, "spec", "nodeName") or "")
 
 
 def _requests_by_node(pods: Iterable[Object]) -> dict[str, Amounts]:
@@ -186,12 +244,8 @@ def _requests_by_node(pods: Iterable[Object]) -> dict[str, Amounts]:
     used: dict[str, Amounts] = defaultdict(Counter)
     for pod in pods:
         if node := _node_of(pod):
-            used[node].update(_requested_amounts(pod))
+            used[node].update(_as_amounts(pod_requests(pod["spec"])[0], pods=1))
     return used
-
-
-def _requested_amounts(pod: Object) -> Amounts:
-    return _as_amounts(pod_requests(pod["spec"])[0], pods=1)
 
 
 def _allocatable_amounts(node: Object) -> Amounts:
