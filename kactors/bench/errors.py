@@ -15,7 +15,7 @@ class BrokenConfig(BenchError):
     Args:
         file: the path of the file.
         line: the line number, from 1.
-        what: the error and its remedy.
+        problem: the error and its remedy.
     """
 
     def __init__(self, file: Path, line: int, problem: str) -> None:

@@ -1,7 +1,7 @@
 """Execution of one workload in one of the benchmark modes."""
 
 import gc
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final
 
@@ -20,40 +20,27 @@ from kactors.bench.workloads.thresholds import (
 )
 from kactors.preloading import preload
 
+METERS: Final = (ALGORITHM, "end-to-end", LIVE)
 #: New objects between two collections of the youngest, and so on; Python's own are 700, 10, 10.
 _THRESHOLDS: Final = (50_000, 20, 1000)
 
 
-def _run_algorithm(
+def _measure(
     record: WorkloadRecord, progress: Progress, seed: int, masters: int, settings: Settings
 ) -> None:
-    del masters
-    if record.baseline is None:
-        record.baseline = plain_form(record.workload, seed=seed, settings=settings)
-    AlgorithmRun(record, progress, seed=seed, settings=settings).run()
+    if record.meter == ALGORITHM:
+        if record.baseline is None:
+            record.baseline = plain_form(record.workload, seed=seed, settings=settings)
+        AlgorithmRun(record, progress, seed=seed, settings=settings).run()
+    elif record.meter == "end-to-end":
+        EndToEndRun(record, progress, seed=seed, masters=masters, settings=settings).run()
+    elif record.meter == LIVE:
+        from kactors.bench.meters.live.run import run_live  # other meters need no HTTP
+        from kactors.bench.meters.live.target import LiveTarget
 
-
-def _run_end_to_end(
-    record: WorkloadRecord, progress: Progress, seed: int, masters: int, settings: Settings
-) -> None:
-    EndToEndRun(record, progress, seed=seed, masters=masters, settings=settings).run()
-
-
-def _run_live(
-    record: WorkloadRecord, progress: Progress, seed: int, masters: int, settings: Settings
-) -> None:
-    from kactors.bench.meters.live.run import run_live  # other meters need no HTTP
-    from kactors.bench.meters.live.target import LiveTarget
-
-    del seed
-    run_live(record, progress, settings.target or LiveTarget(), masters)
-
-
-METERS: Final[Mapping[str, Callable[[WorkloadRecord, Progress, int, int, Settings], None]]] = {
-    ALGORITHM: _run_algorithm,
-    "end-to-end": _run_end_to_end,
-    LIVE: _run_live,
-}
+        run_live(record, progress, settings.target or LiveTarget(), masters)
+    else:
+        raise BenchError(f"there is no meter {record.meter!r}: choose from {', '.join(METERS)}")
 
 
 @contextmanager
@@ -96,7 +83,7 @@ def run_workload(
     try:
         record.warnings += [*settings.notes, *workload.warnings(settings.open_gates(workload))]
         with frozen_heap():
-            METERS[record.meter](record, progress, seed, masters, settings)
+            _measure(record, progress, seed, masters, settings)
     except BenchError as problem:
         problems.append(str(problem))
     if record.complete and not (record.throughput and record.throughput.count):

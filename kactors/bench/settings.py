@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import importlib
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING, Any
 
 import attrs
@@ -18,6 +17,7 @@ from kactors.scheduler.framework.framework import EXTENSION_POINTS, PluginFactor
 from kactors.scheduler.framework.plugin import Plugin
 from kactors.scheduler.plugins.gang_scheduling import GangScheduling
 from kactors.scheduler.plugins.registry import default_registry
+from kactors.search.user_code import CannotLoad, load_named
 
 if TYPE_CHECKING:
     from kactors.bench.meters.live.target import LiveTarget
@@ -37,16 +37,14 @@ def load_plugin(text: str) -> type[Plugin]:
     Raises:
         BenchError: the class does not exist, or is not a plugin.
     """
-    module, colon, name = text.partition(":")
-    if not colon:
-        raise BenchError(f"a plugin is named {text!r}: write module:Class")
     try:
-        attribute = getattr(importlib.import_module(module), name)
-    except (ImportError, AttributeError) as problem:
+        attribute = load_named(text)
+    except CannotLoad as problem:
         raise BenchError(f"the plugin {text!r} cannot be imported: {problem}") from problem
     if not (isinstance(attribute, type) and issubclass(attribute, Plugin)):
         raise BenchError(f"{text!r} is not a plugin: inherit from kactors.cluster.ScorePlugin")
     if not isinstance(getattr(attribute, "name", None), str):
+        name = attribute.__name__
         raise BenchError(f"the plugin {text!r} has no name: add name = {name!r} to its class")
     return attribute
 
@@ -125,10 +123,8 @@ class Settings:
         names = [plugin.name for plugin in dict.fromkeys(self.plugins)]
         if twice := next((name for name in names if names.count(name) > 1), None):
             raise BenchError(f"two plugins are called {twice!r}: give each class its own name")
-        known: Mapping[str, PluginFactory] = {
-            plugin.name: _plugin_factory(plugin) for plugin in self.plugins
-        }
-        return {**default_registry(), **known}
+        added = {plugin.name: _plugin_factory(plugin) for plugin in self.plugins}
+        return {**default_registry(), **added}
 
 
 def _has_gangs(config: SchedulerConfig | None) -> bool:

@@ -5,7 +5,7 @@ from itertools import combinations
 import numpy as np
 import pytest
 
-from kactors.bench.results.comparison import RateComparison, Ratio, chance_of
+from kactors.bench.results.comparison import Change, RateComparison, Ratio, chance_of
 
 SLOW = (100.0, 104.0, 98.0, 101.0)
 FAST = (120.0, 118.0, 125.0, 121.0)
@@ -25,6 +25,12 @@ FAST = (120.0, 118.0, 125.0, 121.0)
 def test_the_verdict(before: tuple[float, ...], now: tuple[float, ...], says: str) -> None:
     """Too few rounds are named as such."""
     assert RateComparison(before, now).verdict == says
+
+
+def test_a_change_of_small_figures_shows_their_digits() -> None:
+    change = Change("wait", (0.01,) * 4, (0.04,) * 4, more_is_better=False)
+
+    assert str(change) == "wait: 0.01 before, 0.04 now (300.0% worse)"
 
 
 def test_the_chance_is_that_of_all_orders() -> None:

@@ -126,6 +126,8 @@ def test_a_broken_file_ends_with_2_and_the_line(tmp_path: Path, text: str, says:
     "arguments",
     [
         ("--workload", "A"),
+        ("--plugin", ":Mine"),
+        ("--plugin", "./mine.py:Mine"),
         ("--nodes", "3", "--pods", "1000"),
         ("--config", "CONFIG", "--nodes", "3"),
         ("--config", "CONFIG", "--workload", "B"),
@@ -168,6 +170,23 @@ def test_ctrl_c_leaves_what_is_known_so_far(monkeypatch: pytest.MonkeyPatch) -> 
     assert result.exit_code == 1
     assert "Interrupted" in result.stderr
     assert json.loads(result.stdout)["dataItems"][0]["data"]["Average"] == 2
+
+
+def test_the_page_of_an_interrupted_run_says_so(monkeypatch: pytest.MonkeyPatch) -> None:
+    def interrupted(*_: object, **__: object) -> list[str]:
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr("kactors.bench.run.run_workload", interrupted)
+
+    assert "○ incomplete" in run("--report=-").stdout
+
+
+def test_neither_masters_nor_a_baseline_is_ignored_in_silence(tmp_path: Path) -> None:
+    options = ("--nodes=1", "--pods=1", "--masters=3")
+
+    assert "--masters has no effect" in run(*options, f"--json={tmp_path}/old.json").stderr
+    result = run(*options, f"--baseline={tmp_path}/old.json", "--json=-")
+    assert "compared with earlier" in result.stderr
 
 
 def test_results_are_on_disk_after_each_workload(

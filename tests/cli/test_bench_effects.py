@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 import yaml
 
+from tests.bench.objects import node
 from tests.cli.test_bench import run
 
 pytestmark = pytest.mark.usefixtures("young_garbage_only")
@@ -137,3 +138,18 @@ def test_a_baseline_without_an_overview_opens_and_a_makespan_without_pods_is_not
     assert "the makespan is not compared" in result.stderr
     assert "earlier: mean waiting time" in result.stdout
     assert "earlier: makespan" not in result.stdout
+
+
+def test_added_nodes_do_not_replace_those_of_a_dump_with_the_same_names():
+    Path("dump.yaml").write_text(yaml.safe_dump(node("node-0")))
+
+    result = run("--generate=cpu=1", "--pods=1", "--cluster=dump.yaml", "--nodes=2")
+
+    assert "1 pod on 3 nodes" in result.stdout
+
+
+def test_a_table_without_priorities_has_no_remark_about_them():
+    pods = ("--generate=priority=choice(1,2,3,4,5,6,7,8,9),cpu=1", "--pods=60", "--nodes=1")
+
+    assert "highest 8 priorities" in run(*pods).stdout
+    assert "highest 8 priorities" not in run(*pods, "--inflate=cpu=90%").stdout

@@ -13,6 +13,7 @@ from kactors.bench.command.options import BenchOptions
 from kactors.bench.errors import BenchError
 
 if TYPE_CHECKING:
+    from kactors.api.dumps.dump import Dump
     from kactors.api.objects import Object
     from kactors.bench.meters.external import ExternalScheduler
     from kactors.bench.meters.live.kubeconfig import Kubeconfig
@@ -40,6 +41,25 @@ def external_schedulers(
         )
         for text in options.schedulers
     ]
+
+
+def require_distinct(names: Sequence[str]) -> None:
+    """Raise a `BenchError` if two schedulers have the same name."""
+    if twice := next((name for name in names if names.count(name) > 1), None):
+        raise BenchError(
+            f"two schedulers are called {twice!r}: name one, as in --scheduler 'other=COMMAND'"
+        )
+
+
+def dump_of(file: Path) -> Dump:
+    """Read the file of --cluster, or raise a `BenchError`."""
+    from kactors.api.dumps.dump import read_dump
+    from kactors.api.dumps.errors import BadDump
+
+    try:
+        return read_dump(file)
+    except BadDump as problem:
+        raise BenchError(str(problem)) from problem
 
 
 def _manifests(options: BenchOptions) -> tuple[Object, ...]:
@@ -89,11 +109,7 @@ def live_targets(options: BenchOptions, workloads: Sequence[Workload]) -> list[l
     targets = []
     for workload in workloads:
         schedulers = external_schedulers(options, workload.scheduler_file)
-        names = [scheduler.name for scheduler in schedulers]
-        if twice := next((name for name in names if names.count(name) > 1), None):
-            raise BenchError(
-                f"two schedulers are called {twice!r}: name one, as in --scheduler 'other=COMMAND'"
-            )
+        require_distinct([scheduler.name for scheduler in schedulers])
         targets.append(
             [
                 attrs.evolve(cluster, scheduler=program, scheduler_name=program.scheduler_name)

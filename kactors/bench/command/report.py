@@ -40,33 +40,45 @@ _PLUGINS_MAX: Final = 15
 _POWERS: Final = (-3, 5)
 
 
-def draw_report(results: Sequence[Rounds], earlier: Earlier, problems: Sequence[str]) -> str:
+def draw_report(
+    results: Sequence[Rounds], earlier: Earlier, problems: Sequence[str], *, complete: bool = True
+) -> str:
     """Return the page as self-contained HTML.
 
     Args:
         results: the results by workload.
         earlier: the rates to compare with; may be empty.
         problems: the errors in the results.
+        complete: whether all workloads have run.
     """
     groups = figures.by_workload(results)
     held = f"{len(groups)} workloads" if len(groups) != 1 else results[0].workload.title
-    verdict = "✗ invalid results" if problems else "✓ all results are valid"
-    head = tag("h1", tag("span", verdict, class_="verdict") + " " + escape(held))
-    head += "".join(
-        tag("p", escape(text), class_="facts") for text in figures.explanations(results)
-    )
-    wrong = "".join(tag("li", tag("b", escape(problem))) for problem in problems)
+    facts = "".join(tag("p", escape(it), class_="facts") for it in figures.explanations(results))
     drawn = "".join(line for group in groups for line in _draw_workload(group, earlier))
     keys = [key(look, text) for look, text in _KEYS.items() if _has_shapes(drawn, look)]
     return CAMPAIGN_PAGE.substitute(
+        verdict_parts(held, facts, problems, complete=complete),
         title=escape(f"kactors bench scheduler: {held}"),
         style=_STYLE,
-        head=tag("header", head, class_="bad" if problems else "good"),
-        failures=tag("ol", wrong, class_="violations") if problems else "",
         clients="",
         rows=drawn,
         legend=tag("p", "".join(keys), class_="legend"),
     )
+
+
+def verdict_parts(
+    title: str, facts: str, problems: Sequence[str], *, complete: bool
+) -> dict[str, str]:
+    """Return the header of a page, in which ``facts`` is markup, and its list of failures."""
+    verdict, look = ("✓ all results are valid", "good") if complete else ("○ incomplete", "unsure")
+    if problems:
+        verdict, look = "✗ invalid results", "bad"
+    head = tag("h1", f"{tag('span', verdict, class_='verdict')} {escape(title)}")
+    wrong = "".join(tag("li", tag("b", escape(problem))) for problem in problems)
+    return {
+        "head": tag("header", head + facts, class_=look),
+        "failures": wrong and tag("ol", wrong, class_="violations"),
+    }
 
 
 def _has_shapes(markup: str, look: str) -> bool:

@@ -265,7 +265,8 @@ def remarks(comparison: Comparison) -> Iterator[str]:
             'The figures under "scheduler" are those of kactors\' algorithm without an API server, '
             "and cannot be compared with an executable's."
         )
-    if any(len(result["priorities"]) > _PRIORITIES_SHOWN for result in results):
+    priorities = max((len(result["priorities"]) for result in results), default=0)
+    if priorities > _PRIORITIES_SHOWN and not comparison.inflation:
         yield f"These are the highest {_PRIORITIES_SHOWN} priorities; --json and --csv have all."
     busy_s = comparison.trace.span_ns / SECOND
     end_s = max((result["window_s"] for result in results), default=0.0)

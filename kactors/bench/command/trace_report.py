@@ -17,6 +17,7 @@ from kactors.bench.command.line_chart import (
     line_key,
     time_axis,
 )
+from kactors.bench.command.report import verdict_parts
 from kactors.bench.command.trace_figures import (
     cell_text,
     column_names,
@@ -52,27 +53,16 @@ _PERCENT: Final = 0.01
 def draw_trace_report(comparison: Comparison) -> str:
     """Return the page as self-contained HTML."""
     trace, problems = comparison.trace, list(comparison.problems())
-    verdict, look = "✓ all results are valid", "good"
-    if problems:
-        verdict, look = "✗ invalid results", "bad"
-    elif not comparison.complete:
-        verdict, look = "○ incomplete", "unsure"
-    title = escape(workload_text(comparison))
-    head = tag("h1", f"{tag('span', verdict, class_='verdict')} {title}")
-    head += tag("p", escape(trace.title), class_="facts")
-    head += "".join(
-        tag("p", escape(line), class_="facts") for line in str(comparison.overview()).splitlines()
-    )
+    lines = (trace.title, *str(comparison.overview()).splitlines())
+    facts = "".join(tag("p", escape(line), class_="facts") for line in lines)
     if warnings := [*trace.notes, *comparison.overview().warnings, *comparison.warnings()]:
-        head += tag("ul", "".join(tag("li", escape(text)) for text in warnings), class_="warnings")
-    wrong = "".join(tag("li", tag("b", escape(problem))) for problem in problems)
+        facts += tag("ul", "".join(tag("li", escape(it)) for it in warnings), class_="warnings")
     tables = tag("div", "".join(_tables(comparison)), class_="clients figures")
     tables += "".join(tag("p", escape(text)) for text in remarks(comparison))
     return CAMPAIGN_PAGE.substitute(
+        verdict_parts(workload_text(comparison), facts, problems, complete=comparison.complete),
         title=escape(f"kactors bench scheduler: {trace.title}"),
         style=_STYLE,
-        head=tag("header", head, class_=look),
-        failures=tag("ol", wrong, class_="violations") if problems else "",
         clients=_unallocated(comparison) + tables,
         rows="".join(_plots(comparison)) if comparison.outcomes else "",
         legend="",

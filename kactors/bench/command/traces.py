@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 import attrs
 
-from kactors.bench.command.external import external_schedulers
+from kactors.bench.command.external import dump_of, external_schedulers, require_distinct
 from kactors.bench.command.options import GENERATED_NODES, GENERATED_PODS, NODE_SIZE, BenchOptions
 from kactors.bench.errors import BenchError
 from kactors.safe_output import write_json, write_text
@@ -72,7 +72,7 @@ def compare_on_trace(options: BenchOptions) -> bool:
                 comparison.run(
                     contenders,
                     rounds,
-                    lambda name, count: reach(count, name.replace("[", "(")),
+                    lambda name, count: reach(count, name),
                     lambda: None if options.takes_stdout else _write_files(comparison, options),
                 )
         except KeyboardInterrupt:
@@ -127,11 +127,7 @@ def _with_executables(policies: Sequence[Policy], options: BenchOptions) -> list
         for policy in policies
     ]
     contenders += [ExternalContender(other, options.minor) for other in schedulers]
-    names = [contender.name for contender in contenders]
-    if twice := next((name for name in names if names.count(name) > 1), None):
-        raise BenchError(
-            f"two schedulers are called {twice!r}: name one, as in --scheduler 'other=COMMAND'"
-        )
+    require_distinct([contender.name for contender in contenders])
     return contenders
 
 
@@ -221,19 +217,17 @@ def _nodes(options: BenchOptions, count: int | None) -> list[Object]:
             capacity.append((name, cells.whole_amount(text, name)))
     except ValueError as problem:
         raise BenchError(f"--node-size: {problem}") from None
-    nodes = [make_node(f"node-{number}", tuple(capacity)) for number in range(count or 0)]
-    return nodes if options.cluster is None else [*_dumped_nodes(options.cluster, options), *nodes]
+    dumped = [] if options.cluster is None else _dumped_nodes(options.cluster, options)
+    taken = {node["metadata"]["name"] for node in dumped}
+    names = (f"node-{number}" for number in range((count or 0) + len(taken)))
+    free = [name for name in names if name not in taken]
+    return [*dumped, *(make_node(name, tuple(capacity)) for name in free[: count or 0])]
 
 
 def _dumped_nodes(file: Path, options: BenchOptions) -> list[Object]:
-    from kactors.api.dumps.dump import read_dump
-    from kactors.api.dumps.errors import BadDump
     from kactors.bench.traces.readers.objects import replayed_node
 
-    try:
-        dump = read_dump(file)
-    except BadDump as problem:
-        raise BenchError(str(problem)) from None
+    dump = dump_of(file)
     if dump.of("Pod"):
         options.display.say(
             f"warning: {file}: only the nodes are used; the replay starts without pods"

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 import attrs
 
-from kactors.bench.command.external import live_targets
+from kactors.bench.command.external import dump_of, live_targets
 from kactors.bench.command.options import NODES, PODS, UPSTREAM_FILTER, BenchOptions
 from kactors.bench.errors import BenchError
 from kactors.safe_output import write_json, write_text
@@ -39,7 +39,7 @@ class _BenchResults:
 
     results: list[Rounds] = attrs.field(factory=list)
     problems: list[str] = attrs.field(factory=list)
-    complete: bool = True
+    complete: bool = False
 
 
 def measure_workloads(options: BenchOptions) -> bool:
@@ -52,7 +52,7 @@ def measure_workloads(options: BenchOptions) -> bool:
     from kactors.bench.command.workload_figures import by_workload
     from kactors.bench.data_items import as_data_items
     from kactors.bench.results.record import CPU_PER_POD, LIVE
-    from kactors.bench.results.rounds import Rounds, read_earlier
+    from kactors.bench.results.rounds import read_earlier
     from kactors.bench.settings import Settings
 
     chosen = _chosen_workloads(options)
@@ -70,11 +70,9 @@ def measure_workloads(options: BenchOptions) -> bool:
         ]
     else:
         all_settings = [[settings]] * len(chosen)
-        _name_gates(chosen, options)
+        _warn_of_ignored(chosen, options)
     for workload, contenders in zip(chosen, all_settings, strict=True):
-        for result in (
-            Rounds(workload, scheduler=_scheduler_of(settings)) for settings in contenders
-        ):
+        for result in _empty_rounds(workload, contenders):
             options.require_rounds(result.title, len(result.before(earlier, options.meter)))
             if earlier and result.scheduler and not result.before(earlier, CPU_PER_POD):
                 options.display.say(
@@ -85,7 +83,10 @@ def measure_workloads(options: BenchOptions) -> bool:
     def keep(session: _BenchResults) -> None:
         """Write the results so far, replacing earlier files."""
         if options.report is not None:
-            write_text(draw_report(session.results, earlier, session.problems), options.report)
+            page = draw_report(
+                session.results, earlier, session.problems, complete=session.complete
+            )
+            write_text(page, options.report)
         if options.json_file is not None:
             groups = by_workload(session.results)
             items = (
@@ -97,6 +98,9 @@ def measure_workloads(options: BenchOptions) -> bool:
     keep(session)
     if not options.takes_stdout:
         _show(session.results, earlier, options)
+    elif earlier:  # the JSON has no place for the comparison
+        for result in session.results:
+            options.display.say(result.compared_in_words(earlier))
     failures = list(session.problems)
     if options.fail_on_regression and session.complete:
         failures += _regressions(session.results, earlier, options.tolerated_share)
@@ -165,13 +169,7 @@ def _workload(dump: Path | None, case: str, nodes: int | None, pods: int) -> Wor
         return workload_of(case, nodes or NODES, pods)
     if nodes is not None:
         raise BenchError("--cluster cannot be combined with --nodes")
-    from kactors.api.dumps.dump import read_dump
-    from kactors.api.dumps.errors import BadDump
-
-    try:
-        by_kind = read_dump(dump).objects
-    except BadDump as problem:
-        raise BenchError(str(problem)) from problem
+    by_kind = dump_of(dump).objects
     objects = [
         obj
         for kind in sorted(by_kind, key=lambda kind: kind == "Pod")
@@ -219,10 +217,12 @@ def _listing(entries: Sequence[WorkloadEntry]) -> str:
     return "\n".join(lines)
 
 
-def _name_gates(chosen: Sequence[Workload], options: BenchOptions) -> None:
-    """Warn of feature gates in the workloads that have no effect."""
+def _warn_of_ignored(chosen: Sequence[Workload], options: BenchOptions) -> None:
+    """Warn of options, and of feature gates in the workloads, that have no effect."""
     from kactors.bench.workloads.gates import without_effect
 
+    if options.meter == "algorithm" and options.masters != 1:
+        options.display.say("warning: --masters has no effect without --meter end-to-end or live")
     gates = dict.fromkeys(gate for workload in chosen for gate in without_effect(workload.gates))
     if gates:
         options.display.say(f"warning: these feature gates have no effect: {', '.join(gates)}")
@@ -237,15 +237,12 @@ def _run(
 ) -> _BenchResults:
     """Run all workloads until an interrupt; ``keep`` is called after each."""
     from kactors.bench.results.record import WorkloadRecord
-    from kactors.bench.results.rounds import Rounds
     from kactors.bench.run import run_workload
 
     session, rounds = _BenchResults(), options.rounds
     try:
         for workload, contenders in zip(chosen, all_settings, strict=True):
-            results = [
-                Rounds(workload, scheduler=_scheduler_of(settings)) for settings in contenders
-            ]
+            results = _empty_rounds(workload, contenders)
             label, turns = f"scheduling pods of {workload.title}", _turns(len(results), rounds)
             with options.display.counting(label, workload.pods * len(turns)) as reach:
                 for done, index in enumerate(turns):
@@ -267,15 +264,18 @@ def _run(
                     options.display.say(f"warning: {result.title}: {warning}")
             if keep is not None:
                 keep(session)
+        session.complete = True
     except KeyboardInterrupt:
-        session.complete = False
         options.display.say_interrupted()
     return session
 
 
-def _scheduler_of(settings: Settings) -> str:
-    """Return the name of the executable that is measured; empty if there is none."""
-    return settings.target.scheduler.name if settings.target and settings.target.scheduler else ""
+def _empty_rounds(workload: Workload, contenders: Sequence[Settings]) -> list[Rounds]:
+    """Return a place for the runs of each executable, or of the only scheduler."""
+    from kactors.bench.results.rounds import Rounds
+
+    programs = (settings.target and settings.target.scheduler for settings in contenders)
+    return [Rounds(workload, scheduler=program.name if program else "") for program in programs]
 
 
 def _turns(contenders: int, rounds: int) -> list[int]:

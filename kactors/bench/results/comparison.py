@@ -92,7 +92,8 @@ class Change:
             verdict = "no difference beyond noise"
         else:
             verdict = f"may be noise: compare {ROUNDS_ENOUGH} rounds with {ROUNDS_ENOUGH}"
-        return f"{self.figure}: {before:,.1f} before, {now:,.1f} now ({verdict})"
+        digits = ".2g" if 0 < max(before, now) < 1 else ",.1f"
+        return f"{self.figure}: {before:{digits}} before, {now:{digits}} now ({verdict})"
 
     def as_json(self) -> dict[str, Any]:
         """Return the comparison as plain data."""
@@ -195,12 +196,8 @@ def require_same_setup(file: Path, before: Mapping[str, Any], now: Mapping[str, 
     Raises:
         BenchError: a fact differs.
     """
-    differences = [
-        text
-        for name in now
-        if name in before
-        for text in _differences(name, before[name], now[name])
-    ]
+    shared = (name for name in now if name in before)
+    differences = [text for name in shared for text in _differences(name, before[name], now[name])]
     if differences:
         raise BenchError(
             f"{file} is of another experiment: use its options, or record the baseline again. "
