@@ -23,11 +23,12 @@ from benchmarks.report import Row, command
 from kactors.bench.meters.algorithm import AlgorithmRun
 from kactors.bench.meters.end_to_end import EndToEndRun
 from kactors.bench.results.record import WorkloadRecord
-from kactors.bench.run import frozen_heap
 from kactors.bench.workloads.cases import workload_of
+from kactors.garbage import frozen_heap
+from kactors.preloading import preload
 
 NODES: Final = 100
-#: Without the plain form, which `kactors.bench.run.METERS` measures before the algorithm.
+#: Without the plain form, which `kactors.bench.run_workload` measures before the algorithm.
 METERS: Final = {"algorithm": AlgorithmRun, "end-to-end": EndToEndRun}
 
 
@@ -51,6 +52,7 @@ def rows(quick: bool) -> Iterator[Row]:
 def schedule(meter: str, pods: int) -> int:
     """Give so many pods nodes, after a tenth of them that the case has before; return the sum."""
     record = WorkloadRecord(workload_of("basic", NODES, pods), meter)
+    preload()
     with frozen_heap():
         METERS[meter](record, lambda _: None).run()
     return len(record.pods)

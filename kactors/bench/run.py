@@ -1,8 +1,5 @@
 """Execution of one workload in one of the benchmark modes."""
 
-import gc
-from collections.abc import Iterator
-from contextlib import contextmanager
 from typing import Final
 
 from kactors.bench.errors import BenchError
@@ -18,11 +15,10 @@ from kactors.bench.workloads.thresholds import (
     missed_thresholds,
     threshold_of,
 )
+from kactors.garbage import frozen_heap
 from kactors.preloading import preload
 
 METERS: Final = (ALGORITHM, "end-to-end", LIVE)
-#: New objects between two collections of the youngest, and so on; Python's own are 700, 10, 10.
-_THRESHOLDS: Final = (50_000, 20, 1000)
 
 
 def _measure(
@@ -41,25 +37,6 @@ def _measure(
         run_live(record, progress, settings.target or LiveTarget(), masters)
     else:
         raise BenchError(f"there is no meter {record.meter!r}: choose from {', '.join(METERS)}")
-
-
-@contextmanager
-def frozen_heap() -> Iterator[None]:
-    """Exclude existing objects from garbage collection while the context is open.
-
-    A cluster of thousands of nodes has a million permanent objects; traversing them repeatedly
-    takes a sixth of the time.
-    """
-    preload()  # or imports would be measured
-    before = gc.get_threshold()
-    gc.collect()
-    gc.freeze()
-    gc.set_threshold(*_THRESHOLDS)
-    try:
-        yield
-    finally:
-        gc.set_threshold(*before)
-        gc.unfreeze()
 
 
 def run_workload(
@@ -82,6 +59,7 @@ def run_workload(
     problems, workload, settings = [], record.workload, settings or Settings()
     try:
         record.warnings += [*settings.notes, *workload.warnings(settings.open_gates(workload))]
+        preload()  # or imports would be measured
         with frozen_heap():
             _measure(record, progress, seed, masters, settings)
     except BenchError as problem:

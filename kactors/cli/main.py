@@ -1,8 +1,6 @@
 """``kactors``: the entry point. The module of a command is imported on use."""
 
 import ast
-import atexit
-import gc
 from collections.abc import Mapping
 from importlib import import_module, resources
 from typing import Any, Final
@@ -11,7 +9,7 @@ import click
 
 from kactors import __version__, platforms
 from kactors.cli.interrupts import no_lost_ctrl_c, sigterm_as_ctrl_c
-from kactors.cli.loading import loading_modules
+from kactors.garbage import collect_rarely_in_command, loading_modules
 from kactors.cli.output import echo, refuse_replaced_inputs
 from kactors.errors import KactorsError
 from kactors.evidence.supervision_log import quiet_supervisors
@@ -44,10 +42,6 @@ COMMANDS: Final[Mapping[str, str]] = {
     for names in GROUPS.values()
     for name in names
 }
-#: New containers between two searches for garbage. Loading a command's modules makes none, and at
-#: Python's own 700 a quarter of that time is spent searching. With fewer than in a simulation, the
-#: end of each one would cause a search.
-_ALLOCATIONS: Final = 400_000
 _SUMMARY_MAX: Final = 70
 
 
@@ -99,10 +93,7 @@ class LazyGroup(click.Group):
         if reason := platforms.why_unsupported():
             raise click.ClickException(reason)
         platforms.raise_open_files_limit()
-        gc.set_threshold(_ALLOCATIONS)
-        # Taking a cluster apart object by object at the exit would be 3 % of a short run.
-        atexit.unregister(gc.freeze)
-        atexit.register(gc.freeze)
+        collect_rarely_in_command()
         module, _, name = reference.partition(":")
         with loading_modules():
             command = getattr(import_module(module), name)

@@ -276,7 +276,7 @@ async def run(cluster: Supervisor) -> bool:
     import trio  # noqa: TID251 - live only
 
     from kactors.cli.interrupts import Requests
-    from kactors.runtime.garbage import collect_rarely
+    from kactors.garbage import collect_rarely
 
     collect_rarely()  # but more often than other commands, as this one may run for weeks
     requests = Requests()

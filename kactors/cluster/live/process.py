@@ -47,7 +47,7 @@ from kactors.runtime import (
     sleep_forever,
 )
 from kactors.runtime.disk import Disk
-from kactors.runtime.garbage import collect_rarely
+from kactors.garbage import collect_rarely
 from kactors.runtime.random import stream
 from kactors.storage.live_disk import LiveDisk
 from kactors.storage.unreliable_disk import UnreliableDisk

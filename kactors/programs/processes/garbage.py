@@ -7,19 +7,20 @@ itself depends on all allocations of the whole test run.
 import gc
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from typing import Final
 
+from kactors.garbage import paused_collector
 from kactors.runtime import sleep
 
 COLLECT_SECONDS: Final = 60.0
 
 
 class _Garbage:
-    """The number of running programs, and the previous state of the garbage collector."""
+    """The number of running programs, and the pause of the garbage collector that they share."""
 
     programs = 0
-    collected = False
+    pause = ExitStack()
     blocks = 0  # of memory, after the latest collection of everything
 
 
@@ -46,10 +47,9 @@ def accept_growth() -> None:
 def own_garbage() -> Iterator[None]:
     """Disable automatic garbage collection, and exempt objects that are older than the programs."""
     if not _Garbage.programs:
-        _Garbage.collected = gc.isenabled()
-        if _Garbage.collected:
+        if gc.isenabled():
             _collect_if_grown()
-        gc.disable()
+        _Garbage.pause.enter_context(paused_collector())
         gc.freeze()
     _Garbage.programs += 1
     try:
@@ -58,8 +58,7 @@ def own_garbage() -> Iterator[None]:
         _Garbage.programs -= 1
         if not _Garbage.programs:
             gc.unfreeze()
-            if _Garbage.collected:
-                gc.enable()
+            _Garbage.pause.close()
 
 
 async def collect_now_and_then() -> None:

@@ -33,7 +33,7 @@ from kactors.faults.fault import FaultTarget
 from kactors.faults.injector import Injector
 from kactors.faults.worlds import SimTarget
 from kactors.runtime.probes import Probes
-from kactors.runtime.sim.garbage import rare_collections
+from kactors.garbage import rare_collections
 from kactors.scenario.application_clients import History
 from kactors.scenario.errors import GoalRaised, InvalidScenario, NoSuchPod
 from kactors.scenario.load.usage import UsageSampler, sample_load

@@ -1,4 +1,4 @@
-"""Python's searches for cyclic garbage while a simulation runs."""
+"""Python's searches for cyclic garbage: thresholds and pauses."""
 
 import gc
 from collections.abc import Iterator
@@ -6,7 +6,7 @@ from collections.abc import Iterator
 import pytest
 
 from kactors.runtime import sim
-from kactors.runtime.sim.garbage import rare_collections
+from kactors.garbage import paused_collector, rare_collections, restored_thresholds
 
 
 @pytest.fixture(autouse=True)
@@ -35,3 +35,21 @@ def test_who_has_chosen_otherwise_is_left_alone(chosen: int) -> None:
 
     with rare_collections():
         assert gc.get_threshold() == (chosen, 10, 10)
+
+
+def test_thresholds_that_change_in_the_context_are_restored() -> None:
+    gc.set_threshold(700, 10, 10)
+
+    with restored_thresholds():
+        gc.set_threshold(1, 2, 3)
+
+    assert gc.get_threshold() == (700, 10, 10)
+
+
+def test_only_the_outermost_pause_enables_the_collector_again() -> None:
+    with paused_collector():
+        with paused_collector():
+            pass
+        assert not gc.isenabled()
+
+    assert gc.isenabled()
