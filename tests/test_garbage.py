@@ -5,8 +5,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from kactors.runtime import sim
 from kactors.garbage import paused_collector, rare_collections, restored_thresholds
+from kactors.runtime import sim
 
 
 @pytest.fixture(autouse=True)

@@ -9,11 +9,11 @@ import click
 
 from kactors import __version__, platforms
 from kactors.cli.interrupts import no_lost_ctrl_c, sigterm_as_ctrl_c
-from kactors.garbage import collect_rarely_in_command, loading_modules
 from kactors.cli.output import echo, refuse_replaced_inputs
 from kactors.errors import KactorsError
 from kactors.evidence.supervision_log import quiet_supervisors
 from kactors.evidence.verdict import EXIT_STATUS
+from kactors.garbage import collect_rarely_in_command, loading_modules
 from kactors.safe_output import printable
 
 #: The three main uses, whose commands ``kactors --help`` describes in a line each.

@@ -9,9 +9,9 @@ from typing import IO, TYPE_CHECKING, Any
 
 import click
 
-from kactors.garbage import loading_modules
 from kactors.cli.output import echo
 from kactors.evidence.verdict import EXIT_STATUS
+from kactors.garbage import loading_modules
 from kactors.safe_output import printable, replace_file, warns_unwritten, write_text
 
 if TYPE_CHECKING:

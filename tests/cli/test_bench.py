@@ -181,10 +181,10 @@ def test_the_page_of_an_interrupted_run_says_so(monkeypatch: pytest.MonkeyPatch)
     assert "○ incomplete" in run("--report=-").stdout
 
 
-def test_neither_masters_nor_a_baseline_is_ignored_in_silence(tmp_path: Path) -> None:
-    options = ("--nodes=1", "--pods=1", "--masters=3")
+def test_json_on_standard_output_does_not_hide_the_comparison(tmp_path: Path) -> None:
+    options = ("--nodes=1", "--pods=1")
+    run(*options, f"--json={tmp_path}/old.json")
 
-    assert "--masters has no effect" in run(*options, f"--json={tmp_path}/old.json").stderr
     result = run(*options, f"--baseline={tmp_path}/old.json", "--json=-")
     assert "compared with earlier" in result.stderr
 

@@ -38,7 +38,6 @@ def compare_on_trace(options: BenchOptions) -> bool:
     has_ours = options.policies or options.plugins or not options.schedulers
     policies = read_policies(options.policies, options.settings(), options.ties) if has_ours else []
     contenders = _with_executables(policies, options)
-    rounds = options.rounds
     inflation = _inflation(options.inflate)
     with _open_trace(options) as whole:
         trace = share_gpus(whole) if options.share_gpus else whole
@@ -67,11 +66,11 @@ def compare_on_trace(options: BenchOptions) -> bool:
                 f"Inflated to {inflation}, the first round has {trace.pods:,} pods."
             )
         try:
-            total = trace.pods * len(contenders) * rounds
+            total = trace.pods * len(contenders) * options.rounds
             with options.display.counting("replaying pods", total) as reach:
                 comparison.run(
                     contenders,
-                    rounds,
+                    options.rounds,
                     lambda name, count: reach(count, name),
                     lambda: None if options.takes_stdout else _write_files(comparison, options),
                 )

@@ -12,7 +12,7 @@ import attrs
 
 from kactors.bench.command.external import dump_of, live_targets
 from kactors.bench.command.options import NODES, PODS, UPSTREAM_FILTER, BenchOptions
-from kactors.bench.errors import BenchError
+from kactors.bench.errors import BenchError, NoWorkload
 from kactors.safe_output import write_json, write_text
 
 if TYPE_CHECKING:
@@ -58,7 +58,6 @@ def measure_workloads(options: BenchOptions) -> bool:
     chosen = _chosen_workloads(options)
     if options.listed:
         return True
-    settings = Settings() if options.meter == LIVE else options.settings()
     setup = _setup(chosen, options)
     earlier = {} if options.baseline is None else read_earlier(options.baseline, setup)
     if earlier and options.profile:
@@ -69,8 +68,8 @@ def measure_workloads(options: BenchOptions) -> bool:
             for targets in live_targets(options, chosen)
         ]
     else:
-        all_settings = [[settings]] * len(chosen)
-        _warn_of_ignored(chosen, options)
+        all_settings = [[options.settings()]] * len(chosen)
+        _name_gates(chosen, options)
     for workload, contenders in zip(chosen, all_settings, strict=True):
         for result in _empty_rounds(workload, contenders):
             options.require_rounds(result.title, len(result.before(earlier, options.meter)))
@@ -187,7 +186,6 @@ def _choose(
     Raises:
         BenchError: the file is invalid, or does not exist.
     """
-    from kactors.bench.errors import NoWorkload
     from kactors.bench.workloads.config import LabelFilter, read_entries
 
     known = read_entries(config)
@@ -217,12 +215,10 @@ def _listing(entries: Sequence[WorkloadEntry]) -> str:
     return "\n".join(lines)
 
 
-def _warn_of_ignored(chosen: Sequence[Workload], options: BenchOptions) -> None:
-    """Warn of options, and of feature gates in the workloads, that have no effect."""
+def _name_gates(chosen: Sequence[Workload], options: BenchOptions) -> None:
+    """Warn of feature gates in the workloads that have no effect."""
     from kactors.bench.workloads.gates import without_effect
 
-    if options.meter == "algorithm" and options.masters != 1:
-        options.display.say("warning: --masters has no effect without --meter end-to-end or live")
     gates = dict.fromkeys(gate for workload in chosen for gate in without_effect(workload.gates))
     if gates:
         options.display.say(f"warning: these feature gates have no effect: {', '.join(gates)}")

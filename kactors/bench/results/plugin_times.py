@@ -28,7 +28,6 @@ class PluginTimes:
 
     def rows(self) -> Iterator[tuple[str, str, int, float]]:
         """Yield extension point, plugin, number of calls and seconds, the most expensive first."""
-        for (point, plugin), (calls, spent) in sorted(
-            self._spent.items(), key=lambda row: -row[1][1]
-        ):
+        by_time = sorted(self._spent.items(), key=lambda row: -row[1][1])
+        for (point, plugin), (calls, spent) in by_time:
             yield point, plugin, calls, spent / 1e9

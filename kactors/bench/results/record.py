@@ -211,8 +211,7 @@ class WorkloadRecord:
 
         yield data_item("SchedulingThroughput", self.throughput.buckets(), "pods/s")
         if self.cpu_seconds:
-            rate = {"Average": self.pods_per_cpu_second}
-            yield data_item(PER_CPU_SECOND, rate, "pods/s")
+            yield data_item(PER_CPU_SECOND, {"Average": self.pods_per_cpu_second}, "pods/s")
         if self.meter == LIVE:
             yield data_item(rate_metric(LIVE), {"Average": self.rate}, "pods/s")
         if self.seconds_with_events:
@@ -230,9 +229,7 @@ class WorkloadRecord:
                 yield data_item(series.metric, data, "ms", source="/metrics", **dict(series.labels))
         yield data_item("SchedulingDuration", {"Duration": self.throughput.seconds}, "s")
         for result, histogram in sorted(self.attempts.items()):
-            buckets = histogram.milliseconds()
-            metric = "scheduler_scheduling_attempt_duration_seconds"
-            yield data_item(metric, buckets, "ms", result=result)
+            yield data_item(ATTEMPT_LATENCY.metric, histogram.milliseconds(), "ms", result=result)
         if self.waits.count:
             metric = "scheduler_pod_scheduling_sli_duration_seconds"
             yield data_item(metric, self.waits.milliseconds(), "ms")

@@ -63,17 +63,11 @@ class Rounds:
 
     def ratios(self, first: "Rounds") -> dict[str, Ratio]:
         """Compare an executable's CPU time per pod and its rate with another's, round by round."""
-        pairs = [
-            (theirs, ours)
-            for theirs, ours in zip(first.records, self.records, strict=False)
-            if theirs.complete and ours.complete
-        ]
-        return {
-            CPU_PER_POD: Ratio.of(
-                *([pair[side].scheduler_cpu_per_pod for pair in pairs] for side in (0, 1))
-            ),
-            rate_metric(LIVE): Ratio.of(*([pair[side].rate for pair in pairs] for side in (0, 1))),
-        }
+        pairs = zip(first.records, self.records, strict=False)
+        whole = [pair for pair in pairs if all(run.complete for run in pair)]
+        costs = ([pair[side].scheduler_cpu_per_pod for pair in whole] for side in (0, 1))
+        rates = ([pair[side].rate for pair in whole] for side in (0, 1))
+        return {CPU_PER_POD: Ratio.of(*costs), rate_metric(LIVE): Ratio.of(*rates)}
 
     def items(self, first: "Rounds | None" = None) -> Iterator[DataItem]:
         """Yield the data items of the median run, with the mean and the spread of all runs.

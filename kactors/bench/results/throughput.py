@@ -47,8 +47,7 @@ class Throughput:
 
     def _take_sample(self) -> None:
         if self._sampled is None:
-            if self.count:
-                self._sampled = self.count
+            self._sampled = self.count or None
             return
         new = self.count - self._sampled
         if not new:

@@ -37,6 +37,7 @@ from kactors.cluster.live.settings import NODES_PROCESS, LiveSettings
 from kactors.cluster.live.transports import presence, transport_of
 from kactors.cluster.plan import Blueprint, HostPlan
 from kactors.faults.worlds import LiveTarget
+from kactors.garbage import collect_rarely
 from kactors.runtime import (
     ReceiveChannel,
     SendChannel,
@@ -47,7 +48,6 @@ from kactors.runtime import (
     sleep_forever,
 )
 from kactors.runtime.disk import Disk
-from kactors.garbage import collect_rarely
 from kactors.runtime.random import stream
 from kactors.storage.live_disk import LiveDisk
 from kactors.storage.unreliable_disk import UnreliableDisk

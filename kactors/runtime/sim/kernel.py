@@ -25,6 +25,7 @@ from heapq import heappop, heappush
 from math import floor
 from typing import TYPE_CHECKING, Any
 
+from kactors.garbage import rare_collections
 from kactors.runtime.batch import Batch
 from kactors.runtime.clock import NANOSECONDS, first_ns_at
 from kactors.runtime.frames import awaiting, is_users
@@ -33,7 +34,6 @@ from kactors.runtime.sim.cancel import NEVER, NEVER_SECONDS, SimCancelScope
 from kactors.runtime.sim.coroutine_cleanup import clean_up, close_generator
 from kactors.runtime.sim.errors import Cancelled, LivelockError, SimulationError
 from kactors.runtime.sim.event_queue import SPLIT_FROM, EventQueue
-from kactors.garbage import rare_collections
 from kactors.runtime.sim.nursery import RUN_ENDS, Owner, SimNursery
 from kactors.runtime.sim.one_core import leave_core
 from kactors.runtime.sim.task import ARGUMENT, CALLBACK, TIE_FACTOR, TIE_MASK, TRUE_NS, Entry, Task

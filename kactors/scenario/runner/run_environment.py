@@ -32,8 +32,8 @@ from kactors.evidence.digest import Digest
 from kactors.faults.fault import FaultTarget
 from kactors.faults.injector import Injector
 from kactors.faults.worlds import SimTarget
-from kactors.runtime.probes import Probes
 from kactors.garbage import rare_collections
+from kactors.runtime.probes import Probes
 from kactors.scenario.application_clients import History
 from kactors.scenario.errors import GoalRaised, InvalidScenario, NoSuchPod
 from kactors.scenario.load.usage import UsageSampler, sample_load
