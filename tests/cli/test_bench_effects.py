@@ -148,6 +148,7 @@ def test_added_nodes_do_not_replace_those_of_a_dump_with_the_same_names():
     assert "1 pod on 3 nodes" in result.stdout
 
 
+@pytest.mark.slow
 def test_a_table_without_priorities_has_no_remark_about_them():
     pods = ("--generate=priority=choice(1,2,3,4,5,6,7,8,9),cpu=1", "--pods=60", "--nodes=1")
 
