@@ -35,7 +35,7 @@ _MACROS: Final = {
     "@midnight": "0 0 * * *",
     "@hourly": "0 * * * *",
 }
-_MONTHS: Final = (
+MONTHS: Final = (
     "jan",
     "feb",
     "mar",
@@ -172,7 +172,7 @@ def parse_schedule(text: str, time_zone: str = "") -> CronSchedule:
     minutes, _ = _field(text, fields[0], 0, 59)
     hours, _ = _field(text, fields[1], 0, 23)
     days, every_day = _field(text, fields[2], 1, 31)
-    months, _ = _field(text, fields[3], 1, 12, _MONTHS)
+    months, _ = _field(text, fields[3], 1, 12, MONTHS)
     weekdays, every_weekday = _field(text, fields[4], 0, 6, _DAYS)
     any_day = not every_day and not every_weekday
     return CronSchedule(minutes, hours, days, months, weekdays, any_day, zone)

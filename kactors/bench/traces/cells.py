@@ -5,8 +5,10 @@ from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from functools import lru_cache
 from math import ceil
+from string import ascii_letters
 from typing import Final
 
+from kactors.api.cron_schedule import MONTHS
 from kactors.api.names import is_qualified_name
 from kactors.bench.traces.events import GPU, SECOND
 from kactors.plain_text import DURATION_EXAMPLES, parse_seconds
@@ -22,25 +24,12 @@ _PLAIN: Final = re.compile(_NUMBER, re.ASCII)
 _WITH_UNIT: Final = re.compile(rf"({_NUMBER})\s*+([A-Za-zµ]*)\s*", re.ASCII)
 _GROUPED: Final = re.compile(r"[+-]?[1-9]\d{0,2}(?:([ '\u2019,_])\d{3})(?:\1\d{3})*(?:\.\d+)?")
 _GROUPED_BY_POINTS: Final = re.compile(r"[+-]?[1-9]\d{0,2}(?:(?:[. ]\d{3})+,\d+|(?:\.\d{3}){2,})")
-_AMBIGUOUS: Final = re.compile(r"[+-]?[1-9]\d{0,2}[,.]\d{3}")
+#: A number whose separator may be that of decimals or of thousands, and its unit.
+AMBIGUOUS: Final = re.compile(r"[+-]?[1-9]\d{0,2}[,.]\d{3}( ?[A-Za-zµ]+)?")
 _YEAR_FIRST: Final = re.compile(r"(\d{4})([-/.])(\d\d?)\2(\d\d?)")
 _DAY_FIRST: Final = re.compile(r"(\d\d?)(?:\.(\d\d?)\.|[ -]([A-Za-z]{3})[a-z]*[ -])(\d{4})")
 _SLASHED: Final = re.compile(r"(?<![\w/])(\d\d?)/(\d\d?)/(\d{4})\b")
-_MONTHS: Final = (
-    "jan",
-    "feb",
-    "mar",
-    "apr",
-    "may",
-    "jun",
-    "jul",
-    "aug",
-    "sep",
-    "oct",
-    "nov",
-    "dec",
-)
-_PADDED_HOUR: Final = r" 0\1:"
+_DOTTED_TIME: Final = re.compile(r" \d\d?(\.\d\d){1,2}")
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 BYTE_UNITS: Final = {
     "b": 1,
@@ -54,7 +43,7 @@ BYTE_UNITS: Final = {
 
 
 def plain_number(text: str, *, decimal_comma: bool) -> str:
-    """Return a number as a spreadsheet formats it in plain form; other texts stay as they are.
+    """Return a number as a spreadsheet formats it in plain form, with any unit that follows it.
 
     Args:
         decimal_comma: whether the file may come from a place where 0,5 is a half.
@@ -63,14 +52,17 @@ def plain_number(text: str, *, decimal_comma: bool) -> str:
         >>> [plain_number(text, decimal_comma=True) for text in ("0,5", "1.234,5", "1 200")]
         ['0.5', '1234.5', '1200']
     """
-    if decimal_comma and _AMBIGUOUS.fullmatch(text):
+    if decimal_comma and (ambiguous := AMBIGUOUS.fullmatch(text)):
+        if ambiguous[1]:
+            return text.replace(",", ".")
         raise ValueError(
             f"{text!r} may have decimals or thousands: write it without a separator of thousands, "
             "or with a fourth decimal"
         )
-    if grouped := _GROUPED.fullmatch(text):
+    digits = text.rstrip(f"{ascii_letters}µ ")
+    if grouped := _GROUPED.fullmatch(digits):
         return text.replace(grouped[1], "")
-    if _GROUPED_BY_POINTS.fullmatch(text):
+    if _GROUPED_BY_POINTS.fullmatch(digits):
         return text.replace(".", "").replace(" ", "").replace(",", ".")
     return text.replace(",", ".") if text.count(",") == 1 else text
 
@@ -125,9 +117,11 @@ def _iso_date(text: str) -> str:
         parts = _DAY_FIRST.match(text)
         assert parts is not None, "the text is a date"
         day, month, name, year = parts.groups()
-        month = month or _MONTHS.index(name.lower()) + 1
+        month = month or MONTHS.index(name.lower()) + 1
     time = text[parts.end() :].removesuffix(" UTC")
-    return f"{year}-{month:0>2}-{day:0>2}{re.sub(r'^ ([0-9]):', _PADDED_HOUR, time)}"
+    if _DOTTED_TIME.fullmatch(time):  # which Python would take for a fraction of a second
+        time = time.replace(".", ":")
+    return f"{year}-{month:0>2}-{day:0>2}" + re.sub(r"^ ([0-9]):", r" 0\1:", time)
 
 
 def moment(text: str, unit_ns: Decimal | int = SECOND) -> int:
@@ -186,7 +180,8 @@ def amount(text: str, resource: str, unit: Decimal | int | None = None) -> Decim
         raise ValueError(f"{text!r} is not an amount of {resource}: write it as {example}")
     assert parts is not None, "a text without a number has no known suffix"
     value = bounded(Decimal(parts[1]) * factor, text)
-    if is_in_bytes(resource) and suffix in {"", "m"} and unit is None and 0 < value < MIB:
+    lacks_unit = suffix == "m" or (not suffix and unit is None)
+    if is_in_bytes(resource) and lacks_unit and 0 < value < MIB:
         raise ValueError(
             f"{text!r} would be {value:f} bytes: add a unit, as in {parts[1]}Mi or {parts[1]}Gi"
         )
@@ -226,8 +221,8 @@ def day_comes_first(text: str) -> bool | None:
         [True, False, None]
     """
     for first, second, _ in _SLASHED.findall(text):
-        if max(int(first), int(second)) > len(_MONTHS):
-            return int(first) > len(_MONTHS)
+        if max(int(first), int(second)) > len(MONTHS):
+            return int(first) > len(MONTHS)
     return None
 
 

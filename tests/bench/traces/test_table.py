@@ -7,11 +7,14 @@ import io
 import lzma
 import tarfile
 import zipfile
+from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 import zstandard
 
 from kactors.bench.traces.events import ROUNDED_UP, PodArrival, TraceError
+from kactors.bench.traces.readers.files import Source
 from kactors.bench.traces.readers.loading import load_trace
 from kactors.bench.traces.readers.spool import SortedRecords
 from kactors.runtime.random import stream
@@ -36,11 +39,24 @@ def tarred(data):
     return packed.getvalue()
 
 
+def in_frames(data):
+    return b"".join(map(zstandard.compress, (data[:20], b"", data[20:])))
+
+
 @pytest.mark.parametrize(
-    "pack", [gzip.compress, bz2.compress, lzma.compress, zstandard.compress, zipped, tarred]
+    "pack",
+    [gzip.compress, bz2.compress, lzma.compress, zstandard.compress, in_frames, zipped, tarred],
 )
 def test_compressed_files_are_read(tmp_path, pack):
     assert read(tmp_path, pack(PLAIN.encode())) == (PODS, "")
+
+
+def test_a_zip_archive_can_come_from_a_pipe(monkeypatch):
+    pipe = Source(io.BytesIO(zipped(PLAIN.encode())))
+    monkeypatch.setattr("sys.stdin", SimpleNamespace(buffer=pipe))
+
+    with load_trace([Path("-")], nodes=[NODE]) as trace:
+        assert trace.pods == len(PODS)
 
 
 @pytest.mark.parametrize(
@@ -52,6 +68,9 @@ def test_compressed_files_are_read(tmp_path, pack):
         "sep=;\n" + PLAIN.replace(",", ";").replace("0.5", "0,5"),
         PLAIN.replace(",", " | "),
         PLAIN.replace(",10,", ",14.3.2026 9:00:00,").replace(",70,", ",14 Mar 2026 09:01,"),
+        PLAIN.replace(",10,", ",14.3.2026 9.00.00,").replace(",70,", ",14.3.2026 09.01,"),
+        PLAIN.replace("3600,2,", '"3,600s","2,000m",').replace("1Gi", '"1,024 MiB"'),
+        PLAIN.replace(",", ";").replace("512Mi", "0,5 GiB").replace("1Gi", "1.024,0 MiB"),
         PLAIN.replace("3600", "\uff13\u202f600"),
         PLAIN.replace("\na,", "\n\n,,,,,\n" + PLAIN.partition("\n")[0] + "\na,"),
         (
@@ -81,6 +100,13 @@ def test_what_is_ignored_is_reported(tmp_path):
         "shorter than the header; its last cells count as empty (2 times, first in line 3)" in notes
     )
     assert "a comment was ignored (line 5)" in notes
+
+
+def test_a_separator_before_a_unit_that_may_be_of_thousands_is_a_warning(tmp_path):
+    (pod,), notes = read(tmp_path, "duration;memory\n1;1.500 GiB\n")
+
+    assert pod[5] == 1.5
+    assert "column memory: a separator before three digits counts as a decimal one" in notes
 
 
 def test_what_spreadsheets_add_is_reported(tmp_path):
@@ -124,6 +150,8 @@ def test_a_bad_row_is_an_error_with_its_line(tmp_path, row, message):
         ("arrival,event\n1,explode\n", "'explode' is unknown"),
         ("apiVersion: v1\n", "this is YAML"),
         (gzip.compress(PLAIN.encode(), mtime=0)[:-9], "damaged or cut off"),
+        (in_frames(PLAIN.encode())[:-9], "damaged or cut off"),
+        ("cpu,memory_gib\n1,512m\n", "would be 0.512 bytes"),
     ],
 )
 def test_a_bad_file_is_an_error(tmp_path, content, message):

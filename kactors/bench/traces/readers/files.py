@@ -28,11 +28,36 @@ _DAMAGED: Final = (
     zlib.error,
     zstandard.ZstdError,
 )
+#: zstd is unpacked in pieces of this size, each of which may grow 30,000 times.
+_PACKED_BYTES: Final = 1024
+
+
+class _ZstdFile(io.RawIOBase):
+    """Unpacks zstd. The library's own reader takes a file that is cut off for a shorter one."""
+
+    def __init__(self, packed: io.RawIOBase) -> None:
+        self._packed = packed
+        self._frame = zstandard.ZstdDecompressor().decompressobj()
+        self._unread = io.BytesIO()
+
+    def readinto(self, buffer: Any) -> int:
+        while not (count := self._unread.readinto(buffer)):
+            data = self._frame.unused_data or self._packed.read(_PACKED_BYTES)
+            if not data:
+                if self._frame.eof:
+                    break
+                raise EOFError
+            if self._frame.eof:
+                self._frame = zstandard.ZstdDecompressor().decompressobj()
+            self._unread = io.BytesIO(self._frame.decompress(data))
+        return count
+
+
 _UNPACKERS: Final[dict[bytes, Any]] = {
     b"\x1f\x8b": gzip.open,
     b"BZh": bz2.open,
     b"\xfd7zXZ": lzma.open,
-    b"\x28\xb5\x2f\xfd": zstandard.open,
+    b"\x28\xb5\x2f\xfd": _ZstdFile,
 }
 
 
@@ -91,7 +116,8 @@ def open_source(file: Path) -> Iterator[Source]:
             stream = sys.stdin.buffer if str(file) == "-" else stack.enter_context(file.open("rb"))
             source = Source(stream)
             if source.head.startswith(b"PK\x03\x04"):
-                source = Source(_zip_member(stack.enter_context(zipfile.ZipFile(file)), file))
+                whole = stream if stream.seekable() else io.BytesIO(source.readall())
+                source = Source(_zip_member(stack.enter_context(zipfile.ZipFile(whole)), file))
             for magic, unpack in _UNPACKERS.items():
                 if source.head.startswith(magic):
                     source = Source(stack.enter_context(unpack(source)))

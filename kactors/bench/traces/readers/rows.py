@@ -48,6 +48,7 @@ _ACTIONS: Final = {
 #: The formats that state the nodes of a job, rather than processes that may share a node.
 _COUNTING_NODES: Final = frozenset({"sacct", "helios", "acme", "philly"})
 _INVALID_WAIT: Final = "a recorded wait is negative or no time, and counts as unknown"
+_DECIMALS: Final = "a separator before three digits counts as a decimal one, and not as thousands"
 _PLAIN_CELL: Final = re.compile(r"[\w:-]*", re.ASCII)
 
 
@@ -182,6 +183,8 @@ class Rows:
         def parse_plain(text: str) -> T:
             if not _PLAIN_CELL.fullmatch(text):
                 text = normalize("NFKC", text).removeprefix("'").replace("\u2212", "-")
+                if self._decimal_comma and cells.AMBIGUOUS.fullmatch(text):
+                    self._row_notes.append(f"column {self._headers[field]}: {_DECIMALS}")
                 text = cells.plain_number(text, decimal_comma=self._decimal_comma)
             return parse(text)
 
