@@ -149,6 +149,19 @@ def test_a_year_with_a_slow_scheduler_shows_its_delay_and_skips_idle_time():
 
 
 @pytest.mark.slow
+def test_an_executable_gets_a_recorded_pod_with_a_priority_of_the_system():
+    container = {"name": "dns", "image": "dns", "resources": {"requests": {"cpu": "1"}}}
+    priority = {"priority": 2_000_000_000, "priorityClassName": "system-cluster-critical"}
+    metadata = {"name": "dns", "creationTimestamp": "2026-01-01T00:00:00Z"}
+    pod = {"kind": "Pod", "metadata": metadata, "spec": {"containers": [container], **priority}}
+
+    result, policies = replay(json.dumps(pod), "--nodes=1", f"--scheduler={POLLING}")
+
+    assert result.exit_code == 0, result.output
+    assert policies[0]["pods"]["running"] == 1
+
+
+@pytest.mark.slow
 def test_a_scheduler_that_overfills_a_node_fails():
     result, _ = replay("arrival,cpu,replicas\n0,40,2\n", "--nodes=2", f"--scheduler={POLLING}")
 

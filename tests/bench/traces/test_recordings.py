@@ -154,6 +154,38 @@ def test_simkube_workloads_are_scaled_and_recorded_lifetimes_are_kept(tmp_path):
     assert "the pods of a DaemonSet cannot be derived" in notes
 
 
+def test_a_recorded_simkube_pod_has_the_template_of_its_time(tmp_path):
+    larger = {"containers": [{"name": "c", "resources": {"requests": {"cpu": "3"}}}]}
+    changed = workload("CronJob", jobTemplate={"spec": {"template": {"spec": larger}}})
+    events = [{"ts": 100, "applied_objs": [CRON_JOB]}, {"ts": 130, "applied_objs": [changed]}]
+
+    pods, notes = read(tmp_path, msgpack.packb({**SIMKUBE, "events": events}))
+
+    assert ([facts[4] for facts in pods], notes) == ([1, 3], "")
+
+
+def test_a_simkube_job_has_no_more_pods_than_it_needs_and_none_while_it_is_suspended(tmp_path):
+    job = {"parallelism": 3, "completions": 2, "template": {"spec": SPEC}}
+    events = [
+        {"ts": 100, "applied_objs": [deployment(1), workload("Job", **job, suspend=True)]},
+        {"ts": 130, "applied_objs": [workload("Job", **job)]},
+    ]
+
+    pods, notes = read(tmp_path, msgpack.packb({**SIMKUBE, "events": events}))
+
+    assert [facts[1] for facts in pods] == [0, 30, 30]
+    assert "a Job without trackLifecycle runs until it is deleted" in notes
+
+
+def test_a_replica_set_is_replayed_although_simkube_gives_the_path_of_its_spec(tmp_path):
+    config = {"trackedObjects": {"apps/v1.ReplicaSet": {"podSpecTemplatePaths": ["/spec"]}}}
+    events = [{"ts": 100, "applied_objs": [{**deployment(2), "kind": "ReplicaSet"}]}]
+
+    pods, _ = read(tmp_path, msgpack.packb({**SIMKUBE, "config": config, "events": events}))
+
+    assert len(pods) == 2
+
+
 def test_the_deletion_of_an_unknown_simkube_object_is_a_warning(tmp_path):
     unknown = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "unknown"}}
     events = [*SIMKUBE["events"], {"ts": SIMKUBE["events"][-1]["ts"], "deleted_objs": [unknown]}]

@@ -49,6 +49,8 @@ def replayed_pod(pod: Object, notes: Notes, line: int = 0) -> Object:
     spec = {name: given[name] for name in _SPEC_FIELDS if given.get(name) is not None}
     if "priority" in spec:
         spec["priority"] = int(spec["priority"])
+        if (name := given.get("priorityClassName") or "").startswith("system-"):
+            spec["priorityClassName"] = name  # an API server gives no other class such a priority
     for part in ("containers", "initContainers"):
         if given.get(part):
             spec[part] = [_container(container) for container in given[part]]

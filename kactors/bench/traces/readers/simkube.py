@@ -6,6 +6,7 @@ pods. It has no nodes.
 Source: github.com/acrlabs/simkube, docs/ref/trace-files.md and sk-core/src/trace (version 2).
 """
 
+from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Mapping
 from typing import IO, Any, Final
 
@@ -67,8 +68,8 @@ class SimKubeTrace:
         notes.format = "a SimKube trace"
         self._tracked: Mapping[str, Any] = {}
         self._workloads: dict[_Owner, _Workload] = {}
-        # The lifetimes come last in the file, so these objects must be kept until then.
-        self._with_lifetimes: dict[_Owner, tuple[Object, list[PodArrival]]] = {}
+        # The lifetimes come last in the file, so templates, by time, and derived pods are kept.
+        self._with_lifetimes: dict[_Owner, tuple[dict[int, Object], list[PodArrival]]] = {}
         self._lifetimes: Mapping[Any, Any] = {}
         self._serial = 0
         self._place = "the beginning"
@@ -114,23 +115,25 @@ class SimKubeTrace:
         owner, kind = _owner(obj), obj["kind"]
         tracked = self._tracked.get(owner[0]) or {}
         paths = tracked.get("podSpecTemplatePaths") or [_TEMPLATES.get(kind, "/spec/template")]
-        template = field(obj, *filter(None, paths[0].split("/"))) if paths[0] else obj
-        if kind == "DaemonSet" or len(paths) > 1 or not field(template or {}, "spec", "containers"):
+        part = field(obj, *filter(None, paths[0].split("/")))
+        template = field(part, "template", default=part)  # SimKube's path of a ReplicaSet is /spec
+        if kind == "DaemonSet" or len(paths) > 1 or not field(template, "spec", "containers"):
             self._notes.add(f"the pods of a {kind} cannot be derived, so it was ignored")
             return
         metadata = {**obj["metadata"], "labels": field(template, "metadata", "labels")}
         pod = replayed_pod({"metadata": metadata, "spec": template["spec"]}, self._notes)
         if tracked.get("trackLifecycle") or kind == "CronJob":
-            self._with_lifetimes[owner] = (pod, self._with_lifetimes.get(owner, (pod, []))[1])
+            self._with_lifetimes.setdefault(owner, ({}, []))[0][now_ns] = pod
+        elif kind == "Job":
+            self._notes.add("a Job without trackLifecycle runs until it is deleted")
         workload = self._workloads.setdefault(owner, _Workload(pod))
-        if workload.pod != pod:
+        if workload.pod != pod and workload.arrivals:
             self._notes.add("a rollout replaces all pods of a workload at once")
             yield from self._scale(owner, workload, 0, now_ns)
-            workload.pod = pod
-        count = field(obj, "spec", "parallelism" if kind == "Job" else "replicas", default=1)
+        workload.pod, count = pod, _replicas(obj)
         if not 0 <= count <= _REPLICAS_MAX:
             raise ValueError(f"{owner[1]} has {count} replicas")
-        yield from self._scale(owner, workload, 0 if kind == "CronJob" else count, now_ns)
+        yield from self._scale(owner, workload, count, now_ns)
 
     def _scale(
         self, owner: _Owner, workload: _Workload, count: int, now_ns: int | None
@@ -149,22 +152,32 @@ class SimKubeTrace:
 
     def _recorded_pods(self) -> Iterator[PodArrival]:
         """Yield the pods whose lifetimes are recorded; without any, those that were derived."""
-        for owner, (pod, derived) in self._with_lifetimes.items():
+        for owner, (templates, derived) in self._with_lifetimes.items():
             by_hash = self._lifetimes.get(owner) or {}
             lives = [life for lives in by_hash.values() for life in lives if life != "Empty"]
             if not lives:
                 self._notes.add("a workload has no recorded pods; only its replicas are replayed")
                 yield from derived
+            times = sorted(templates)
             for life in lives:
                 start, end = life.get("Finished") or (life["Running"], None)
                 start_ns = _nanoseconds(start)
                 duration_ns = None if end is None else max(_nanoseconds(end) - start_ns, 0)
+                pod = templates[times[max(bisect_right(times, start_ns) - 1, 0)]]
                 yield PodArrival(start_ns, self._named(pod), duration_ns)
 
     def _named(self, pod: Object) -> Object:
         self._serial += 1
         name = f"{pod['metadata']['name']}-{self._serial}"
         return {**pod, "metadata": {**pod["metadata"], "name": name}}
+
+
+def _replicas(obj: Object) -> int:
+    """Return the number of pods that the controller of an object creates at once."""
+    if obj["kind"] == "CronJob" or field(obj, "spec", "suspend"):
+        return 0
+    count = field(obj, "spec", "parallelism" if obj["kind"] == "Job" else "replicas", default=1)
+    return int(min(count, field(obj, "spec", "completions", default=count)))
 
 
 def _nanoseconds(seconds: int) -> int:
