@@ -8,7 +8,7 @@ from kactors.bench.traces.events import initial_nodes
 from kactors.bench.traces.generator import generate
 from kactors.bench.traces.readers.loading import load_trace
 from kactors.bench.traces.results.overview import overview
-from tests.bench.traces.helpers import GIB, NODE, written
+from tests.bench.traces.helpers import GIB, NODE, replayed, written
 
 TRACE = """
     event,name,arrival,duration,cpu,memory,replicas,gang
@@ -55,6 +55,15 @@ def test_pods_that_arrive_at_once_have_no_offered_load(tmp_path):
 
     assert found.offered_load["cpu"] is None
     assert "1 job with 2 pods arrives at once, on 1 node." in str(found)
+
+
+def test_a_node_that_is_removed_before_the_first_pod_does_not_count(tmp_path):
+    text = "event,name,arrival,cpu\nadd-node,gone,0,64\nremove-node,gone,5,\npod,p,10,1\n"
+    with load_trace([written(tmp_path, text)], nodes=[NODE]) as trace:
+        totals = overview(trace)
+
+    assert (totals.nodes, totals.capacity["cpu"]) == (1, 4)
+    assert replayed(tmp_path, text)["nodes"] == 1
 
 
 def test_a_generated_trace_offers_its_rate_times_its_duration():

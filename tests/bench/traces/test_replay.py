@@ -11,6 +11,7 @@ from kactors.bench.settings import Settings
 from kactors.bench.traces.events import SECOND, PodArrival, TraceError, initial_nodes, make_node
 from kactors.bench.traces.generator import generate
 from kactors.bench.traces.readers.loading import load_trace
+from kactors.bench.traces.results.comparing import Comparison
 from kactors.bench.traces.results.fragmentation import fragmentation
 from kactors.bench.traces.results.meter import Meter
 from kactors.bench.traces.results.summaries import Curves, Sketch
@@ -123,6 +124,16 @@ def test_bin_packing_keeps_room_for_a_large_pod(tmp_path):
 
     assert (spread["waiting_s"]["max"], packed["waiting_s"]["max"]) == (99, 0)
     assert spread["fragmentation"]["nvidia.com/gpu"] > packed["fragmentation"]["nvidia.com/gpu"]
+
+
+def test_a_comparison_takes_further_policies(tmp_path):
+    with load_trace([written(tmp_path, "cpu,replicas\n1,4\n")], nodes=NODES) as trace:
+        comparison = Comparison(trace)
+        comparison.run([Policy("default")], rounds=2)
+        comparison.run([Policy("packing", packs=True)], rounds=2)
+
+    used = [[result["nodes_used"] for result in it.results] for it in comparison.outcomes]
+    assert used == [[4, 4], [1, 1]]
 
 
 def with_plugin(plugin):

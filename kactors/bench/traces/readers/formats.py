@@ -4,6 +4,7 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from fnmatch import fnmatchcase
 from functools import cache
+from operator import attrgetter
 from os.path import exists
 from pathlib import Path
 from typing import Final
@@ -33,6 +34,7 @@ _PLAIN: Final = Layout(title="CSV")
 _WIDEST: Final = 18
 #: The formats that are not defined by a mapping.
 _OTHER_FAMILIES: Final = ("csv", "kubectl", "simkube")
+_KIND: Final = attrgetter("title", "nodes", "files", "header")
 
 #: The names of the columns of a file, and the layout that has only those that the file has.
 Match = tuple[list[str], Layout]
@@ -260,14 +262,8 @@ class Formats:
             if any(matches(name, [pattern]) for name in names):
                 self._unused.pop(("ignore", pattern), None)
         for index, own in enumerate(self._own):
-            if (own.nodes, own.files, own.header) == (
-                layout.nodes,
-                layout.files,
-                layout.header,
-            ) and (
-                own.title == layout.title
-                and all({*column.names} & {*names} for column in own.columns.values())
-            ):
+            has_columns = all({*column.names} & {*names} for column in own.columns.values())
+            if has_columns and _KIND(own) == _KIND(layout):
                 self._unused.pop(index, None)
 
     def expected(self) -> str:

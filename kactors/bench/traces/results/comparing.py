@@ -211,44 +211,37 @@ class Comparison:
             after_each: called after each replay.
         """
         self.overview()
+        self.complete = False
+        pairs = [(contender, Outcome(contender.name)) for contender in contenders]
         try:
-            self._run_rounds(contenders, rounds, progress, after_each)
+            # Rounds are the outer loop, so that a busy spell of the machine slows all schedulers,
+            # and every other round runs backwards, so that none always follows the same one.
+            for number, seed in enumerate(range(self.seed, self.seed + rounds)):
+                trace = self._trace_of(seed) if number else self.trace
+                for contender, outcome in pairs[:: -1 if number % 2 else 1]:
+                    self._replay(contender, outcome, trace, seed, partial(progress, outcome.name))
+                    gc.collect()  # or the next replay would pay for this one's garbage
+                    after_each()
         finally:
             # Means over different seeds could not be compared, so a round counts for all or none.
-            counts = [len(outcome.rounds) for outcome in self.outcomes]
-            if len(counts) == len(contenders) and (shared := min(counts, default=0)):
-                for outcome in self.outcomes:
+            if shared := min((len(outcome.rounds) for _, outcome in pairs), default=0):
+                for _, outcome in pairs:
                     del outcome.results[shared:]
         self.complete = True
 
-    def _run_rounds(
-        self,
-        contenders: Sequence[Contender],
-        rounds: int,
-        progress: Callable[[str, int], None],
-        after_each: Callable[[], None],
+    def _replay(
+        self, contender: Contender, outcome: Outcome, trace: Trace, seed: int, progress: Progress
     ) -> None:
-        pods = 0
-        # Rounds are the outer loop, so that a busy spell of the machine slows all schedulers, and
-        # every other round runs backwards, so that none always follows the same one.
-        for number in range(rounds):
-            seed = self.seed + number
-            trace = self._trace_of(seed) if number else self.trace
-            for index, contender in list(enumerate(contenders))[:: -1 if number % 2 else 1]:
-                tell = partial(_tell, progress, contender.name, pods)
-                replay = contender.replay(trace, seed, tell)
-                if self.on_pod is not None:
-                    replay.meter.on_pod = partial(self.on_pod, contender.name, seed)
-                pods += self.trace.pods
-                try:
-                    replay.run()
-                finally:
-                    if not number:
-                        self.outcomes.append(Outcome(contender.name))
-                    self.outcomes[index].results.append(replay.meter.result())
-                del replay
-                gc.collect()  # or the next replay would pay for this one's garbage
-                after_each()
+        before = self.trace.pods * sum(len(it.results) for it in self.outcomes)
+        replay = contender.replay(trace, seed, lambda pods: progress(before + pods))
+        if self.on_pod is not None:
+            replay.meter.on_pod = partial(self.on_pod, outcome.name, seed)
+        try:
+            replay.run()
+        finally:
+            outcome.results.append(replay.meter.result())
+            if len(outcome.results) == 1:
+                self.outcomes.append(outcome)
 
     def problems(self) -> Iterator[str]:
         """Yield the invalid results of all rounds."""
@@ -290,8 +283,20 @@ class Comparison:
 
     def as_json(self) -> dict[str, Any]:
         """Return the results as plain data; details are those of the first round."""
+        trace = self.trace
         return {
-            "trace": _trace_json(self.trace, self.inflation, self._overview),
+            "trace": {
+                "title": trace.title,
+                "pods": trace.pods,
+                "nodes": trace.nodes,
+                "resources": trace.resources,
+                "notes": trace.notes,
+                "shares_gpus": trace.shares_gpus,
+                "inflation": self.inflation and str(self.inflation),
+                "until_s": trace.until_ns and trace.until_ns / SECOND,
+                "speedup": trace.speedup,
+                "overview": self._overview and self._overview.as_json(),
+            },
             "seed": self.seed,
             "complete": self.complete,
             "policies": [
@@ -307,27 +312,6 @@ class Comparison:
                 for outcome in self.outcomes
             ],
         }
-
-
-def _tell(progress: Callable[[str, int], None], name: str, before: int, pods: int) -> None:
-    progress(name, before + pods)
-
-
-def _trace_json(
-    trace: Trace, inflation: Inflation | None, totals: Overview | None
-) -> dict[str, Any]:
-    return {
-        "title": trace.title,
-        "pods": trace.pods,
-        "nodes": trace.nodes,
-        "resources": trace.resources,
-        "notes": trace.notes,
-        "shares_gpus": trace.shares_gpus,
-        "inflation": inflation and str(inflation),
-        "until_s": trace.until_ns and trace.until_ns / SECOND,
-        "speedup": trace.speedup,
-        "overview": totals and totals.as_json(),
-    }
 
 
 def _setup(trace: Mapping[str, Any]) -> dict[str, Any]:
@@ -388,7 +372,7 @@ def read_baseline(file: Path, comparison: Comparison, warn: Callable[[str], None
         raise BenchError(
             f"{file} is not what `kactors bench scheduler --json` writes for a trace: {problem!r}"
         ) from problem
-    now = _setup(_trace_json(comparison.trace, comparison.inflation, comparison.overview()))
+    now = _setup({**comparison.as_json()["trace"], "overview": comparison.overview().as_json()})
     redefined = _redefined(earlier["trace"], comparison.original)
     require_same_setup(file, {key: it for key, it in before.items() if key not in redefined}, now)
     if changed := [key for key in before if key in redefined and before[key] != now.get(key)]:

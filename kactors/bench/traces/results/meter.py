@@ -1,6 +1,6 @@
 """Collects the results of one replay, whichever scheduler places the pods."""
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable, Sequence
 from functools import cache
 from typing import Any, Final, NamedTuple
@@ -166,7 +166,7 @@ class Meter:
         self._bindings = self._displaced = self._now_ns = self._last_end_ns = 0
         self._fates = dict.fromkeys(FATES, 0)
         self._waits = Sketch()
-        self._priorities: dict[int, _Priority] = {}
+        self._priorities: defaultdict[int, _Priority] = defaultdict(_Priority)
         self._nodes: dict[str, _Node] = {}
         # The number of pods by their size, followed by the number of their constraints.
         self._sizes: Counter[tuple[int, ...]] = Counter()
@@ -174,9 +174,7 @@ class Meter:
         self._constraints: dict[int, Requirements] = {}
         # The counts, then the requested amount of each resource, then its capacity.
         self._levels = [0] * (len(_COUNTS) + 2 * len(trace.resources))
-        self._curves = Curves(
-            min(trace.span_ns, trace.until_ns or trace.span_ns), self._levels, self._fragmentation
-        )
+        self._curves = Curves(trace.span_ns, self._levels, self._fragmentation)
 
     def size_of(self, amounts: Resources) -> Size:
         """Return the amounts of the resources that are measured."""
@@ -221,7 +219,6 @@ class Meter:
             capacity = self.size_of(facts.allocatable)
             self._nodes.setdefault(name, _Node(facts, nothing, [*nothing]))
             self._largest = tuple(map(max, self._largest, capacity))
-            self._most_nodes = max(self._most_nodes, len(self._nodes))
         node = self._nodes[name]
         for column, (old, new) in enumerate(zip(node.capacity, capacity, strict=True)):
             node.free[column] += new - old
@@ -231,6 +228,8 @@ class Meter:
         else:
             node.facts, node.capacity, node.closed = facts, capacity, {}
             self._last_freed = name
+        # A node that is removed before the first pod arrives is not in the window.
+        self._most_nodes = max(self._most_nodes if self.arrived else 0, len(self._nodes))
 
     def pod_arrived(self, size: Size, needs: Requirements) -> None:
         """Record a new pod."""
@@ -296,7 +295,7 @@ class Meter:
         """Record that a pod was preempted, or that its node was removed."""
         self.extend_window()
         if preempted:
-            self._of_priority(priority).preemptions += 1
+            self._priorities[priority].preemptions += 1
         else:
             self._displaced += 1
 
@@ -308,15 +307,12 @@ class Meter:
             self._levels[_PENDING] -= 1
         if fate == "finished":
             self._last_end_ns = self._now_ns
-        of_priority = self._of_priority(priority)
+        of_priority = self._priorities[priority]
         if waited_ns is None:
             of_priority.never_scheduled += 1
         else:
             self._waits.add(waited_ns / SECOND)
             of_priority.waits.add(waited_ns / SECOND)
-
-    def _of_priority(self, priority: int) -> _Priority:
-        return self._priorities.get(priority) or self._priorities.setdefault(priority, _Priority())
 
     def _move(self, size: Size, node_name: str, gpu: int | None, sign: int) -> _Node:
         self.extend_window()

@@ -166,6 +166,8 @@ class _Sums:
         old, new = self._nodes.pop(change.name, Resources()), Resources()
         if change.node is not None:
             new = self._nodes[change.name] = NodeFacts.of(change.node).allocatable
+        if not self.pods:  # a node that is removed before the first pod arrives does not count
+            self.most_nodes, self.most = 0, Counter()
         self.most_nodes = max(self.most_nodes, len(self._nodes))
         for name in self.resources:
             added = new.get(name) - old.get(name)

@@ -50,6 +50,7 @@ _START_SECONDS: Final = 120.0
 #: Clocks count nanoseconds in 64 bits, and so end in the year 2262.
 _YEARS_MAX: Final = 200
 _CLOCK_MAX_NS: Final = _YEARS_MAX * 365 * 86_400 * SECOND
+_CLOCK_STOPPED: Final = f"the scheduler's clock has stopped after {_YEARS_MAX} years of the trace"
 _NOT_MEASURED: Final = (
     "its own CPU time and memory are not measured, because it has no process: a Python program "
     "runs inside of the simulation; --meter live measures it"
@@ -132,18 +133,13 @@ class ExternalReplay:
                     self.meter.scheduler_cpu_seconds = max(used, 0.0)  # it may have exited
                     if self.meter.complete and not traced:
                         self.meter.notes.append(_NOT_MEASURED)
-                    self._finish(self._player)
+                    self._player.finish()
+                    if self._player.now_ns > _CLOCK_MAX_NS:
+                        self.meter.notes.append(_CLOCK_STOPPED)
             self.meter.notes += world.simulation.limits_met
 
     def _end_start_up(self) -> None:
         self._start_up_seconds = process_usage.user_seconds(_traced_processes())
-
-    def _finish(self, player: Player) -> None:
-        player.finish()
-        if player.now_ns > _CLOCK_MAX_NS:
-            self.meter.notes.append(
-                f"the scheduler's clock has stopped after {_YEARS_MAX} years of the trace"
-            )
 
     def _set_clocks(self, world: World) -> int:
         """Set the wall clocks of all hosts to the time of the trace, once it runs; return it."""
@@ -260,10 +256,8 @@ class ExternalReplay:
     def _apply_reports(self, player: Player, mirror: Mirror) -> None:
         while self._reports:
             uid, node = self._reports.popleft()
-            if not node:
-                player.preempted(uid)  # which ignores the pods that the player itself has deleted
-            elif node not in mirror.nodes:
-                player.displaced(uid)
+            if node not in mirror.nodes:
+                player.evicted(uid, preempted=not node)
             elif uid in mirror.waiting:
                 mirror.started(uid)
                 player.bound(uid, mirror.nodes[node])

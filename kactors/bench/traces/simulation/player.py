@@ -101,7 +101,7 @@ class Player:
     def __init__(self, trace: Trace, cluster: Cluster, meter: Meter, *, gangs: bool = True) -> None:
         self.now_ns = 0
         self._knows_gangs = gangs
-        self._all_pods = trace.pods
+        self._trace = trace
         self._cluster = cluster
         self._meter = meter
         self._until_ns = trace.until_ns
@@ -114,7 +114,6 @@ class Player:
         self._gangs: dict[tuple[str, str], _Gang] = {}
         # Numbers are used again, so that the scheduler sees few different kinds of pods.
         self._free_numbers: list[int] = []
-        self._is_batch = trace.is_batch
         self._sharing_gangs = 0
         self._ends: list[tuple[int, str]] = []
 
@@ -138,7 +137,7 @@ class Player:
         while ends and ends[0][1] not in self._pods:
             heappop(ends)
         times = [ends[0][0]] if ends else []
-        all_left = not self._pods and self._meter.arrived == self._all_pods
+        all_left = not self._pods and self._meter.arrived == self._trace.pods
         if self._next is not None and not (all_left and isinstance(self._next, NodeChange)):
             times.append(self._next.at_ns)
         if not times or self.is_over:
@@ -215,21 +214,16 @@ class Player:
         pod.wait = pod.wait or Wait(pod.since_ns)
         pod.wait.blame(cause, self.now_ns, self._meter.window_ns)
 
-    def preempted(self, uid: str) -> None:
-        """Delete a victim of preemption, and create it again, as its controller would."""
-        self._evict(uid, preempted=True)
-
-    def displaced(self, uid: str) -> None:
-        """Create a pod again that was bound to a node at the moment of its removal."""
-        self._evict(uid, preempted=False)
-
-    def _evict(self, uid: str, *, preempted: bool) -> None:
-        pod = self._pods.get(uid)
-        if pod is not None:
-            pod.evictions += 1
-            self._meter.pod_evicted(pod.priority, preempted=preempted)
-            self._delete(pod)
+    def evicted(self, uid: str, *, preempted: bool) -> None:
+        """Create a pod again that was preempted, or bound to a node that is gone, if it lives."""
+        if (pod := self._pods.get(uid)) is not None:
+            self._evict(pod, preempted=preempted)
             self._create(pod)
+
+    def _evict(self, pod: _Pod, *, preempted: bool) -> None:
+        pod.evictions += 1
+        self._meter.pod_evicted(pod.priority, preempted=preempted)
+        self._delete(pod)
 
     def finish(self) -> None:
         """Report the pods that are left, at the end of the trace or after an interrupt."""
@@ -239,7 +233,7 @@ class Player:
                 self._give_up(pod)
             self._leave(pod, "running" if pod.node else "pending")
         self._meter.jobs.finish()
-        if self._is_batch and self._sharing_gangs:
+        if self._trace.is_batch and self._sharing_gangs:
             self._meter.notes.append(
                 f"jobs with several workers on one node: {self._sharing_gangs:,}; if each worker "
                 "stands for a node, the replay needs fewer nodes than the real cluster did"
@@ -371,9 +365,7 @@ class Player:
         if change.action == "remove":
             evicted = list(self._on_node[name].values())
             for pod in evicted:
-                pod.evictions += 1
-                self._meter.pod_evicted(pod.priority, preempted=False)
-                self._delete(pod)
+                self._evict(pod, preempted=False)
             del self._nodes[name], self._on_node[name]
             self._meter.node_changed(name, None)
             self._cluster.delete(node)

@@ -5,6 +5,7 @@ import sys
 from types import BuiltinFunctionType, FunctionType, ModuleType
 from typing import Final
 
+from kactors.api.meta import key_of
 from kactors.api.objects import Object, field
 from kactors.api.pods import host_ports
 from kactors.api.times import format_time
@@ -60,7 +61,7 @@ class Replay:
         self._holds_back = backlog
         self._backlog = Backlog(core)
         self._player = Player(trace, self, self.meter)
-        self._objects: dict[tuple[str, str, str], Object] = {}
+        self._objects: dict[tuple[str, str], Object] = {}
         self._waiting: dict[str, tuple[Object, int]] = {}
         self._gang_failures: dict[tuple[str, str], dict[str, PodInfo]] = {}
         self._measured_alive = self._measured_arrived = _FIRST_MEASURED // 2
@@ -158,7 +159,7 @@ class Replay:
         pod, may_wait = attempt.pod, self._holds_back
         for effect in attempt.effects:
             if isinstance(effect, EvictPod):
-                self._player.preempted(effect.pod.uid)
+                self._player.evicted(effect.pod.uid, preempted=True)
             elif isinstance(effect, PatchPodStatus):
                 if effect.reason:
                     self._reasons[effect.pod.uid] = effect.message
@@ -216,13 +217,12 @@ class Replay:
                 )
             core.pod_changed(None, obj, now_ns)
             return
-        if obj["kind"] == "Node" and not core.cache.node_count:
-            # Without nodes, pods back off as after an error, and no event ends that.
-            for uid in self._waiting:
-                core.queue.activate(uid)
-        old = self._objects.get(_key(obj))
-        self._objects[_key(obj)] = obj
+        key = (obj["kind"], key_of(obj))
+        old, self._objects[key] = self._objects.get(key), obj
         if obj["kind"] == "Node":
+            # Without nodes, pods back off as after an error, and no event ends that.
+            for uid in () if core.cache.node_count else self._waiting:
+                core.queue.activate(uid)
             core.node_changed(old, obj, now_ns)
             self._backlog.freed(obj["metadata"]["name"])
         else:
@@ -247,9 +247,10 @@ class Replay:
             self._reasons.pop(uid, None)
             core.pod_changed(obj, None, now_ns)
         elif obj["kind"] == "Node":
-            core.node_changed(self._objects.pop(_key(obj)), None, now_ns)
+            core.node_changed(self._objects.pop(("Node", key_of(obj))), None, now_ns)
         else:
-            core.object_changed(obj["kind"], self._objects.pop(_key(obj)), None, now_ns)
+            old = self._objects.pop((obj["kind"], key_of(obj)))
+            core.object_changed(obj["kind"], old, None, now_ns)
 
     def _note_waiting(self) -> None:
         """Explain the pods that still wait at the end of the trace by the oldest of them."""
@@ -271,10 +272,6 @@ class Replay:
         size = _deep_size(self._core, self._backlog)
         self.meter.memory_bytes = max(self.meter.memory_bytes or 0, size)
         self.meter.overhead_ns += cpu_ns() - began_ns
-
-
-def _key(obj: Object) -> tuple[str, str, str]:
-    return obj["kind"], obj["metadata"].get("namespace", ""), obj["metadata"]["name"]
 
 
 def _deep_size(*roots: object) -> int:
