@@ -64,3 +64,11 @@ def test_only_what_has_a_namespace_gets_one() -> None:
 
     assert pod["metadata"]["namespace"] == "x"
     assert "namespace" not in node["metadata"]
+
+
+def test_a_volume_gets_no_namespace() -> None:
+    template = Template(Path("v.yaml"), "", {"apiVersion": "v1", "kind": "PersistentVolume"})
+
+    ((_, volume),) = Ticks(Churn(index=0, templates=(template,), namespace="x"), 0).due(SECOND // 2)
+
+    assert "namespace" not in volume["metadata"]

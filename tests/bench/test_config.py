@@ -74,6 +74,29 @@ def test_thresholds_may_depend_on_the_topic(tmp_path: Path) -> None:
     (others,) = read_config(written(tmp_path, text % "elsewhere"))
 
     assert (mine.threshold, others.threshold) == (56, None)
+    assert ["threshold was not checked" in str(one.notes) for one in (mine, others)] == [
+        False,
+        True,
+    ]
+
+
+def test_the_case_of_a_fields_name_matters_nowhere(tmp_path: Path) -> None:
+    written(tmp_path, POD, "pod.yaml")
+    selector = "    thresholdMetricSelector: {name: m, dataBucket: b, expectLower: true}\n"
+    text = changed = SMALL + selector
+    for name in ("name", "labels", "workloads", "threshold", "dataBucket", "expectLower"):
+        changed = changed.replace(f"{name}:", f"{name.upper()}:")
+
+    assert read_config(written(tmp_path, changed)) == read_config(written(tmp_path, text))
+
+
+def test_a_changed_template_is_read_again(tmp_path: Path) -> None:
+    file = written(tmp_path, SMALL)
+    written(tmp_path, POD, "pod.yaml")
+    before = read_config(file)
+    written(tmp_path, POD.replace("p-", "q-"), "pod.yaml")
+
+    assert read_config(file) != before
 
 
 @pytest.mark.parametrize(
@@ -97,6 +120,8 @@ def test_thresholds_may_depend_on_the_topic(tmp_path: Path) -> None:
          "exclude each other"),
         ("threshold: 270", "threshold: fast", 15, "as a number"),
         ("SchedulerAsyncAPICalls: false", "SchedulerAsyncAPICalls: maybe", 16, "true or false"),
+        ("threshold: 270", "thresholdMetricSelector: {name: m, dataBucket: b, labels: [x]}", 15,
+         "write a mapping"),
         ("name: W", "title: W", 13, "unknown field 'title'"),
     ],
 )  # fmt: skip

@@ -2,8 +2,16 @@
 
 from pathlib import Path
 
+import attrs
+
 from kactors.bench.workloads import making
-from kactors.bench.workloads.operations import CreateNamespaces, CreateNodes, CreatePods, NodeLabel
+from kactors.bench.workloads.operations import (
+    CreateDriver,
+    CreateNamespaces,
+    CreateNodes,
+    CreatePods,
+    NodeLabel,
+)
 from kactors.bench.workloads.template import Template
 
 
@@ -22,7 +30,8 @@ def test_labels_go_round_or_are_unique() -> None:
     unique = CreateNodes(index=0, count=2, label=NodeLabel("rack"))
 
     assert [node["metadata"]["labels"]["zone"] for node in making.nodes(turns)] == ["a", "b", "a"]
-    assert [node["metadata"]["labels"]["rack"] for node in making.nodes(unique)] == ["0", "1"]
+    both = (*making.nodes(unique), *making.nodes(attrs.evolve(unique, index=1)))
+    assert len({node["metadata"]["labels"]["rack"] for node in both}) == 4
 
 
 def test_pods_of_different_steps_have_different_names() -> None:
@@ -49,3 +58,21 @@ def test_namespaces_are_numbered() -> None:
     found = making.namespaces(CreateNamespaces(index=0, prefix="ns", count=2))
 
     assert [obj["metadata"]["name"] for obj in found] == ["ns-0", "ns-1"]
+
+
+def test_a_claim_keeps_the_annotations_of_its_template() -> None:
+    template = Template(Path("v.yaml"), "", {"metadata": {"annotations": {"a": "b"}}, "spec": {}})
+    step = CreatePods(index=0, count=1, namespace="x", volume=template, claim=template)
+
+    _, claim = making.volume_and_claim(step, making.pod(step, 0)) or ()
+
+    assert claim["metadata"]["annotations"]["a"] == "b"
+
+
+def test_a_drivers_devices_have_what_upstreams_selectors_can_ask_for() -> None:
+    driver = CreateDriver(index=0, driver="d", nodes="*", devices=2)
+
+    _, device = making.device_slice(driver, "n")["spec"]["devices"]
+
+    assert device["attributes"]["dra.example.com/numa"] == {"int": 1}
+    assert device["capacity"] == {"memory": {"value": "1Gi"}}

@@ -1,7 +1,6 @@
 """The built-in test cases, with a configurable number of nodes and pods."""
 
 from collections.abc import Callable, Mapping, Sequence
-from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -9,7 +8,7 @@ import attrs
 
 from kactors.api.objects import Object
 from kactors.bench.errors import BenchError
-from kactors.bench.workloads.config import Workload, read_config
+from kactors.bench.workloads.config import Workload, workload_with_params
 from kactors.bench.workloads.operations import CreateObjects
 
 OWN_CONFIG: Final = Path(__file__).parents[1] / "data" / "performance-config.yaml"
@@ -60,8 +59,7 @@ def workload_of(name: str, nodes: int, pods: int) -> Workload:
             f"nodes, which hold {case.pods_max(nodes)}: ask for more nodes or fewer pods"
         )
     params = {"initNodes": nodes, "initPods": before, "measurePods": pods}
-    (workload,) = read_config(OWN_CONFIG, partial(_params_if_named, case.name, params))
-    return workload
+    return workload_with_params(OWN_CONFIG, case.name, params)
 
 
 def workload_on(name: str, objects: Sequence[Object], pods: int, *, dump_name: str) -> Workload:
@@ -69,13 +67,9 @@ def workload_on(name: str, objects: Sequence[Object], pods: int, *, dump_name: s
 
     Args:
         pods: the number of measured pods.
-        where: the name of the cluster in results.
+        dump_name: the name of the cluster in results.
     """
     params = {"initNodes": 1, "initPods": 1, "measurePods": pods}
-    (known,) = read_config(OWN_CONFIG, partial(_params_if_named, CASES[name].name, params))
+    known = workload_with_params(OWN_CONFIG, CASES[name].name, params)
     steps = (CreateObjects(index=0, objects=tuple(objects)), known.measured)
     return attrs.evolve(known, name=f"{dump_name}_{pods}Pods", operations=steps)
-
-
-def _params_if_named(wanted: str, params: Mapping[str, int], name: str) -> Mapping[str, int] | None:
-    return params if name == wanted else None

@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import Final
 
 from kactors.api.objects import Object
+from kactors.api.registry import REGISTRY
 from kactors.bench.workloads import making
 from kactors.bench.workloads.operations import Churn
 
@@ -45,8 +46,8 @@ class Ticks:
             self._deleting = bool(self._there)
             return
         objects = [
-            self._name_object(index, template)
-            for index, template in enumerate(self._objects_of_tick())
+            self._name_object(index, template.object(self._tick, churn.number))
+            for index, template in enumerate(churn.templates)
         ]
         self._tick += 1
         for obj in objects:
@@ -57,13 +58,10 @@ class Ticks:
         elif churn.number and self._tick == churn.number:
             self.next_ns = None
 
-    def _objects_of_tick(self) -> Iterator[Object]:
-        for template in self._churn.templates:
-            yield template.object(self._tick, self._churn.number)
-
     def _name_object(self, index: int, obj: Object) -> Object:
         number = f"{self._churn.index}-{index}-{self._tick:05}"
-        space = "" if obj["kind"] in {"Node", "Namespace"} else self._churn.namespace
+        resource = REGISTRY.find_kind(obj.get("apiVersion") or "v1", obj["kind"])
+        space = "" if resource and not resource.namespaced else self._churn.namespace
         return making.named(obj, number, prefix="churn-", namespace=space)
 
 

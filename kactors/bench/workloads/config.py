@@ -3,7 +3,7 @@
 Source: kubernetes test/integration/scheduler_perf/scheduler_perf.go.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Final
 
@@ -124,7 +124,7 @@ class Workload:
         """The operation that creates the measured pods.
 
         Raises:
-            StopIteration: several operations create measured pods.
+            StopIteration: no such operation has ``collectMetrics``.
         """
         return next(
             operation
@@ -210,10 +210,7 @@ class WorkloadEntry:
         case, workload = self._of_case, self._workload
         case.check_fields("a test case", _CASE_FIELDS)
         workload.check_fields("a workload", _WORKLOAD_FIELDS)
-        params_part = workload.part("params")
-        if params_part is not None and not isinstance(params_part.value, dict):
-            raise params_part.broken(f"params are {params_part.value!r}: write a mapping")
-        params = Params({} if params_part is None else params_part.value)
+        params = Params(workload.mapping("params"))
         gates = {**_feature_gates(case), **_feature_gates(workload)}
         notes = list(warnings_of_case(case))
         operations = _read_operations(case, params, notes)
@@ -223,17 +220,22 @@ class WorkloadEntry:
         ]
         unused = [name for name in params.unused if name not in _OF_HOOKS]
         if unused:
-            raise (params_part or workload).broken(
+            raise (workload.part("params") or workload).broken(
                 f"the parameters {', '.join(unused)} are not used: remove them"
             )
-        scheduler_file = _scheduler_file(case)
+        topics = workload.part("threshold")
+        if topics and isinstance(topics.value, dict) and self.threshold is None:
+            notes.append("the threshold was not checked: it has no topic for the file's folder")
+        selector = ThresholdSelector.of(workload, case, notes)
+        scheduler_part = case.part("schedulerConfigPath")
+        scheduler_file = scheduler_part.file_beside("file") if scheduler_part else None
         return Workload(
             case=self.case,
             name=self.name,
             labels=self.labels,
             operations=operations,
             threshold=self.threshold,
-            selector=ThresholdSelector.of(workload, case),
+            selector=selector,
             gates=gates,
             scheduler=None if scheduler_file is None else read_scheduler_config(scheduler_file),
             scheduler_file=scheduler_file,
@@ -255,7 +257,7 @@ def read_entries(file: Path) -> list[WorkloadEntry]:
             raise case.broken(f"the case {name!r} has no workloads: write at least one")
         seen: dict[str, int] = {}
         for workload in workloads:
-            if not isinstance(workload.value, dict) or "name" not in workload.value:
+            if not isinstance(workload.value, dict) or workload.part("name") is None:
                 workload.check_fields("a workload", _WORKLOAD_FIELDS)
             own = workload.text("name")
             if own in seen:
@@ -268,28 +270,13 @@ def read_entries(file: Path) -> list[WorkloadEntry]:
     return entries
 
 
-def read_config(
-    file: Path, override: Callable[[str], Mapping[str, int] | None] | None = None
-) -> list[Workload]:
+def read_config(file: Path) -> list[Workload]:
     """Parse all workloads of all test cases.
-
-    Args:
-        file: a configuration file of scheduler_perf.
-        override: maps the names of test cases to the parameters of a single workload, which
-            replaces those in the file; None to omit the test case.
 
     Raises:
         BrokenConfig: the file, or a template that it uses, is invalid.
     """
-    if override is None:
-        return [entry.read() for entry in read_entries(file)]
-    workloads = []
-    for case in _test_cases(file):
-        name = case.text("name")
-        params = override(name)
-        if params is not None:
-            workloads.append(_workload_with_params(case, name, params))
-    return workloads
+    return [entry.read() for entry in read_entries(file)]
 
 
 def _test_cases(file: Path) -> Iterator[Part]:
@@ -309,18 +296,6 @@ def _test_cases(file: Path) -> Iterator[Part]:
             )
         names[name] = case.line
         yield case
-
-
-def _scheduler_file(case: Part) -> Path | None:
-    """Return the scheduler's configuration file that a test case refers to, or None."""
-    part = case.part("schedulerConfigPath")
-    if part is None:
-        return None
-    folder = part.file.parent
-    for base in (folder, folder.parent):
-        if (base / str(part.value)).is_file():
-            return base / str(part.value)
-    raise part.broken(f"there is no file {part.value!r}: it was looked for in {folder}")
 
 
 def find_scheduler_config(file: Path) -> Object | None:
@@ -359,20 +334,14 @@ def ignored_settings(file: Path) -> tuple[str, ...]:
     )
 
 
-def _workload_with_params(case: Part, name: str, params: Mapping[str, int]) -> Workload:
-    """Return a test case's single workload with the given parameters."""
-    known = dict(params)
-    title = f"{known['initNodes']}Nodes_{known['measurePods']}Pods"
-    threshold = next(
-        (
-            _read_threshold(part)
-            for part in case.parts("workloads")
-            if (part.value.get("params") or {}).get("initNodes") == known["initNodes"]
-            and part.value.get("threshold")
-        ),
-        None,
-    )
-    operations = _read_operations(case, Params(known), [])
+def workload_with_params(file: Path, name: str, params: Mapping[str, int]) -> Workload:
+    """Return a workload of a test case, with the file's threshold for that number of nodes."""
+    case = next(case for case in _test_cases(file) if case.text("name") == name)
+    title = f"{params['initNodes']}Nodes_{params['measurePods']}Pods"
+    by_nodes = {part.mapping("params")["initNodes"]: part for part in case.parts("workloads")}
+    same_size = by_nodes.get(params["initNodes"])
+    threshold = None if same_size is None else _read_threshold(same_size)
+    operations = _read_operations(case, Params(params), [])
     return Workload(case=name, name=title, operations=operations, threshold=threshold)
 
 
@@ -422,12 +391,8 @@ def _measurements(case: Part, operations: Iterable[Operation]) -> list[int]:
 
 def _feature_gates(owner: Part) -> dict[str, bool]:
     """Return the feature gates of a test case or a workload."""
-    gates = owner.part("featureGates")
-    if gates is None:
-        return {}
-    if not isinstance(gates.value, dict):
-        raise gates.broken(f"featureGates are {gates.value!r}: write a mapping")
-    return {name: gates.truth(name) for name in gates.value}
+    gates = owner.part("featureGates") or owner
+    return {name: gates.truth(name) for name in owner.mapping("featureGates")}
 
 
 def _read_threshold(workload: Part) -> float | None:

@@ -46,26 +46,42 @@ class Part:
     def check_fields(self, subject: str, known: Collection[str]) -> None:
         """Check that this is a mapping without unknown fields.
 
-        As in Go, the case of a name does not matter; it is changed to the known one.
-
         Raises:
             BrokenConfig: the value is not a mapping, or has an unknown field.
         """
+        for name in self.unknown_fields(subject, known):
+            raise self._child(name).broken(
+                f"{subject} has the unknown field {name!r}: use {', '.join(sorted(known))}"
+            )
+
+    def unknown_fields(self, subject: str, known: Collection[str]) -> list[str]:
+        """Return the names of this mapping's unknown fields; see `check_fields`."""
         if not isinstance(self.value, dict):
             raise self.broken(f"{subject} is {self.value!r}: write a mapping of fields")
-        for name in [name for name in self.value if name not in known]:
-            meant = next((other for other in known if other.lower() == str(name).lower()), None)
-            if meant is None:
-                raise self._child(name).broken(
-                    f"{subject} has the unknown field {name!r}: use {', '.join(sorted(known))}"
-                )
-            self.value[meant] = self.value.pop(name)
+        lowered = {name.lower() for name in known}
+        return [name for name in self.value if str(name).lower() not in lowered]
 
     def part(self, name: str) -> Self | None:
-        """Return a field; None if it is missing or null."""
-        if self.value.get(name) is None:
-            return None
-        return self._child(name)
+        """Return a field; None if it is missing or null. As in Go, case does not matter."""
+        if name not in self.value:
+            name = next((key for key in self.value if str(key).lower() == name.lower()), name)
+        return None if self.value.get(name) is None else self._child(name)
+
+    def mapping(self, name: str) -> dict[str, Any]:
+        """Return a field that is a mapping; empty if it is missing."""
+        return dict(self._typed_field(name, dict, "a mapping", {}))
+
+    def file_beside(self, noun: str) -> FilePath:
+        """Return the file that this value names, from this file's folder or from its parent."""
+        if not isinstance(self.value, str):
+            raise self.broken(f"found {self.value!r}: write the path of a {noun}")
+        folder = self.file.parent
+        for base in (folder, folder.parent):
+            if (base / self.value).is_file():
+                return base / self.value
+        raise self.broken(
+            f"there is no {noun} {self.value!r}: it was looked for in {folder} and {folder.parent}"
+        )
 
     def text(self, name: str, default: Any = _REQUIRED) -> str:
         """Return a string field; ``default`` if it is missing."""

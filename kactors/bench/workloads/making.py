@@ -9,6 +9,7 @@ Source: kubernetes test/integration/scheduler_perf/util.go and ``test/utils/runn
 from collections.abc import Iterator
 from typing import Final
 
+from kactors.api.meta import annotations_of
 from kactors.api.objects import Object
 from kactors.bench.workloads.operations import (
     CreateAny,
@@ -16,7 +17,6 @@ from kactors.bench.workloads.operations import (
     CreateNamespaces,
     CreateNodes,
     CreatePods,
-    NodeLabel,
     UpdateAny,
 )
 from kactors.bench.workloads.template import Template
@@ -54,11 +54,13 @@ def nodes(operation: CreateNodes) -> Iterator[Object]:
     """Yield the nodes, each with its name as a label."""
     for number in range(operation.count):
         node = _object_or_default(operation.template, _NODE, number, operation.count)
-        node = named(node, f"{operation.index}-{number:05}", prefix="node-")
+        unique = f"{operation.index}-{number:05}"
+        node = named(node, unique, prefix="node-")
         metadata = node["metadata"]
         labels = {**(metadata.get("labels") or {}), _HOSTNAME: metadata["name"]}
         if operation.label is not None:
-            labels[operation.label.key] = _label_value(operation.label, number)
+            values = operation.label.values or (unique,)
+            labels[operation.label.key] = values[number % len(values)]
         status = node.get("status") or {}
         if "allocatable" not in status:  # as the API's defaulting does
             status = {**status, "allocatable": status.get("capacity") or {}}
@@ -66,10 +68,6 @@ def nodes(operation: CreateNodes) -> Iterator[Object]:
             amounts = {**status["allocatable"], **operation.allocatable}
             status = {**status, "allocatable": amounts}
         yield {**node, "metadata": {**metadata, "labels": labels}, "status": status}
-
-
-def _label_value(label: NodeLabel, number: int) -> str:
-    return label.values[number % len(label.values)] if label.values else str(number)
 
 
 def namespaces(operation: CreateNamespaces) -> Iterator[Object]:
@@ -139,7 +137,7 @@ def volume_and_claim(operation: CreatePods, pod: Object) -> tuple[Object, Object
     for kind, field in (("csi", "volumeHandle"), ("awsElasticBlockStore", "volumeID")):
         if kind in spec:
             spec[kind] = {**spec[kind], field: volume_name}
-    notes = {"pv.kubernetes.io/bind-completed": "true"}
+    notes = {**annotations_of(claim), "pv.kubernetes.io/bind-completed": "true"}
     return (
         {
             **volume,
@@ -174,7 +172,7 @@ def device_slice(operation: CreateDriver, node: str) -> Object:
     Source: kubernetes test/integration/scheduler_perf/dra.go (``resourceSlice``).
     """
     attributes = {"model": {"string": "A100"}, "family": {"string": "GPU"},
-                  "driverVersion": {"version": "1.2.3"}, "dra_capacity": {"int": 1}}  # fmt: skip
+                  "driverVersion": {"version": "1.2.3"}}  # fmt: skip
     return {
         "apiVersion": "resource.k8s.io/v1",
         "kind": "ResourceSlice",
@@ -184,7 +182,11 @@ def device_slice(operation: CreateDriver, node: str) -> Object:
             "nodeName": node,
             "pool": {"name": node, "generation": 1, "resourceSliceCount": 1},
             "devices": [
-                {"name": f"instance-{number}", "attributes": attributes}
+                {
+                    "name": f"instance-{number}",
+                    "attributes": {**attributes, "dra.example.com/numa": {"int": number}},
+                    "capacity": {"memory": {"value": "1Gi"}},
+                }
                 for number in range(operation.devices)
             ],
         },

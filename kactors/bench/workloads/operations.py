@@ -232,7 +232,7 @@ class CreateDriver:
 
 @attrs.frozen(kw_only=True)
 class AllocateClaims:
-    """Allocate devices to all ResourceClaims of a namespace, without pods."""
+    """Allocate devices to the ResourceClaims of a namespace (empty for all), without pods."""
 
     index: int
     namespace: str

@@ -58,11 +58,8 @@ class Params:
 
         ``$name|64`` has a default, written in YAML, for workloads without that parameter.
         """
-        parameters = op.part("templateParams")
-        if parameters is None:
-            return {}
-        parameters.check_fields("templateParams", parameters.value)
-        return {name: self._value(parameters.part(name)) for name in parameters.value}
+        parameters = op.part("templateParams") or op
+        return {name: self._value(parameters.part(name)) for name in op.mapping("templateParams")}
 
     def _value(self, part: Part | None) -> object:
         if part is None or not (isinstance(part.value, str) and part.value.startswith("$")):

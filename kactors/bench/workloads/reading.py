@@ -7,7 +7,6 @@ Source: kubernetes test/integration/scheduler_perf/operations.go and ``scheduler
 """
 
 from collections.abc import Callable, Mapping
-from functools import lru_cache
 from pathlib import Path
 from typing import Any, Final
 
@@ -37,8 +36,6 @@ from kactors.bench.workloads.operations import (
 from kactors.bench.workloads.params import Params
 from kactors.bench.workloads.template import Template, read_template
 
-_read_template = lru_cache(maxsize=256)(read_template)
-
 
 def read_operations(
     op: Part, index: int, params: Params, default_pod: Template | None
@@ -50,7 +47,6 @@ def read_operations(
     """
     if not isinstance(op.value, dict):
         raise op.broken(f"a step is {op.value!r}: write a mapping with an opcode")
-    op.check_fields("a step", {"opcode", *(n for n in op.value if str(n).lower() != "opcode")})
     code = op.text("opcode")
     if code not in _READERS:
         raise op.broken(f"the opcode {code!r} is not known here: use {', '.join(sorted(_READERS))}")
@@ -92,15 +88,7 @@ def _required_template(op: Part, params: Params) -> Template:
 
 
 def _load_template(part: Part) -> Template:
-    if not isinstance(part.value, str):
-        raise part.broken(f"found {part.value!r}: write the path of a template")
-    folder = part.file.parent
-    for base in (folder, folder.parent):
-        if (base / part.value).is_file():
-            return _read_template(base / part.value, check=False)
-    raise part.broken(
-        f"there is no template {part.value!r}: it was looked for in {folder} and {folder.parent}"
-    )
+    return read_template(part.file_beside("template"), check=False)
 
 
 def _read_create_nodes(op: Part, index: int, params: Params, _: Template | None) -> CreateNodes:
@@ -111,7 +99,7 @@ def _read_create_nodes(op: Part, index: int, params: Params, _: Template | None)
             "nodeAllocatableStrategy", {"nodeAllocatable", "csiNodeAllocatable", "migratedPlugins"}
         )
         more = {
-            "allocatable": storage.value.get("nodeAllocatable") or {},
+            "allocatable": storage.mapping("nodeAllocatable"),
             "volumes": _volume_limits(storage),
             "migrated": storage.texts("migratedPlugins"),
         }
@@ -126,12 +114,9 @@ def _read_create_nodes(op: Part, index: int, params: Params, _: Template | None)
 
 
 def _volume_limits(storage: Part) -> dict[str, int]:
-    drivers = storage.part("csiNodeAllocatable")
-    if drivers is None:
-        return {}
-    drivers.check_fields("csiNodeAllocatable", drivers.value)
+    drivers = storage.part("csiNodeAllocatable") or storage
     limits = {}
-    for name in drivers.value:
+    for name in storage.mapping("csiNodeAllocatable"):
         if (driver := drivers.part(name)) is not None:
             driver.check_fields(f"the driver {name}", {"count"})
             limits[name] = driver.integer("count")
@@ -157,14 +142,9 @@ def _read_node_label(op: Part) -> NodeLabel | None:
 def _read_create_namespaces(
     op: Part, index: int, params: Params, _: Template | None
 ) -> CreateNamespaces:
-    return CreateNamespaces(
-        index=index,
-        prefix=op.text("prefix"),
-        count=_limited(op, params.integer(op, "count"), _OBJECTS_MAX, "namespaces"),
-        template=_ready(
-            find_template(op, "namespaceTemplatePath"), {}, params.integer(op, "count")
-        ),
-    )
+    count = _limited(op, params.integer(op, "count"), _OBJECTS_MAX, "namespaces")
+    template = _ready(find_template(op, "namespaceTemplatePath"), {}, count)
+    return CreateNamespaces(index=index, prefix=op.text("prefix"), count=count, template=template)
 
 
 def _create_pods(op: Part, index: int, params: Params, default: Template | None) -> CreatePods:
@@ -217,11 +197,8 @@ def _create_pod_sets(
 
 def _selector(op: Part) -> LabelSelector | None:
     """Return the label selector in the field ``labelSelector``, a plain mapping."""
-    part = op.part("labelSelector")
-    if part is None:
-        return None
-    part.check_fields("labelSelector", part.value)
-    return LabelSelector.from_labels({name: str(value) for name, value in part.value.items()})
+    labels = {name: str(value) for name, value in op.mapping("labelSelector").items()}
+    return LabelSelector.from_labels(labels) if labels else None
 
 
 def _read_create_any(op: Part, index: int, params: Params, _: Template | None) -> CreateAny:
@@ -286,7 +263,7 @@ def _read_create_driver(op: Part, index: int, params: Params, _: Template | None
 
 
 def _read_allocate(op: Part, index: int, _: Params, __: Template | None) -> AllocateClaims:
-    return AllocateClaims(index=index, namespace=op.text("namespace"))
+    return AllocateClaims(index=index, namespace=op.text("namespace", ""))
 
 
 def _read_barrier(op: Part, index: int, _: Params, __: Template | None) -> Barrier:

@@ -35,8 +35,11 @@ class ThresholdSelector:
     expect_lower: bool = False
 
     @classmethod
-    def of(cls, workload: Part, case: Part) -> Self:
+    def of(cls, workload: Part, case: Part, notes: list[str]) -> Self:
         """Return the selector of a workload, or the default of its test case.
+
+        Args:
+            notes: receives warnings about unknown fields.
 
         Raises:
             BrokenConfig: the selector has no metric or no bucket.
@@ -44,17 +47,16 @@ class ThresholdSelector:
         selector = workload.part("thresholdMetricSelector") or case.part(
             "defaultThresholdMetricSelector"
         )
-        if selector is None or selector.value is None:
+        if selector is None:
             return cls()
-        fields = selector.value
-        if not isinstance(fields, dict) or not (fields.get("name") and fields.get("dataBucket")):
+        known = ("name", "dataBucket", "labels", "expectLower")
+        unknown = selector.unknown_fields("a selector of metrics", known)
+        notes += [f"the unknown field {name!r} of a metric selector is ignored" for name in unknown]
+        metric, bucket = selector.text("name", ""), selector.text("dataBucket", "")
+        if not (metric and bucket):
             raise selector.broken("a selector of metrics needs a name and a dataBucket")
-        return cls(
-            fields["name"],
-            fields["dataBucket"],
-            dict(fields.get("labels") or {}),
-            bool(fields.get("expectLower")),
-        )
+        lower = selector.part("expectLower")
+        return cls(metric, bucket, selector.mapping("labels"), bool(lower and lower.value))
 
     def matches(self, item: DataItem) -> bool:
         """Return whether a data item is the selected metric."""

@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from kactors.api.objects import Object
+from kactors.api.objects import Object, field
 from kactors.bench.workloads.document import Part
 from kactors.bench.workloads.operations import (
     Barrier,
@@ -49,9 +49,7 @@ def warnings_of_case(case: Part) -> Iterator[str]:
     """
     if (collector := case.part("metricsCollectorConfig")) is not None:
         collector.check_fields("metricsCollectorConfig", {"metrics"})
-        metrics = collector.value.get("metrics") or {}
-        if not isinstance(metrics, dict):
-            raise collector.broken(f"metrics are {metrics!r}: write a mapping")
+        metrics = collector.mapping("metrics")
         if missing := [str(name) for name in metrics if name not in _COLLECTED]:
             yield f"these metrics of metricsCollectorConfig are not collected: {', '.join(missing)}"
     for name in CLIENT_LIMITS:
@@ -60,9 +58,13 @@ def warnings_of_case(case: Part) -> Iterator[str]:
 
 
 def warnings_of_operations(operations: Sequence[Operation]) -> Iterator[str]:
-    """Yield warnings about barriers that wait for nothing, and about profiles."""
+    """Yield warnings about barriers that wait for nothing, repeated names, and profiles."""
     namespaces: set[str] = set()
     for operation in operations:
+        if isinstance(operation, CreateAny | CreateNodes | CreatePods) and operation.count > 1:
+            names = [field(obj, "metadata", "name") for obj in sample_objects((operation,))]
+            if any(names) and names[0] == names[1]:
+                yield f"step {operation.index} repeats the name {names[0]}: add {{{{.Index}}}}"
         match operation:
             case CreateNamespaces(prefix=prefix, count=count):
                 namespaces.update(f"{prefix}-{number}" for number in range(count))
