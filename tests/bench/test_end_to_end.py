@@ -9,15 +9,21 @@ from kactors.bench.meters.end_to_end import EndToEndRun
 from kactors.bench.progress import silent
 from kactors.bench.results.invariants import violations
 from kactors.bench.results.record import WorkloadRecord
+from kactors.bench.workloads import making
 from kactors.bench.workloads.cases import CASES, workload_of
 from kactors.bench.workloads.config import Workload
 from kactors.bench.workloads.operations import (
     Churn,
+    CreateAny,
     CreateNodes,
+    CreateObjects,
     CreatePods,
+    DeletePods,
     Sleep,
+    StartCollecting,
 )
 from kactors.bench.workloads.template import Template
+from kactors.runtime import current_time_ns
 from tests.bench.objects import CHURNED, LARGE, check_whole, pod, with_barriers
 
 pytestmark = pytest.mark.slow
@@ -105,3 +111,45 @@ def test_pods_that_fit_nowhere_do_not_hang_the_run() -> None:
 
     assert not record.complete
     assert len(record.pods) == 2
+
+
+def test_objects_come_after_their_namespaces_and_a_measurement_needs_no_stop() -> None:
+    settings = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"generateName": "c-"}}
+    stored = {"uid": "u", "resourceVersion": "7"}
+    spec = {"clusterIP": "172.20.0.1", "clusterIPs": ["172.20.0.1"], "ports": [{"port": 443}]}
+    dumped = [
+        {"kind": "Service", "metadata": {**stored, "name": name, "namespace": space}, "spec": spec}
+        for space, name in (("d", "web"), ("default", "kubernetes"))
+    ]
+    operations = (
+        CreateNodes(index=0, count=2),
+        CreateObjects(index=1, objects=(*dumped, making.namespace("d"))),
+        CreateAny(index=2, template=Template(Path("c.yaml"), "", settings), namespace="b"),
+        StartCollecting(index=3, namespaces=("a",)),
+        CreateAny(index=4, template=CHURNED, namespace="c", count=3),
+        CreatePods(index=5, count=30, namespace="a"),
+    )
+
+    record = run(Workload(case="C", name="w", operations=operations))
+
+    check_whole(record, 30)
+    assert record.cpu_seconds > 0
+
+
+def test_deletions_keep_their_rate_although_each_takes_time(monkeypatch) -> None:
+    times, remove = [], EndToEndRun._remove
+
+    async def timed_remove(self, obj):
+        times.append(current_time_ns())
+        await remove(self, obj)
+
+    monkeypatch.setattr(EndToEndRun, "_remove", timed_remove)
+    operations = (
+        CreateNodes(index=0, count=1),
+        CreatePods(index=1, count=6, namespace="a", measured=True),
+        DeletePods(index=2, namespace="a", per_second=50),
+    )
+
+    run(Workload(case="C", name="w", operations=operations))
+
+    assert times[-1] - times[0] == pytest.approx(100_000_000, rel=0.01)

@@ -16,7 +16,7 @@ def watching() -> tuple[PodWatcher, WorkloadRecord]:
     """Return a watcher of the namespace default, whose clock goes on with each look."""
     record = WorkloadRecord(workload(), "end-to-end", throughput=Throughput(0))
     watcher = PodWatcher(record, silent, partial(next, count(1)))
-    watcher.measured = "default"
+    watcher.collected = record.workload.collected
     return watcher, record
 
 

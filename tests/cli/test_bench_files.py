@@ -160,6 +160,13 @@ def test_end_to_end_a_pod_group_is_refused_with_a_remedy(config):
     [
         ("opcode: barrier, namespaces: [typo]", {}, "a barrier names the namespace typo"),
         (MEASURED.replace(": a", ": b"), {}, "of its 2 measurements only the last"),
+        ("opcode: updateAny, templatePath: pod.yaml", {}, "step 1 updates missing objects"),
+        ("opcode: createAny, count: 2, templatePath: group.yaml", {}, "step 1 repeats the name g"),
+        (
+            NODES,
+            {"thresholdMetricSelector": {"name": "x", "dataBucket": "Average", "lower": True}},
+            "the unknown field 'lower'",
+        ),
         (NODES, {"params": {"numNodeDeclaredFeatures": 3}}, "numNodeDeclaredFeatures is ignored"),
         (
             NODES,
@@ -207,3 +214,42 @@ def test_a_resize_that_overfills_a_node_is_no_mistake_of_the_scheduler(config):
     file.with_name("pod.yaml").write_text(POD.replace("generateName: p-", "name: p"))
 
     assert bench(file).exit_code == 0
+
+
+ELSEWHERE = (
+    "  affinity: {podAntiAffinity: {requiredDuringSchedulingIgnoredDuringExecution: [{"
+    "topologyKey: kubernetes.io/hostname, labelSelector: {}, "
+    "namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: a}}}]}}\n"
+)
+
+
+@pytest.mark.slow
+@METERS
+@pytest.mark.parametrize(
+    ("old", "new", "problem"),
+    [
+        ("requests: {", "limits: {nvidia.com/gpu: 1, ", "3 Insufficient nvidia.com/gpu"),
+        ("  containers:", f"{ELSEWHERE}  containers:", "didn't match pod anti-affinity rules"),
+        ("  containers:", "  schedulerName: other\n  containers:", "check its schedulerName"),
+        ('"10m"', '"much"', "quantities must match"),
+        ("generateName: p-", "name: p", "step 1 repeats the name p"),
+    ],
+)
+def test_the_meters_agree_on_what_is_wrong_with_a_pod(config, meter, old, new, problem):
+    file = config(NODES, MEASURED)
+    file.with_name("pod.yaml").write_text(POD.replace(old, new))
+
+    result = bench(file, meter)
+
+    assert (result.exit_code, problem in result.stderr) == (1, True), result.output
+
+
+def test_an_extender_that_may_fail_is_not_skipped_silently(config, tmp_path):
+    (tmp_path / "scheduler.yaml").write_text(
+        "apiVersion: kubescheduler.config.k8s.io/v1\nkind: KubeSchedulerConfiguration\n"
+        "extenders: [{urlPrefix: 'http://extender', filterVerb: filter, ignorable: true}]"
+    )
+
+    result = run("--nodes", "2", "--pods", "2", "--scheduler-config", f"{tmp_path}/scheduler.yaml")
+
+    assert (result.exit_code, "extenders cannot be reached" in result.stderr) == (0, True)

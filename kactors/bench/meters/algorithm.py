@@ -12,17 +12,18 @@ from typing import Final
 
 import attrs
 
+from kactors.api.errors import MalformedQuantity
 from kactors.api.gated_fields import without_gated_fields
-from kactors.api.meta import key_of
+from kactors.api.meta import key_of, namespace_of
 from kactors.api.objects import Object, field
 from kactors.bench.clock import cpu_ns, wall_ns
-from kactors.bench.errors import Stuck
+from kactors.bench.errors import Stuck, WorkloadRefused
 from kactors.bench.meters.claim_allocation import allocate_claims
 from kactors.bench.meters.cpu_profile import CpuProfile
 from kactors.bench.meters.model_cluster import ModelCluster
-from kactors.bench.meters.pending_pods import PendingPods
-from kactors.bench.meters.profiling import MeasuredCore, watch_plugins
-from kactors.bench.progress import Progress
+from kactors.bench.meters.pending_pods import PendingPods, stuck
+from kactors.bench.meters.profiling import MeasuredCore
+from kactors.bench.progress import Progress, silent
 from kactors.bench.results.record import Baseline, WorkloadRecord
 from kactors.bench.results.throughput import Throughput
 from kactors.bench.settings import Settings
@@ -48,6 +49,7 @@ from kactors.bench.workloads.operations import (
     StopProfile,
     UpdateAny,
 )
+from kactors.runtime.random import stream
 from kactors.scheduler.effects import AwaitVolumes, Effect, EvictPod, PatchPodStatus, WriteObject
 from kactors.scheduler.schedule_one import SchedulingAttempt
 
@@ -57,6 +59,7 @@ _PATIENCE_NS: Final = 700_000_000_000
 _TURN: Final = 64
 #: Pods with which the plain form is measured; more would take longer than the rest.
 _BASELINE_PODS: Final = 20
+_OF_DEVICES: Final = ("DeviceClass", "DeviceTaintRule", "ResourceClaim", "ResourceSlice")
 
 
 class AlgorithmRun:
@@ -68,6 +71,9 @@ class AlgorithmRun:
         seed: the seed of the scheduler's random decisions.
         vector: the implementation of the algorithm; see `kactors.scheduler.vector`.
         settings: the scheduler's configuration and plugins.
+
+    Attributes:
+        model: the objects of the cluster.
     """
 
     def __init__(
@@ -82,18 +88,10 @@ class AlgorithmRun:
         self._record = record
         self._progress = progress
         settings = settings or Settings()
-        self._core = MeasuredCore(
-            record,
-            wall_ns,
-            settings.config_for(record.workload),
-            seed=seed,
-            vector=vector,
-            registry=settings.registry(),
-        )
-        if settings.profile:
-            record.profile = watch_plugins(self._core)
-        self._model = ModelCluster(self._core, self._now_ns)
         self._pending = PendingPods(record, self._now_ns)
+        self._core = MeasuredCore(record, self._pending, settings, seed, vector=vector)
+        self.model = ModelCluster(self._core, self._now_ns)
+        self._chance = stream(seed, "claims")
         self._ticks: list[Ticks] = []
         self._paced: list[Paced] = []
         self._skipped_ns = 0
@@ -107,17 +105,20 @@ class AlgorithmRun:
 
         Raises:
             Stuck: pods cannot be scheduled, and nothing will change that.
+            WorkloadRefused: an object has a malformed quantity.
         """
         try:
             for operation in self._record.workload.operations:
                 self._run_operation(operation)
             self._record.complete = True
+        except MalformedQuantity as problem:
+            raise WorkloadRefused(f"an object cannot be created: {problem}") from problem
         finally:
             self._stop_collecting()
-            self._record.nodes = list(self._model.nodes.values())
-            self._record.pods = list(self._model.pods.values())
-            self._record.resized = frozenset(self._model.resized)
-            self._record.devices = frozenset(self._model.device_resources())
+            self._record.nodes = list(self.model.nodes.values())
+            self._record.pods = list(self.model.pods.values())
+            self._record.resized = frozenset(self.model.resized)
+            self._record.devices = frozenset(self.model.device_resources())
             self._cpu_profile.stop()
 
     def _run_operation(self, operation: Operation) -> None:
@@ -126,7 +127,7 @@ class AlgorithmRun:
                 self._create_nodes(operation)
             case CreateNamespaces():
                 for namespace in making.namespaces(operation):
-                    self._model.put(namespace)
+                    self._create_object(namespace)
             case CreatePods():
                 self._create_pods(operation)
             case Barrier():
@@ -146,14 +147,14 @@ class AlgorithmRun:
 
     def _create_nodes(self, operation: CreateNodes) -> None:
         for node in making.nodes(operation):
-            self._model.put(node)
+            self.model.put(node)
             storage = making.storage_node(operation, node["metadata"]["name"])
             if storage is not None:
-                self._model.put(storage)
+                self.model.put(storage)
 
     def _do_to_objects(self, operation: Operation) -> None:
         """Create, update or delete objects other than pods and nodes."""
-        model = self._model
+        model = self.model
         match operation:
             case CreateAny():
                 for obj in making.any_objects(operation):
@@ -166,23 +167,23 @@ class AlgorithmRun:
                     model.put(making.device_slice(operation, name))
             case AllocateClaims(namespace=namespace):
                 claims = model.of_kind("ResourceClaim", namespace)
-                others = [*model.of_kind("ResourceSlice"), *model.of_kind("DeviceClass")]
-                for claim in allocate_claims(claims, others, model.nodes.values()):
+                others = [obj for kind in _OF_DEVICES for obj in model.of_kind(kind)]
+                for claim in allocate_claims(claims, others, model.nodes.values(), self._chance):
                     model.put(claim)
             case UpdateAny():
                 steps = (
-                    partial(model.update, _with_model_key(obj), operation.subresources)
-                    for obj in making.any_objects(operation)
+                    partial(self._update, operation, obj) for obj in making.any_objects(operation)
                 )
                 self._pace(Paced(steps, operation.per_second, self._now_ns()), goes_on=False)
             case DeletePods():
-                uids = list(model.select(operation.namespace, operation.selector))
-                paced = Paced(
-                    [partial(self._delete_pod, uid) for uid in uids],
-                    operation.per_second,
-                    self._now_ns(),
-                )
+                uids = model.select(operation.namespace, operation.selector)
+                deletions = [partial(self._delete_pod, uid) for uid in uids]
+                paced = Paced(deletions, operation.per_second, self._now_ns())
                 self._pace(paced, goes_on=operation.goes_on)
+
+    def _update(self, operation: UpdateAny, obj: Object) -> None:
+        if not self.model.update(self.model.as_created(obj), operation.subresources):
+            self._record.warnings.append(f"step {operation.index} updates missing objects")
 
     def _sleep(self, seconds: float) -> None:
         """Let the scheduler and the background operations work for a time."""
@@ -205,27 +206,26 @@ class AlgorithmRun:
 
     def _create_pods(self, operation: CreatePods) -> None:
         # Building the objects is not measured.
-        pods = [_as_created(pod) for pod in making.pods(operation)]
+        pods = [self.model.as_created(pod) for pod in making.pods(operation)]
         volumes = [making.volume_and_claim(operation, pod) for pod in pods]
         keys = [pod["metadata"]["uid"] for pod in pods]
+        self._ensure_namespace(operation.namespace)
         if operation.measured:
             self._start_collecting()
-        try:
-            for pod, storage in zip(pods, volumes, strict=True):
-                self._create_pod(pod, storage or ())
-            if operation.seconds:
-                self._keep_steady(operation, keys)
-                return
+        for pod, storage in zip(pods, volumes, strict=True):
+            self._create_pod(pod, storage or ())
+        if operation.seconds:
+            self._keep_steady(operation, keys)
+        else:
             self._wait(operation)
-            if not operation.goes_on:
-                # Upstream looks only once a second, so the scheduler usually gets to these, too.
-                while any(self._pending.is_left(key, attempted=True) for key in reversed(keys)):
-                    if not self._schedule_some():
-                        break
-                self._pending.warn_if_pending(operation, keys)
-        finally:
-            if operation.measured:
-                self._stop_collecting()
+        if not operation.seconds and not operation.goes_on:
+            # Upstream looks only once a second, so the scheduler usually gets to these, too.
+            while any(self._pending.is_left(key, attempted=True) for key in reversed(keys)):
+                if not self._schedule_some():
+                    break
+            self._pending.warn_if_pending(operation, keys)
+        if operation.measured:
+            self._stop_collecting()
 
     def _keep_steady(self, operation: CreatePods, keys: list[str]) -> None:
         """Replace each pod by a new one as soon as it is scheduled, for the operation's duration.
@@ -244,7 +244,7 @@ class AlgorithmRun:
                 if uid in places and not self._pending.is_left(uid):
                     number, turn = places.pop(uid)
                     self._remove_pod(uid)
-                    pod = _as_created(making.pod(operation, number, turn + 1))
+                    pod = self.model.as_created(making.pod(operation, number, turn + 1))
                     self._create_pod(pod, making.volume_and_claim(operation, pod) or ())
                     places[pod["metadata"]["uid"]] = number, turn + 1
                     replaced += 1
@@ -267,14 +267,20 @@ class AlgorithmRun:
             self._progress(self._record.throughput.count)
 
     def _create_object(self, obj: Object) -> None:
+        obj = self.model.as_created(obj)
+        self._ensure_namespace(namespace_of(obj))
         if obj["kind"] == "Pod":
-            self._create_pod(_as_created(obj))
+            self._create_pod(obj)
         else:
-            self._model.put(without_gated_fields(obj, self._gates))
+            self.model.put(without_gated_fields(obj, self._gates))
+
+    def _ensure_namespace(self, name: str) -> None:
+        if name and self.model.find("Namespace", name) is None:
+            self._create_object(making.namespace(name))
 
     def _create_pod(self, pod: Object, storage: Iterable[Object] = ()) -> None:
         for obj in storage:
-            self._model.put(obj)
+            self.model.put(obj)
         metadata, spec, now_ns = pod["metadata"], pod["spec"], self._now_ns()
         uid, has_node = metadata["uid"], bool(spec.get("nodeName"))
         self._pending.created(
@@ -282,7 +288,7 @@ class AlgorithmRun:
         )
         if spec.get("schedulingGates"):  # the API server gives it the condition of an attempt
             self._pending.tried(uid)
-        self._model.put_pod(pod, now_ns)
+        self.model.put_pod(pod, now_ns)
 
     def _delete_pod(self, uid: str) -> None:
         if self._remove_pod(uid) is not None:
@@ -291,11 +297,13 @@ class AlgorithmRun:
     def _remove_pod(self, uid: str) -> Object | None:
         self._pending.removed(uid)
         self._reasons.pop(uid, None)
-        return self._model.remove_pod(uid)
+        return self.model.remove_pod(uid)
 
     def _beside(self) -> None:
-        """Execute due steps of background operations, such as churn and deletions."""
+        """Execute due steps of background operations, and end the waits of Permit plugins."""
         now_ns = self._now_ns()
+        for attempt in self._core.cycles.expire(now_ns):
+            self._apply_attempt(attempt)
         for ticks in self._ticks:
             for created, obj in ticks.due(now_ns):
                 if created:
@@ -303,7 +311,7 @@ class AlgorithmRun:
                 elif obj["kind"] == "Pod":
                     self._remove_pod(key_of(obj))
                 else:
-                    self._model.delete(obj)
+                    self.model.delete(obj)
         for paced in self._paced:
             paced.work(now_ns)
 
@@ -344,11 +352,7 @@ class AlgorithmRun:
         return True
 
     def _stuck(self, keys: list[str]) -> Stuck:
-        reason = self._reasons.get(keys[0], "the scheduler never tried it").rstrip(".")
-        return Stuck(
-            f"{len(keys)} pods fit nowhere, the first of them {keys[0]} ({reason}): make the nodes "
-            "larger or the pods fewer"
-        )
+        return stuck(keys, "fit nowhere", self._reasons.get(keys[0], ""))
 
     def _schedule_some(self) -> bool:
         """Schedule some pods; return False if none was ready."""
@@ -371,9 +375,9 @@ class AlgorithmRun:
             if len(binding.effects) > 1:
                 self._write(binding.effects)
             self._core.cycles.bound(binding)
-            pod = self._model.pods[uid]
+            pod = self.model.pods[uid]
             bound = {**pod, "spec": {**pod["spec"], "nodeName": binding.pod.node_name}}
-            self._model.put_pod(bound, self._now_ns())
+            self.model.put_pod(bound, self._now_ns())
             self._pending.bound(uid, skipped_ns=self._skipped_ns)
         for effect in attempt.effects:
             if isinstance(effect, EvictPod):
@@ -392,22 +396,9 @@ class AlgorithmRun:
             if isinstance(effect, WriteObject):
                 if effect.obj is not last:
                     last = effect.obj
-                    self._model.put(last if "kind" in last else {**last, "kind": effect.kind})
+                    self.model.put(last if "kind" in last else {**last, "kind": effect.kind})
             elif isinstance(effect, AwaitVolumes):
-                self._model.bind_volumes(effect.pod.namespace, effect.claims)
-
-
-def _with_model_key(obj: Object) -> Object:
-    """Return an object with the key that the model uses."""
-    return _as_created(obj) if obj["kind"] == "Pod" else obj
-
-
-def _as_created(pod: Object) -> Object:
-    """Return a pod as the API server returns it after its creation."""
-    metadata = pod["metadata"]
-    namespace = metadata.get("namespace") or "default"
-    identity = {"namespace": namespace, "uid": f"{namespace}/{metadata['name']}"}
-    return {**pod, "metadata": {**metadata, **identity}, "status": pod.get("status") or {}}
+                self.model.bind_volumes(effect.pod.namespace, effect.claims)
 
 
 def plain_form(
@@ -415,23 +406,23 @@ def plain_form(
 ) -> Baseline | None:
     """Measure some pods of a workload without the vector implementation, as a baseline.
 
+    They find the cluster as the earlier steps leave it, so that they preempt if the others do.
     Returns None if they cannot be scheduled, or need objects other than pods and nodes.
     """
     simple = (CreateNamespaces, CreateNodes, CreateObjects, CreatePods)
-    if not all(isinstance(operation, simple) for operation in workload.operations):
-        return None
-    few = attrs.evolve(
-        workload,
-        operations=tuple(
-            attrs.evolve(operation, count=min(operation.count, _BASELINE_PODS), seconds=0.0)
-            if isinstance(operation, CreatePods)
-            else operation
-            for operation in workload.operations
-        ),
+    steps = workload.operations
+    measured = next(
+        (step for step in steps if isinstance(step, CreatePods) and step.measured), None
     )
-    record = WorkloadRecord(few, "plain form")
+    if measured is None or not all(isinstance(step, simple) for step in steps):
+        return None
+    few = attrs.evolve(measured, count=min(measured.count, _BASELINE_PODS), seconds=0.0)
+    setup = WorkloadRecord(attrs.evolve(workload, operations=steps[: steps.index(measured)]), "")
     try:
-        AlgorithmRun(record, lambda _: None, seed=seed, vector=False, settings=settings).run()
+        (run := AlgorithmRun(setup, silent, seed=seed, settings=settings)).run()
+        steps = (CreateObjects(index=0, objects=tuple(run.model.objects())), few)
+        record = WorkloadRecord(attrs.evolve(workload, operations=steps), "plain form")
+        AlgorithmRun(record, silent, seed=seed, vector=False, settings=settings).run()
     except Stuck:
         return None
     return Baseline("BaselinePlainForm", "plain form", record.pods_per_cpu_second)

@@ -11,14 +11,14 @@ from typing import Final
 from kactors.actors import System
 from kactors.api.errors import AlreadyExists, ApiError, NotFound
 from kactors.api.gated_fields import gated_input
-from kactors.api.meta import key_of, name_of, namespace_of
+from kactors.api.meta import get_condition, key_of, name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field
 from kactors.api.registry import REGISTRY
-from kactors.bench.clock import cpu_ns, wall_ns
-from kactors.bench.errors import BenchError, Stuck, WorkloadRefused, first_problem
+from kactors.bench.clock import cpu_ns
+from kactors.bench.errors import BenchError, WorkloadRefused, first_problem
 from kactors.bench.meters.cluster import CLIENT, BenchCluster, bench_world
-from kactors.bench.meters.pending_pods import Goal
-from kactors.bench.meters.profiling import MeasuredCore, watch_plugins
+from kactors.bench.meters.pending_pods import Goal, stuck
+from kactors.bench.meters.profiling import MeasuredCore
 from kactors.bench.meters.steps import WORKERS, Steps, check_controllers
 from kactors.bench.progress import Progress
 from kactors.bench.results.record import Baseline, WorkloadRecord
@@ -68,7 +68,7 @@ class EndToEndRun(Steps):
         """Execute all operations of the workload.
 
         Raises:
-            Refused: an apiserver refuses an object.
+            WorkloadRefused: an apiserver refuses an object.
             Stuck: no pod was scheduled for a long time.
             BenchError: the workload requires a controller that is not available.
         """
@@ -81,14 +81,8 @@ class EndToEndRun(Steps):
             except ExceptionGroup as group:
                 raise first_problem(group) from group
 
-    def _new_core(self, config: SchedulerConfig, seed: int) -> MeasuredCore:
-        settings, record = self._settings, self._record
-        config = settings.config_for(record.workload) or config
-        registry = settings.registry()
-        core = MeasuredCore(record, wall_ns, config, seed=seed, registry=registry)
-        if settings.profile:
-            record.profile = watch_plugins(core)
-        return core
+    def _new_core(self, _default: SchedulerConfig, seed: int) -> MeasuredCore:
+        return MeasuredCore(self._record, self._watcher, self._settings, seed)
 
     async def _main(self, cluster: BenchCluster, system: System) -> None:
         """Run the workload's operations against the cluster."""
@@ -116,10 +110,9 @@ class EndToEndRun(Steps):
     async def _store(self, obj: Object) -> None:
         try:
             await self._client_for(obj).create(obj)
-        except AlreadyExists:
-            if obj["kind"] != "Namespace":
-                raise
         except (ApiError, ClientError) as problem:
+            if isinstance(problem, AlreadyExists) and (obj["kind"] == "Namespace" or uid_of(obj)):
+                return  # every cluster has some objects of a dump, such as the Service kubernetes
             raise WorkloadRefused(
                 f"{obj['kind']} {key_of(obj)} cannot be created: {problem}"
             ) from problem
@@ -138,11 +131,10 @@ class EndToEndRun(Steps):
         with move_on_after(_PATIENCE):
             await self._watcher.reach(goal)
         if not goal.is_met:
-            raise Stuck(
-                f"{len(goal.left)} pods are not scheduled after {_PATIENCE:g} s of virtual "
-                f"time, the first of them {next(iter(goal.left))}: make the nodes larger or "
-                "the pods fewer"
-            )
+            first = self._pods.get_by_key(next(iter(goal.left))) or {}
+            condition = get_condition(first, "PodScheduled") or {}
+            state = f"are not scheduled after {_PATIENCE:g} s of virtual time"
+            raise stuck(goal.left, state, condition.get("message", ""))
 
     def _cpu_seconds(self) -> float:
         return cpu_ns() / 1e9

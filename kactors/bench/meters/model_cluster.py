@@ -1,16 +1,18 @@
 """A minimal model of a cluster, for benchmarks of the scheduler's core.
 
 The benchmark mode ``algorithm`` has no API server. This module implements the parts of the API
-server and the controllers that workloads require: claims from templates, volume provisioning and
-finalizers.
+server and the controllers that workloads require: defaults, claims from templates, volume
+provisioning and finalizers.
 """
 
 from collections.abc import Callable, Iterator
 from typing import Final
 
+from kactors.api.defaults import default_pod, default_pod_resources
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import annotations_of, finalizers_of, key_of, labels_of
-from kactors.api.objects import Object, field, replaced, without
+from kactors.api.objects import Object, deep_copy, field, replaced, without
+from kactors.api.registry import REGISTRY
 from kactors.api.volume_binding import (
     SELECTED_NODE,
     bound_claim,
@@ -19,8 +21,6 @@ from kactors.api.volume_binding import (
     is_fully_bound,
 )
 from kactors.scheduler.core import SchedulerCore
-
-Key = tuple[str, str]
 
 #: The metadata that an update cannot change.
 _OF_SERVER: Final = frozenset(
@@ -47,8 +47,33 @@ class ModelCluster:
         self._core = core
         self._now_ns = now_ns
         self._others: dict[str, dict[str, Object]] = {}
+        self._last_spec: tuple[Object | None, Object] = None, {}  # as given, and with defaults
 
     # -- objects of all kinds --------------------------------------------------------------
+
+    def as_created(self, obj: Object) -> Object:
+        """Return an object as the API server stores it, for example with limits as requests."""
+        if obj["kind"] != "Pod":
+            obj = deep_copy(obj)
+            if resource := REGISTRY.find_kind(obj.get("apiVersion") or "v1", obj["kind"]):
+                resource.strategy.default(obj)
+            return obj
+        given, metadata = obj.get("spec") or {}, obj["metadata"]
+        if given != self._last_spec[0]:  # equal pods share their spec, which saves time and memory
+            spec = deep_copy(given)
+            default_pod({"spec": spec})
+            default_pod_resources(spec, all_limits=True)
+            self._last_spec = given, spec
+        namespace = metadata.get("namespace") or "default"
+        metadata = {**metadata, "namespace": namespace, "uid": f"{namespace}/{metadata['name']}"}
+        spec, status = self._last_spec[1], obj.get("status") or {}
+        return {**obj, "metadata": metadata, "spec": spec, "status": status}
+
+    def objects(self) -> list[Object]:
+        """Return all objects except pending pods; the pods come last."""
+        others = (obj for of_kind in self._others.values() for obj in of_kind.values())
+        bound = (pod for pod in self.pods.values() if pod["spec"].get("nodeName"))
+        return [*self.nodes.values(), *others, *bound]
 
     def put(self, obj: Object) -> None:
         """Create or replace an object."""
@@ -70,11 +95,9 @@ class ModelCluster:
             self._core.object_changed(kind, before, obj, self._now_ns())
 
     def delete(self, obj: Object) -> None:
-        """Delete an object; no error if it does not exist."""
+        """Delete an object other than a pod; no error if it does not exist."""
         kind, key = obj["kind"], key_of(obj)
-        if kind == "Pod":
-            self.remove_pod(key)
-        elif kind == "Node":
+        if kind == "Node":
             before = self.nodes.pop(key, None)
             self._core.node_changed(before, None, self._now_ns())
         else:
@@ -100,22 +123,15 @@ class ModelCluster:
             if name := device_class["spec"].get("extendedResourceName"):
                 yield name
 
-    def update(self, obj: Object, subresources: tuple[str, ...]) -> None:
-        """Replace an object by one from a template, but keep fields that others have set."""
+    def update(self, obj: Object, subresources: tuple[str, ...]) -> bool:
+        """Replace an object, but keep fields that others have set; return whether it exists."""
         before = self.find(obj["kind"], key_of(obj))
         if before is None:
-            return
+            return False
         of_server = {name: before["metadata"][name] for name in _OF_SERVER & {*before["metadata"]}}
         metadata = {**obj["metadata"], **of_server}
         if subresources:
-            changed = {
-                **before,
-                **{
-                    subresource: obj[subresource]
-                    for subresource in subresources
-                    if subresource in obj
-                },
-            }
+            changed = {**before, **{name: obj[name] for name in subresources if name in obj}}
             if "resize" in subresources:
                 changed["spec"] = {**before["spec"], "containers": obj["spec"]["containers"]}
                 self.resized.add(field(before, "spec", "nodeName", default=""))
@@ -123,10 +139,8 @@ class ModelCluster:
             changed = {**before, **obj, "metadata": metadata}
             if obj["kind"] == "Pod" and (node := field(before, "spec", "nodeName")):
                 changed["spec"] = {**obj["spec"], "nodeName": node}
-        if obj["kind"] == "Node":
-            capacity = field(changed, "status", "capacity")
-            changed = replaced(changed, capacity, "status", "allocatable")
         self.put(changed)
+        return True
 
     # -- pods ------------------------------------------------------------------------------
 

@@ -4,7 +4,7 @@ Source: kubernetes test/integration/scheduler_perf/executor.go (``runBarrierOp``
 ``waitUntilPodsScheduledInNamespace``).
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 
 import attrs
 
@@ -12,6 +12,7 @@ from kactors.api.labels import LabelSelector
 from kactors.api.meta import get_condition, key_of
 from kactors.api.objects import Object, field
 from kactors.bench.clock import Clock
+from kactors.bench.errors import Stuck
 from kactors.bench.progress import Progress
 from kactors.bench.results.record import WorkloadRecord
 from kactors.bench.workloads.config import Collected
@@ -44,6 +45,16 @@ class Goal:
         return len(self.reached) >= self.count or not self.left
 
 
+def stuck(keys: Collection[str], state: str, reason: str) -> Stuck:
+    """Return the error for pods that stay pending, with the scheduler's reason for the first."""
+    cause = (
+        f"({reason.rstrip('.')}): give the workload nodes on which they fit, or fewer pods"
+        if reason
+        else "(the scheduler never tried it): check its schedulerName, gates and PodGroup"
+    )
+    return Stuck(f"{len(keys)} pods {state}, the first of them {next(iter(keys))} {cause}")
+
+
 class PendingPods:
     """The pods without a node, and those without a scheduling attempt.
 
@@ -52,7 +63,7 @@ class PendingPods:
         clock: measures the waiting times.
 
     Attributes:
-        collected: selects the measured pods; None before they are created.
+        collected: selects the measured pods; None outside of the measurement.
     """
 
     def __init__(self, record: WorkloadRecord, clock: Clock) -> None:
@@ -67,16 +78,6 @@ class PendingPods:
         self._namespace_of: dict[str, str] = {}
         self._unwaited: dict[str, int] = {}  # pods for the next barrier, by namespace
         self._goal: Goal | None = None
-
-    @property
-    def measured(self) -> str:
-        """The name of the measured pods; set it to measure those of one namespace."""
-        return "" if self.collected is None else self.collected.name
-
-    @measured.setter
-    def measured(self, namespace: str) -> None:
-        """Measure the pods of a namespace; none if it is empty."""
-        self.collected = Collected(namespace, (namespace,)) if namespace else None
 
     def created(
         self,
@@ -207,24 +208,15 @@ class PodWatcher(PendingPods):
     `created` must be called before a pod is created.
     """
 
-    def __init__(
-        self, record: WorkloadRecord, progress: Progress, clock: Clock, measured: str = ""
-    ) -> None:
+    def __init__(self, record: WorkloadRecord, progress: Progress, clock: Clock) -> None:
         super().__init__(record, clock)
-        self.measured = measured
         self._progress = progress
         self._changed = Event()
 
-    async def wait(
-        self,
-        namespaces: tuple[str, ...],
-        *,
-        attempted: bool = False,
-        selector: LabelSelector | None = None,
-    ) -> None:
+    async def wait(self, namespaces: tuple[str, ...]) -> None:
         """Wait until all pods that are pending now have a node."""
-        for key in self.left(namespaces, attempted=attempted, selector=selector):
-            while self.is_left(key, attempted=attempted):  # one by one: later pods wait no more
+        for key in self.left(namespaces):
+            while self.is_left(key):  # one by one: later pods wait no more
                 changed = self._changed = Event()
                 await changed.wait()
 

@@ -3,9 +3,11 @@
 from collections.abc import Callable
 from typing import Any, Final
 
-from kactors.bench.clock import Clock, wall_ns
+from kactors.bench.clock import wall_ns
+from kactors.bench.meters.pending_pods import PendingPods
 from kactors.bench.results.plugin_times import PluginTimes
 from kactors.bench.results.record import WorkloadRecord
+from kactors.bench.settings import Settings
 from kactors.scheduler.core import SchedulerCore
 from kactors.scheduler.effects import PatchPodStatus
 from kactors.scheduler.framework.framework import EXTENSION_POINTS
@@ -27,57 +29,70 @@ _STEPS: Final = {
 }
 
 
-def watch_plugins(core: SchedulerCore) -> PluginTimes:
-    """Measure all plugin calls of a core from now on, which makes it slower."""
-    times = PluginTimes()
-    for framework in core.frameworks.values():
-        for plugin in framework.plugins:
-            for point, kind in EXTENSION_POINTS.items():
-                if isinstance(plugin, kind):
-                    for method in _METHODS[point]:
-                        _time_method(plugin, method, point, plugin.name, times)
-    if isinstance(core.algorithm, VectorAlgorithm):
-        for method, label in _STEPS.items():
-            _time_method(core.algorithm.engine, method, "filter, score", label, times)
-    return times
-
-
-def _time_method(owner: object, method: str, point: str, name: str, times: PluginTimes) -> None:
-    inner: Callable[..., Any] = getattr(owner, method)
-
-    def timed_method(*arguments: Any, **more: Any) -> Any:
-        times.enter()
-        began = wall_ns()
-        try:
-            return inner(*arguments, **more)
-        finally:
-            times.leave(point, name, wall_ns() - began)
-
-    setattr(owner, method, timed_method)
-
-
 class MeasuredCore(SchedulerCore):
-    """A scheduler core that records the duration of attempts while measured pods are pending.
+    """A scheduler core that records the durations of attempts and plugins during the measurement.
 
     Args:
         record: receives the durations.
-        clock: the machine's clock.
-        arguments: the arguments of `SchedulerCore`.
+        pending: knows whether the measurement is under way.
+        seed, vector: see `SchedulerCore`.
     """
 
-    def __init__(self, record: WorkloadRecord, clock: Clock, *arguments: Any, **more: Any) -> None:
-        super().__init__(*arguments, **more)
+    def __init__(
+        self,
+        record: WorkloadRecord,
+        pending: PendingPods,
+        settings: Settings,
+        seed: int,
+        *,
+        vector: bool = True,
+    ) -> None:
+        config = settings.config_for(record.workload)
+        super().__init__(config, seed=seed, registry=settings.registry(), vector=vector)
         self._record = record
-        self._clock = clock
+        self._pending = pending
+        if self.config.extenders:
+            record.warnings.append("extenders cannot be reached, so each request to them fails")
+        if settings.profile:
+            record.profile = self._watch_plugins()
 
     def schedule_one(self, now_ns: int) -> SchedulingAttempt | None:
         """Schedule the next pod; return None if none is ready."""
-        began = self._clock()
+        began = wall_ns()
         attempt = super().schedule_one(now_ns)
-        if attempt is not None and self._record.throughput is not None:
-            elapsed = (self._clock() - began) / 1e9
+        # A pod that is being deleted is skipped, which upstream does not count as an attempt.
+        if attempt is not None and self._pending.collected and not attempt.pod.terminating:
+            elapsed = (wall_ns() - began) / 1e9
             self._record.attempts[_result(attempt)].observe(elapsed)
         return attempt
+
+    def _watch_plugins(self) -> PluginTimes:
+        """Measure the calls of plugins, which makes the core slower."""
+        times = PluginTimes()
+        for framework in self.frameworks.values():
+            for plugin in framework.plugins:
+                for point, kind in EXTENSION_POINTS.items():
+                    for method in _METHODS[point] if isinstance(plugin, kind) else ():
+                        self._time(plugin, method, point, plugin.name, times)
+        if isinstance(self.algorithm, VectorAlgorithm):
+            for method, label in _STEPS.items():
+                self._time(self.algorithm.engine, method, "filter, score", label, times)
+        return times
+
+    def _time(self, owner: object, method: str, point: str, name: str, times: PluginTimes) -> None:
+        inner: Callable[..., Any] = getattr(owner, method)
+
+        def timed_method(*arguments: Any, **more: Any) -> Any:
+            if self._pending.collected is None:
+                return inner(*arguments, **more)
+            times.enter()
+            began = wall_ns()
+            try:
+                return inner(*arguments, **more)
+            finally:
+                times.leave(point, name, wall_ns() - began)
+
+        setattr(owner, method, timed_method)
 
 
 def _result(attempt: SchedulingAttempt) -> str:

@@ -11,7 +11,7 @@ from collections.abc import Awaitable, Callable, Iterable, Iterator
 from typing import Final
 
 from kactors.api.meta import key_of, labels_of, name_of, namespace_of
-from kactors.api.objects import Object
+from kactors.api.objects import Object, without
 from kactors.bench.clock import wall_ns
 from kactors.bench.errors import BenchError
 from kactors.bench.meters.cpu_profile import CpuProfile
@@ -41,20 +41,15 @@ from kactors.bench.workloads.operations import (
     StopProfile,
     UpdateAny,
 )
-from kactors.runtime import (
-    Nursery,
-    current_time_ns,
-    move_on_after,
-    open_nursery,
-    sleep,
-    sleep_forever,
-)
+from kactors.runtime import Nursery, current_time_ns, move_on_after, open_nursery, sleep
 
 #: The number of workers with which upstream creates pods.
 WORKERS: Final = 30
 _SETTLE: Final = 1.0
 #: Upstream counts the scheduled pods this often, in seconds.
 _POLL: Final = 1.0
+#: Of existing objects, namespaces are created first, then all others, and pods last.
+_TURNS: Final = {"Namespace": 0, "Pod": 2}
 
 
 class Steps(ABC):
@@ -74,7 +69,7 @@ class Steps(ABC):
 
     @abstractmethod
     async def _store(self, obj: Object) -> None:
-        """Create an object; a namespace may exist already."""
+        """Create an object; a namespace, or an object with a UID, may exist already."""
 
     @abstractmethod
     async def _remove(self, obj: Object) -> None:
@@ -105,15 +100,17 @@ class Steps(ABC):
         try:
             for operation in self._record.workload.operations:
                 if isinstance(operation, Churn):
-                    await self._ensure_namespace(operation.namespace)
                     nursery.start_soon(self._churn, operation)
                 elif isinstance(operation, DeletePods) and operation.goes_on:
                     nursery.start_soon(self._delete_pods, operation)
                 else:
                     await self._run_operation(operation)
+            if self._began_cpu is not None:  # the workload has no stopCollectingMetrics
+                await self._stop()
             await sleep(_SETTLE)  # until what was deleted last is seen to be gone
             self._record.complete = True
         finally:
+            self._record_cpu_time(self._cpu_seconds())
             self._cpu_profile.stop()
 
     async def _run_operation(self, operation: Operation) -> None:
@@ -132,9 +129,9 @@ class Steps(ABC):
             case Sleep(seconds=seconds):
                 await sleep(seconds)
             case CreateObjects(objects=objects):
-                for first in (True, False):  # pods come when everything else is there
-                    batch = (obj for obj in objects if (obj["kind"] != "Pod") is first)
-                    await concurrently(batch, self._create)
+                for turn in range(3):
+                    batch = (obj for obj in objects if _TURNS.get(obj["kind"], 1) == turn)
+                    await concurrently(map(_as_new, batch), self._create)
             case CreateAny():
                 await concurrently(making.any_objects(operation), self._create)
             case DeletePods():
@@ -148,12 +145,13 @@ class Steps(ABC):
 
     async def _delete_pods(self, operation: DeletePods) -> None:
         selector = operation.selector
+        interval_ns = 1e9 / operation.per_second if operation.per_second else 0
         for pod in list(self._pods_in(operation.namespace)):
             if selector is None or selector.matches(labels_of(pod)):
                 self._record.deleted += 1
+                next_ns = current_time_ns() + interval_ns
                 await self._remove(pod)
-                if operation.per_second:
-                    await sleep(1 / operation.per_second)
+                await sleep(max(next_ns - current_time_ns(), 0) / 1e9)
 
     async def _start_collecting(self) -> None:
         await self._settle()
@@ -171,35 +169,26 @@ class Steps(ABC):
         pods = list(making.pods(operation))
         if operation.measured:
             await self._start_collecting()
-        try:
-            await concurrently(pods, self._create_pod)
-            await self._wait(operation)
-            if not operation.goes_on:
-                with move_on_after(_POLL):
-                    await self._watcher.wait((operation.namespace,))
-                self._watcher.warn_if_pending(operation, [key_of(pod) for pod in pods])
-            if operation.measured:
-                await self._stop()
-        finally:
-            if operation.measured:
-                self._record_cpu_time(self._cpu_seconds())
+        await concurrently(pods, self._create)
+        await self._wait(operation)
+        if not operation.goes_on:
+            with move_on_after(_POLL):
+                await self._watcher.wait((operation.namespace,))
+            self._watcher.warn_if_pending(operation, [key_of(pod) for pod in pods])
+        if operation.measured:
+            await self._stop()
 
     async def _create(self, obj: Object) -> None:
-        """Create an object; for a pod, create its namespace first."""
+        """Create an object, and its namespace first."""
+        await self._ensure_namespace(namespace_of(obj))
         if obj["kind"] == "Pod":
-            await self._ensure_namespace(namespace_of(obj))
-            await self._create_pod(obj)
-        else:
-            await self._store(obj)
-
-    async def _create_pod(self, pod: Object) -> None:
-        self._watcher.created(key_of(pod), namespace_of(pod), labels_of(pod))
-        await self._store(pod)
+            self._watcher.created(key_of(obj), namespace_of(obj), labels_of(obj))
+        await self._store(obj)
 
     async def _ensure_namespace(self, name: str) -> None:
-        if name not in self._namespaces:
-            self._namespaces.add(name)
+        if name and name not in self._namespaces:
             await self._store(making.namespace(name))
+            self._namespaces.add(name)  # not earlier, or other workers would overtake it
 
     async def _wait(self, operation: Barrier | CreatePods) -> None:
         for goal in self._watcher.goals(operation):
@@ -211,13 +200,14 @@ class Steps(ABC):
         while ticks.next_ns is not None:
             await sleep(max(ticks.next_ns - current_time_ns(), 0) / 1e9)
             for created, obj in ticks.due(current_time_ns()):
-                if created and obj["kind"] == "Pod":
-                    await self._create_pod(obj)
-                elif created:
-                    await self._store(obj)
-                else:
-                    await self._remove(obj)
-        await sleep_forever()
+                await (self._create if created else self._remove)(obj)
+
+
+def _as_new(obj: Object) -> Object:
+    """Return an object of another cluster without its version and its Service addresses."""
+    for path in (("metadata", "resourceVersion"), ("spec", "clusterIP"), ("spec", "clusterIPs")):
+        obj = without(obj, *path)
+    return obj
 
 
 def check_controllers(workload: Workload, place: str) -> None:
