@@ -50,6 +50,7 @@ _ALWAYS: Final = (_DEFINITION, "Namespace", "ServiceAccount", "ClusterRole", "Ro
 _NEED_POD: Final = ("APIService", "HorizontalPodAutoscaler", "NetworkPolicy")
 #: Built-in kinds that users hand to an operator with a label or an annotation.
 _HANDED_OVER: Final = (*_WORKLOADS, "CronJob", "DaemonSet", "Ingress", "Job", "Pod")
+_WITH_DATA: Final = ("ConfigMap", "Secret", "StorageClass")
 _WEBHOOKS: Final = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration")
 #: Operators that serve an API of their own get this role, to read one ConfigMap at their start.
 _TRUST_READER: Final = "extension-apiserver-authentication-reader"
@@ -132,10 +133,8 @@ class Installation:
         self.samples = tuple({json.dumps(obj, sort_keys=True): obj for obj in samples}.values())
         self._pod = None if workload is None else pod_of(self._placed(workload))
         if self._pod is not None and not command:  # else its container would run a second time
-            self._pod["spec"]["containers"][0] = {
-                **self._pod["spec"]["containers"][0],
-                "image": "operator",
-            }
+            containers = self._pod["spec"]["containers"]
+            containers[0] = {**containers[0], "image": "operator"}
         self._install(manifests, workload, cert_manager=cert_manager)
         self._note_unused(manifests)
         self.has_unknown_kinds = _UNKNOWN_KINDS in self._unused
@@ -198,10 +197,7 @@ class Installation:
             title, applied = f"{kind_of(obj)} {name_of(obj)}", used.get(identity_of(obj))
             if applied is None and title not in explained:
                 unused.setdefault("nothing here would serve them", []).append(title)
-            elif kind_of(obj) in {"ConfigMap", "Secret", "StorageClass"} and applied not in (
-                None,
-                obj,
-            ):
+            elif kind_of(obj) in _WITH_DATA and applied not in (None, obj):
                 unused.setdefault("an earlier one has the same name", []).append(title)
         for reason, titles in unused.items():
             names = list(dict.fromkeys(titles))
@@ -215,8 +211,9 @@ class Installation:
         containers = [pod_of(workload)["spec"]["containers"][0] for workload in workloads]
         for workload, container in zip(workloads, containers, strict=True):
             if (image := images.find(container["image"])) and image.root:
-                self._command, self._root = command_in(image, container), str(image.root)
                 self._directory = container.get("workingDir") or image.directory or "/"
+                self._command = command_in(image, container, self._directory)
+                self._root = image.root
                 return workload
         names = " or ".join(dict.fromkeys(container["image"] for container in containers))
         raise InvalidScenario(
@@ -234,7 +231,7 @@ class Installation:
         words = arguments_of(self._pod["spec"]["containers"][0], skips_shell=not self._root)
         arguments = "".join(f" {shlex.quote(word)}" for word in words)
         return CustomProgram(
-            self._command + arguments,
+            self._command if self._root else self._command + arguments,
             pod=f"{self._namespace}/{name_of(self._pod)}",
             aliases=self._aliases,
             earlier=earlier and earlier + arguments,
@@ -379,12 +376,9 @@ class Installation:
         """Yield the built-in objects that can be applied, and note why the others cannot."""
         named = " ".join(texts_in([*self.samples, self._pod]))
         words = set(re.findall(r"[a-z0-9][a-z0-9-]*", named)) | set(named.split())
+        own_pod = name_of(self._pod) if self._pod else ""
         for obj in manifests:
-            is_own = (
-                kind_of(obj) in _WORKLOADS
-                and self._pod is not None
-                and name_of(self._pod) == f"{name_of(obj)}-pod"
-            )
+            is_own = kind_of(obj) in _WORKLOADS and f"{name_of(obj)}-pod" == own_pod
             if not is_own and obj not in self.samples and _api_group_of(obj) != GROUP:
                 if reason := self._reason_against(obj, words):
                     self._unused.setdefault(reason, []).append(f"{kind_of(obj)} {name_of(obj)}")

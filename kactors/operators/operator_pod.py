@@ -18,21 +18,18 @@ _SEARCH_PATH: Final = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/
 _SHELLS: Final = ("ash", "bash", "sh")
 
 
-def command_in(image: Image, container: Object) -> str:
-    """Return the command line for a container, with the image's variables and without ``args``.
+def command_in(image: Image, container: Object, directory: str) -> str:
+    """Return the command line for a container, with its image's variables, in a working directory.
 
     Raises:
         InvalidScenario: the image has no such executable.
     """
-    words = list(container.get("command") or image.entrypoint)
-    if not (container.get("command") or container.get("args")):
-        words += image.command
-    name = str(words[0]) if words else ""
-    folders = (
-        [image.directory or "/"]
-        if "/" in name
-        else image.environment.get("PATH", _SEARCH_PATH).split(":")
-    )
+    command = container.get("command") or ()
+    arguments = container.get("args") or (() if command else image.command)
+    # Without a command or an entrypoint, the first argument is the executable.
+    name, *rest = map(str, (*(command or filter(None, image.entrypoint)), *arguments) or ("",))
+    search_path = image.environment.get("PATH", _SEARCH_PATH).split(":")
+    folders = [directory] if "/" in name else search_path
     paths = (str(PurePosixPath(folder, name)) for folder in folders)
     path = next((path for path in paths if inside(Path(image.root), path).is_file()), None)
     if path is None:
@@ -41,8 +38,6 @@ def command_in(image: Image, container: Object) -> str:
         )
     own = {variable.get("name") for variable in container.get("env") or ()}
     variables = [f"{key}={value}" for key, value in image.environment.items() if key not in own]
-    # The words after a container's own command are added with its arguments.
-    rest = [] if container.get("command") else words[1:]
     # With `env`, a Python interpreter in the image is not replaced by that of kactors.
     return shlex.join(["env", *variables, path, *rest])
 

@@ -10,7 +10,9 @@ from pathlib import Path
 import pytest
 
 from kactors.api.meta import name_of
+from kactors.images import Image
 from kactors.operators.installation import Installation
+from kactors.operators.operator_pod import command_in
 from kactors.operators.samples import Samples
 from kactors.programs.native import NativeUnavailable, check_available
 from kactors.scenario.errors import InvalidScenario
@@ -119,6 +121,23 @@ def test_the_operator_runs_with_the_programs_and_files_of_its_image(deploy):
     assert "manager ends at every start: template <redacted MODE>" in done.stderr
     with pytest.raises(InvalidScenario, match="or the image operator:1 with --images"):
         Installation("", [str(deploy)], images=["other=root"])
+
+
+@pytest.mark.parametrize(
+    ("entrypoint", "container", "words"),
+    [
+        (["/app/manager", "-v"], {}, "-v default"),
+        (["/app/manager"], {"args": ["a b"]}, "'a b'"),
+        (["/other"], {"command": ["./manager", "-v"], "args": ["a"]}, "-v a"),
+        ([], {"args": ["/app/manager", "a"]}, "a"),
+        ([""], {"args": ["/app/manager", "a"]}, "a"),
+    ],
+)
+def test_the_command_in_an_image_is_that_of_its_container(tmp_path, entrypoint, container, words):
+    write(tmp_path, {"app/manager": ""})
+    image = Image(names=["operator"], root=tmp_path, entrypoint=entrypoint, command=["default"])
+
+    assert command_in(image, container, "/app") == f"env /app/manager {words}"
 
 
 @pytest.mark.slow
