@@ -59,11 +59,7 @@ def causes(observed: Observed) -> str:
     log = [text for _, text in readable(observed.log)]
     errors = {shape_of(text): text for text in log if is_error(text)}
     shown = list(errors.values())[-_SHOWN_MAX:] or list(dict.fromkeys(log[-_LAST_LINES:]))
-    half = _LINE_MAX // 2  # the cause is usually at the end
-    lines += (
-        f"log: {text if len(text) <= _LINE_MAX else f'{text[:half]} ... {text[-half:]}'}"
-        for text in map(observed.redactor.mask, shown)
-    )
+    lines += (f"log: {_without_middle(observed.redactor.mask(text), _LINE_MAX)}" for text in shown)
     return "".join(f"\n  {line}" for line in lines)
 
 
@@ -82,9 +78,13 @@ def lasting_errors(observed: Observed) -> list[str]:
 
 def lasting_error(observed: Observed) -> str:
     """Return the last of the `lasting_errors` in one short line; empty if there are none."""
-    half = _ERROR_MAX // 2  # the cause is usually at the end
     last = " ".join(observed.redactor.mask("".join(lasting_errors(observed)[-1:])).split())
-    return last if len(last) <= _ERROR_MAX else f"{last[:half]} ... {last[-half:]}"
+    return _without_middle(last, _ERROR_MAX)
+
+
+def _without_middle(text: str, most: int) -> str:
+    half = most // 2  # the cause is usually at the end
+    return text if len(text) <= most else f"{text[:half]} ... {text[-half:]}"
 
 
 def is_held_up(observed: Observed) -> bool:

@@ -13,11 +13,6 @@ def perturb_planted(
 ) -> tuple[int, Outcome | None]:
     """Perturb a bug's component; return the number of runs, and the first that shows the bug."""
     runs = 0
-
-    def count_run(*_: object) -> None:
-        nonlocal runs
-        runs += 1
-
     patterns = [name for name in limits.faults or PATTERNS if name in PATTERNS]
     for seed in seeds:
         if not patterns or runs == limits.runs:
@@ -29,9 +24,9 @@ def perturb_planted(
                 seed=seed,
                 patterns=patterns,
                 runs_max=limits.runs and limits.runs - runs,
-                progress=count_run,
                 until=planted.is_shown_by,
             )
+        runs += result.runs
         for finding in result.found:
             if planted.is_shown_by(finding.outcome):
                 return runs, finding.outcome
