@@ -30,6 +30,7 @@ __all__ = ["Workload", "perturb"]
 
 _IDLE: Final = "{} wrote nothing, so nothing of it was tested"
 _WAITS: Final = "; it may be waiting for something, such as an answer from a simulated container"
+_NO_AIM: Final = "{} did nothing at which the patterns could aim"
 _UNCHANGED: Final = "the change of no workload has had an effect"
 #: The cost of a copy, in virtual seconds. Time is shared by these and not by the clock, so that a
 #: campaign in one process always takes the same order.
@@ -94,7 +95,6 @@ def perturb(
         faults = FaultCampaign(stages, ledger, workloads, patterns, processes, specs.add)
         campaign = _Campaign(faults, specs, on_total, faults.jobs(), runs_max=runs_max or inf)
         with runner.searching():
-            stages.of(workloads[0].scenario)
             campaign.run()
             if ledger.skipped and not (faults.prepared or specs.samples or ledger.findings):
                 raise InvalidScenario(ledger.skipped[0])
@@ -175,8 +175,7 @@ class _Campaign:
 
     def result(self) -> Perturbation:
         """Return the result so far."""
-        faults, ledger = self.faults, self.faults.ledger
-        unreached = tuple(workload.scenario.name for workload in faults.waiting)
+        faults, ledger, unreached = self.faults, self.faults.ledger, self.faults.unreached
         no_time = f"no time was left for these workloads: {', '.join(unreached)}"
         return Perturbation(
             faults.stages.name,
@@ -206,16 +205,16 @@ class _Campaign:
         name, idle = faults.stages.name, coverage.idle
         untested |= {title: f"{title} was not tested: {why}" for title, why in faults.idle.items()}
         perturbed = [prepared for prepared in faults.prepared if prepared.workload.since_s < inf]
+        names = {prepared.workload.scenario.name for prepared in perturbed}
         has_changed = ledger.planned[PATTERN] and coverage.runs
         if self.specs.samples and not faults.prepared:
             idle = "no sample comes up even without faults, so no fault was run"
-        elif faults.idle and len(faults.idle) == len(perturbed) and not has_changed:
+        elif faults.idle and faults.idle.keys() == names and not has_changed:
             has_pods = any(prepared.trial.observed.has_pods for prepared in perturbed)
             idle = _IDLE.format(name) + _WAITS * has_pods if not faults.writes else _UNCHANGED
-        elif ledger.skipped and not (ledger.planned.total() or faults.waiting):
-            idle = "no plan was run, because no workload could be tested"
-        elif not (ledger.planned.total() or faults.waiting):
-            idle = f"no plan was run, because {name} did nothing at which the patterns could aim"
+        elif not (ledger.planned.total() or faults.unreached):
+            why = "no workload could be tested" if ledger.skipped else _NO_AIM.format(name)
+            idle = f"no plan was run, because {why}"
         if not coverage.runs:
             idle = self.specs.why_untested() or idle
         limits = (*faults.limits, *coverage.limits)

@@ -9,6 +9,7 @@ from typing import Any, Final, Protocol
 import attrs
 
 from kactors.cluster.topology import FAST
+from kactors.evidence.acceptance import unmatched
 from kactors.forks.forked_process import Death
 from kactors.operators.campaign import perturb
 from kactors.operators.findings import Found, Perturbation, Tried
@@ -139,20 +140,19 @@ def _run_campaign(
             **options,
         )
     names = samples.names if samples else []
-    is_listed = not (runner.out_of_time or runner.interrupted)
-    if (
-        is_listed
-        and target.workload
-        and not any(text in name for text in target.workload for name in names)
-    ):
+    # Only a campaign that gets to its end comes across all names.
+    wanted = target.workload if result.is_exhaustive and not runner.out_of_time else ()
+    matches = {text: any(text in name for name in names) for text in wanted}
+    if matches and not (any(matches.values()) or result.found):
         more = ", ..." * (len(names) > _NAMED_MAX)
         raise UnknownWorkload(f"--workload matches none of {', '.join(names[:_NAMED_MAX])}{more}")
+    left_out = samples.installation.left_out if samples else ()
     return SavedCampaign(
         result,
         next(iter(files)),
         tuple(map(saver.save, result.found)),
         folder.write_text(_STAND_INS, result.stand_ins) if result.stand_ins else None,
-        samples.installation.left_out if samples else (),
+        (*left_out, *unmatched("--workload", matches, "workload")),
     )
 
 

@@ -77,7 +77,7 @@ def component_of(scenario: Scenario, name: str) -> Component:
     """
     for controller in scenario.controllers:
         if controller.name == name:
-            pattern = f"{name}*/*"
+            pattern = f"{name}-*/*" if controller.replicas > 1 else f"{name}/*"
             return Component(name, controller.hosts[0], "", pattern, pattern, "controller")
     if name in [program.name for program in scenario.programs]:
         return Component(name, name, "", f"*/{HTTP_FRONT}*", f"*/{HTTP_FRONT}*", "program")

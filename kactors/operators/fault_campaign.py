@@ -93,8 +93,15 @@ class FaultCampaign:
     limits: list[str] = attrs.Factory(list)
     idle: dict[str, str] = attrs.Factory(dict)
     writes: int = 0
+    _doubles: deque[Workload] = attrs.Factory(deque)  # those that wait, with a second replica
     _origins: list[tuple[Found, Prepared]] = attrs.Factory(list)
     _damaged: list[Found] = attrs.Factory(list)  # the first run with each damage
+
+    @property
+    def unreached(self) -> tuple[str, ...]:
+        """The names of the workloads whose plans are not known yet."""
+        doubles = (f"{double.scenario.name} with two replicas" for double in self._doubles)
+        return (*(workload.scenario.name for workload in self.waiting), *doubles)
 
     def jobs(self) -> Iterator[Job | float | None]:
         """Yield all plans by rank; a workload runs without faults when its first plan is due.
@@ -103,21 +110,18 @@ class FaultCampaign:
         nothing to do until another workload waits.
         """
         later: list[_Planned] = []
-        singles: deque[Prepared] = deque()
         while True:
             if self.waiting:
-                prepared = self._prepare_next()
+                prepared = self._prepare_next(self.waiting)
                 yield prepared.trial.outcome.timeline.phases["end"] if prepared else 0.0
                 if prepared:
                     yield from (self._job(prepared, p) for p in prepared.plans if not p.rank)
                     later = self._in_order([*later, *self._later_plans(prepared)])
-                    singles.append(prepared)
             elif later:
                 planned = later.pop()
                 yield self._job(planned.prepared, planned.plan)
-            elif singles and "leaders" in self.patterns:
-                double = _with_second_replica(singles.popleft(), self.stages.name)
-                prepared = self._prepare(double, replicas=True) if double else None
+            elif self._doubles:
+                prepared = self._prepare_next(self._doubles)
                 yield 0.0
                 yield from (self._job(prepared, p) for p in prepared.plans) if prepared else ()
             else:
@@ -142,15 +146,15 @@ class FaultCampaign:
 
     # -- runs without faults ---------------------------------------------------------------------
 
-    def _prepare_next(self) -> Prepared | None:
-        workload = self.waiting.popleft()
+    def _prepare_next(self, queue: deque[Workload]) -> Prepared | None:
+        workload = queue.popleft()
         try:
-            return self._prepare(workload)
+            return self._prepare(workload, replicas=queue is self._doubles)
         except KeyboardInterrupt:  # also a limit, so that it is named as not reached
-            self.waiting.appendleft(workload)
+            queue.appendleft(workload)
             raise
 
-    def _prepare(self, workload: Workload, *, replicas: bool = False) -> Prepared | None:
+    def _prepare(self, workload: Workload, *, replicas: bool) -> Prepared | None:
         """Run a workload without faults, and derive its plans; return None if it fails."""
         ledger, name = self.ledger, self.stages.name
         if (prepared := self._without_faults(workload, replicas=replicas)) is None:
@@ -172,6 +176,8 @@ class FaultCampaign:
             ledger.on_note(f"{scenario.name}: {name} does nothing new in it")
             return None
         component = component_of(scenario, name)
+        if component.sort != "built-in" and observed.writes:  # any replica may be the leader
+            component = attrs.evolve(component, host=observed.writes[0][0].host)
         earlier = [plan for other in self.prepared for plan in other.plans if not plan.rank]
         context = (workload.since_s, workload.known, workload.undoes, earlier)
         planner = Planner(scenario, component, observed, *context)
@@ -190,6 +196,8 @@ class FaultCampaign:
         if wants_caches and not (observed.reads_caches or self.prepared):
             ledger.on_note(f"note: {name} {_STREAMS if observed.streams_lists else _FRESH}")
         self.prepared.append(prepared)
+        if "leaders" in self.patterns and (double := _with_second_replica(prepared, name)):
+            self._doubles.append(double)
         if set(self.patterns) != {"spec"}:
             # Before the next sample, which matters less.
             self.waiting.extendleft(reversed(list(workload.further(observed))))
@@ -243,12 +251,8 @@ class FaultCampaign:
             return Prepared(reference.workload, trial, list(reference.ends))
         assert problem is not None, "it is the reason for the lack of a run"
         ledger.calls |= dict.fromkeys(trial.observed.calls if trial else ())
-        is_sample = trial and reference.is_unsettled and workload.needs_writes
-        if (
-            trial
-            and is_sample
-            and self.on_prepared(reference.workload, trial.observed, settles=False)
-        ):
+        is_sample = reference.is_unsettled and workload.needs_writes
+        if is_sample and self.on_prepared(reference.workload, reference.observed, settles=False):
             ledger.skip(f"{problem}\n  so it gets no faults, but its spec is changed")
             return None
         # These would be the same for each workload.
@@ -270,23 +274,23 @@ class FaultCampaign:
             return 0.0
 
         def finish(trial: Trial | Death) -> float:
-            if not isinstance(trial, Death):
-                trial = self._unless_held_up(prepared, perturbed, trial)
-            result = trial if isinstance(trial, Death) else trial.outcome
             if isinstance(trial, Death):
                 ledger.lost.append(f"{perturbed.text}: its process {trial.why}")
-                ledger.tried.append(tried)
-            else:
-                ledger.tried.append(attrs.evolve(tried, signature=trial.outcome.signature))
-                ledger.cover(trial.outcome.coverage)
-                prepared.ends = max(prepared.ends, trial.ends, key=len)
-                if trial.outcome.violations:  # repeated by --resume, to get the finding again
-                    self._note_failure(prepared, perturbed, trial)
-                else:
-                    ledger.checkpoint.save(key, trial.outcome.coverage)
-            ledger.progress(len(ledger.tried), ledger.planned.total(), perturbed, result)
-            if isinstance(result, Death):
+                ledger.tried.append(attrs.evolve(tried, is_judged=False))
+                ledger.progress(len(ledger.tried), ledger.planned.total(), perturbed, trial)
                 return 0.0
+            is_judged = not self._warn_if_held_up(prepared, perturbed, trial)
+            result = trial.outcome if is_judged else attrs.evolve(trial.outcome, violations=())
+            ledger.tried.append(
+                attrs.evolve(tried, signature=result.signature, is_judged=is_judged)
+            )
+            ledger.cover(result.coverage)
+            prepared.ends = max(prepared.ends, trial.ends, key=len)
+            if result.violations:
+                self._note_failure(prepared, perturbed, trial)
+            elif is_judged:  # --resume repeats the others, to get the finding or the warning again
+                ledger.checkpoint.save(key, result.coverage)
+            ledger.progress(len(ledger.tried), ledger.planned.total(), perturbed, result)
             ledger.is_stopped |= ledger.until(result)
             return result.timeline.phases["end"] * (1 + perturbed.rank)  # these give way sooner
 
@@ -300,21 +304,21 @@ class FaultCampaign:
         similar = (one for one in self._damaged if one.shares_setting(scenario, pattern))
         return frozenset(place for finding in similar for place in finding.evidence.damage)
 
-    def _unless_held_up(self, prepared: Prepared, perturbed: Perturbed, trial: Trial) -> Trial:
-        """Return a run without its violation, if that is only work that may still come."""
+    def _warn_if_held_up(self, prepared: Prepared, perturbed: Perturbed, trial: Trial) -> bool:
+        """Warn if the violation of a run is only work that may still come; return whether it is."""
         outcome, observations = trial.outcome, (trial.observed, prepared.trial.observed)
         if not outcome.violations:
-            return trial
+            return False
         text, is_end = outcome.violations[0].text, outcome.violations[0].by == SameEnd.name
         if is_end and may_still_come(trial.differences, *observations, perturbed.at_s):
             text = trial.differences[0].text
         elif not awaits_replacement(text, *observations):
-            return trial
+            return False
         self.ledger.warn(
             f"{outcome.scenario.name}: this was not judged, as {self.stages.name} may wait for its "
             f"database before it gets there: after a fault, {text}"
         )
-        return attrs.evolve(trial, outcome=attrs.evolve(outcome, violations=()))
+        return True
 
     def _run_trial(
         self, prepared: Prepared, perturbed: Perturbed, shortcuts: Shortcuts | None = None

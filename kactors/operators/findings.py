@@ -139,6 +139,7 @@ class Tried:
     pattern: str
     text: str
     signature: str = ""
+    is_judged: bool = True  # not if its process has died, or the operator may have been held up
 
 
 @attrs.frozen

@@ -206,6 +206,7 @@ class Observation:
         self._stream = io.TextIOWrapper(self._log, "utf-8", "replace", write_through=True)
         self._failed_calls = FailedCalls(environment, lambda: hosts)
         self._asked_for: dict[tuple[str, str, str], None] = {}
+        self._namespaces = {"default"}  # and those in which the component has written
         environment.world.network.on_deliver.append(self._on_delivered)
         if hosts:  # its requests come from the HTTP front, so the nodes' links keep their shortcuts
             nodes = frozenset(environment.scenario.topology.node_names)
@@ -244,20 +245,12 @@ class Observation:
         if request.verb == "get" and self._environment.is_up:
             self._asked_for[request.resource, request.namespace, request.name] = None
         if request.verb in _WRITES and not request.query.get("dryRun"):
-            now_s, address = (
-                self._environment.clock.now_s,
-                request.origin and request.origin.address,
-            )
+            now_s = self._environment.clock.now_s
+            address = request.origin.address if request.origin else ""
             while self._unanswered and not 0 <= now_s - self._unanswered[0].at_s <= _ANSWERED_S:
                 self._unanswered.popleft()
             write = Written(
-                *kind,
-                self._counts[kind],
-                now_s,
-                request.subresource,
-                request.name,
-                host,
-                address or "",
+                *kind, self._counts[kind], now_s, request.subresource, request.name, host, address
             )
             self._unanswered.append(write)
 
@@ -280,6 +273,7 @@ class Observation:
             prefix = field(obj, "metadata", "generateName", default="")
             if write is not None:
                 write = attrs.evolve(write, name="" if prefix else change.name)
+                self._namespaces.add(change.namespace or "default")
             title, family = of_change(change), prefix or change.name
             details = _details_of("", change.before, change.after) if write and fields else ()
             layout = _layout_of(obj) if write and effect == "created" else 0
@@ -339,7 +333,7 @@ class Observation:
             if kind.plural not in _UNIMPORTANT
             and (
                 kind.plural in touched
-                or any(namespace == "default" for namespace, _ in truth.objects(kind.plural))
+                or any(namespace in self._namespaces for namespace, _ in truth.objects(kind.plural))
             )
         )
         custom = tuple(

@@ -86,12 +86,8 @@ def _finding_json(finding: Found, file: Path | None) -> dict[str, Any]:
 
 def _between(finding: Found) -> list[Line]:
     """Return the two writes around a crash; the first alone if its attempt had no further one."""
-    crashed = finding.perturbed.pattern == "crash"
-    return (
-        [(round(event.at_s, 3), str(event)) for event in finding.perturbed.between]
-        if crashed
-        else []
-    )
+    events = finding.perturbed.between if finding.perturbed.pattern == "crash" else ()
+    return [(round(event.at_s, 3), str(event)) for event in events]
 
 
 def _replay_command(file: Path) -> str:
@@ -116,7 +112,8 @@ def as_text(
     """Yield the lines of the report; ``stand_ins`` is the file with the stand-ins to fill in."""
     yield _headline(result)
     same_end = ": all ended in the same state as the run without faults"
-    same_end = "" if result.plans.get("spec") else same_end  # those are judged by other rules
+    if result.plans.get("spec") or not all(tried.is_judged for tried in result.tried):
+        same_end = ""  # changes of a spec are judged by other rules
     same_end = ": all findings are known or accepted" if result.found else same_end
     yield f"  {judgement.headline}{same_end if judgement.verdict == 'held' else ''}"
     yield from judgement.warning_lines()
@@ -237,7 +234,7 @@ def _by_workload(result: Perturbation) -> dict[str, list[Tried]]:
 def as_junit(result: Perturbation, files: Sequence[Path | None], judgement: Judgement) -> str:
     """Return JUnit XML: a failed test for each finding, and a suite of plans for each workload.
 
-    Plans that show a finding are left out of their suites, so that one bug is one failure.
+    The suites have only the plans that have held; the others are among the findings or warnings.
     """
     findings = [
         Case(
@@ -250,7 +247,7 @@ def as_junit(result: Perturbation, files: Sequence[Path | None], judgement: Judg
         for finding, file in zip(result.found, files, strict=True)
     ]
     workloads = (
-        (workload, [Case(plan.text) for plan in plans if not plan.signature])
+        (workload, [Case(plan.text) for plan in plans if plan.is_judged and not plan.signature])
         for workload, plans in _by_workload(result).items()
     )
     return junit_xml("kactors perturb", [("findings", findings), *workloads], judgement)

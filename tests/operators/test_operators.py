@@ -11,6 +11,7 @@ from kactors.cli.main import main
 from kactors.operators import Workload, perturb
 from kactors.operators.report import as_text
 from kactors.operators.samples import Samples
+from kactors.operators.stage import started
 from kactors.scenario import Scenario, Topology, deployment
 from kactors.scenario.errors import InvalidScenario
 
@@ -155,6 +156,50 @@ def test_no_run_begins_after_the_budget() -> None:
     assert result["untried"] == result["plans"] > result["runs"] == 0
     assert result["skipped"] == ["no time was left for these workloads: db-recreate"]
     assert "all ended in the same state" not in done.stdout
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("deploy", "prompt_operator")
+def test_a_limit_names_the_runs_with_two_replicas_that_it_has_prevented() -> None:
+    _, result = perturbed("elect", "--fault=leaders", "--workload=db-create", "--max-time=0.001s")
+
+    assert (result["complete"], result["inconclusive"]) == (False, "no run finished")
+    assert result["skipped"] == [
+        "no time was left for these workloads: db-create with two replicas"
+    ]
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("deploy")
+def test_an_operator_that_only_elects_a_leader_is_not_tested() -> None:
+    topology = Topology.of(masters=1, nodes=0, dns_replicas=0, detail="fast")
+    programs = ("python manager.py elect",)
+    scenario = Scenario(name="idle", topology=topology, programs=programs, chaos_s=1)
+    result = perturb(scenario, "manager", patterns=("leaders",))
+
+    assert result.judgement().reason == "manager wrote nothing, so nothing of it was tested"
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("prompt_operator")
+def test_a_refused_manifest_and_an_unknown_workload_are_left_out_and_named(deploy: Path) -> None:
+    binding = "{apiVersion: rbac.authorization.k8s.io/v1, kind: RoleBinding, metadata: {name: b}}"
+    (deploy / "binding.yaml").write_text(binding)
+    _, result = perturbed("", "--fault=slow", "--workload=db-create", "--workload=typo")
+
+    assert result["workloads"] == ["db-create"]
+    assert "db-create: RoleBinding b was not applied: " in "".join(result["warnings"])
+    assert "--workload typo matches no workload" in result["warnings"]
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("deploy", "prompt_operator")
+def test_the_kinds_in_use_are_those_of_the_namespace_in_which_the_operator_works() -> None:
+    (creation,) = Samples("python manager.py", ("deploy",), "deploy/operator.yaml").workloads()
+    with started(creation.scenario, "manager", 0) as stage:
+        observed = stage.run(creation.scenario).observed
+
+    assert "pods" in observed.resources
 
 
 @pytest.mark.slow

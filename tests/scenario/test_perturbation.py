@@ -9,9 +9,12 @@ from kactors.api.meta import name_of
 from kactors.api.objects import Object
 from kactors.client import Controller
 from kactors.client.informer import ResourceEventHandlerFuncs
+from kactors.faults.when import matches_address
 from kactors.operators import UnknownComponent, perturb
 from kactors.operators.component import component_of
-from kactors.scenario import Apply, CustomProgram, Scenario, Topology
+from kactors.operators.ledger import Checkpoint
+from kactors.operators.report import as_junit, as_text
+from kactors.scenario import Apply, CustomController, CustomProgram, Scenario, Topology
 from kactors.scenario.corpus.planted_bugs import load_planted
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.loader import load
@@ -64,6 +67,40 @@ def test_a_controller_that_trusts_its_copy_ends_in_another_way() -> None:
     assert failure.outcome.signature == "end state: the end differs from that without faults"
     assert "there are 2 secrets" in failure.outcome.violations[0].text
     assert len(failure.outcome.scenario.plan) == 2
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("one_reference")
+def test_of_several_replicas_the_leader_is_crashed() -> None:
+    """With this seed, the second replica wins the election."""
+    scenario = attrs.evolve(SCENARIO, controllers=(CustomController(Announcer, replicas=2),))
+    plans = []
+    perturb(scenario, "announcer", patterns=("crash",), progress=lambda *run: plans.append(run[2]))
+
+    (crash,) = plans
+    assert crash.between[0].write.host == "announcer-2"
+    assert "announcer-2" in repr(crash.plan)
+
+
+def test_a_controller_is_not_taken_for_one_whose_name_begins_alike() -> None:
+    writers = component_of(SCENARIO, "announcer").writers
+
+    assert matches_address(writers, "announcer", "announcer")
+    assert not matches_address(writers, "announcer-cleaner", "announcer-cleaner")
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("one_reference")
+def test_a_run_that_was_not_judged_is_no_pass_even_when_resumed(tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr("kactors.operators.fault_campaign.may_still_come", lambda *_: True)
+    scenario = attrs.evolve(SCENARIO, converge_s=25)
+    for _ in range(2):
+        checkpoint = Checkpoint(tmp_path / "journal")
+        result = perturb(scenario, "announcer", patterns=("stale",), checkpoint=checkpoint)
+
+        assert "this was not judged" in "".join(result.warnings)
+        assert "all ended in the same state" not in "".join(as_text(result, [], result.judgement()))
+        assert "stale caches after" not in as_junit(result, [], result.judgement())
 
 
 class Alarm(Controller):
