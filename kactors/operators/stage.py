@@ -10,12 +10,12 @@ import attrs
 
 from kactors.api.meta import annotations_of, name_of
 from kactors.api.objects import Object
+from kactors.garbage import rare_collections
 from kactors.operators.component import component_of
 from kactors.operators.observation import Observation, Observed
 from kactors.operators.snapshots import Snapshots
 from kactors.operators.waypoints import Route, Waypoints
 from kactors.runtime.clock import NANOSECONDS
-from kactors.runtime.sim.garbage import rare_collections
 from kactors.scenario.build import build_id
 from kactors.scenario.oracles import ORACLES
 from kactors.scenario.oracles.end_state import References, SameEnd
