@@ -188,7 +188,7 @@ class HistoryCheck:
         answer = Answer(
             EXIT_STATUS[outcome.verdict],
             outcome_json(outcome, time.perf_counter() - began),
-            outcome_text(outcome, self.report_name),
+            outcome_text(outcome, self.report_name, is_late=time.perf_counter() > end),
             partial(draw, outcome, title=history.name),
         )
         return attrs.evolve(answer, warnings=(*self._warnings(loaded, answer),))
@@ -299,8 +299,8 @@ def _key_text(key: object) -> str:
     return key if isinstance(key, str) else json.dumps(_as_json(key))
 
 
-def outcome_text(outcome: Check, report: str | None) -> str:
-    """Return the result as text."""
+def outcome_text(outcome: Check, report: str | None, *, is_late: bool) -> str:
+    """Return the result as text; ``is_late`` tells that the time limit has passed."""
     lines = [f"{outcome.verdict}: {outcome.operations} operations"]
     if outcome.failure is not None:
         lines.append(str(outcome.failure))
@@ -309,8 +309,8 @@ def outcome_text(outcome: Check, report: str | None) -> str:
     elif outcome.undecided:
         lines.append(
             f"{outcome.undecided} of {outcome.parts} independent parts were not decided in "
-            f"{outcome.steps} steps: raise --max-steps, or record fewer concurrent operations on "
-            "a key"
+            f"{outcome.steps} steps: raise --max-{'time' if is_late else 'steps'}, or record fewer "
+            "concurrent operations on a key"
         )
     elif outcome.only_by_parts:
         lines.append(

@@ -70,6 +70,14 @@ def test_a_time_limit_ends_the_search_too(tmp_path: Path) -> None:
     assert result.exit_code == 3
 
 
+@pytest.mark.slow
+def test_a_search_that_the_time_limit_ends_asks_for_more_time(tmp_path: Path) -> None:
+    result = run(tmp_path, text(hopeless()), "--max-time=0.2s", "--max-steps=1000000000")
+
+    assert result.exit_code == 3
+    assert "--max-steps" not in result.output
+
+
 def test_the_json_says_all_that_the_text_says(tmp_path: Path) -> None:
     """The fields are those of docs/histories.md; the prefix is a history that can be checked."""
     file = tmp_path / "out.json"
