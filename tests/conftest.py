@@ -3,6 +3,7 @@
 import gc
 import inspect
 import json
+import multiprocessing
 import os
 import re
 import time  # noqa: TID251 - no test sees it
@@ -184,7 +185,8 @@ def _worlds_are_closed() -> Generator[None, None, None]:
     """Fail the module that leaves garbage collection off, and not some later one."""
     collecting = gc.isenabled()
     yield
-    assert gc.isenabled() or not collecting, "a world with programs or asyncio was not closed"
+    if multiprocessing.parent_process() is None:  # the copy for a seed ends with its world open
+        assert gc.isenabled() or not collecting, "a world with programs or asyncio was not closed"
 
 
 @pytest.fixture

@@ -68,8 +68,7 @@ def _call(
     try:
         inner(*args, **kwargs)
         if running.cluster is not None:
-            running.cluster.check_assertions()
-            running.cluster.faults.check()
+            running.cluster.finish()
     except BaseException as raised:  # noqa: BLE001 - raised again in the process of hypothesis
         problem = raised
         text = "".join(traceback.format_exception(raised))

@@ -27,7 +27,7 @@ from kactors.pytest_plugin.examples import has_examples
 from kactors.pytest_plugin.progress import Progress, say_first
 from kactors.pytest_plugin.regression_test import regression_test
 from kactors.pytest_plugin.run import replay_command, run_once
-from kactors.pytest_plugin.runs import capture_separately, prepare_for_copies, reserved_cores
+from kactors.pytest_plugin.runs import detach_copy, prepare_for_copies, reserved_cores
 from kactors.pytest_plugin.search_settings import SearchSettings
 from kactors.pytest_plugin.verdicts import mark_reports
 from kactors.search.pytest_runs import NEVER_STRUCK, save_files
@@ -88,7 +88,10 @@ def run_item(item: pytest.Item, nextitem: pytest.Item | None, marker: pytest.Mar
         if isinstance(call.excinfo.value, KactorsError):
             report.longrepr = f"{type(call.excinfo.value).__name__}: {call.excinfo.value}"
         log_reports([report])
-    item.session._setupstate.teardown_exact(nextitem)
+    # Fixtures that an earlier test without the marker has set up in this process.
+    end_fixtures = partial(item.session._setupstate.teardown_exact, nextitem)
+    if (teardown := pytest.CallInfo.from_call(end_fixtures, "teardown", KeyboardInterrupt)).excinfo:
+        log_reports([pytest.TestReport.from_item_and_call(item, teardown)])
     hook.pytest_runtest_logfinish(nodeid=item.nodeid, location=item.location)
 
 
@@ -192,7 +195,7 @@ class _MarkedTest:
         gc.freeze()
 
     def _run_in_copy(self, replay: Replay, *, aim: Aim, with_report: bool = False) -> Run:
-        capture_separately(self._item)
+        detach_copy(self._item)
         arguments = (self._item, self._environment, self._options, replay)
         return run_once(*arguments, with_report=with_report, aim=aim)
 
@@ -226,10 +229,9 @@ class _MarkedTest:
         if first.signature:
             self._interim.append(first)
             return self.failed(first, self._without_drawn_faults(first))
-        seeds = seeds[calm:]
-        if first.ended or not seeds:
+        if first.ended or not seeds[calm:]:
             return self._judged_reports(first)
-        result = self._search.search(self._in_order(seeds), first)
+        result = self._search.search(self._in_order(seeds[calm:]), first)
         if result.repeated is None:
             return self._judged_reports(result.run)
         seed = result.run.replay.seed

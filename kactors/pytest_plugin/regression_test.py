@@ -50,7 +50,10 @@ def regression_test(
     ]
     lines = source.splitlines()
     imports = _Imports()
-    text = _Test(lines, function, imports).text(_marker(marker, seed, imports), parts)
+    text = _with_faults(lines, function, _marker(marker, seed, imports), parts)
+    for part in parts:
+        for fault in part.faults:
+            imports.add_names(fault)
     wanted: list[ast.AST] = [function]
     for outer_class in outer:
         head, members = _class(lines, outer_class)
@@ -100,69 +103,56 @@ def _source_of(lines: Sequence[str], node: ast.stmt) -> str:
     return "\n".join(lines[_first_line(node) - 1 : _last_line(node)])
 
 
-class _Test:
-    """The function of a test."""
-
-    def __init__(self, lines: Sequence[str], function: _Function, imports: "_Imports") -> None:
-        self._lines = lines
-        self._function = function
-        self._imports = imports
-
-    def text(self, marker: str, parts: Sequence[FaultsOfPart]) -> str:
-        """Return its source with another name and marker, and with faults."""
-        function = self._function
-        indent = " " * function.col_offset
-        inserted: dict[int, list[str]] = {}
-        for part in parts:
-            if part.faults:
-                before = self._statement(part.line)
-                lines = ["cluster.inject(", *(f"    {fault}," for fault in part.faults), ")"]
-                inserted.setdefault(before.lineno, []).extend(
-                    " " * before.col_offset + line for line in lines
-                )
-        kinds = dict.fromkeys(
-            re.sub(r"(?<!^)(?=[A-Z])", "_", fault.partition("(")[0]).lower()
-            for part in parts
-            for fault in part.faults
-        )
-        name = f"{function.name}_with_{'_and_'.join(kinds)}"
-        for part in parts:
-            for fault in part.faults:
-                self._imports.add_names(fault)
-
-        decorators = [
-            self._lines[decorator.lineno - 1 : decorator.end_lineno]
-            for decorator in function.decorator_list
-        ]
-        texts = [line for decorator in decorators for line in decorator]
-        texts.append(f"{indent}@pytest.mark.kactors({marker})")
-        first = self._lines[function.lineno - 1]
-        texts.append(first.replace(function.name, name, 1))
-        for number in range(function.lineno + 1, (function.end_lineno or 0) + 1):
-            texts += inserted.get(number, [])
-            texts.append(self._lines[number - 1])
-        return "\n".join(texts)
-
-    def _statement(self, line: int) -> ast.stmt:
-        """Return the statement at a line; for one in a loop the loop: faults are injected once."""
-        body = self._function.body
-        docstring = ast.get_docstring(self._function, clean=False) is not None
-        statement = body[1] if docstring and len(body) > 1 else body[0]
-        inner: ast.AST | None = self._function
-        while inner is not None:
-            inner = next(
-                (
-                    child
-                    for child in _statements(inner)
-                    if child.lineno <= line <= _last_line(child)
-                ),
-                None,
+def _with_faults(
+    lines: Sequence[str], function: _Function, marker: str, parts: Sequence[FaultsOfPart]
+) -> str:
+    """Return a test's source with another name and marker, and with faults."""
+    indent = " " * function.col_offset
+    has_long_name = any(argument.arg == "kactors_cluster" for argument in function.args.args)
+    call = f"{'kactors_' * has_long_name}cluster.inject("
+    inserted: dict[int, list[str]] = {}
+    for part in parts:
+        if part.faults:
+            before = _statement_at(function, part.line)
+            added = [call, *(f"    {fault}," for fault in part.faults), ")"]
+            inserted.setdefault(before.lineno, []).extend(
+                " " * before.col_offset + line for line in added
             )
-            if inner is not None:
-                statement = inner
-                if isinstance(inner, _LOOPS):
-                    break
-        return statement
+    faults = (fault for part in parts for fault in part.faults)
+    kinds = dict.fromkeys(
+        re.sub(r"(?<!^)(?=[A-Z])", "_", fault.partition("(")[0]).lower() for fault in faults
+    )
+    name = f"{function.name}_with_{'_and_'.join(kinds)}"
+
+    decorators = [
+        lines[decorator.lineno - 1 : decorator.end_lineno] for decorator in function.decorator_list
+    ]
+    texts = [line for decorator in decorators for line in decorator]
+    texts.append(f"{indent}@pytest.mark.kactors({marker})")
+    first = lines[function.lineno - 1]
+    texts.append(first.replace(function.name, name, 1))
+    for number in range(function.lineno + 1, (function.end_lineno or 0) + 1):
+        texts += inserted.get(number, [])
+        texts.append(lines[number - 1])
+    return "\n".join(texts)
+
+
+def _statement_at(function: _Function, line: int) -> ast.stmt:
+    """Return the statement at a line; for one in a loop the loop: faults are injected once."""
+    body = function.body
+    docstring = ast.get_docstring(function, clean=False) is not None
+    statement = body[1] if docstring and len(body) > 1 else body[0]
+    inner: ast.AST | None = function
+    while inner is not None:
+        inner = next(
+            (child for child in _statements(inner) if child.lineno <= line <= _last_line(child)),
+            None,
+        )
+        if inner is not None:
+            statement = inner
+            if isinstance(inner, _LOOPS):
+                break
+    return statement
 
 
 def _is_marker(decorator: ast.expr) -> bool:

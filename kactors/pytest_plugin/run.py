@@ -2,16 +2,18 @@
 
 import shlex
 import sys
-from collections.abc import Generator
+from collections.abc import Callable, Generator
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import attrs
 import pytest
 from _pytest.runner import runtestprotocol
 
-from kactors.operators.scripted.cluster import Cluster, ProgramFails
+from kactors.evidence.verdict import Coverage
+from kactors.operators.scripted.cluster import Cluster, ProgramFails, Violated
 from kactors.operators.scripted.injected_faults import FaultWithoutEffect
 from kactors.operators.scripted.options import Options, options_of
 from kactors.operators.scripted.records import Facts, Run
@@ -34,16 +36,17 @@ class Running:
     options: Options
     replay: Replay
     with_report: bool
+    aim: Aim
     cluster: Cluster | None = None
     #: The facts of a hypothesis example, which has run in a copy of its own.
     facts: Facts | None = None
-    aim: Aim = attrs.field(factory=Aim)
 
     def recorded(self) -> Facts:
         """Return the records of the run."""
         cluster = self.cluster
         if self.facts is not None or cluster is None:
-            return self.facts or Facts()
+            text = "the test did not use the fixture `cluster` of kactors, so it had no faults"
+            return self.facts or Facts(coverage=Coverage(untested={"cluster": text}))
         steps, faults = cluster.steps, cluster.faults
         return Facts(
             {position: repr(fault) for position, fault in faults.begun().items()},
@@ -69,8 +72,8 @@ def run_once(
     options: Options,
     replay: Replay,
     *,
+    aim: Aim,
     with_report: bool = False,
-    aim: Aim | None = None,
 ) -> Run:
     """Run a test's setup, call and teardown; only in a copy of the process, and only once.
 
@@ -79,11 +82,20 @@ def run_once(
         aim: the record of the run without faults.
     """
     before = tuple(sys.modules)
-    running = Running(environment, options, replay, with_report, aim=aim or Aim())
+    running = Running(environment, options, replay, with_report, aim)
     CURRENT[:] = [running]
-    with fork_examples(item, running), _faults_checked(item, running):
-        reports = runtestprotocol(item, log=False, nextitem=_sibling(item))
-    failed = next((report for report in reports if report.failed), None)
+    if not has_examples(item):  # each example is finished in its own copy
+        item.runtest = partial(_call_and_finish, item.runtest, running)  # type: ignore[method-assign]
+    item.config.pluginmanager.register(subtests := _Subtests())
+    with fork_examples(item, running):
+        # Without a next test, also the fixtures of module and session are torn down.
+        reports = runtestprotocol(item, log=False, nextitem=None)
+    for report in reports:
+        if subtests.failure and report.when == "call" and report.passed:
+            report.outcome, report.longrepr = "failed", subtests.failure.longrepr
+    # A strict xfail has only passed unexpectedly if it does so with all seeds.
+    failures = (report for report in reports if not report.longreprtext.startswith("[XPASS("))
+    failed = next((report for report in failures if report.failed), None)
     if failed is None:  # an expected failure is one for which no further seed is needed
         failed = next(
             (report for report in reports if report.skipped and hasattr(report, "wasxfail")), None
@@ -105,33 +117,26 @@ def run_once(
     )
 
 
-@contextmanager
-def _faults_checked(item: pytest.Item, running: Running) -> Generator[None]:
-    """Make a passed test fail if a program cannot run, or an injected fault had no effect."""
-    if has_examples(item):  # each example checks its own
-        yield
-        return
-    runtest = item.runtest
+class _Subtests:
+    """A pytest plugin that keeps the first failed subtest, which is not among a test's reports."""
 
-    def run_and_check_faults() -> None:
-        __tracebackhide__ = True
-        runtest()
-        text = ""
-        if running.cluster is not None:
-            try:
-                running.cluster.check_assertions()
-                running.cluster.check_programs()
-                running.cluster.faults.check()
-            except (ProgramFails, FaultWithoutEffect) as problem:
-                text = str(problem)
-        if text:
-            pytest.fail(text, pytrace=False)
+    failure: pytest.TestReport | None = None
 
-    item.runtest = run_and_check_faults  # type: ignore[method-assign]
+    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
+        """Note the result of a subtest."""
+        if report.failed:
+            self.failure = self.failure or report
+
+
+def _call_and_finish(runtest: Callable[[], None], running: Running) -> None:
+    """Call the test, and make the last checks of its cluster."""
+    __tracebackhide__ = True
+    runtest()
     try:
-        yield
-    finally:
-        item.runtest = runtest  # type: ignore[method-assign]
+        if running.cluster is not None:
+            running.cluster.finish()
+    except (ProgramFails, FaultWithoutEffect, Violated) as problem:
+        raise pytest.fail.Exception(str(problem), pytrace=False) from None
 
 
 def _message(report: pytest.TestReport) -> str:
@@ -154,21 +159,6 @@ def _signature(report: pytest.TestReport) -> str:
 def replay_command(item: pytest.Item, replay: Replay) -> str:
     """Return the shell command that repeats a run."""
     return f"pytest {shlex.quote(node_id_of(item))} --kactors-replay={replay}"
-
-
-class _Sibling:
-    """Replaces pytest's next test, so that fixtures of module and session are not torn down."""
-
-    def __init__(self, item: pytest.Item) -> None:
-        self._item = item
-
-    def listchain(self) -> list[Any]:
-        """Return the parent nodes, as pytest's nodes do."""
-        return self._item.listchain()[:-1]
-
-
-def _sibling(item: pytest.Item) -> Any:
-    return _Sibling(item)
 
 
 @contextmanager

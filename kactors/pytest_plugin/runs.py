@@ -22,8 +22,11 @@ def prepare_for_copies(item: pytest.Item) -> None:
         temporary_paths.getbasetemp()
 
 
-def capture_separately(item: pytest.Item) -> None:
-    """Give a copy its own capture of output; the parent's files are shared with other copies."""
+def detach_copy(item: pytest.Item) -> None:
+    """Keep a copy from reporting, from ending the parent's fixtures, and from using its capture."""
+    item.config.hook.pytest_runtest_logreport._hookimpls.clear()
+    for finalizers, _ in item.session._setupstate.stack.values():
+        finalizers.clear()
     capture: Any = item.config.pluginmanager.getplugin("capturemanager")
     if capture is not None and capture._global_capturing is not None:
         _ABANDONED.append(capture._global_capturing)

@@ -13,7 +13,9 @@ from kactors.operators.scripted.cluster import Cluster, Violated
 from kactors.operators.scripted.options import Options
 from kactors.operators.scripted.schedule import Replay
 from kactors.runtime.clock import NANOSECONDS
-from kactors.scenario import Always, Gone
+from kactors.scenario import Always, Eventually, Gone, Ready, deployment
+from kactors.scenario.oracle import Oracle
+from kactors.scenario.oracles import ORACLES
 from kactors.transport.link import LinkRule
 
 pytestmark = pytest.mark.slow
@@ -24,7 +26,7 @@ SETTINGS = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "setti
 @pytest.fixture(scope="module")
 def run():
     """Return a function that calls another with a new cluster, and returns its result."""
-    options = Options(storm=None, nodes=1)
+    options = Options(storm=None, nodes=1, oracles=ORACLES)
     environment = prepared.environment_for(options)
     yield lambda story: in_copy(
         lambda: story(Cluster(environment, options, Replay(0, ()), Path(__file__)))
@@ -97,3 +99,65 @@ def test_a_deletion_succeeds_although_its_answers_are_lost_for_long(run):
         return [error_of(NotFound, cluster.delete, "configmaps", "settings") for _ in range(2)]
 
     assert run(story) == ["", 'configmaps "settings" not found']
+
+
+def test_a_goal_that_is_open_when_the_test_returns_is_decided(run):
+    def story(cluster):
+        cluster.apply(SETTINGS, deployment("web", 1))
+        gone = Eventually("gone", Gone("configmaps", "settings", "default"), within=20)
+        cluster.require(Eventually("up", Ready("web"), within=15), gone)
+        return error_of(Violated, cluster.finish), error_of(Violated, cluster.finish)
+
+    first, second = run(story)
+
+    assert first.startswith("gone: not within 20 s")
+    assert not second, "a violation that the test has caught is not raised again"
+
+
+def test_a_goal_begins_when_it_is_required(run):
+    def story(cluster):
+        cluster.run_for(20)
+        cluster.apply(deployment("web", 1))
+        cluster.require(Eventually("up", Ready("web"), within=15))
+        cluster.settle()
+        cluster.finish()
+        return cluster.coverage().goals_judged
+
+    assert run(story) == 1
+
+
+class Last(Oracle):
+    """Objects at the end."""
+
+    name = "last"
+
+    def finish(self, *, converged):
+        self.object_to("the end", f"{converged=}")
+
+
+@pytest.mark.parametrize(("seconds", "converged"), [(0, True), (1, False)])
+def test_oracles_judge_the_end_of_a_test(run, seconds, converged):
+    def story(cluster):
+        cluster._environment.watch(Last)
+        cluster.settle()
+        cluster.run_for(seconds)
+        return error_of(Violated, cluster.finish)
+
+    assert run(story) == f"{converged=}"
+
+
+def test_the_history_has_objects_that_are_signs_of_life_too(run):
+    def story(cluster):
+        cluster.run_for(12)
+        return len(cluster.history("leases"))
+
+    assert run(story)
+
+
+def test_an_annotation_that_quotes_a_spec_is_no_handler_of_kopf(run):
+    def story(cluster):
+        annotations = {"last-handled": '{"spec": {"retries": 3, "state": "started"}}'}
+        cluster.apply({**SETTINGS, "metadata": {"name": "settings", "annotations": annotations}})
+        return error_of(AssertionError, cluster.settle, 10)
+
+    assert not run(story)

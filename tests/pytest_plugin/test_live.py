@@ -4,7 +4,11 @@ import os
 
 import pytest
 
-from kactors.errors import KactorsError
+from kactors.errors import KactorsError, UntestedWarning
+from kactors.operators.scripted.live import live_cluster
+from kactors.operators.scripted.options import Options
+from kactors.scenario import Storm
+from kactors.scenario.oracles import ORACLES
 
 pytestmark = pytest.mark.slow
 
@@ -41,3 +45,10 @@ def test_a_program_finds_a_live_cluster_and_a_refused_update_shows_no_password(c
     with pytest.raises(KactorsError, match="may not change") as raised:
         cluster.apply(*map(pod, PASSWORDS))
     assert "hunter" not in str(raised.getrepr(funcargs=True, truncate_args=False))
+
+
+@pytest.mark.filterwarnings("error::kactors.errors.UntestedWarning")
+@pytest.mark.parametrize("marker", [{"seeds": 5}, {"oracles": ORACLES}, {"storm": Storm()}])
+def test_arguments_that_a_live_cluster_ignores_get_a_warning(marker, tmp_path):
+    with pytest.raises(UntestedWarning, match="ignores"), live_cluster(Options(**marker), tmp_path):
+        pass

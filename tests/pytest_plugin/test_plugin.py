@@ -377,3 +377,75 @@ def test_all_are_there():
     assert len(set(paths)) == len(paths) == sum(map(os.path.exists, paths)) == 4
 """
     run(tests).assert_outcomes(passed=2)
+
+
+@pytest.mark.slow
+def test_a_failed_subtest_fails_its_seed_and_a_strict_xfail_needs_one_seed_that_fails(run):
+    pytest.importorskip("_pytest.subtests")
+    tests = """
+@pytest.mark.kactors(storm=None, seeds=3)
+def test_parts(cluster, subtests):
+    with subtests.test("part"):
+        assert cluster.seed != 1
+
+@pytest.mark.xfail(strict=True)
+@pytest.mark.parametrize("failing", [1, None])
+@pytest.mark.kactors(storm=None, seeds=2)
+def test_known(cluster, failing):
+    assert cluster.seed != failing
+"""
+    result = run(tests, "--kactors-jobs=1")
+
+    result.assert_outcomes(failed=2, xfailed=1)
+    result.stdout.fnmatch_lines(["*assert 1 != 1", "seed 1 of 3, *", "*test_known?None? - ?XPASS*"])
+
+
+@pytest.mark.slow
+def test_each_fixture_is_torn_down_once_by_the_process_that_has_set_it_up(run, pytester):
+    tests = """
+def note(text):
+    with open("notes", "a") as notes:
+        print(text, file=notes)
+
+@pytest.fixture(scope="module")
+def shared():
+    yield
+    note("shared")
+    raise OSError("in the teardown")
+
+@pytest.fixture(scope="session")
+def own():
+    yield
+    note("own")
+
+def test_plain(shared):
+    pass
+
+@pytest.mark.kactors(storm=None, seeds=2)
+def test_marked(shared, own):
+    pass
+"""
+    result = run(tests, "--kactors-jobs=1")
+
+    result.assert_outcomes(passed=2, errors=1)
+    assert (pytester.path / "notes").read_text().split() == ["own", "own", "shared"]
+    result.stdout.fnmatch_lines(["*warning: the test did not use the fixture `cluster`*"])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("decorator", ["", "@settings(max_examples=1)\n@given(st.none())"])
+def test_a_test_is_finished_with_and_without_hypothesis(run, decorator):
+    tests = f"""
+from hypothesis import given, settings, strategies as st
+
+@pytest.fixture
+def value():
+    pass
+
+@pytest.mark.kactors(storm=None, seeds=1)
+{decorator}
+def test_it(cluster, value):
+    cluster.run_program(lambda: open("missing"))
+    cluster.run_for(5)
+"""
+    run(tests).stdout.fnmatch_lines(["*ends at every start: FileNotFoundError*", "*1 failed*"])

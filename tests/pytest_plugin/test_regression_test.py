@@ -145,3 +145,8 @@ class TestIt:
     assert "test_other" not in test
     assert f"from {ORACLES[0].__module__} import {ORACLES[0].__name__}" in imports
     assert "from kactors.scenario import At, Crash, NodePool, Topology" in imports
+
+
+def test_faults_are_injected_through_the_fixture_that_the_test_uses(pytester):
+    test, _ = printed(pytester, "def test_it(cluster, kactors_cluster):\n    pass", 2)
+    assert "    kactors_cluster.inject(" in test

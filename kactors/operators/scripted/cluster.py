@@ -34,10 +34,10 @@ from kactors.programs.command import words_of
 from kactors.programs.endings import ends_at_every_start
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.random import stream
-from kactors.scenario.assertions.goals import Goal
+from kactors.scenario.assertions.goals import Eventually, Goal
 from kactors.scenario.runner.coverage import coverage_of
 from kactors.scenario.runner.goal_checker import GoalChecker
-from kactors.scenario.runner.ground_truth import SIGNS_OF_LIFE, Change
+from kactors.scenario.runner.ground_truth import Change
 from kactors.scenario.runner.outcome import Violation
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.storms.program_faults import Writer
@@ -47,6 +47,8 @@ from kactors.scenario.storms.program_steps import ProgramSteps
 _QUIET_S: Final = 3.0
 #: kopf and others repeat what has failed after a minute, and may do so several times.
 _TIMEOUT_S: Final = 600.0
+#: As in a scenario, oracles judge the end of a cluster that has been settled for this long.
+_HELD_S: Final = 10
 #: Share of the chaos in which a test's next action comes, if it does not come at once.
 _ACTS_WITHIN: Final = 0.3
 _TRIES: Final = 30
@@ -75,8 +77,8 @@ class Cluster:
     """A simulated cluster with random faults that depend on a seed.
 
     Time passes only while a method runs. A test has parts, each of which ends with `settle` and has
-    its own faults. The faults of a part begin with the first method call while a program runs, and
-    further calls happen at random times among them.
+    its own faults. The faults of a part begin with the first `apply` or `delete` while a program
+    runs, or else with `settle`. Further calls happen at random times among them.
 
     Attributes:
         name: the name of the test.
@@ -114,6 +116,8 @@ class Cluster:
         self._programs: list[Any] = []
         self._goals: list[GoalChecker] = []
         self._chaos_ends_s: float | None = None
+        self._settled_s: float | None = None
+        self._has_objected = False
         self._unchecked_ns = 0
         aim = aim or Aim()
         chance = aim.chance(replay.seed) if options.storm == CONTROLLER else replay.seed
@@ -264,7 +268,9 @@ class Cluster:
 
     def require(self, *goals: Goal) -> None:
         """Check goals of `kactors.scenario` from now on, once every second."""
-        self._goals.append(GoalChecker(goals, self._environment.object_to, liveness=True))
+        now_s = self._environment.clock.now_s
+        later = [_not_before(goal, now_s) for goal in goals]
+        self._goals.append(GoalChecker(later, self._environment.object_to, liveness=True))
 
     def run_for(self, seconds: float) -> None:
         """Let time pass.
@@ -320,6 +326,7 @@ class Cluster:
             waiting = waiting or next((goal.waits for goal in self._goals if goal.waits), "")
             if not waiting:
                 self.timeline.add("settled")
+                self._settled_s = self._environment.clock.now_s
                 return
         text = f"the cluster has not settled {timeout:g} s after the faults: {waiting}"
         raise NotSettled("; ".join([*list(self.failed_calls.refusals)[:1], text]))
@@ -335,11 +342,34 @@ class Cluster:
             if (program.restarts or never_started) and (text := ends_at_every_start(program)):
                 raise ProgramFails(text)
 
-    def check_assertions(self) -> None:
-        """Raise `AssertionError` if one has failed in a program, and nobody has handled it."""
+    def finish(self) -> None:
+        """Make the checks that are left when the test has returned.
+
+        Raises:
+            AssertionError: one has failed in a program, and nobody has handled it.
+            ProgramFails, FaultWithoutEffect: the test proves nothing.
+            Violated: a goal was missed, or an oracle objects.
+        """
         __tracebackhide__ = True
-        if failed := self._environment.world.simulation.unhandled.assertions():
+        environment, oracles = self._environment, self._environment.oracles
+        if failed := environment.world.simulation.unhandled.assertions():
             raise AssertionError("\n".join(map(str, failed)))
+        self.check_programs()
+        self.faults.check()
+        if self._has_objected:  # the test has expected that
+            return
+        converged = self._settled_s == environment.clock.now_s
+        for second in range(int(_TIMEOUT_S)):
+            is_early = converged and any(second < _HELD_S or oracle.waits() for oracle in oracles)
+            if not is_early and not any(checker.waits for checker in self._goals):
+                break
+            self.faults.heal_drawn()
+            self._advance(1.0)
+        for checker in self._goals:
+            checker.finish(environment.clock.now_s)
+        for oracle in oracles:
+            oracle.finish(converged=converged)
+        self._raise_violation()
 
     def coverage(self) -> Coverage:
         """Return what this run of the test has tested so far."""
@@ -446,12 +476,16 @@ class Cluster:
                 view = environment.look()
                 for checker in self._goals:
                     checker.look(view)
-        if environment.violations:
-            first = environment.violations[0]
-            logs = (line for tail in first.logs for line in tail.text_lines())
-            raise Violated("\n".join((first.text, *logs)))
+        self._raise_violation()
         for program in self._programs:
             self.timeline.follow(program)
+
+    def _raise_violation(self) -> None:
+        __tracebackhide__ = True
+        if self._environment.violations:
+            self._has_objected, first = True, self._environment.violations[0]
+            logs = (line for tail in first.logs for line in tail.text_lines())
+            raise Violated("\n".join((first.text, *logs)))
 
     def _begin_part(self) -> float:
         """Arm the faults of this part of the test, unless done; return the time when they end."""
@@ -490,7 +524,7 @@ class Cluster:
         return line
 
     def _record_version(self, change: Change) -> None:
-        if change.after is not None and change.resource not in SIGNS_OF_LIFE:
+        if change.after is not None:
             self._stored.setdefault(change.resource, []).append(change.after)
 
     def _watch(self, writer: Writer) -> None:
@@ -533,6 +567,12 @@ class Cluster:
         now_s = self._environment.clock.now_s
         if not self._environment.violations:
             self._environment.violations.append(Violation("test", "test", text, now_s))
+
+
+def _not_before(goal: Goal, now_s: float) -> Goal:
+    """Return a goal that neither judges the past, nor counts it against its deadline."""
+    is_over = not isinstance(goal, Eventually) and goal.until is not None and goal.until < now_s
+    return goal if is_over else attrs.evolve(goal, after=max(goal.after, now_s))
 
 
 def _kind_and_name(obj: Object) -> str:

@@ -4,9 +4,7 @@ If a fault that a test injects has no effect, a passing test proves nothing. So 
 see `InjectedFaults.check`.
 """
 
-from collections.abc import Iterable, Iterator, Sequence
-
-import attrs
+from collections.abc import Iterable, Sequence
 
 from kactors.actors import World
 from kactors.faults.errors import UnknownHostError
@@ -15,25 +13,13 @@ from kactors.faults.injector import Injector, WithoutEffect
 from kactors.faults.message import Drop, Hold
 from kactors.faults.plan import FaultPlan
 from kactors.faults.reasons import is_of_host, why_no_effect, why_not_started
-from kactors.faults.when import At, Messages, Trigger, When
+from kactors.faults.when import At, When
 from kactors.operators.scripted.near_misses import NearMisses
 from kactors.runtime.clock import NANOSECONDS
 
 
 class FaultWithoutEffect(AssertionError):
     """A fault that the test has injected never had an effect, so the test proves nothing."""
-
-
-@attrs.frozen
-class _Injected:
-    """A fault plan that the test has injected.
-
-    Attributes:
-        place: the file and line at which it did so, if known.
-    """
-
-    injector: Injector
-    place: str
 
 
 class InjectedFaults:
@@ -47,17 +33,19 @@ class InjectedFaults:
     def __init__(self, world: World, chaos_s: float, *, followed: bool = False) -> None:
         self._world = world
         self._chaos_ns = round(chaos_s * NANOSECONDS)
-        self._injected: list[_Injected] = []
+        self._places: dict[Injector, str] = {}
         self._misses = NearMisses(world)
         if followed:
             self._misses.follow()
 
-    def add(self, injector: Injector, place: str = "") -> None:
-        """Track the faults of an injector that has just been started."""
-        self._injected.append(_Injected(injector, place))
+    def add(self, injector: Injector, place: str) -> None:
+        """Track the faults of an injector that has just been started at a file and line."""
+        self._places[injector] = place
         for fault in injector.plan:
-            for pattern, _ in _awaited(fault):
-                self._misses.look_for(pattern)
+            if isinstance(fault.start, When):
+                self._misses.look_for(fault.start.trigger)
+            if isinstance(fault, Drop | Hold):
+                self._misses.look_for(fault.messages)
 
     def waits_for(self, settling_since_ns: int) -> str:
         """Describe a fault that has not begun or not ended yet; empty if there is none.
@@ -68,19 +56,19 @@ class InjectedFaults:
         Args:
             settling_since_ns: the time at which the test began to wait for the cluster.
         """
-        now_ns = self._now_ns
-        for injected in self._injected:
-            next_ns = injected.injector.next_ns
+        now_ns = self._world.simulation.kernel.now_ns
+        for injector in self._places:
+            next_ns = injector.next_ns
             if next_ns is not None:
                 seconds = (next_ns - now_ns) / NANOSECONDS
                 return f"a fault of the test begins or ends in {seconds:g} s"
-        for injected in self._injected:
-            began_ns = injected.injector.unhealed_since_ns
+        for injector in self._places:
+            began_ns = injector.unhealed_since_ns
             if began_ns is not None:
                 heals_ns = max(began_ns, settling_since_ns) + self._chaos_ns
                 if heals_ns > now_ns:
                     return f"a fault is healed in {(heals_ns - now_ns) / NANOSECONDS:g} s"
-                injected.injector.heal_begun()
+                injector.heal_begun()
         return ""
 
     def check(self, unarmed: Iterable[tuple[Fault, str]]) -> None:
@@ -97,9 +85,9 @@ class InjectedFaults:
             for fault, line in unarmed
         ]
         ineffective += [
-            (missed.fault, injected.place, self._reason(missed))
-            for injected in self._injected
-            for missed in injected.injector.without_effect()
+            (missed.fault, place, self._reason(missed))
+            for injector, place in self._places.items()
+            for missed in injector.without_effect()
             if not (missed.began and is_of_host(missed.fault))
         ]
         if ineffective:
@@ -110,10 +98,6 @@ class InjectedFaults:
             ]
             headline = f"{subject} of this test never had an effect, so the test proves nothing:"
             raise FaultWithoutEffect("\n".join([headline, *texts]))
-
-    @property
-    def _now_ns(self) -> int:
-        return self._world.simulation.kernel.now_ns
 
     def _reason(self, missed: WithoutEffect) -> str:
         """Return why a fault had no effect, with the event that came closest to its trigger."""
@@ -138,11 +122,3 @@ def _missing_host_text(fault: Fault, hosts: Sequence[str]) -> str:
     except UnknownHostError as problem:
         return f"It names {str(problem).rpartition(', names ')[2]}"
     return "Its host was started only after its end, or nothing happened afterwards."
-
-
-def _awaited(fault: Fault) -> Iterator[tuple[Messages | Trigger, int]]:
-    """Yield the event patterns that trigger a fault, each with the number of the occurrence."""
-    if isinstance(fault.start, When):
-        yield fault.start.trigger, fault.start.occurrence
-    if isinstance(fault, Drop | Hold):
-        yield fault.messages, 1

@@ -15,6 +15,7 @@ import subprocess
 import sys
 import tempfile
 import time  # noqa: TID251 - live only
+import warnings
 from collections.abc import Generator, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -28,10 +29,10 @@ from kactors import platforms
 from kactors.api.meta import is_true, labels_of
 from kactors.api.objects import Object
 from kactors.api.redaction import Redactor
-from kactors.errors import KactorsError
+from kactors.errors import KactorsError, UntestedWarning
 from kactors.operators.manifests import read_manifests
 from kactors.operators.scripted.cluster import NotSettled
-from kactors.operators.scripted.options import Options
+from kactors.operators.scripted.options import CONTROLLER, Options
 from kactors.runtime.random import stream
 
 _START_S: Final = 60.0
@@ -216,6 +217,9 @@ def live_cluster(options: Options, folder: Path) -> Generator[LiveCluster]:
     Raises:
         KactorsError: the cluster does not start within a minute.
     """
+    if options.oracles or options.seeds not in (None, 1) or options.storm not in (None, CONTROLLER):
+        text = "live=True ignores `seeds`, `oracles` and the faults of `storm`"
+        warnings.warn(text, UntestedWarning, stacklevel=1)
     with tempfile.TemporaryDirectory(prefix="kactors-test-") as name:
         data, log = Path(name, "data"), Path(name, "log")
         topology = options.cluster
@@ -332,10 +336,7 @@ class LiveApi:
 
     def objects(self, word: str, namespace: str | None) -> list[Object]:
         """Return the objects of a kind; of all namespaces unless one is given."""
-        items: list[Object] = self.call("GET", self._collection_path(self.find(word), namespace))[
-            "items"
-        ]
-        return items
+        return list(self.call("GET", self._collection_path(self.find(word), namespace))["items"])
 
     def find(self, word: str) -> _Kind:
         """Return the resource with this plural, singular, short name or kind.

@@ -66,11 +66,7 @@ class Options:
             raise BadMarker(
                 f"seeds={self.seeds!r}: give a number from 1 on, such as 100, or a list of seeds"
             )
-        if isinstance(self.storm, str) and self.storm != CONTROLLER:
-            raise BadMarker(
-                f"storm={self.storm!r}: give {CONTROLLER!r}, a Storm(...), a FaultPlan(...) or None"
-            )
-        if not (self.storm is None or isinstance(self.storm, (str, Storm, FaultPlan))):
+        if self.storm not in (None, CONTROLLER) and not isinstance(self.storm, Storm | FaultPlan):
             raise BadMarker(
                 f"storm={self.storm!r}: give {CONTROLLER!r}, a Storm(...), a FaultPlan(...) or None"
             )

@@ -114,14 +114,9 @@ def aim_at(writers: Sequence[Writer], parts: Sequence[Sequence[ProgramStep]]) ->
 
 
 def drawn(
-    options: Options,
-    replay: Replay,
-    part: int,
-    writers: Sequence[Writer],
-    aim: Aim | None = None,
+    options: Options, replay: Replay, part: int, writers: Sequence[Writer], aim: Aim
 ) -> FaultPlan:
     """Return all faults of one part of a run, including those that a replay leaves out."""
-    aim = aim or Aim()
     match options.storm:
         case Storm() as storm:
             name = f"part {part}"

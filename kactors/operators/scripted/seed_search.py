@@ -226,10 +226,6 @@ class _ShrunkTest(Subject[Replay, Run]):
         """Execute a run."""
         return self._run(schedule)
 
-    def signature(self, outcome: Run) -> str | None:
-        """Return the signature of a failure."""
-        return outcome.signature or None
-
 
 def _alive(result: Run | Death, replay: Replay) -> Run:
     if isinstance(result, Death):

@@ -9,6 +9,7 @@ import asyncio
 import json
 import re
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from types import FrameType
 from typing import Any, Final
 
@@ -300,8 +301,9 @@ def _kopf_progress(obj: Any) -> Iterator[tuple[str, str]]:
     """Yield kopf's unfinished handlers, each with its last error."""
     progress = dict((obj.get("status") or {}).get("kopf", {}).get("progress") or {})
     for key, text in annotations_of(obj).items():
-        if text.startswith("{") and '"started"' in text and '"retries"' in text:
-            progress[key.partition("/")[2]] = json.loads(text)
+        with suppress(ValueError):  # other annotations may quote a spec with the same words
+            if text.startswith("{") and {"started", "retries"} <= json.loads(text).keys():
+                progress[key.partition("/")[2]] = json.loads(text)
     for handler, record in progress.items():
         if not (record.get("success") or record.get("failure")):
             yield handler, record.get("message") or ""

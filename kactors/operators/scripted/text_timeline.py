@@ -87,8 +87,7 @@ class TextTimeline:
         for span in (span for injector in injectors for span in injector.spans()):
             hosts = ", ".join(span.fault.hosts())
             entries.append((span.began_ns, f"FAULT {span.fault.kind} {hosts}".rstrip()))
-            if span.ended_ns not in (None, span.began_ns):
-                assert span.ended_ns is not None, span
+            if span.ended_ns is not None and span.ended_ns != span.began_ns:
                 entries.append((span.ended_ns, f"end of {span.fault.kind}"))
         entries.sort(key=lambda entry: entry[0])
         lines = [f"{(at - self._began_ns) / _NS:9.3f} s  {text}" for at, text in entries]

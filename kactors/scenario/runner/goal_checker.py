@@ -186,6 +186,7 @@ class GoalChecker:
 
     def finish(self, now_s: float) -> None:
         """Report goals that were never met, or never decidable, at the end of the run."""
+        self._now_s = now_s
         for standing in self._standings:
             goal = standing.goal
             if standing.undecided and isinstance(goal, Always) and self._liveness:
