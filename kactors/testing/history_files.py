@@ -1,6 +1,5 @@
 """The check of a recorded history within a time limit, as ``kactors check`` makes it."""
 
-import gc
 import json
 import re
 import signal
@@ -28,6 +27,7 @@ from kactors.checking.model import Model
 from kactors.checking.object_models import OBJECT_MODELS, Call
 from kactors.checking.operation import Operation
 from kactors.checking.transactions import transactions_of
+from kactors.garbage import paused_collector
 from kactors.search.cpu_limit import interrupted_after
 from kactors.search.user_code import CannotLoad, import_from, load_named
 
@@ -50,15 +50,10 @@ def _interrupted_at(end: float) -> Iterator[None]:
     if end == float("inf") or current_thread() is not main_thread():
         yield  # elsewhere only the search looks at the clock
         return
-    collecting = gc.isenabled()
-    gc.disable()  # what is raised in its callbacks is lost, and printed
-    try:
+    with paused_collector():  # what is raised in its callbacks is lost, and printed
         left = max(1e-3, end - time.perf_counter())
         with interrupted_after(left, _TimeUp, timer=signal.ITIMER_REAL):
             yield
-    finally:
-        if collecting:
-            gc.enable()
 
 
 def _model_of(name: str) -> Model[Any] | None:

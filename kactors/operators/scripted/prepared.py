@@ -1,12 +1,12 @@
 """Clusters that are up and running, copied for each run of a test."""
 
-import gc
 from typing import Any
 
 import attrs
 
 from kactors.cluster.http_front import serve_http
 from kactors.errors import KactorsError
+from kactors.garbage import restored_thresholds
 from kactors.operators.scripted.options import Options
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.scenario import Scenario
@@ -36,10 +36,9 @@ def environment_for(options: Options) -> RunEnvironment:
         environment = RunEnvironment.simulated(scenario, 0, options.oracles, takes_images=True)
         serve_http(environment.world, environment.cluster.blueprint)
         # What is entered there changes this process, and so the tests that are not ours.
-        threshold = gc.get_threshold()
-        environment.__enter__()
-        environment.come_up()
-        gc.set_threshold(*threshold)
+        with restored_thresholds():
+            environment.__enter__()
+            environment.come_up()
         if not environment.is_up:
             texts = "; ".join(
                 [f"{host}: {reason}" for host, reason in environment.world.given_up]
@@ -55,6 +54,5 @@ def close() -> None:
     """Stop the prepared cluster, if there is one."""
     environment, _PREPARED.environment = _PREPARED.environment, None
     if environment is not None:
-        threshold = gc.get_threshold()
-        environment.__exit__(None, None, None)
-        gc.set_threshold(*threshold)
+        with restored_thresholds():
+            environment.__exit__(None, None, None)
