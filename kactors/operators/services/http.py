@@ -41,7 +41,8 @@ async def serve_requests(port: int, answer: Callable[[ServiceRequest], ServiceRe
 
     async def connected(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
-            while (request := await _read_request(reader, writer)) is not None:
+            while True:
+                request = await _read_request(reader, writer)
                 _write_response(writer, request, answer(request))
                 await writer.drain()
         except (asyncio.IncompleteReadError, asyncio.LimitOverrunError, OSError, ValueError):
@@ -55,9 +56,7 @@ async def serve_requests(port: int, answer: Callable[[ServiceRequest], ServiceRe
 
 async def _read_request(
     reader: asyncio.StreamReader, writer: asyncio.StreamWriter
-) -> ServiceRequest | None:
-    if reader.at_eof():
-        return None
+) -> ServiceRequest:
     head = (await reader.readuntil(b"\r\n\r\n")).decode("latin-1")
     first, *lines = head.rstrip("\r\n").split("\r\n")
     method, target, _ = first.split(" ")

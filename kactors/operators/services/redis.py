@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Coroutine
 from contextlib import suppress
+from functools import partial
 from typing import Any, Final
 
 from kactors.operators.services.redis_commands import COMMANDS, OK, Command, call, integer
@@ -15,7 +16,7 @@ _PONG: Final = SimpleString("PONG")
 _SENT: Final = object()
 """Stands for a reply that was sent already."""
 #: The commands that take effect immediately, also within a transaction.
-_AT_ONCE: Final = ("multi", "exec", "discard", "watch", "quit", "reset")
+_AT_ONCE: Final = ("multi", "exec", "discard", "watch", "quit")
 
 
 class Redis:
@@ -33,7 +34,8 @@ class Redis:
 
     def __init__(self, port: int = 6379) -> None:
         self.port = port
-        self.databases = [Database(_loop_time) for _ in range(_DATABASES)]
+        self._loop: asyncio.AbstractEventLoop | None = None
+        self.databases = [Database(self._now) for _ in range(_DATABASES)]
         self.channels: dict[bytes, dict[_Session, None]] = {}
         self.pushed = asyncio.Event()
 
@@ -41,8 +43,13 @@ class Redis:
         """Return the main coroutine."""
         return self._serve()
 
+    def _now(self) -> float:
+        """Return the server's time, also to a test that reads the data from outside its loop."""
+        return (self._loop or asyncio.get_running_loop()).time()
+
     async def _serve(self) -> None:
         """Accept connections forever."""
+        self._loop = asyncio.get_running_loop()
         self.channels.clear()
         self.pushed = asyncio.Event()
         server = await asyncio.start_server(self._connected, port=self.port)
@@ -50,7 +57,7 @@ class Redis:
 
     async def _connected(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Serve one client's commands until it disconnects."""
-        session = _Session(self, writer)
+        session = _Session(self, reader, writer)
         try:
             while not session.ended:
                 words = await read_command(reader)
@@ -66,29 +73,36 @@ class Redis:
             writer.close()
 
 
-def _loop_time() -> float:
-    return asyncio.get_running_loop().time()
+def _flush(*databases: Database) -> SimpleString:
+    for database in databases:
+        for key in database.present():
+            database.delete(key)
+    return OK
 
 
 class _Session:
     """A connection, with its protocol version, database, transaction and channels."""
 
-    def __init__(self, server: Redis, writer: asyncio.StreamWriter) -> None:
+    def __init__(
+        self, server: Redis, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+    ) -> None:
         self.ended = False
         self._server = server
-        self._writer = writer
+        self._reader, self._writer = reader, writer
         self._version = 2
         self._database = server.databases[0]
         self._queued: list[list[bytes]] | None = None
         self._broken = self._executing = False
         self._watched: list[tuple[Database, bytes, int]] = []
         self._own: dict[str, Command] = {
-            "blpop": self._command_blpop,
-            "brpop": self._command_brpop,
+            "blpop": partial(self._blocking_pop, "lpop"),
+            "brpop": partial(self._blocking_pop, "rpop"),
             "client": self._command_client,
             "discard": self._command_discard,
             "echo": lambda text: text,
             "exec": self._command_exec,
+            "flushall": lambda *_: _flush(*server.databases),
+            "flushdb": lambda *_: _flush(self._database),
             "hello": self._command_hello,
             "auth": lambda *_: OK,
             "multi": self._begin,
@@ -204,12 +218,6 @@ class _Session:
 
     # -- waiting for elements ------------------------------------------------------------------
 
-    async def _command_blpop(self, *arguments: bytes) -> Any:
-        return await self._blocking_pop("lpop", *arguments)
-
-    async def _command_brpop(self, *arguments: bytes) -> Any:
-        return await self._blocking_pop("rpop", *arguments)
-
     async def _blocking_pop(self, name: str, *arguments: bytes) -> Any:
         """Remove an element from the first non-empty list, waiting up to a timeout."""
         *keys, seconds = arguments or (b"",)
@@ -230,6 +238,8 @@ class _Session:
                         return None
                     self._server.pushed.clear()
                     await self._server.pushed.wait()
+                    if self._reader.at_eof() or self._writer.is_closing():
+                        return None  # the client is gone, so an element would be lost
         return None
 
     # -- channels ------------------------------------------------------------------------------

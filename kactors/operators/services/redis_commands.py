@@ -1,10 +1,8 @@
 """The Redis commands that use one database."""
 
 import inspect
-import math
 from collections.abc import Callable, Sequence
-from fnmatch import translate
-from re import compile as compile_pattern
+from fnmatch import fnmatchcase
 from typing import Any, Final
 
 from kactors.operators.services.redis_data import Database
@@ -58,8 +56,7 @@ def _type_of_key(db: Database, key: bytes) -> SimpleString:
 
 
 def _matching_keys(db: Database, pattern: bytes) -> list[bytes]:
-    matches = compile_pattern(translate(pattern.decode("latin-1"))).match
-    return [key for key in db.present() if matches(key.decode("latin-1"))]
+    return [key for key in db.present() if fnmatchcase(key, pattern.replace(b"[^", b"[!"))]
 
 
 def _scan(db: Database, cursor: bytes, *options: bytes) -> list[Any]:
@@ -90,7 +87,7 @@ def _ttl_command(unit: float) -> Command:
         if not db.has(key):
             return -2
         seconds = db.left(key)
-        return -1 if seconds is None else math.ceil(seconds / unit)
+        return -1 if seconds is None else int(seconds / unit + 0.5)
 
     return left
 
@@ -100,12 +97,6 @@ def _remove_expiry(db: Database, key: bytes) -> int:
         return 0
     db.expire(key, None)
     return 1
-
-
-def _flush_database(db: Database, *_: bytes) -> SimpleString:
-    for key in db.present():
-        db.delete(key)
-    return OK
 
 
 def _options(words: Sequence[bytes], known: dict[bytes, int]) -> dict[bytes, Any]:
@@ -140,10 +131,6 @@ def _set_string(db: Database, key: bytes, value: bytes, *options: bytes) -> Any:
     return before if b"GET" in settings else OK
 
 
-def _get_string(db: Database, key: bytes) -> bytes | None:
-    return db.get(key, bytes)
-
-
 def _get_and_delete(db: Database, key: bytes) -> bytes | None:
     value = db.get(key, bytes)
     if value is not None:
@@ -164,16 +151,10 @@ def _get_many(db: Database, key: bytes, *keys: bytes) -> list[bytes | None]:
     return [value if isinstance(value, bytes) else None for value in values]
 
 
-def _increment_command(sign: int, *, by_one: bool = False) -> Command:
-    def increment_key(db: Database, key: bytes, by: bytes) -> int:
-        value = integer(db.get(key, bytes) or b"0") + sign * integer(by)
-        db.put(key, b"%d" % value, db.left(key))
-        return value
-
-    def change_by_one(db: Database, key: bytes) -> int:
-        return increment_key(db, key, b"1")
-
-    return change_by_one if by_one else increment_key
+def _increment(db: Database, key: bytes, by: int) -> int:
+    value = integer(db.get(key, bytes) or b"0") + by
+    db.put(key, b"%d" % value, db.left(key))
+    return value
 
 
 def _append_string(db: Database, key: bytes, value: bytes) -> int:
@@ -200,10 +181,6 @@ def _hash_set_new(db: Database, key: bytes, field: bytes, value: bytes) -> int:
 
 def _hash_get_all(db: Database, key: bytes) -> dict[bytes, bytes]:
     return dict(db.get(key, dict) or {})
-
-
-def _hash_get(db: Database, key: bytes, field: bytes) -> bytes | None:
-    return _hash_get_all(db, key).get(field)
 
 
 def _hash_get_many(db: Database, key: bytes, *fields: bytes) -> list[bytes | None]:
@@ -258,8 +235,8 @@ def _list_range(db: Database, key: bytes, first: bytes, last: bytes) -> list[byt
 
 def _list_remove(db: Database, key: bytes, count: bytes, value: bytes) -> int:
     """Remove equal elements: ``count`` from the left, from the right if negative, all if 0."""
-    items = db.change(key, list)
     wanted = integer(count)
+    items = db.change(key, list)
     places = [index for index, item in enumerate(items) if item == value]
     chosen = places[wanted:] if wanted < 0 else places[: wanted or None]
     for index in reversed(chosen):
@@ -293,18 +270,16 @@ def _set_remove(db: Database, key: bytes, member: bytes, *members: bytes) -> int
 COMMANDS: Final[dict[str, Command]] = {
     "append": _append_string,
     "dbsize": lambda db: len(db.present()),
-    "decr": _increment_command(-1, by_one=True),
-    "decrby": _increment_command(-1),
+    "decr": lambda db, key: _increment(db, key, -1),
+    "decrby": lambda db, key, by: _increment(db, key, -integer(by)),
     "del": _delete_keys,
     "exists": _count_existing,
     "expire": _expire_command(1.0),
-    "flushall": _flush_database,
-    "flushdb": _flush_database,
-    "get": _get_string,
+    "get": lambda db, key: db.get(key, bytes),
     "getdel": _get_and_delete,
     "hdel": _hash_delete,
     "hexists": lambda db, key, field: int(field in _hash_get_all(db, key)),
-    "hget": _hash_get,
+    "hget": lambda db, key, field: _hash_get_all(db, key).get(field),
     "hgetall": _hash_get_all,
     "hincrby": _hash_increment,
     "hkeys": lambda db, key: list(_hash_get_all(db, key)),
@@ -313,8 +288,8 @@ COMMANDS: Final[dict[str, Command]] = {
     "hset": _hash_set,
     "hsetnx": _hash_set_new,
     "hvals": lambda db, key: list(_hash_get_all(db, key).values()),
-    "incr": _increment_command(1, by_one=True),
-    "incrby": _increment_command(1),
+    "incr": lambda db, key: _increment(db, key, 1),
+    "incrby": lambda db, key, by: _increment(db, key, integer(by)),
     "keys": _matching_keys,
     "llen": lambda db, key: len(db.get(key, list) or ()),
     "lpop": _pop_command(left=True),

@@ -36,9 +36,6 @@ def encode(value: Any, version: int) -> bytes:
             return f"-{value}\r\n".encode()
         case int():
             return b":%d\r\n" % value
-        case float():
-            text = f"{value:.17g}"
-            return f",{text}\r\n".encode() if version >= 3 else encode(text.encode(), version)
         case bytes():
             return b"$%d\r\n%b\r\n" % (len(value), value)
         case str():
@@ -50,7 +47,7 @@ def encode(value: Any, version: int) -> bytes:
             if version >= 3:
                 return f"%{len(value)}\r\n".encode() + b"".join(encode(e, version) for e in flat)
             return _encode_sequence("*", flat, version)
-        case set() | frozenset():
+        case set():
             return _encode_sequence("~" if version >= 3 else "*", sorted(value), version)
     return _encode_sequence("*", value, version)
 

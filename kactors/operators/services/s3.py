@@ -5,7 +5,7 @@ import time  # noqa: TID251 - of the host on which it runs
 from collections.abc import Coroutine, Mapping
 from email.utils import formatdate
 from hashlib import md5
-from html import escape
+from html import escape, unescape
 from typing import Any, Final
 from urllib.parse import unquote
 
@@ -15,12 +15,14 @@ from kactors.operators.services.http import ServiceRequest, ServiceResponse, ser
 
 _SPACE: Final = 'xmlns="http://s3.amazonaws.com/doc/2006-03-01/"'
 _LISTED_MAX: Final = 1000
-_STORED_HEADERS: Final = (
-    "content-type",
-    "content-encoding",
-    "cache-control",
-    "content-disposition",
+_STORED_HEADERS: Final = re.compile(
+    r"content-(type|encoding|disposition)|cache-control|x-amz-meta-.*"
 )
+#: Any other parameter without a value names a subresource that is missing here, as in ``?tagging``.
+_MAY_BE_EMPTY: Final = frozenset((
+    "continuation-token", "delete", "delimiter", "encoding-type", "location", "marker", "prefix",
+    "start-after", "uploads", "versionId",
+))  # fmt: skip
 
 
 @attrs.frozen
@@ -53,7 +55,8 @@ class S3:
     """A server for programs under test: ``cluster.run_service(S3("backups"), name="s3")``.
 
     Its address is ``http://s3``, with buckets in the path, as for MinIO. It accepts any signature.
-    Its data survives restarts of the host, as if it were on a disk.
+    Its data survives restarts of the host, as if it were on a disk. It answers 501 to requests for
+    what it lacks, such as tags, policies and versions.
 
     Args:
         buckets: the initial buckets.
@@ -66,7 +69,7 @@ class S3:
     def __init__(self, *buckets: str, port: int = 80) -> None:
         self.port = port
         self.buckets: dict[str, dict[str, Stored]] = {name: {} for name in buckets}
-        self._uploads: dict[str, dict[int, bytes]] = {}
+        self._uploads: dict[str, tuple[Mapping[str, str], dict[int, bytes]]] = {}
         self._begun = 0
 
     def __call__(self) -> Coroutine[Any, Any, None]:
@@ -76,11 +79,12 @@ class S3:
     def _handle_request(self, request: ServiceRequest) -> ServiceResponse:
         _, bucket, key = (*request.path.split("/", 2), "", "")[:3]
         try:
+            _refuse_subresources(request.query)
             if not bucket:
                 return _xml_response("ListAllMyBucketsResult", _buckets_xml(self.buckets))
             if not key:
                 return self._handle_bucket(request, bucket)
-            return self._handle_object(request, self._bucket_objects(bucket), key)
+            return self._handle_object(request, bucket, key)
         except S3Error as problem:
             text = _xml_elements(
                 {"Code": problem.code, "Message": problem.code, "Resource": request.path}
@@ -111,38 +115,32 @@ class S3:
                 return ServiceResponse(204)
             case "GET" if "location" in request.query:
                 return _xml_response("LocationConstraint", "")
-            case "GET":
+            case "GET" if "uploads" not in request.query:
                 return _list_objects(name, objects, request.query)
             case "POST" if "delete" in request.query:
                 keys = re.findall(r"<Key>(.*?)</Key>", request.body.decode())
                 for key in keys:
-                    objects.pop(_xml_unescaped(key), None)
+                    objects.pop(unescape(key), None)
                 gone = "".join(f"<Deleted><Key>{key}</Key></Deleted>" for key in keys)
                 return _xml_response("DeleteResult", gone)
         raise S3Error(501, "NotImplemented")
 
     # -- objects -------------------------------------------------------------------------------
 
-    def _handle_object(
-        self, request: ServiceRequest, objects: dict[str, Stored], key: str
-    ) -> ServiceResponse:
+    def _handle_object(self, request: ServiceRequest, bucket: str, key: str) -> ServiceResponse:
+        objects = self._bucket_objects(bucket)
+        _check_preconditions(request, objects.get(key))
         if "uploads" in request.query or "uploadId" in request.query:
-            return self._handle_multipart(request, objects, key)
+            return self._handle_multipart(request, bucket, key)
         match request.method:
             case "PUT" if "x-amz-copy-source" in request.headers:
                 source = unquote(request.headers["x-amz-copy-source"]).lstrip("/")
-                bucket, _, original = source.partition("/")
-                copied = _require_object(self._bucket_objects(bucket), original)
+                other, _, original = source.partition("/")
+                copied = _require_object(self._bucket_objects(other), original)
                 stored = _store_object(objects, key, copied.body, copied.headers)
                 return _xml_response("CopyObjectResult", _xml_elements({"ETag": stored.tag}))
             case "PUT":
-                _check_preconditions(request.headers, objects.get(key))
-                headers = {
-                    name: value
-                    for name, value in request.headers.items()
-                    if name in _STORED_HEADERS or name.startswith("x-amz-meta-")
-                }
-                stored = _store_object(objects, key, _body(request), headers)
+                stored = _store_object(objects, key, _body(request), request.headers)
                 return ServiceResponse(headers={"ETag": stored.tag})
             case "GET" | "HEAD":
                 return _get_object(_require_object(objects, key), request.headers.get("range", ""))
@@ -151,34 +149,39 @@ class S3:
                 return ServiceResponse(204)
         raise S3Error(501, "NotImplemented")
 
-    def _handle_multipart(
-        self, request: ServiceRequest, objects: dict[str, Stored], key: str
-    ) -> ServiceResponse:
+    def _handle_multipart(self, request: ServiceRequest, bucket: str, key: str) -> ServiceResponse:
         """Handle a request of a multipart upload: start, part, completion or abortion."""
+        if request.method in {"GET", "HEAD"} or "x-amz-copy-source" in request.headers:
+            raise S3Error(501, "NotImplemented")
+        place = _xml_elements({"Bucket": bucket, "Key": key})
         if request.method == "POST" and "uploads" in request.query:
             self._begun += 1
             name = f"upload-{self._begun}"
-            self._uploads[name] = {}
-            return _xml_response(
-                "InitiateMultipartUploadResult", _xml_elements({"Key": key, "UploadId": name})
-            )
+            self._uploads[name] = (request.headers, {})
+            content = place + _xml_elements({"UploadId": name})
+            return _xml_response("InitiateMultipartUploadResult", content)
         name = request.query.get("uploadId", "")
         if name not in self._uploads:
             raise S3Error(404, "NoSuchUpload")
+        headers, parts = self._uploads[name]
         if request.method == "PUT":
-            body = _body(request)
-            self._uploads[name][int(request.query["partNumber"])] = body
+            body = parts[int(request.query["partNumber"])] = _body(request)
             return ServiceResponse(headers={"ETag": _etag(body)})
-        parts = self._uploads.pop(name)
         if request.method == "DELETE":
+            del self._uploads[name]
             return ServiceResponse(204)
         wanted = [int(digits) for digits in re.findall(rb"<PartNumber>(\d+)<", request.body)]
         if not wanted or any(number not in parts for number in wanted):
             raise S3Error(400, "InvalidPart")
-        stored = _store_object(objects, key, b"".join(parts[number] for number in wanted), {})
-        return _xml_response(
-            "CompleteMultipartUploadResult", _xml_elements({"Key": key, "ETag": stored.tag})
-        )
+        del self._uploads[name]
+        body = b"".join(parts[number] for number in wanted)
+        tag = _store_object(self.buckets[bucket], key, body, headers).tag
+        return _xml_response("CompleteMultipartUploadResult", place + _xml_elements({"ETag": tag}))
+
+
+def _refuse_subresources(query: Mapping[str, str]) -> None:
+    if any(not value and name not in _MAY_BE_EMPTY for name, value in query.items()):
+        raise S3Error(501, "NotImplemented")
 
 
 def _etag(body: bytes) -> str:
@@ -188,7 +191,8 @@ def _etag(body: bytes) -> str:
 def _store_object(
     objects: dict[str, Stored], key: str, body: bytes, headers: Mapping[str, str]
 ) -> Stored:
-    objects[key] = Stored(body, headers, _etag(body), time.time())
+    kept = {name: value for name, value in headers.items() if _STORED_HEADERS.fullmatch(name)}
+    objects[key] = Stored(body, kept, _etag(body), time.time())
     return objects[key]
 
 
@@ -198,18 +202,25 @@ def _require_object(objects: dict[str, Stored], key: str) -> Stored:
     return objects[key]
 
 
-def _check_preconditions(headers: Mapping[str, str], present: Stored | None) -> None:
-    """Raise an error unless the conditions of a write are met."""
-    wanted = headers.get("if-match")
-    if wanted is not None and (present is None or wanted != present.tag):
+def _check_preconditions(request: ServiceRequest, present: Stored | None) -> None:
+    """Raise an error unless the conditions of a request are met."""
+    wanted = request.headers.get("if-match", "").strip('"')
+    if wanted and (present is None or wanted not in {"*", present.tag.strip('"')}):
         raise S3Error(404 if present is None else 412, "PreconditionFailed")
-    if headers.get("if-none-match") == "*" and present is not None:
+    if (
+        present
+        and request.method in {"PUT", "POST"}
+        and request.headers.get("if-none-match") == "*"
+    ):
         raise S3Error(412, "PreconditionFailed")
 
 
 def _body(request: ServiceRequest) -> bytes:
     """Return the object in a request, without the chunk signatures of clients."""
-    if "aws-chunked" not in request.headers.get("content-encoding", ""):
+    # minio-go sends chunks without naming that encoding, and none at all for an empty object.
+    is_streamed = request.headers.get("x-amz-content-sha256", "").startswith("STREAMING-")
+    is_chunked = is_streamed or "aws-chunked" in request.headers.get("content-encoding", "")
+    if not (is_chunked and request.body):
         return request.body
     body, rest = bytearray(), request.body
     while rest:
@@ -254,12 +265,6 @@ def _xml_response(name: str, content: str, *, status: int = 200) -> ServiceRespo
 
 def _xml_elements(values: Mapping[str, Any]) -> str:
     return "".join(f"<{name}>{escape(str(value))}</{name}>" for name, value in values.items())
-
-
-def _xml_unescaped(text: str) -> str:
-    for sign, escaped in (("<", "&lt;"), (">", "&gt;"), ('"', "&quot;"), ("&", "&amp;")):
-        text = text.replace(escaped, sign)
-    return text
 
 
 def _iso_time(at: float) -> str:

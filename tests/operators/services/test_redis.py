@@ -90,6 +90,18 @@ DIALOGUES: dict[str, list[tuple[str, str]]] = {
         ("GET n", "+QUEUED"),
         ("EXEC", NOTHING),
     ],
+    "keys": [
+        ("SET ab 1 PX 1300", OK),
+        ("TTL ab", ONE),
+        ("SET bb 1", OK),
+        ("KEYS [^a]b", several(text("bb"))),
+        ("LREM l x y", "-ERR value is not an integer or out of range"),
+        ("EXISTS l", NONE),
+        ("SELECT 1", OK),
+        ("FLUSHALL", OK),
+        ("SELECT 0", OK),
+        ("DBSIZE", NONE),
+    ],
     "versions": [
         ("HGET h x", NOTHING),
         ("HELLO 4", "-NOPROTO unsupported protocol version"),
@@ -110,6 +122,25 @@ def test_keys_expire_in_virtual_time(ask: Any) -> None:
     found = ask(server, lambda: talk(*lines, seconds=2.0))
     assert found == [OK, ":3", ONE, ONE, text("1"), NOTHING, ":-2"]
     assert server.databases[0].values == {}
+
+
+def test_a_test_can_read_a_key_that_expires(ask: Any) -> None:
+    server = Redis()
+    ask(server, lambda: talk("SET short 1 EX 1", "SET long 1 EX 60", seconds=1.0))
+    assert [server.databases[0].get(key, bytes) for key in (b"short", b"long")] == [None, b"1"]
+
+
+@pytest.mark.parametrize("ending", ["close", "abort"])
+def test_a_client_that_is_gone_takes_no_element(ask: Any, ending: str) -> None:
+    async def both() -> list[str]:
+        _, writer = await asyncio.open_connection("server", 6379)
+        writer.write(b"BLPOP q 0\r\n")
+        await asyncio.sleep(1.0)
+        getattr(writer.transport, ending)()
+        await asyncio.sleep(1.0)
+        return await talk("RPUSH q job", "LPOP q")
+
+    assert ask(Redis(), both) == [ONE, text("job")]
 
 
 def test_a_client_can_wait_for_an_element_and_for_messages(ask: Any) -> None:

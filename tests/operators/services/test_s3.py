@@ -78,7 +78,7 @@ def test_an_upload_in_parts_is_an_object_at_its_end(ask: Any) -> None:
     answers = ask(
         server,
         lambda: send(
-            ("POST", "/backups/big?uploads", "", {}),
+            ("POST", "/backups/big?uploads", "", {"x-amz-meta-by": "me"}),
             ("PUT", f"{at}&partNumber=2", "second", {}),
             ("PUT", f"{at}&partNumber=1", "first, ", {}),
             ("GET", "/backups/big", "", {}),
@@ -88,3 +88,47 @@ def test_an_upload_in_parts_is_an_object_at_its_end(ask: Any) -> None:
     )
     assert codes(answers) == [200, 200, 200, (404, "NoSuchKey"), 200, (404, "NoSuchUpload")]
     assert server.buckets["backups"]["big"].body == b"first, second"
+    assert server.buckets["backups"]["big"].headers["x-amz-meta-by"] == "me"
+    assert "<Bucket>backups</Bucket>" in answers[4][1]  # minio-go takes it for an error otherwise
+
+
+OLD_TAG = "149603e6c03516362a8da23f624db945"
+PART = "<Part><PartNumber>1</PartNumber></Part>"
+UPLOAD = "/b/it's?uploadId=upload-1"
+STREAMING = {"x-amz-content-sha256": "STREAMING-AWS4-HMAC-SHA256-PAYLOAD"}
+COPY = {"x-amz-copy-source": "/b/other"}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("requests", "statuses", "body"),
+    [
+        ([("PUT", "/b/it's?tagging", "<Tagging/>", {})], [501], b"old"),
+        ([("DELETE", "/b/it's?tagging=&x-id=DeleteObjectTagging", "", {})], [501], b"old"),
+        ([("GET", "/b?versions", "", {}), ("GET", "/b?uploads", "", {})], [501, 501], b"old"),
+        ([("GET", UPLOAD, "", {}), ("POST", UPLOAD, PART, {})], [501, 200], b"part"),
+        ([("POST", UPLOAD, "", {}), ("POST", UPLOAD, PART, {})], [400, 200], b"part"),
+        ([("PUT", f"{UPLOAD}&partNumber=1", "", COPY)], [501], b"old"),
+        ([("POST", UPLOAD, PART, {"If-None-Match": "*"})], [412], b"old"),
+        ([("PUT", "/b/it's", "", {**COPY, "If-None-Match": "*"})], [412], b"old"),
+        ([("DELETE", "/b/it's", "", {"If-Match": '"0"'})], [412], b"old"),
+        ([("GET", "/b/it's", "", {"If-Match": '"0"'})], [412], b"old"),
+        ([("PUT", "/b/it's", "new", {"If-Match": OLD_TAG})], [200], b"new"),
+        ([("PUT", "/b/it's", "3;chunk-signature=x\r\nnew\r\n0\r\n", STREAMING)], [200], b"new"),
+        ([("POST", "/b?delete", "<Key>it&#39;s</Key>", {})], [200], None),
+    ],
+)
+def test_a_request_changes_an_object_only_as_it_says(
+    ask: Any, requests: Any, statuses: list[int], body: bytes | None
+) -> None:
+    server = S3("b")
+    before = [
+        ("PUT", "/b/it's", "old", {}),
+        ("PUT", "/b/other", "", STREAMING),
+        ("POST", "/b/it's?uploads", "", {}),
+        ("PUT", f"{UPLOAD}&partNumber=1", "part", {}),
+    ]
+    answers = ask(server, lambda: send(*before, *requests))
+
+    assert [status for status, _ in answers] == [200] * len(before) + statuses
+    assert getattr(server.buckets["b"].get("it's"), "body", None) == body
