@@ -23,7 +23,7 @@ REFERENCE: Final = re.compile(r"(?i)secret|configmap")
 HUGE_CPU: Final = "7919"
 _VERSION: Final = re.compile(r"(v?\d+\.\d+\.)(\d+)(.*)")
 _COUNT: Final = re.compile(r"replicas|size|count|instances|members")
-_QUANTITY: Final = re.compile(r"(\d+)([MGT]i?)")
+QUANTITY: Final = re.compile(r"(\d+)([MGT]i?)")
 _VOLUME: Final = re.compile(r"(?i)(storage|size|capacity)$")
 _TEXTS: Final = {"type": "object", "additionalProperties": {"type": "string"}}
 _LIST: Final = {"type": "array", "items": {"type": "object"}}
@@ -193,7 +193,8 @@ def _known_object(key: str, schema: Object, present: Object, number: int) -> Kno
         wanted, required = _node_affinities(marker)
         return KnownValue(wanted, marker, bad=(required,))
     is_usual = set(present) <= {"limits", "requests"}
-    if "requests" in fields or (key == "resources" and not fields and is_usual):
+    has_requests = "requests" in fields and fields["requests"].get("type", "object") == "object"
+    if has_requests or (key == "resources" and not fields and is_usual):
         requests = present.get("requests") or {}
         if "storage" in requests:
             return None
@@ -275,7 +276,7 @@ def other_texts(path: FieldPath, schema: Object, present: Any, marker: str) -> I
     choices = next((values for end, values in _CHOICES.items() if name.endswith(end)), ())
     if choices := schema.get("enum") or choices:
         yield from (choice for choice in choices if choice != present)
-    elif size := _QUANTITY.fullmatch(text):
+    elif size := QUANTITY.fullmatch(text):
         yield f"{2 * int(size[1])}{size[2]}"
     elif name.endswith(("image", "imagename")):
         repository, _, tag = text.rpartition("/")[2].partition(":")

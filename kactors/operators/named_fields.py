@@ -7,7 +7,7 @@ from typing import Any, Final
 import attrs
 
 from kactors.api.objects import Object
-from kactors.operators.field_values import FieldPath
+from kactors.operators.field_values import QUANTITY, FieldPath
 from kactors.scenario.manifest_files import leaves_of
 
 _COUNT: Final = re.compile(r"replicas|size|count|instances|nodes|members|shards|nodesPer\w+")
@@ -19,7 +19,6 @@ _SWITCH: Final = re.compile(r"(enable|disable)d?|enable[A-Z]\w*|\w+Enabled")
 _VOLUME: Final = re.compile(r"storage|size|capacity|(storage|volume|disk|data)(Size|Capacity)")
 #: A size as a plain number, whose unit is in the name.
 _VOLUME_UNITS: Final = re.compile(r"(size|storage|volume|disk)(Size|Request)?(Bytes|[MG]i?[Bb]?)")
-_QUANTITY: Final = re.compile(r"(\d+)([MGT]i?)")
 _DISRUPTIONS: Final = re.compile(r"max(Pods?)?Unavailable")
 _SETTINGS: Final = re.compile(r"(conf|configs?|configuration|properties|settings)$", re.IGNORECASE)
 #: A line of a configuration file that sets a number.
@@ -109,7 +108,7 @@ def _other_values(path: FieldPath, value: Any) -> Iterator[tuple[str, tuple[Any,
         yield "larger", (2 * value,)
     elif not (isinstance(value, str) and value):
         return
-    elif _VOLUME.fullmatch(key) and (size := _QUANTITY.fullmatch(value)):
+    elif _VOLUME.fullmatch(key) and (size := QUANTITY.fullmatch(value)):
         yield "larger", (f"{2 * int(size[1])}{size[2]}",)
     elif key.lower().endswith("image") and len(path) == 2:
         # Another registry, because operators read versions from tags.

@@ -196,16 +196,12 @@ class Samples:
 
         def importance(index: int) -> tuple[bool, bool, int, int]:
             sample = samples[index]
+            schema = spec_schema(installation.definition_of(sample), sample["apiVersion"])
             return (
                 kinds[index] in kinds[:index],
                 bool(_AUXILIARY.search(kinds[index])),
                 len(installation.with_named(sample)),
-                -len(
-                    spec_schema(installation.definition_of(sample), sample["apiVersion"]).get(
-                        "properties"
-                    )
-                    or ()
-                ),
+                -len(schema.get("properties") or ()),
             )
 
         return [samples[index] for index in sorted(range(len(samples)), key=importance)]

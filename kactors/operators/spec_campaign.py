@@ -283,32 +283,30 @@ class SpecCampaign:
         """Yield a sentence for each kind of change that could not be judged."""
         for sample in self.samples:
             name, checks = name_of(sample.subject.sample), sample.checks
-            if left := [one.name for one in checks.queue if sample.unjudged & set(one.changes)]:
-                yield (
-                    f"{name}: no time was left to see whether these changes need workloads with "
-                    f"faults: {listed(left, _NAMED_MAX)}"
-                )
-            if sample.refused:
-                names = listed(list(dict.fromkeys(sample.refused)), _NAMED_MAX)
-                yield f"{name}: these changes were refused, and do not count as runs: {names}"
-            if fields := [edit.field for edit in checks.effects.without_effect()]:
-                names = listed(fields, _NAMED_MAX)
-                yield f"{name}: these fields had no effect on any object: {names}"
-            if checks.vanished:
-                yield (
-                    f"{name}: these were gone after a change was taken back, which is a bug unless "
-                    f"they only serve the creation: {listed(list(checks.vanished), _NAMED_MAX)}"
-                )
             wait = possible_wait(sample.observed)
-            for has_control, reason in (
-                (True, "no time was left to confirm what these changes suggest"),
-                (False, f"these changes were not judged, as the operator {wait}"),
-            ):
-                changes = [
-                    one.probe.name for one in checks.suspicions if one.has_control() == has_control
-                ]
-                if changes:
-                    yield f"{name}: {reason}: {listed(changes, _NAMED_MAX)}"
+            suspected = [(one.probe.name, one.has_control()) for one in checks.suspicions]
+            names_by_reason = {
+                "no time was left to see whether these changes need workloads with faults": [
+                    one.name for one in checks.queue if sample.unjudged & set(one.changes)
+                ],
+                "these changes were refused, and do not count as runs": sample.refused,
+                "these fields had no effect on any object": [
+                    edit.field for edit in checks.effects.without_effect()
+                ],
+                "these were gone after a change was taken back, which is a bug unless they only "
+                "serve the creation": list(checks.vanished),
+                "the operator or a webhook has added to the spec, so it was not judged what stays "
+                "of these changes": checks.amended,
+                "no time was left to confirm what these changes suggest": [
+                    change for change, is_judged in suspected if is_judged
+                ],
+                f"these changes were not judged, as the operator {wait}": [
+                    change for change, is_judged in suspected if not is_judged
+                ],
+            }
+            for reason, names in names_by_reason.items():
+                if names:
+                    yield f"{name}: {reason}: {listed(list(dict.fromkeys(names)), _NAMED_MAX)}"
 
 
 def _run_experiments(

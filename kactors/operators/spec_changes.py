@@ -6,7 +6,7 @@ Source: Acto (SOSP 2023), section 5.2, which generates such operations for every
 import json
 import re
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from typing import Any, Final, Literal
 
 import attrs
@@ -282,7 +282,8 @@ class _SchemaWalk:
             for value in known.bad:
                 self._add(template, "bad", value, [HUGE_CPU] * (HUGE_CPU in texts_in([value])))
         elif kind == "boolean":
-            self._add(template, "switched", not (present or schema.get("default")))
+            is_on = schema.get("default") if present is None else present
+            self._add(template, "switched", not is_on)
         elif kind in {"integer", "number"}:
             for value in other_numbers(key, schema, present, self.number):
                 markers = [str(value)] if key.lower().endswith("port") and value else []
@@ -350,9 +351,5 @@ class _SchemaWalk:
         return [text for text in texts if len(text) >= _OLD_TEXT_MIN and text not in elsewhere]
 
     def _add(self, template: Edit, sort: Sort, value: Any, markers: Sequence[str] = ()) -> None:
-        traced = tuple(dict.fromkeys((*markers, *_markers_in(value))))
+        traced = tuple(dict.fromkeys((*markers, *MARKER.findall(json.dumps(value)))))
         self.edits.append(attrs.evolve(template, sort=sort, value=value, markers=traced))
-
-
-def _markers_in(value: Any) -> Iterator[str]:
-    return iter(MARKER.findall(json.dumps(value)))

@@ -52,6 +52,7 @@ class SpecChecks:
         asks: whether the operator calls something that cannot answer here, even without a change.
         may_wait: whether it has pods or other resources, for which it may wait without any sign.
         vanished: the fields that were lost in a change, which the rules do not judge.
+        amended: the changes after which a webhook or the operator has added to the spec.
         effects: what each edit has done.
         suspicions: those that have not been confirmed or dropped yet.
     """
@@ -63,6 +64,7 @@ class SpecChecks:
     asks: bool = False
     may_wait: bool = True
     vanished: dict[str, None] = attrs.Factory(dict)
+    amended: list[str] = attrs.Factory(list)
     queue: list[Probe] = attrs.Factory(list)
     suspicions: list[Suspicion] = attrs.Factory(list)
     effects: Effects = attrs.Factory(
@@ -262,7 +264,8 @@ class SpecChecks:
     def _learn_return(self, probe: Probe, reactions: Sequence[Reaction]) -> None:
         forward, back = reactions
         if back.spec != json.dumps(self.steps.stored.get("spec"), sort_keys=True):
-            return  # a webhook or the operator has added to the spec, which rightly has effects
+            self.amended.append(probe.name)  # the additions rightly have effects
+            return
         asked = self.asks or forward.asked or back.asked
         undone = {fact.part for fact in forward.changed - back.changed}
         if forward.moved_pods:

@@ -143,11 +143,12 @@ class Steps:
         return self._patch_between(specs[0], specs[1], at_s)
 
     def _patch_between(self, old: Object, new: Object, at_s: float = 0) -> Patch:
+        has_spec = new or self.stored.get("spec") is not None  # an empty one would get defaults
         return Patch(
             name_of(self.stored),
             kind=self.resource,
             namespace=namespace_of(self.stored),
-            patch={"spec": create_merge_patch(old, new)},
+            patch={"spec": create_merge_patch(old, new) if has_spec else None},
             content_type=MERGE_PATCH,
             at_s=at_s,
         )

@@ -245,6 +245,7 @@ class Experimenter:
         self._snapshots = Snapshots(environment.truth, baseline.title)
         self._pod_changes = self._pod_moves = self._pod_starts = 0
         self._resource: Object = {}
+        self._original: Object = {}  # the resource before its first change in this copy
         self._warning = ""
         self._written: set[Fact] = set()  # in the present step
         environment.truth.on_change.append(self._on_change)
@@ -266,7 +267,7 @@ class Experimenter:
             namespace_of(sample),
             name_of(sample),
         ):
-            self._resource = after
+            self._resource, self._original = after, self._original or change.before or {}
 
     @property
     def loop(self) -> str:
@@ -317,8 +318,9 @@ class Experimenter:
                     break  # the operator ignores the next changes until it retries
                 last = reactions[-1]
                 is_spoiled = last.is_fatal or last.waiting or (last.refused and reactions[1:])
+                is_amended = self._resource.get("spec") != self._original.get("spec")
                 is_late = self._environment.clock.now_s > until_s or monotonic() > deadline
-                if is_spoiled or is_late or not all(map(_is_inert, last.changed)):
+                if is_spoiled or is_amended or is_late or not all(map(_is_inert, last.changed)):
                     break
         return results
 

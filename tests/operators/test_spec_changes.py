@@ -101,6 +101,21 @@ def test_a_config_map_that_is_read_by_name_is_applied_and_its_absence_is_named()
     assert "w-create: 2 writes" in done.stderr
 
 
+@pytest.mark.slow
+@pytest.mark.usefixtures("widgets", "prompt_operator")
+def test_a_change_after_which_the_operator_adds_to_the_spec_is_named_and_spoils_no_other():
+    manifests = Path("widgets.yaml")
+    field = "\n              service:"
+    manifests.write_text(
+        manifests.read_text().replace(field, f"\n              noted: {{type: boolean}}{field}")
+    )
+    _, result = perturbed("notes", "--pattern=spec", "--workload=service", "--runs=2")
+
+    (warning,) = (text for text in result["warnings"] if "has added to the spec" in text)
+    assert result["runs"] > 1
+    assert warning.endswith(": service.fields-set and service.labels-set")
+
+
 def part(required=(), **properties):
     return {"type": "object", "properties": properties, "required": list(required)}
 
@@ -126,6 +141,20 @@ def test_changes_come_from_the_schema_and_none_violates_it():
     assert not any("paused" in changed for changed in specs)
 
 
+@pytest.mark.parametrize(
+    ("field", "present", "changed"),
+    [
+        (part(["requests"], requests={"type": "integer"}), {"requests": 5}, {"requests": 6}),
+        ({"type": "boolean", "default": True}, False, True),
+    ],
+)
+def test_a_required_field_gets_another_value_of_its_type(field, present, changed):
+    spec = {"limit": present}
+    changes = spec_changes(part(["limit"], limit=field), spec, spec)
+
+    assert {"limit": changed} in [change.applied_to(spec) for change in changes]
+
+
 SAMPLE = {"apiVersion": "a.b/v1", "kind": "Db", "metadata": {"name": "db"}, "spec": {}}
 SELECTOR = Fact("StatefulSet db", "spec.template.spec.nodeSelector.probe0001", "probe0001")
 BAD = SpecChange((Edit("bad", ("nodeSelector",), {"probe0001": "probe0001"}, ("probe0001",)),))
@@ -141,6 +170,12 @@ def checks_after(*reactions, change=BAD, asks=False):
 
 def reaction(*added, waiting=""):
     return Reaction(added, (), waiting=waiting, moved_pods=True, spec="{}")
+
+
+def test_a_sample_without_a_spec_has_none_again_when_a_change_is_taken_back():
+    bare = {key: value for key, value in SAMPLE.items() if key != "spec"}
+
+    assert Steps(bare, bare, (), "dbs", 10).patch(BAD, 0, back=True).patch == {"spec": None}
 
 
 def test_pods_that_stay_pending_after_a_bad_value_are_suspected():

@@ -10,6 +10,7 @@
 * ``greeted``: no bug; it first reads the greeting of its database.
 * ``installs``: no bug; it creates its CRD, which it reads from ``crd.json``.
 * ``monitors``: no bug; it does not start without the CRD of ServiceMonitors.
+* ``notes``: no bug; it notes in the spec that the Service has had labels.
 * ``pod``: it keeps a pod with ``spec.pod`` as its spec, and never changes or replaces it.
 """
 
@@ -65,6 +66,9 @@ def reconcile(widget):
         pod = {"containers": [{"name": "db", "image": "db:1"}], **spec.get("pod", {})}
         call("POST", f"{CORE}/pods", {"metadata": metadata, "spec": pod})
     wish = spec["service"] if "crashes" in sys.argv else spec.get("service", {})
+    if "notes" in sys.argv and wish.get("labels") and "noted" not in spec:
+        noted = {**widget, "spec": {**spec, "noted": True}}
+        call("PUT", f"/apis/example.test/v1/namespaces/default/widgets/{name}", noted)
     old = call("GET", f"{CORE}/services/{name}")
     annotations, port = wish.get("annotations", {}), wish.get("port", 80)
     if old and "merges" in sys.argv:
