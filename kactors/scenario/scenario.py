@@ -415,14 +415,6 @@ class Scenario:
                     "with count=, or rename it",
                     literal=clients.name,
                 )
-        callers = {*self.topology.node_names, *self.topology.zones, ADMIN_HOST}
-        for host in (host for calls in self.calls for host in calls.hosts):
-            # An autoscaler may add the node before time 0.
-            if host not in callers and (host in self.hosts or not can_grow(self.topology)):
-                raise InvalidScenario(
-                    f"calls cannot come from {host!r}: give worker nodes, zones or {ADMIN_HOST!r}",
-                    literal=host,
-                )
 
     def _check_plan(self, plan: FaultPlan) -> None:
         for fault in plan:

@@ -22,7 +22,8 @@ from kactors.scenario import (
     Topology,
 )
 from kactors.scenario.errors import InvalidScenario
-from tests.scenario.tiny import tiny
+from kactors.scenario.live.forms import live_scenario
+from tests.scenario.tiny import quick, tiny
 
 
 @pytest.mark.parametrize(
@@ -57,8 +58,6 @@ def test_its_repr_is_its_source(scenario: Scenario) -> None:
         ({"goals": (Ready("x"),)}, "goals has Ready", ""),
         ({"script": ("kubectl",)}, "script has 'kubectl'", ""),
         ({"workload": ("web",)}, "workload has 'web'", ""),
-        ({"calls": (Calls("web", hosts=("n9",)),)}, "cannot come from 'n9'", "n9"),
-        ({"calls": (Calls("web", hosts="m1"),)}, "cannot come from 'm1'", "m1"),
         ({"faults": ()}, "give a FaultPlan or a Storm", ""),
     ],
 )
@@ -90,3 +89,16 @@ def test_only_a_storm_is_drawn() -> None:
 def test_calls_keep_their_protocol_when_they_take_the_port_of_the_service() -> None:
     fitted = Calls("web", protocol="UDP").fitted_to({"spec": {"ports": [{"port": 53}]}})
     assert (fitted.port, fitted.protocol) == (53, "UDP")
+
+
+def test_the_hosts_of_live_calls_may_be_any_labels() -> None:
+    calls = (Calls("web", hosts=("laptop",)),)
+    assert live_scenario(tiny(calls=calls), containers=True)[0].calls == calls
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("host", ["n9", "m1"])
+def test_simulated_calls_come_only_from_worker_nodes(host: str) -> None:
+    with pytest.raises(InvalidScenario, match=f"cannot come from '{host}'") as refused:
+        quick(calls=(Calls("web", hosts=host),)).run()
+    assert refused.value.literal == host

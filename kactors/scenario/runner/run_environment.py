@@ -26,7 +26,7 @@ from kactors.api.meta import kind_of, name_of, namespace_of
 from kactors.api.objects import Object
 from kactors.api.volume_binding import default_storage_class as default_class_of
 from kactors.cluster.manifests import DEFAULT_STORAGE_CLASS, default_storage_class
-from kactors.cluster.simulated import SimulatedCluster
+from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
 from kactors.cluster.traffic import JointTraffic, Traffic
 from kactors.evidence.digest import Digest
 from kactors.faults.fault import FaultTarget
@@ -250,12 +250,21 @@ class RunEnvironment:
         """Start the calls of Services; call this at time 0. Raises: `InvalidScenario`."""
         for calls in self.scenario.calls:
             service = self.truth.get("services", *calls.service_key)
-            if isinstance(self.cluster, SimulatedCluster):  # live clients call the cluster IP
+            # Live clients call the cluster IP, and their hosts are only labels.
+            if isinstance(self.cluster, SimulatedCluster):
+                self._check_callers(calls.hosts)
                 calls.check_reachable(service, has_cloud=self.cluster.cloud is not None)
             target = calls.fitted_to(service).target
             traffic = self.cluster.add_traffic(target, calls.hosts or None)
             earlier = self.traffic.get(calls.service)
             self.traffic[calls.service] = JointTraffic(earlier, traffic) if earlier else traffic
+
+    def _check_callers(self, hosts: Sequence[str]) -> None:
+        added = set(self.timeline.hosts).difference(self.scenario.hosts)  # by the autoscaler
+        callers = {*self.scenario.topology.node_names, *added, ADMIN_HOST}
+        if host := next((host for host in hosts if host not in callers), ""):
+            text = f"calls cannot come from {host!r}: give worker nodes, zones or {ADMIN_HOST!r}"
+            raise InvalidScenario(text, literal=host)
 
     def start_load(self) -> None:
         """Start the scenario's load; call this at time 0."""
