@@ -80,5 +80,6 @@ def test_only_lost_or_needless_work_is_said(disturbed: Any, usual: Any, said: st
 
 
 def test_only_fields_of_a_status_that_tell_of_trouble_are_left_out() -> None:
-    filled = omissions(status(1, clusterReady="yes", lastError="none")).filled
-    assert [path for _, path in filled] == ["status.clusterReady"]
+    fields = status(1, clusterReady="yes", lastError="none", secretRef="key", lastRetry="once")
+    paths = sorted(path for _, path in omissions(fields).filled)
+    assert paths == ["status.clusterReady", "status.secretRef"]

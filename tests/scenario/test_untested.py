@@ -14,6 +14,7 @@ from kactors.scenario import (
     Bounce,
     Calls,
     Clients,
+    CustomProgram,
     Delete,
     DeletePods,
     Eventually,
@@ -282,4 +283,30 @@ def unwelcome(history):
 def test_a_client_that_is_always_refused_gets_a_warning():
     (warning,) = quick(clients=Clients(unwelcome)).run().warnings
 
-    assert "`unwelcome` recorded only refused operations" in warning
+    assert "`unwelcome` recorded only refused or unanswered operations" in warning
+
+
+def unheard(history):
+    """Read, and get no answer."""
+    with history.operation(Get("key")):
+        raise TimeoutError
+
+
+@pytest.mark.slow
+def test_beyond_the_budget_a_client_without_any_answer_gets_only_a_warning():
+    outcome = quick(clients=Clients(unheard), budget="beyond").run()
+
+    assert outcome.violations == ()
+    assert "`unheard` recorded only refused or unanswered operations" in outcome.warnings[0]
+
+
+@pytest.mark.slow
+def test_an_upgrade_after_the_end_of_the_run_gets_a_warning(tmp_path):
+    script = tmp_path / "idle.py"
+    script.write_text("import asyncio\nasyncio.run(asyncio.Event().wait())\n")
+    command = f"python {script}"
+    program = CustomProgram(f"{command} 2", name="idle", earlier=command, upgrade_at_s=900)
+
+    warnings = quick(programs=(program,)).run().warnings
+
+    assert "`idle` was not upgraded: the run ended before 900 s" in "\n".join(warnings)

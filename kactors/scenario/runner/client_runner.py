@@ -123,11 +123,12 @@ class ClientRunner:
         from kactors.checking.model import KeyValue
 
         self._checked = True
+        needs_answer = is_complete and self._environment.scenario.budget == "recoverable"
         by_model: dict[Any, list[Operation]] = {}
         for clients, histories in self._histories.items():
             operations = [done for history in histories for done in history.operations]
             by_model.setdefault(clients.model or KeyValue, []).extend(operations)
-            if is_complete and operations and all(done.return_ns is None for done in operations):
+            if needs_answer and operations and all(done.return_ns is None for done in operations):
                 problem = next(iter(self._problems(histories)), "no operation has ended")
                 text = f"no operation of {clients.name} was answered: {problem}"
                 self._report_violation("client", f"{clients.name} got no answer", text)

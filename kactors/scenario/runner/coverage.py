@@ -82,6 +82,12 @@ def coverage_of(
         untested |= {
             host: f"the program `{host}` never made or received a connection" for host in silent
         }
+        untested |= {
+            f"upgrade {program.name}": f"the program `{program.name}` was not upgraded: the run "
+            f"ended before {program.upgrade_at_s:g} s; upgrade it earlier, or give a longer chaos_s"
+            for program in environment.scenario.programs
+            if program.earlier and program.upgrade_at_s > view.now_s
+        }
         if hosts and len(silent) == len(hosts):
             idle = "the program under test never did anything"
     of_faults = lenient_faults(environment, own_faults if random_faults else environment.injectors)
@@ -224,8 +230,8 @@ def _untested_clients(environment: RunEnvironment) -> Untested:
             yield f"load {load.name}", f"no request of the load `{load.name}` was served: {problem}"
     for name, histories in environment.histories.items():
         operations = [operation for history in histories for operation in history.operations]
-        if all(operation.error is not None for operation in operations):
-            problem = "only refused operations" if operations else "no operation"
+        if all(done.error is not None or done.return_ns is None for done in operations):
+            problem = "only refused or unanswered operations" if operations else "no operation"
             text = f"the client `{name}` recorded {problem}, so its history was not checked"
             yield f"client {name}", text
 

@@ -29,7 +29,7 @@ _REFERENCES: Final = {
     **dict.fromkeys(("secret", "secretRef", "secretKeyRef"), "secrets"),
 }
 #: Fields of a status that tell of passing trouble, which an operator that was down has not met.
-_TROUBLE: Final = re.compile(r"[Ee]rr|ERR|(?i:fail|message|reason|retr|warn)")
+_TROUBLE: Final = re.compile(r"[Ee]rr|ERR|[Rr]etr|RETR|(?i:fail|message|reason|warn)")
 #: Later creations for a resource that is gone come from an old cache, which no operator can know.
 _SAME_ATTEMPT_NS: Final = 10 * NANOSECONDS
 
