@@ -1,6 +1,7 @@
 """Equivalent ways to write a Raft as a class get the same verdict."""
 
 import sys
+import threading  # noqa: TID251 - replaced for classes under test
 import time  # noqa: TID251 - read by classes under test
 from enum import Enum
 from types import ModuleType
@@ -60,6 +61,12 @@ class _DefaultTimeout(Plain):
     def replicate(self, peer):
         if self.patience % 50 == 0:
             super().replicate(peer)
+
+
+class _OneDefault(Plain):
+    def __init__(self, member, peers, disk, rng, election_timeout, heartbeat_interval=50):
+        assert heartbeat_interval < election_timeout
+        super().__init__(member, peers, disk, rng)
 
 
 class _OwnStore(Plain):
@@ -157,7 +164,7 @@ class _PrivateHelper(Dispatched):
     [
         _DefaultTimeout, _OwnStore, _MessageFirst, _OptionalSender, _OnePair, _NamedAnswer,
         _EnumeratedAnswer, _NamedMessages, _NothingToSave, _EnumeratedEntries, _NamedEmptyEntry,
-        _IndexesFromZero, _VoteFirst, _Bootstrapping, _PrivateHelper,
+        _IndexesFromZero, _VoteFirst, _Bootstrapping, _PrivateHelper, _OneDefault,
     ],
 )  # fmt: skip
 def test_a_correct_class_passes_however_it_is_spelled(raft):
@@ -238,18 +245,33 @@ def test_the_clock_is_replaced_in_another_module_and_in_a_default(monkeypatch):
     exec("import time\ndef now(): return time.monotonic()", vars(timers))
     monkeypatch.setitem(sys.modules, timers.__name__, timers)
     monkeypatch.setitem(globals(), "now", timers.now)
-    real_time = sys.modules["time"]
 
     class Importing(_Timed):
         clock = staticmethod(timers.now)
 
     class Injected(_Timed):
-        def __init__(self, member, peers, disk, rng, clock=real_time.monotonic):
+        def __init__(self, member, peers, disk, rng, clock=time.monotonic):
             self.clock = clock
             super().__init__(member, peers, disk, rng)
 
     assert ClassRaft(Importing).pace.source is TimeSource.CLOCK
     assert ClassRaft(Injected).pace.source is TimeSource.CLOCK
+
+
+@pytest.mark.slow
+def test_modules_keep_their_clocks_and_threads_while_no_member_runs():
+    class Timed(_Timed):
+        def clock(self):
+            return time.monotonic()
+
+    assert ClassRaft(Timed).pace.source is TimeSource.CLOCK
+    assert time is sys.modules["time"]
+    assert isinstance(threading.current_thread(), threading.Thread)
+
+
+@pytest.mark.slow
+def test_a_class_that_counts_from_zero_has_the_base_one():
+    assert ClassRaft(FromZero).base == 1
 
 
 @pytest.mark.slow
@@ -277,6 +299,16 @@ def test_a_disk_gives_back_only_what_was_saved():
 
     assert (by_names.term, by_names.voted_for) == (2, None)
     assert as_list.load() == [2, 3, []]
+
+
+def test_a_state_that_is_saved_before_the_memory_changes_keeps_its_order():
+    memory = {"term": 1, "vote": 2, "log": []}
+    disk = Disk(ClassStorage(LogReader()), lambda: None, memory.copy)
+
+    disk.save(1, 2, [])
+    disk.save(2, 1, [])
+
+    assert (disk.term, disk.voted_for) == (2, 1)
 
 
 def test_an_answer_that_says_no_in_one_of_its_fields_promises_nothing():

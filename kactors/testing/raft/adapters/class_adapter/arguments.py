@@ -55,8 +55,9 @@ _PARAMETERS: Final[Mapping[str, tuple[str, ...]]] = {
     ),
 }  # fmt: skip
 _MEANING: Final = {name: meaning for meaning, names in _PARAMETERS.items() for name in names}
+_TIMEOUTS: Final = ("election", "heartbeat")
 #: A default for one of these is kept, because it fits the class's other times and their unit.
-_SETTINGS: Final = ("election", "heartbeat", "now")
+_SETTINGS: Final = (*_TIMEOUTS, "now")
 _SENDERS: Final = (
     "sender", "source", "src", "from", "frm", "peer", "from_id", "origin", "node", "sender_id",
     "from_node", "peer_id",
@@ -116,14 +117,17 @@ def constructor_parameters(function: Callable[..., Any], owner: str) -> dict[str
     """
     meanings: dict[str, str] = {}
     unknown = []
+    # If one timeout has to come from the knobs, a number of ticks for the other would not fit it.
+    needs_knobs = any(_MEANING.get(snake_case(name)) in _TIMEOUTS for name in required(function))
     for name, parameter in inspect.signature(function).parameters.items():
         if parameter.kind in {parameter.VAR_KEYWORD, parameter.VAR_POSITIONAL}:
             continue
         has_default = parameter.default is not parameter.empty
         meaning = _MEANING.get(snake_case(name))
+        settings = ("now",) if needs_knobs and type(parameter.default) is int else _SETTINGS
         if meaning is None:
             unknown += [] if has_default else [repr(name)]
-        elif not (has_default and meaning in (*_SETTINGS, *meanings.values())):
+        elif not (has_default and meaning in (*settings, *meanings.values())):
             meanings[name] = meaning
     if unknown:
         noun = "the argument" if len(unknown) == 1 else "the arguments"

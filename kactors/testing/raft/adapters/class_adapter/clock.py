@@ -1,8 +1,8 @@
 """The clock of a class under test: how it learns the time, and in which unit.
 
 A class either counts the calls of ``tick()``, or gets the time or the elapsed time as an argument,
-or reads the machine's clock, which is replaced in its module. The unit of time is unknown: it is
-derived from the time that a follower waits for its leader; see `calibration`.
+or reads the machine's clock, which is replaced while a member runs. The unit of time is unknown: it
+is derived from the time that a follower waits for its leader; see `calibration`.
 """
 
 import re
@@ -84,22 +84,31 @@ class _Clock:
     """The clocks that classes read: virtual time within a run, real time otherwise.
 
     Attributes:
-        member: the member that runs, if any.
+        variables: the real value and the replacement of each clock, by its module and name.
     """
 
     def __init__(self) -> None:
-        self.member: _Running | None = None
+        self._member: _Running | None = None
+        self.variables: dict[tuple[ModuleType, str], tuple[Any, Any]] = {}
         self.was_read = False
+
+    def give_to(self, member: _Running | None) -> None:
+        """Replace the clocks while a member runs; other tests of its modules need the real ones."""
+        self._member = member
+        for (module, name), values in self.variables.items():
+            old, new = values[::-1] if member is None else values
+            if vars(module).get(name) is old:  # or else the user has assigned something else
+                setattr(module, name, new)
 
     def read(self, real: Callable[[], Any]) -> Callable[[], Any]:
         """Return a replacement for a function that returns the time."""
         in_ns, is_wall = real.__name__.endswith("_ns"), real.__name__.startswith("time")
 
         def read() -> Any:
-            if self.member is None:
+            if self._member is None:
                 return real()
             self.was_read = True
-            now_s = self.member.time_s(is_wall=is_wall)
+            now_s = self._member.time_s(is_wall=is_wall)
             return int(now_s * 1e9) if in_ns else now_s
 
         return read
@@ -108,7 +117,7 @@ class _Clock:
         """Return a replacement that raises an error, for a function that members cannot use."""
 
         def refuse(*arguments: Any, **named: Any) -> Any:
-            if self.member is None:
+            if self._member is None:
                 return real(*arguments, **named)
             raise UnknownShape(sentence)
 
@@ -145,8 +154,8 @@ _REPLACED: Final[dict[int, Any]] = {
 }  # fmt: skip
 
 
-def replace_clocks(owner: Any) -> None:
-    """Replace the clocks by virtual time, in a class's modules and the user's that these use."""
+def find_clocks(owner: Any) -> None:
+    """Tell `CLOCK` the clocks in a class's modules, and in the user's modules that these use."""
     modules = [*filter(None, map(getmodule, getattr(owner, "__mro__", (owner,))))]
     packages = {module.__name__.partition(".")[0] for module in modules}
     for module in modules:  # which grows
@@ -155,9 +164,9 @@ def replace_clocks(owner: Any) -> None:
         if is_library or package == "kactors" or package in sys.stdlib_module_names:
             continue
         for name, variable in list(vars(module).items()):
-            value = resolved(variable)
-            is_clock = value is time or value is threading
-            setattr(module, name, _copy_of(value) if is_clock else _replacement(value))
+            value = vars(module)[name] = resolved(variable)
+            if (replacement := _replacement(value)) is not value:
+                CLOCK.variables[module, name] = value, replacement
             origin = getmodule(value) if ismodule(value) or callable(value) else None
             modules += [origin] if origin and origin not in modules else []
             if isclass(value) and origin is module:
@@ -175,15 +184,11 @@ def _replace_defaults(function: Any) -> None:
 
 def _replacement(value: Any) -> Any:
     """Return the replacement for a module's attribute, mostly itself."""
+    if value is time or value is threading:
+        copy = ModuleType(value.__name__)
+        vars(copy).update((name, _replacement(part)) for name, part in vars(value).items())
+        return copy
     return _REPLACED.get(id(_original(value)), value) if callable(value) else value
-
-
-def _copy_of(module: ModuleType) -> ModuleType:
-    """Return a copy of a module with replacements for its clocks."""
-    copy = ModuleType(module.__name__, module.__doc__)
-    for name, value in vars(module).items():
-        setattr(copy, name, _replacement(value))
-    return copy
 
 
 def time_source(parameters: list[str]) -> TimeSource:

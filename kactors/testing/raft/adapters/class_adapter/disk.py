@@ -115,6 +115,7 @@ class ClassStorage:
         values: the term, the vote and the log in what was saved.
         named: those of them that were ever recognized in a saved value.
         version: the number of saved values.
+        is_vote_first: whether every saved sequence has begun with the vote and the term in memory.
     """
 
     snapshot = None
@@ -127,6 +128,7 @@ class ClassStorage:
         self.values: dict[str, Any] = {}
         self.named: set[str] = set()
         self.version = 0
+        self.is_vote_first = True
 
     @property
     def term(self) -> int:
@@ -181,7 +183,7 @@ class Disk:
         # A list at the top is not the log, but contains it.
         storage.saved = list(map(_copied, whole)) if type(whole) is list else _copied(whole)
         present = self._present()
-        parts = _term_vote_and_log(whole, present)
+        parts = _term_vote_and_log(whole, present, storage)
         storage.named.update(parts)
         # The others are in a form of the class's own: then they are what it has in memory.
         parts |= {key: value for key, value in present.items() if key not in storage.named}
@@ -251,7 +253,7 @@ def _copied(state: Any) -> Any:
     return pickle.loads(pickle.dumps(state))  # noqa: S301 - pickled here
 
 
-def _term_vote_and_log(state: Any, in_memory: Mapping[str, Any]) -> dict[str, Any]:
+def _term_vote_and_log(state: Any, memory: dict[str, Any], storage: ClassStorage) -> dict[str, Any]:
     """Return the term, vote and log in a state, as far as they can be identified."""
     if isinstance(state, Mapping):
         return {
@@ -262,8 +264,10 @@ def _term_vote_and_log(state: Any, in_memory: Mapping[str, Any]) -> dict[str, An
     if is_plain_sequence(state):
         logs = [part for part in state if is_sequence(part)]
         others = [part for part in state if not is_sequence(part)]
-        if in_memory and others == [in_memory["vote"], in_memory["term"]]:
-            others.reverse()
+        if memory:
+            # One match may be chance, if the class saves before it changes its memory.
+            storage.is_vote_first &= others == [memory["vote"], memory["term"]]
+            others = others[::-1] if storage.is_vote_first else others
         if len(state) == 3 and len(logs) == 1 and isinstance(others[0], int):
             return {"term": others[0], "vote": others[1], "log": logs[0]}
         return {}

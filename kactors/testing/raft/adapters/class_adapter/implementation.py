@@ -28,7 +28,7 @@ from kactors.testing.raft.adapters.class_adapter.clock import (
     CLOCK,
     TickStep,
     TimeSource,
-    replace_clocks,
+    find_clocks,
     time_source,
 )
 from kactors.testing.raft.adapters.class_adapter.disk import ClassStorage, LogReader
@@ -55,6 +55,7 @@ class ClassRaft(Adapter):
 
     Attributes:
         pace: the speed of its time, which gives its elections the usual duration.
+        base: 1 for classes that count their log from 0.
         parameters: the meanings of the parameters of its constructor.
         heartbeat_ticks: the time between its heartbeats, which the knobs do not change.
         has_wall_clock: False if ``time.time()`` has to be the time that ``tick`` is given.
@@ -74,7 +75,7 @@ class ClassRaft(Adapter):
         self.made = made
         self.name = getattr(made, "__name__", "the Raft under test")
         self.pace = TickStep()
-        self.heartbeat_ticks = self._first_term = 0
+        self.base = self.heartbeat_ticks = self._first_term = 0
         self.has_reads, self.has_wall_clock = False, True
         self.limits: list[str] = []
         self._reader = LogReader()
@@ -87,15 +88,15 @@ class ClassRaft(Adapter):
             if missing := missing_methods(made):
                 raise UnknownShape(missing)
         self.parameters = constructor_parameters(made, self.name)
-        replace_clocks(made)
+        find_clocks(made)
         # There is one timer, and only the main thread gets its signal.
         may_limit = current_thread() is main_thread() and not getitimer(ITIMER_PROF)[0]
         with endless_loops_end(_LIMIT_S) if may_limit else nullcontext():
             CLOCK.was_read = False
             member = lone_member(self, 0)
             view = member.view()
-            self._reader = LogReader(min(view.last_index, 1), int(view.commit_index < 0))
-            self._first_term = view.term
+            self.base, self._first_term = int(view.commit_index < 0), view.term
+            self._reader = LogReader(min(view.last_index, 1), self.base)
             self._set_pace(member, election_timeout)
             if reads:
                 self._detect_reads(member)

@@ -190,9 +190,10 @@ class ClassMember:
 
     def _call(self, method: Callable[..., Any], *arguments: Any, **named: Any) -> Any:
         """Call a method of the class, with its clocks set to virtual time."""
-        CLOCK.member, outer, loop = self, asyncio._get_running_loop(), self._loop
+        outer, loop = asyncio._get_running_loop(), self._loop
         asyncio._set_running_loop(loop)  # type: ignore[arg-type]
         try:
+            CLOCK.give_to(self)
             result = method(*arguments, **named)
             result = run_at_once(result) if iscoroutine(result) else result
             if isinstance(result, GeneratorType):
@@ -202,7 +203,7 @@ class ClassMember:
                 callback(*given)
             return result
         finally:
-            CLOCK.member = None
+            CLOCK.give_to(None)
             asyncio._set_running_loop(outer)
 
     def time_s(self, *, is_wall: bool) -> float:
