@@ -7,9 +7,12 @@ from kactors.checking import Get
 from kactors.cluster.topology import NodePool
 from kactors.scenario import (
     Always,
+    At,
+    Bounce,
     Calls,
     Clients,
     FaultPlan,
+    For,
     Pending,
     Scale,
     Served,
@@ -18,7 +21,7 @@ from kactors.scenario import (
     deployment,
     stateful_set,
 )
-from kactors.scenario.runner.convergence import _status_lag, held_up
+from kactors.scenario.runner.convergence import _status_lag, core_of, held_up
 from tests.scenario.tiny import quick
 
 SET: Object = {"metadata": {"name": "db", "uid": "1"}}
@@ -118,6 +121,21 @@ def test_a_node_that_the_autoscaler_has_removed_is_not_awaited():
     outcome = calm(topology=topology, workload=(), chaos_s=50, converge_s=30).run()
 
     assert (outcome.verdict, outcome.timeline.samples[-1].nodes_ready) == ("held", 1)
+
+
+@pytest.mark.slow
+def test_a_recreate_rollout_may_wait_for_a_pod_on_a_node_that_is_never_healed():
+    scenario = calm(
+        topology=Topology.of(1, 2, dns_replicas=0),
+        workload=(deployment("web", 2, strategy={"type": "Recreate"}),),
+        faults=FaultPlan((Bounce("n2", start=At(0), end=For(1000)),)),
+        script=(SetImage("web", image="web:2", at_s=1),),
+        core="random",
+        converge_s=90,
+    )
+    seed = next(seed for seed in range(50) if "n2" not in core_of(scenario, seed))
+
+    assert scenario.run(seed).violations == ()
 
 
 def patient(history):

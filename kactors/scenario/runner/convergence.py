@@ -10,6 +10,7 @@ from typing import NamedTuple
 from kactors.api.meta import (
     generation_of,
     is_being_deleted,
+    is_controlled_by,
     is_true,
     labels_of,
     name_of,
@@ -104,26 +105,28 @@ def unready(view: View) -> Iterator[Awaited]:
 
 def _awaited_workloads(view: View, core: Collection[str]) -> Iterator[Awaited]:
     lost = sum(name not in core for _, name in view.truth.objects("nodes"))
+    pods, sets = (view.truth.objects(resource).values() for resource in ("pods", "replicasets"))
     for resource in ("deployments", "statefulsets", "replicasets", "daemonsets", "jobs"):
         for obj in view.truth.objects(resource).values():
             problem = _status_lag(resource, obj, lost)
-            if problem and not (
-                resource in {"statefulsets", "jobs"}
-                and held_up(obj, view.truth.objects("pods").values(), core)
-            ):
+            owners = [obj] if resource in {"statefulsets", "jobs"} else []
+            if problem and field(obj, "spec", "strategy", "type") == "Recreate":
+                old_sets = (old for old in sets if not field(old, "spec", "replicas"))
+                owners = [old for old in old_sets if is_controlled_by(old, obj)]
+            if problem and not any(held_up(owner, pods, core) for owner in owners):
                 yield Awaited(resource, f"{resource}/{name_of(obj)}: {problem}", obj)
 
 
 def held_up(owner: Object, pods: Iterable[Object], core: Collection[str]) -> bool:
-    """Return whether a StatefulSet or a Job cannot converge because of a pod outside of the core.
+    """Return whether a workload cannot converge because of a pod outside of the core.
 
     Such a pod stays until an administrator confirms that its node is gone. A StatefulSet must not
     replace it, because there could be two pods with one name; pods with higher ordinals wait. A Job
-    is not over until all its pods have ended.
+    is not over until all its pods have ended, nor is the old ReplicaSet of a ``Recreate`` rollout.
     """
     return any(
-        (owner_of_controller(pod) or {}).get("uid") == uid_of(owner)
-        and (owner.get("kind") != "Job" or not is_terminal(pod))
+        is_controlled_by(pod, owner)
+        and (owner.get("kind") not in {"Job", "ReplicaSet"} or not is_terminal(pod))
         and field(pod, "spec", "nodeName", default="") not in ("", *core)
         for pod in pods
     )
