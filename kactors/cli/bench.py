@@ -1,7 +1,6 @@
 """``kactors bench scheduler``: the scheduler's speed, and its decisions on traces."""
 
 import sys
-from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final
 
@@ -21,7 +20,13 @@ from kactors.bench.command.options import (
 from kactors.cli.options import json_file_option, kubernetes_option, seed_option
 from kactors.cli.output import OutputPath, echo, echo_table
 from kactors.cli.progress import Terminal
-from kactors.cli.shared_options import report_option
+from kactors.cli.shared_options import (
+    given_options,
+    is_given,
+    refuse_given,
+    report_option,
+    warn_given,
+)
 from kactors.safe_output import printable
 from kactors.search.user_code import import_from
 
@@ -341,17 +346,11 @@ def scheduler(context: click.Context, /, **values: Any) -> None:
     from kactors.bench.command.workloads import measure_workloads
     from kactors.bench.errors import BenchError
 
-    given = {
-        parameter.name: parameter.opts[0]
-        for parameter in context.command.params
-        if parameter.name
-        and context.get_parameter_source(parameter.name) is click.core.ParameterSource.COMMANDLINE
-    }
     replays = bool(values["traces"]) or values["generate"] is not None
-    if not replays and "meter" not in given and given.keys() & _OF_LIVE:
+    if not replays and not is_given("meter") and given_options(_OF_LIVE):
         values["meter"] = "live"
     options = BenchOptions(display=_Terminal(), **values)
-    _check_combination(options, given, replays=replays)
+    _check_combination(options, replays=replays)
     import_from()  # plugins
     try:
         if options.remove_leftovers and options.kubeconfig is not None:
@@ -362,8 +361,8 @@ def scheduler(context: click.Context, /, **values: Any) -> None:
         raise click.UsageError(printable(str(problem)), context) from None
 
 
-def _check_combination(options: BenchOptions, given: Mapping[str, str], *, replays: bool) -> None:
-    """Refuse options that would have no effect; ``given`` has the flags by parameter."""
+def _check_combination(options: BenchOptions, *, replays: bool) -> None:
+    """Refuse options that would have no effect, or warn of them."""
     is_live, has_cluster = options.meter == "live", options.kubeconfig is not None
     rules = (
         (replays, _OF_WORKLOADS, "cannot be combined with --trace or --generate"),
@@ -401,5 +400,12 @@ def _check_combination(options: BenchOptions, given: Mapping[str, str], *, repla
         (not options.fail_on_regression, ("tolerance",), "needs --fail-on-regression"),
     )
     for applies, names, complaint in rules:
-        if applies and (flag := next((given[name] for name in names if name in given), None)):
-            raise click.UsageError(f"{flag} {complaint}")
+        if applies:
+            refuse_given(names, complaint)
+    known = click.get_current_context().params.keys()
+    if options.remove_leftovers:
+        warn_given(known - {"remove_leftovers", "kubeconfig", "yes"}, "with --remove-leftovers")
+    elif options.listed:
+        warn_given(known - {"listed", "config", "workload", "label_filter"}, "with --list")
+    elif options.meter == "algorithm":
+        warn_given(["masters"], "with --meter algorithm, which has no control plane")

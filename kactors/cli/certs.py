@@ -6,6 +6,7 @@ from pathlib import Path
 import click
 
 from kactors.cli.output import echo, error_text
+from kactors.cli.shared_options import warn_given
 
 
 @click.command()
@@ -35,6 +36,8 @@ def certs(directory: Path, hosts: tuple[str, ...], name: str) -> None:
         authority = Authority.ensure(directory, name, now=now)
         if is_new:
             echo(f"{directory / CA_CERTIFICATE} (new certificate authority)")
+        else:
+            warn_given(["name"], f"because {directory} has a certificate authority already")
         for host in hosts:
             authority.issue(host, now=now).save(directory)
             echo(f"{directory / host}.crt")

@@ -15,6 +15,7 @@ import click
 from kactors.cli.options import json_option
 from kactors.cli.output import echo
 from kactors.cli.scenarios import ScenarioFile, broken_files_end
+from kactors.cli.shared_options import warn_given
 from kactors.safe_output import (
     NewFile,
     is_stdout,
@@ -84,12 +85,15 @@ def show_list(
       kactors list --copy master-loss
     """
     if copy is not None:
+        warn_given(["topic", "folder", "json_file"], "with --copy")
         _copy_to_working_directory(copy)
     elif topic == "schema":
         from kactors.scenario.yaml_format import json_schema
 
+        warn_given(["folder"], "with a topic")
         write_text(json_schema(), json_file or sys.stdout)
     elif topic is not None:
+        warn_given(["folder"], "with a topic")
         _show_topic(topic, names, json_file)
     else:
         _show_overview(context, folder, json_file)

@@ -11,7 +11,7 @@ import click
 from kactors.cli.options import POSITIVE_DURATION, fault_plan_option
 from kactors.cli.output import writable_directory
 from kactors.cli.searching import Search, all_failures_option, search_options, shrink_option
-from kactors.cli.shared_options import spelling_of
+from kactors.cli.shared_options import spelling_of, warn_given
 from kactors.search_options import MAX_TIME, RUNS
 
 if TYPE_CHECKING:
@@ -30,6 +30,13 @@ MODELS: Final = (
     "read-uncommitted", "read-committed", "repeatable-read", "snapshot-isolation", "serializable",
     "conflict-serializable", "strict-serializable", "strong-serializable",
 )  # fmt: skip
+_TRANSACTIONS: Final = ("txn-list-append", "txn-rw-register")
+#: The parameters that only some workloads read, and these workloads.
+_OF_WORKLOADS: Final = {
+    "topology": ("broadcast",),
+    "key_count": (*_TRANSACTIONS, "kafka"),
+    **dict.fromkeys(("consistency_model", "max_txn_length", "max_writes_per_key"), _TRANSACTIONS),
+}
 
 
 class _Maelstrom(click.Command):
@@ -311,6 +318,14 @@ def _settings(
         plan=fault_plan,
         **others,
     )
+    unused = [name for name, users in _OF_WORKLOADS.items() if settings.workload not in users]
+    warn_given(unused, f"with the workload {settings.workload}")
+    if not settings.latency_ms:
+        warn_given(["latency_dist"], "without --latency")
+    if plan is not None:
+        warn_given(["nemesis", "nemesis_interval"], "with --fault-plan")
+    elif not kinds:
+        warn_given(["nemesis_interval"], "without --fault")
     return settings, warnings
 
 

@@ -22,7 +22,7 @@ from kactors.cli.searching import (
     search_options,
     shrink_option,
 )
-from kactors.cli.shared_options import fault_option, is_given
+from kactors.cli.shared_options import fault_option, is_given, warn_given
 from kactors.safe_output import write_text
 from kactors.search.user_code import import_from
 from kactors.search_options import MAX_TIME, RUNS
@@ -354,6 +354,7 @@ def replay(
         scope = _scope(implementation, members, only, faults, specification, known, aimed=aimed)
     subject = RaftSubject(implementation, scope)
     if check:
+        warn_given(["seed", "aimed"], "with --check: the first checks are always the same")
         checks = len(checks_of(subject.implementation, members))
         if not 1 <= number <= checks:
             raise click.UsageError(f"--check: the first checks have the numbers 1 to {checks}")

@@ -24,7 +24,7 @@ from kactors.cli.scenarios import (
     write_logs,
     write_report,
 )
-from kactors.cli.shared_options import refuse_given, report_option
+from kactors.cli.shared_options import refuse_given, report_option, warn_given
 from kactors.safe_output import is_stdout, write_json
 
 if TYPE_CHECKING:
@@ -100,6 +100,8 @@ def replay(
     with broken_files_end(context):
         repetition = Repetition.of(source, folder, images)
         loaded, seed = repetition.loaded, repetition.seed
+        if repetition.token is None:
+            warn_given(["folder"], "with a file, which contains its scenario")
         warn(repetition.warnings_before())
         with (
             located(loaded.path, loaded.source),

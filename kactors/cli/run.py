@@ -27,7 +27,13 @@ from kactors.cli.scenarios import (
     write_logs,
     write_report,
 )
-from kactors.cli.shared_options import junit_option, replays_option, report_option
+from kactors.cli.shared_options import (
+    given_options,
+    junit_option,
+    replays_option,
+    report_option,
+    warn_given,
+)
 from kactors.safe_output import is_stdout, shell_command, write_json, write_text
 
 if TYPE_CHECKING:
@@ -164,12 +170,12 @@ def run(
             why=pods,
         )
         if live:
-            given = {"paranoid": paranoid, "trace": trace, "reference": reference, "why": pods}
-            given |= {"detail": bool(detail), "lean": lean}
-            left_out += [f"--{name} has no effect with --live" for name in given if given[name]]
+            unused = given_options(["paranoid", "trace", "reference", "pods", "detail", "lean"])
+            left_out += [f"{option} has no effect with --live" for option in unused]
             runtime = runtime or ("containerd" if loaded.scenario.images else "simulated")
             outcome, recorder = _run_live(loaded, chosen, runtime, keep_going=keep_going), None
         else:
+            warn_given(["runtime"], "without --live")
             outcome, recorder = _run(loaded, chosen, options, files)
     outcome = attrs.evolve(of_file(outcome, loaded), strict=strict).with_warnings(left_out)
     if faults is not None:

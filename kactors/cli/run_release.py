@@ -16,7 +16,7 @@ from kactors.cli.options import kubernetes_option
 from kactors.cli.output import OutputPath, echo
 from kactors.cli.progress import StatusLine
 from kactors.cli.scenarios import BROKEN, ScenarioFile
-from kactors.cli.shared_options import max_time_option, shared_option
+from kactors.cli.shared_options import max_time_option, refuse_given, shared_option
 from kactors.errors import KactorsError
 from kactors.evidence.verdict import Coverage, judge
 from kactors.safe_output import is_stdout, write_baseline
@@ -237,26 +237,15 @@ def run_if_release(context: click.Context, path: Path) -> None:
     """Check a release and end the command; return at once if the path is a scenario."""
     from kactors.scenario.path_kinds import is_release
 
-    release = is_release(path)
-    _refuse_other_options(context, release=release)
-    if release:
-        context.exit(_run_release(context, path))
-
-
-def _refuse_other_options(context: click.Context, *, release: bool) -> None:
-    """End the command if an option was given that does not apply to its subject."""
-    for parameter in context.command.params:
-        name = parameter.name or ""
-        is_given = context.get_parameter_source(name) is click.core.ParameterSource.COMMANDLINE
-        if is_given and name not in _COMMON and (name in _OPTIONS) != release:
-            path = context.params["scenario"]
-            option = (parameter.opts + parameter.secondary_opts)[-1]
-            raise click.UsageError(
-                f"{option} is for scenarios, and {path} has manifests. --write-events turns the "
-                "events into scenarios."
-                if release
-                else f"{option} is for charts and manifests, and {path} is a scenario."
-            )
+    if not is_release(path):
+        refuse_given(_OPTIONS, f"is for charts and manifests, and {path} is a scenario.")
+        return
+    refuse_given(
+        context.params.keys() - {*_COMMON, *_OPTIONS},
+        f"is for scenarios, and {path} has manifests. --write-events turns the events into "
+        "scenarios.",
+    )
+    context.exit(_run_release(context, path))
 
 
 def _run_release(context: click.Context, path: Path) -> int:

@@ -25,6 +25,7 @@ from kactors.cli.shared_options import (
     report_option,
     shared_option,
     spelling_of,
+    warn_given,
 )
 from kactors.errors import KactorsError
 from kactors.safe_output import is_stdout, printable, write_baseline, write_json, write_text
@@ -193,6 +194,8 @@ def search_options(
             names = [field.name for field in attrs.fields(Search) if field.name in values]
             search = Search(**{name: values.pop(name) for name in names})
             _keep_earlier_meaning(search)
+            if not isinstance(search.jobs, int):
+                warn_given(["jobs"], "with --engine, whose workers have their own numbers of cores")
             with search_errors(), killed_if_stuck(search.runner):
                 try:
                     return command(*arguments, search=search, **values)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, TypeVar
@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 import click
 from click.core import ParameterSource
 
-from kactors.cli.output import OutputPath
+from kactors.cli.output import OutputPath, warn
 from kactors.search_options import FAULT, JUNIT, MAX_TIME, REPLAYS, REPORT, SearchOption
 
 if TYPE_CHECKING:
@@ -96,11 +96,27 @@ def is_given(name: str) -> bool:
     return click.get_current_context().get_parameter_source(name) is ParameterSource.COMMANDLINE
 
 
-def refuse_given(names: Sequence[str], reason: str) -> None:
+def given_options(names: Collection[str]) -> list[str]:
+    """Return the options that the command line has for these parameters."""
+    context = click.get_current_context()
+    return [
+        spelling_of(name)
+        or (context.params.get(name) is False and "".join(parameter.secondary_opts))
+        or parameter.opts[-1]
+        for parameter in context.command.params
+        if (name := parameter.name or "") in names and is_given(name)
+    ]
+
+
+def refuse_given(names: Collection[str], reason: str) -> None:
     """End the command if it was given one of the parameters; the reason follows the option."""
-    for parameter in click.get_current_context().command.params:
-        if parameter.name in names and is_given(parameter.name):
-            raise click.UsageError(f"{spelling_of(parameter.name) or parameter.opts[-1]} {reason}")
+    if options := given_options(names):
+        raise click.UsageError(f"{options[0]} {reason}")
+
+
+def warn_given(names: Collection[str], circumstance: str) -> None:
+    """Warn that these parameters have no effect in some circumstance, if they were given."""
+    warn(f"{option} has no effect {circumstance}" for option in given_options(names))
 
 
 def shared_option(

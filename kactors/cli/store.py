@@ -12,6 +12,7 @@ import click
 from kactors.cli.output import OutputPath
 from kactors.cli.progress import progress
 from kactors.cli.searching import Search, all_failures_option, search_options, shrink_option
+from kactors.cli.shared_options import warn_given
 from kactors.safe_output import write_text
 from kactors.search_options import MAX_TIME, RUNS
 
@@ -159,7 +160,11 @@ def _run_one(
     from kactors.testing.stores.run import Schedule
     from kactors.wire.documents import decoded
 
+    warn_given(["runs", "jobs", "engine", "resume", "shrink", "keep_going"], "on a single run")
+    if no_faults:
+        warn_given(["faults"], "with --no-faults")
     schedule = hunt.subject.draw(hunt.seed, number)
     if file is not None:
+        warn_given(["seed", "faults"], "with --replay, whose file has the schedule")
         schedule = Schedule.from_json(decoded(file.read_bytes(), lenient=True))
     return hunt.run_one(attrs.evolve(schedule, plan=FaultPlan()) if no_faults else schedule)

@@ -31,6 +31,7 @@ from kactors.safe_output import (
     NewFile,
     note_private,
     replace_files,
+    say,
     warn_unwritten,
     warns_unwritten,
     write_baseline,
@@ -85,6 +86,10 @@ def check_release(
             raise BadOptions(
                 f"--values, --set and --release are for charts, and {path} is not one."
             )
+        if options["charts"] and not (new.in_repository or options["previous"]):
+            say(f"warning: --charts has no effect, because {path} refers to no chart")
+        if options["namespace"] and options["namespace"] != new.namespace:
+            say(f"warning: --namespace has no effect, because {path} deploys to {new.namespace}")
         check = _check_of(path, new, _read_previous(options, scratch), options)
         try:
             return check.run(

@@ -175,7 +175,8 @@ class RaftSource(SubjectSource):
     def command_of(self, seed: int, number: int) -> str:
         """Return the command that draws and runs one schedule of a hunt."""
         scope = self.scope
-        words = ["kactors", "raft", "replay", str(abs(number)), "--seed", str(seed)]
+        words = ["kactors", "raft", "replay", str(abs(number))]
+        words += ["--seed", str(seed)] * (number >= 0)
         if self.implementation:
             words += ["--implementation", self.implementation]
         if scope.members:
