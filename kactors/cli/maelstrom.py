@@ -32,7 +32,7 @@ MODELS: Final = (
 )  # fmt: skip
 _TRANSACTIONS: Final = ("txn-list-append", "txn-rw-register")
 #: The parameters that only some workloads read, and these workloads.
-_OF_WORKLOADS: Final = {
+_OF_WORKLOADS: Final[dict[str, tuple[str, ...]]] = {
     "topology": ("broadcast",),
     "key_count": (*_TRANSACTIONS, "kafka"),
     **dict.fromkeys(("consistency_model", "max_txn_length", "max_writes_per_key"), _TRANSACTIONS),

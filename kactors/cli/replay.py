@@ -8,16 +8,15 @@ from typing import IO, TYPE_CHECKING
 import attrs
 import click
 
-from kactors.cli.interrupts import interrupts
 from kactors.cli.options import json_option, strict_option
 from kactors.cli.output import echo, warn
-from kactors.cli.progress import StatusLine
 from kactors.cli.saved_failures import opened, saved_failure_in, subject_option, write_explanation
 from kactors.cli.scenarios import (
     broken_files_end,
     images_option,
     keep_going_option,
     logs_option,
+    run_with_progress,
     show,
     why_option,
     write_log_files,
@@ -28,7 +27,6 @@ from kactors.cli.shared_options import refuse_given, report_option, warn_given
 from kactors.safe_output import is_stdout, write_json
 
 if TYPE_CHECKING:
-    from kactors.scenario.runner.run_environment import RunEnvironment
     from kactors.search.replay_file import SavedFailure
 
 __all__ = ["replay"]
@@ -95,7 +93,7 @@ def replay(
     from kactors.scenario.campaigns.seed_runs import of_file
     from kactors.scenario.loader import located
     from kactors.scenario.replaying import Repetition
-    from kactors.scenario.runner.run import Options, run
+    from kactors.scenario.runner.run import Options
 
     with broken_files_end(context):
         repetition = Repetition.of(source, folder, images)
@@ -103,22 +101,9 @@ def replay(
         if repetition.token is None:
             warn_given(["folder"], "with a file, which contains its scenario")
         warn(repetition.warnings_before())
-        with (
-            located(loaded.path, loaded.source),
-            planted_for(loaded.source),
-            interrupts() as interrupted,
-            StatusLine() as line,
-        ):
-
-            def look(environment: RunEnvironment) -> bool:
-                """Display the progress; return whether the run was interrupted."""
-                line.show(f"{loaded.scenario.name}, seed {seed}: {environment.progress}")
-                return interrupted()
-
-            options = Options(
-                reference=loaded.reference, keep_going=keep_going, each_second=look, why=pods
-            )
-            outcome, _ = run(loaded.scenario, seed, options)
+        options = Options(reference=loaded.reference, keep_going=keep_going, why=pods)
+        with located(loaded.path, loaded.source), planted_for(loaded.source):
+            outcome, _ = run_with_progress(loaded, seed, options)
     outcome = attrs.evolve(of_file(repetition.with_token(outcome), loaded), strict=strict)
     warn(repetition.warnings_after(outcome))
     write_logs(outcome, logs)

@@ -22,6 +22,7 @@ from kactors.cli.scenarios import (
     keep_going_option,
     logs_option,
     reference_option,
+    run_with_progress,
     show,
     why_option,
     write_logs,
@@ -37,12 +38,8 @@ from kactors.cli.shared_options import (
 from kactors.safe_output import is_stdout, shell_command, write_json, write_text
 
 if TYPE_CHECKING:
-    from kactors.evidence.trace import Recorder
     from kactors.scenario.loader import LoadedScenario
     from kactors.scenario.runner.outcome import Outcome
-    from kactors.scenario.runner.run import Options
-    from kactors.scenario.runner.run_environment import RunEnvironment
-    from kactors.search.failure_files import FailureFiles
 
 
 @click.command(cls=RunCommand)
@@ -176,7 +173,7 @@ def run(
             outcome, recorder = _run_live(loaded, chosen, runtime, keep_going=keep_going), None
         else:
             warn_given(["runtime"], "without --live")
-            outcome, recorder = _run(loaded, chosen, options, files)
+            outcome, recorder = run_with_progress(loaded, chosen, options, files)
     outcome = attrs.evolve(of_file(outcome, loaded), strict=strict).with_warnings(left_out)
     if faults is not None:
         command = _command_of(scenario, chosen, faults.name, images, detail, lean)
@@ -216,27 +213,6 @@ def _command_of(
     words = ["kactors", "run", scenario, "--seed", seed, "--fault-plan", plan]
     words += [f"--images={path}" for path in images]
     return shell_command(*words, *[f"--detail={detail}"] * bool(detail), *["--lean"] * bool(lean))
-
-
-def _run(
-    loaded: LoadedScenario, seed: int, options: Options, files: FailureFiles
-) -> tuple[Outcome, Recorder | None]:
-    """Run a scenario with a progress display, and save the first violation immediately."""
-    from kactors.scenario.loader import located
-    from kactors.scenario.run_files import save_first
-    from kactors.scenario.runner.run import run as run_scenario
-
-    with located(loaded.path, loaded.source), interrupts() as interrupted, StatusLine() as line:
-
-        def look(environment: RunEnvironment) -> bool:
-            """Display the progress; return whether the run was interrupted."""
-            if options.keep_going and environment.violations and not files.found:
-                line.clear()
-                echo(save_first(loaded, environment, files), err=True)
-            line.show(f"{loaded.scenario.name}, seed {seed}: {environment.progress}")
-            return interrupted()
-
-        return run_scenario(loaded.scenario, seed, attrs.evolve(options, each_second=look))
 
 
 def _run_live(loaded: LoadedScenario, seed: int, runtime: str, *, keep_going: bool) -> Outcome:

@@ -7,9 +7,12 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import IO, TYPE_CHECKING, Any
 
+import attrs
 import click
 
+from kactors.cli.interrupts import interrupts
 from kactors.cli.output import echo
+from kactors.cli.progress import StatusLine
 from kactors.evidence.verdict import EXIT_STATUS
 from kactors.garbage import loading_modules
 from kactors.safe_output import printable, replace_file, warns_unwritten, write_text
@@ -17,8 +20,13 @@ from kactors.safe_output import printable, replace_file, warns_unwritten, write_
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
+    from kactors.evidence.trace import Recorder
+    from kactors.scenario.loader import LoadedScenario
     from kactors.scenario.runner.outcome import Outcome
+    from kactors.scenario.runner.run import Options
+    from kactors.scenario.runner.run_environment import RunEnvironment
     from kactors.scenario.why.pods import Explanation
+    from kactors.search.failure_files import FailureFiles
 
 #: Exit statuses: something did not hold, the command was interrupted before it knew, ...
 VIOLATED, INCONCLUSIVE = EXIT_STATUS["violated"], EXIT_STATUS["inconclusive"]
@@ -113,6 +121,27 @@ def broken_files_end(context: click.Context) -> Iterator[None]:
         context.exit(BROKEN)
     except ScenarioError as problem:
         raise click.UsageError(printable(str(problem)), context) from None
+
+
+def run_with_progress(
+    loaded: LoadedScenario, seed: int, options: Options, files: FailureFiles | None = None
+) -> tuple[Outcome, Recorder | None]:
+    """Run a scenario with a progress display; ``files`` gets the first violation immediately."""
+    from kactors.scenario.loader import located
+    from kactors.scenario.run_files import save_first
+    from kactors.scenario.runner.run import run
+
+    with located(loaded.path, loaded.source), interrupts() as interrupted, StatusLine() as line:
+
+        def look(environment: RunEnvironment) -> bool:
+            """Display the progress; return whether the run was interrupted."""
+            if files and options.keep_going and environment.violations and not files.found:
+                line.clear()
+                echo(save_first(loaded, environment, files), err=True)
+            line.show(f"{loaded.scenario.name}, seed {seed}: {environment.progress}")
+            return interrupted()
+
+        return run(loaded.scenario, seed, attrs.evolve(options, each_second=look))
 
 
 def show(outcome: Outcome) -> None:

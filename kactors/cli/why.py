@@ -2,27 +2,23 @@
 
 from __future__ import annotations
 
-from typing import IO, TYPE_CHECKING
+from typing import IO
 
 import click
 
 from kactors.cli.detail import at_detail, detail_options
-from kactors.cli.interrupts import interrupts
 from kactors.cli.options import json_option, replay_seed_option
 from kactors.cli.output import warn
-from kactors.cli.progress import StatusLine
 from kactors.cli.scenarios import (
     BROKEN,
     INCONCLUSIVE,
     broken_files_end,
     images_option,
     keep_going_option,
+    run_with_progress,
     show_explanations,
 )
 from kactors.safe_output import is_stdout, write_json
-
-if TYPE_CHECKING:
-    from kactors.scenario.runner.run_environment import RunEnvironment
 
 
 @click.command()
@@ -61,28 +57,15 @@ def why(
       2  usage error, an invalid file, or no such pod
       3  the run was interrupted
     """
-    from kactors.scenario.loader import located
     from kactors.scenario.replaying import Repetition, image_warnings
-    from kactors.scenario.runner.run import Options, run
+    from kactors.scenario.runner.run import Options
 
     with broken_files_end(context):
         repetition = Repetition.named(source, images)
         chosen = repetition.seed if seed is None else seed
         loaded = at_detail(repetition.loaded, detail, lean)
         warn(image_warnings(loaded))
-        with (
-            located(loaded.path, loaded.source),
-            interrupts() as interrupted,
-            StatusLine() as line,
-        ):
-
-            def look(environment: RunEnvironment) -> bool:
-                """Display the progress; return whether the run was interrupted."""
-                line.show(f"{loaded.scenario.name}, seed {chosen}: {environment.progress}")
-                return interrupted()
-
-            options = Options(keep_going=keep_going, each_second=look, why=pods)
-            outcome, _ = run(loaded.scenario, chosen, options)
+        outcome, _ = run_with_progress(loaded, chosen, Options(keep_going=keep_going, why=pods))
     document = {
         "scenario": outcome.scenario.name,
         "seed": outcome.seed,
