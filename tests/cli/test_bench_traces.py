@@ -139,6 +139,8 @@ def test_a_slower_workload_fails_only_with_the_option(rate, status):
     Path("old.json").write_text(json.dumps(earlier))
 
     assert run(*small, "--baseline=old.json", "--fail-on-regression").exit_code == status
+    tolerant = run(*small, "--baseline=old.json", "--fail-on-regression", "--tolerance=100")
+    assert tolerant.exit_code == 0
     assert run(*small, "--baseline=old.json").exit_code == 0
 
 

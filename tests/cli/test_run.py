@@ -261,12 +261,13 @@ def assert_that_it_does_not_repeat(folder: Path, program: Path) -> None:
         "TOPOLOGY = Topology.of(masters=1, nodes=0, dns_replicas=0, detail='fast')\n"
         "SCENARIO = Scenario(name='tiny', topology=TOPOLOGY, chaos_s=1)\n"
     )
-    done = call("verify", folder / "tiny.py", "--program", f"python {program}", "--json", "-")
+    options = ("--program", f"python {program}", "--replays", "kept", "--json", "-")
+    done = call("verify", folder / "tiny.py", *options)
     assert done.exit_code == 1
     difference = json.loads(done.stdout)["first_difference"]
     assert "differ at event" in difference
     assert "shuffled/tcp" in difference
-    (saved,) = Path("replays").glob("tiny_0_not_repeatable.py")
+    (saved,) = Path("kept").glob("tiny_0_not_repeatable.py")
     assert "differ at event" in saved.read_text()
 
 
