@@ -11,7 +11,6 @@ import click
 
 from kactors import platforms
 from kactors.cli.interrupts import interrupts
-from kactors.cli.loading import loading_modules
 from kactors.cli.options import kubernetes_option
 from kactors.cli.output import OutputPath, echo
 from kactors.cli.progress import StatusLine
@@ -19,6 +18,7 @@ from kactors.cli.scenarios import BROKEN, ScenarioFile
 from kactors.cli.shared_options import max_time_option, refuse_given, shared_option
 from kactors.errors import KactorsError
 from kactors.evidence.verdict import Coverage, judge
+from kactors.garbage import loading_modules
 from kactors.safe_output import is_stdout, write_baseline
 from kactors.search.limits import Limits, TimeUp
 from kactors.search_options import JOBS
