@@ -5,11 +5,13 @@ from __future__ import annotations
 import json
 from collections.abc import Awaitable, Callable
 from functools import partial
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 import attrs
 import click
 
+from kactors.cli.options import ENDPOINTS, tls_for
 from kactors.cli.output import echo, echo_data
 from kactors.errors import KactorsError
 
@@ -23,16 +25,13 @@ EXIT_UNAVAILABLE: Final = 4
 
 @attrs.frozen
 class Control:
-    """The context that the commands of a group share.
-
-    Attributes:
-        as_json: whether to print JSON.
-    """
+    """The options of ``etcdctl``. They are checked on use, so that a command's help needs none."""
 
     endpoints: dict[str, str]
     as_json: bool
-    _host: str
-    _tls: TlsConfig | None
+    _certs: Path | None
+    _insecure: bool
+    _client: str | None
     _timeout: float
 
     def run(self, operation: Callable[..., Awaitable[None]], /, **arguments: Any) -> None:
@@ -48,19 +47,22 @@ class Control:
         from kactors.etcd.client_errors import ClusterUnavailable, OutcomeUnknown
         from kactors.etcd.ctl.output import BadArgument, EndpointsSilent, Session
         from kactors.etcd.process import connect
+        from kactors.transport.client_names import client_name
         from kactors.transport.envelope import Address
 
-        async def send_requests() -> None:
+        if not self.endpoints:
+            raise click.UsageError(f"give --endpoints {ENDPOINTS}, or set KACTORS_ETCD_ENDPOINTS")
+
+        async def send_requests(name: str, tls: TlsConfig | None) -> None:
             """Connect, and send the requests."""
-            async with connect(
-                self.endpoints, host=self._host, tls=self._tls, timeout=self._timeout
-            ) as client:
+            async with connect(self.endpoints, host=name, tls=tls, timeout=self._timeout) as client:
                 addresses = [Address(host, "etcd") for host in self.endpoints]
                 warn = partial(echo, err=True)
                 await operation(Session(client, addresses, self.show, warn), **arguments)
 
         try:
-            trio.run(send_requests)
+            with client_name(self._certs, self._client) as name:
+                trio.run(send_requests, name, tls_for(name, self._certs, insecure=self._insecure))
         except BadArgument as problem:
             raise click.UsageError(str(problem)) from problem
         except EndpointsSilent as problem:

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Final
 
 import click
 
@@ -19,40 +18,11 @@ from kactors.etcd.member_url import (
     urls_of,
 )
 
-CommandT = TypeVar("CommandT", bound=Callable[..., Any])
-
 #: Small enough to be filled with zeros in a moment.
 SEGMENT_BYTES: Final = 16 * 1000 * 1000
 
 
 _FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
-
-
-def client_options(command: CommandT) -> CommandT:
-    """Add the options for clients of etcd."""
-    options = (
-        click.option(
-            "--listen-client-urls",
-            metavar="URL,...",
-            help="URLs to listen on for etcd clients such as etcdctl: http://127.0.0.1:2379.",
-        ),
-        click.option(
-            "--advertise-client-urls",
-            metavar="URL,...",
-            help="URLs to advertise to etcd clients.  [default: the URLs it listens on]",
-        ),
-        click.option("--cert-file", type=_FILE, help="TLS certificate for etcd clients."),
-        click.option("--key-file", type=_FILE, help="Private key of --cert-file."),
-        click.option(
-            "--trusted-ca-file",
-            type=_FILE,
-            help="CA certificate that verifies client certificates.",
-        ),
-        click.option("--client-cert-auth", is_flag=True, help="Require a client certificate."),
-    )
-    for option in reversed(options):
-        command = option(command)
-    return command
 
 
 @click.command()
@@ -143,7 +113,22 @@ def client_options(command: CommandT) -> CommandT:
     is_flag=True,
     help="Call fsync on the event loop: faster, but a stalled disk blocks the whole member.",
 )
-@client_options
+@click.option(
+    "--listen-client-urls",
+    metavar="URL,...",
+    help="URLs to listen on for etcd clients such as etcdctl: http://127.0.0.1:2379.",
+)
+@click.option(
+    "--advertise-client-urls",
+    metavar="URL,...",
+    help="URLs to advertise to etcd clients.  [default: the URLs it listens on]",
+)
+@click.option("--cert-file", type=_FILE, help="TLS certificate for etcd clients.")
+@click.option("--key-file", type=_FILE, help="Private key of --cert-file.")
+@click.option(
+    "--trusted-ca-file", type=_FILE, help="CA certificate that verifies client certificates."
+)
+@click.option("--client-cert-auth", is_flag=True, help="Require a client certificate.")
 def etcd(
     name: str,
     data_dir: Path,

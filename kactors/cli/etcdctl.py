@@ -1,24 +1,24 @@
 """``kactors etcdctl``: a small client for members that `kactors etcd` runs."""
 
 from pathlib import Path
+from typing import Any
 
 import click
 
 from kactors.cli import etcdctl_cluster, etcdctl_keys
 from kactors.cli.control import Control
-from kactors.cli.options import DURATION, ENDPOINTS, parse_endpoints, tls_for
+from kactors.cli.options import DURATION, ENDPOINTS, parse_endpoints
 from kactors.etcd.member_url import DEFAULT_TIMEOUT
 
 
 @click.group()
 @click.option(
     "--endpoints",
-    required=True,
     metavar=ENDPOINTS,
     callback=parse_endpoints,
     envvar="KACTORS_ETCD_ENDPOINTS",
     show_envvar=True,
-    help="Members to connect to.",
+    help="Members to connect to; only `snapshot restore` needs none.",
 )
 @click.option(
     "--certs",
@@ -30,7 +30,6 @@ from kactors.etcd.member_url import DEFAULT_TIMEOUT
 @click.option("--insecure", is_flag=True, help="Disable TLS.")
 @click.option(
     "--client",
-    "name",
     help="Name of the client certificate.  [default: the first client-N that is not in use]",
 )
 @click.option(
@@ -43,15 +42,7 @@ from kactors.etcd.member_url import DEFAULT_TIMEOUT
 )
 @click.option("--json", "as_json", is_flag=True, help="Print each response as a line of JSON.")
 @click.pass_context
-def etcdctl(
-    context: click.Context,
-    endpoints: dict[str, str],
-    certs: Path | None,
-    insecure: bool,
-    name: str | None,
-    timeout: float,
-    as_json: bool,
-) -> None:
+def etcdctl(context: click.Context, /, **options: Any) -> None:
     """Read, write and manage an etcd cluster.
 
     Examples:
@@ -66,14 +57,7 @@ def etcdctl(
       3  the request was sent, but its outcome is unknown
       4  no member answered, and nothing was changed
     """
-    from kactors.transport.client_names import NoClientName, client_name
-
-    try:
-        host = context.with_resource(client_name(certs, name))
-    except NoClientName as problem:
-        raise click.ClickException(str(problem)) from problem
-    tls = tls_for(host, certs, insecure=insecure)
-    context.obj = Control(endpoints, as_json, host, tls, timeout)
+    context.obj = Control(**options)
 
 
 for _command in (*etcdctl_keys.COMMANDS, etcdctl_keys.lease, *etcdctl_cluster.COMMANDS):

@@ -143,7 +143,7 @@ def fault_plan_option(parameter: str, text: str) -> Callable[[CommandT], Command
 
 
 def parse_endpoints(
-    context: click.Context, parameter: click.Parameter, value: str
+    context: click.Context, parameter: click.Parameter, value: str | None
 ) -> dict[str, str]:
     """Parse ``NAME=ADDRESS:PORT`` for one or more members, separated by commas.
 
@@ -153,7 +153,7 @@ def parse_endpoints(
     from kactors.transport.endpoint import split_endpoint
 
     endpoints: dict[str, str] = {}
-    for part in value.split(","):
+    for part in () if value is None else value.split(","):
         name, equals, endpoint = part.strip().partition("=")
         problem = None if name and equals else f"{part!r} is not NAME=ADDRESS:PORT"
         if name in endpoints:

@@ -72,6 +72,20 @@ def test_a_client_without_a_certificate_is_told_which_to_issue(tmp_path: Path) -
         pass
 
 
+@pytest.mark.parametrize(
+    ("line", "status", "text"),
+    [
+        ("put --help", 0, "Store VALUE under KEY"),
+        ("snapshot restore --help", 0, "No endpoint is contacted"),
+        ("put fruit apple", 2, "give --endpoints"),
+    ],
+)
+def test_only_a_request_needs_endpoints(line: str, status: int, text: str) -> None:
+    done = CliRunner().invoke(main, ["etcdctl", *line.split()])
+
+    assert (done.exit_code, text in " ".join(done.output.split())) == (status, True)
+
+
 @pytest.fixture(scope="module")
 def processes() -> Iterator[Processes]:
     """Three members over TLS."""
