@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING, Final
 import click
 
 from kactors.cli.detail import detail_options
-from kactors.cli.options import kubernetes_option
+from kactors.cli.options import kubernetes_option, seed_option
 from kactors.cli.play_commands import COMMANDS, play_data_option
 from kactors.cli.scenarios import images_option
 from kactors.cli.searching import search_errors
-from kactors.cli.shared_options import Parsed, fault_option, shared_option
+from kactors.cli.shared_options import Parsed, fault_option, is_given, shared_option
 from kactors.play.status_text import speed_of
 from kactors.search_options import REPORT
 
@@ -84,7 +84,7 @@ def play() -> None:
     "fast as possible.",
 )
 @click.option("--stopped", is_flag=True, help="Start with time stopped.")
-@click.option("--seed", type=int, default=0, show_default=True, help="Random seed.")
+@seed_option
 @click.option(
     "--incident",
     metavar="[NUMBER]",
@@ -103,9 +103,7 @@ def play() -> None:
 @shared_option(REPORT)
 @images_option
 @play_data_option
-@click.pass_context
 def start(
-    context: click.Context,
     source: str | None,
     masters: int,
     nodes: int,
@@ -157,16 +155,8 @@ def start(
                 opening = with_storm(opening, faults)
         if images:
             opening = with_images(opening, images)
-    except (KactorsError, OSError) as problem:
-        raise click.ClickException(str(problem)) from problem
-    is_explicit = context.get_parameter_source("speed") is click.core.ParameterSource.COMMANDLINE
-    settings = WorldSettings(
-        opening,
-        seed,
-        speed=speed if is_explicit or command is None else IDLE,
-        stopped=stopped,
-    )
-    try:
+        pace = speed if is_given("speed") or command is None else IDLE
+        settings = WorldSettings(opening, seed, speed=pace, stopped=stopped)
         raise SystemExit(Session(data, settings, command, report).run())
     except (KactorsError, OSError) as problem:
         raise click.ClickException(str(problem)) from problem

@@ -19,7 +19,6 @@ from kactors.errors import KactorsError
 from kactors.plain_text import parse_seconds
 
 if TYPE_CHECKING:
-    from kactors.cli.up_display import Display
     from kactors.cluster.live.supervisor import Supervisor
 
 
@@ -221,10 +220,10 @@ def up(
     if archives:
         _add_archives(DataDirectory(data).images, archives)
     console = Console(stderr=False)
-    display: Display = Table(console) if console.is_terminal and not as_json else Lines(as_json)
+    display = Table(console) if console.is_terminal and not as_json else Lines(as_json)
 
     try:
-        with supervisor(DataDirectory(data), wanted, display.show) as cluster, closing(display):
+        with closing(display), supervisor(DataDirectory(data), wanted, display.show) as cluster:
             in_order = trio.run(run, cluster)
     except (ContradictingSettings, InvalidTopology) as problem:
         raise click.UsageError(str(problem)) from problem

@@ -2,7 +2,6 @@
 
 import json
 from contextlib import suppress
-from typing import Protocol
 
 import attrs
 from rich.console import Console, Group
@@ -21,18 +20,6 @@ from kactors.cluster.live.events import (
     in_words,
 )
 from kactors.cluster.live.settings import NODES_PROCESS
-
-
-class Display(Protocol):
-    """Displays events until it is closed."""
-
-    def show(self, event: ClusterEvent) -> None:
-        """Display an event."""
-        ...
-
-    def close(self) -> None:
-        """Release the terminal."""
-        ...
 
 
 class Lines:

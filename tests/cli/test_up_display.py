@@ -4,8 +4,10 @@ import io
 import json
 
 import pytest
+from click.testing import CliRunner
 from rich.console import Console
 
+from kactors.cli.main import main
 from kactors.cli.up_display import Lines, Table
 from kactors.cluster.live.events import (
     ClusterEvent,
@@ -16,6 +18,7 @@ from kactors.cluster.live.events import (
     Stopping,
     in_words,
 )
+from kactors.storage.live_disk import LiveDisk
 
 STORY: list[tuple[ClusterEvent, str, str]] = [
     (ProcessStarted("m1", 7, 1), "started", "m1: started, pid 7"),
@@ -73,3 +76,14 @@ def test_a_table_that_changes() -> None:
     assert "killed; restarting in 0.5 s" in shown
     for part in ("m1", "8", "running", "2", "API server, etcd leader"):
         assert part in last
+
+
+def test_a_cluster_that_cannot_start_gives_the_cursor_back(tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr(Console, "is_terminal", True)
+    monkeypatch.setenv("TERM", "xterm")
+
+    with LiveDisk(tmp_path):  # as another cluster would
+        done = CliRunner().invoke(main, ["up", "--data", str(tmp_path)])
+
+    hide, show = "\x1b[?25l", "\x1b[?25h"
+    assert (done.exit_code, done.stdout.count(hide), done.stdout.count(show)) == (1, 1, 1)
