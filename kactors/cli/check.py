@@ -9,9 +9,9 @@ import click
 from kactors.checking.isolation import LEVELS
 from kactors.checking.linearizability import DEFAULT_BUDGET
 from kactors.cli.options import json_option
-from kactors.cli.output import echo, warn
+from kactors.cli.output import echo, prints_text, warn
 from kactors.cli.shared_options import RenamedOption, is_given, max_time_option, report_option
-from kactors.safe_output import is_stdout, write_json, write_text
+from kactors.safe_output import write_json, write_text
 
 
 @click.command()
@@ -88,7 +88,7 @@ def check(
     if report is not None and answer.page is not None:
         write_text(answer.page(), report)
     write_json({**answer.body, "warnings": answer.warnings}, json_file)
-    if not is_stdout(json_file) and not is_stdout(report):
+    if prints_text():
         echo(answer.text)
     warn(answer.warnings)
     context.exit(answer.exit_status)

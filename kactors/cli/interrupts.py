@@ -10,7 +10,11 @@ from contextlib import ExitStack, contextmanager, suppress
 from types import FrameType
 from typing import Any
 
+import click
+
 from kactors import classes
+from kactors.cli.output import echo
+from kactors.evidence.verdict import EXIT_STATUS
 
 #: Signals that follow each other within this time are one request: ``timeout`` sends its signal to
 #: the command, and then to the command's process group.
@@ -105,3 +109,14 @@ def sigterm_as_ctrl_c() -> Generator[None]:
 
     with _handled(signal.SIGTERM, handle_sigterm):
         yield
+
+
+@contextmanager
+def inconclusive_if_interrupted() -> Generator[None]:
+    """End a command as inconclusive if Ctrl-C or SIGTERM comes before it has a result."""
+    with sigterm_as_ctrl_c(), no_lost_ctrl_c():
+        try:
+            yield
+        except KeyboardInterrupt:  # click would end with 1, as if a test had failed
+            echo("Interrupted before there was a result.", err=True)
+            raise click.exceptions.Exit(EXIT_STATUS["inconclusive"]) from None

@@ -8,11 +8,10 @@ from typing import Any, Final
 import click
 
 from kactors import __version__, platforms
-from kactors.cli.interrupts import no_lost_ctrl_c, sigterm_as_ctrl_c
-from kactors.cli.output import echo, refuse_replaced_inputs
+from kactors.cli.interrupts import inconclusive_if_interrupted
+from kactors.cli.output import echo, refuse_replaced_inputs, warn_of_mixed_results
 from kactors.errors import KactorsError
 from kactors.evidence.supervision_log import quiet_supervisors
-from kactors.evidence.verdict import EXIT_STATUS
 from kactors.garbage import collect_rarely_in_command, loading_modules
 from kactors.safe_output import printable
 
@@ -64,6 +63,7 @@ class _Context(click.Context):
     def invoke(self, callback: Any, /, *args: Any, **kwargs: Any) -> Any:
         """Call a command, whose parameters have been parsed."""
         refuse_replaced_inputs(self)
+        warn_of_mixed_results(self)
         return super().invoke(callback, *args, **kwargs)
 
 
@@ -102,15 +102,12 @@ class LazyGroup(click.Group):
 
     def invoke(self, ctx: click.Context) -> Any:
         """Call a command; SIGTERM ends it as Ctrl-C does."""
-        with sigterm_as_ctrl_c(), no_lost_ctrl_c(), quiet_supervisors():
+        with inconclusive_if_interrupted(), quiet_supervisors():
             try:
                 return super().invoke(ctx)
             except click.ClickException as problem:
                 vars(problem)["message"] = printable(problem.message)  # declared as final
                 raise
-            except KeyboardInterrupt:  # click would end with 1, as if a test had failed
-                echo("Interrupted before there was a result.", err=True)
-                ctx.exit(EXIT_STATUS["inconclusive"])
             except KactorsError as problem:
                 from kactors.programs import ProgramError  # slow, and most commands need none of it
 

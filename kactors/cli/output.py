@@ -12,7 +12,7 @@ from typing import IO, TYPE_CHECKING, Any
 
 import click
 
-from kactors.safe_output import OutputFile, printable, warn_unwritten
+from kactors.safe_output import OutputFile, is_stdout, printable, warn_unwritten
 
 if TYPE_CHECKING:
     _FileType = click.ParamType[IO[str]]
@@ -46,6 +46,27 @@ class OutputPath(_FileType):
         return OutputFile(path)
 
 
+def _printed_results(context: click.Context) -> list[str]:
+    """Return the options of a command whose file is standard output."""
+    return [
+        parameter.opts[-1]
+        for parameter in context.command.params
+        if isinstance(parameter.type, OutputPath)
+        and is_stdout(context.params.get(parameter.name or ""))
+    ]
+
+
+def warn_of_mixed_results(context: click.Context) -> None:
+    """Warn if several results go to standard output, where no program can tell them apart."""
+    if len(printed := _printed_results(context)) > 1:
+        warn([f"{' and '.join(printed)} are printed one after the other: give '-' to only one"])
+
+
+def prints_text() -> bool:
+    """Return whether the command may print its text: no option has taken standard output."""
+    return not _printed_results(click.get_current_context())
+
+
 def refuse_replaced_inputs(context: click.Context) -> None:
     """End a command that would write a result over its input, or over another result.
 
@@ -59,17 +80,22 @@ def refuse_replaced_inputs(context: click.Context) -> None:
         for value in given if isinstance(given, tuple) else (given,):
             if isinstance(value, OutputFile):
                 outputs[parameter.opts[-1]] = Path(value.name)
-            elif isinstance(parameter.type, click.Path) and parameter.type.writable and value:
+            elif value and (parameter.name == "out" or getattr(parameter.type, "writable", False)):
                 outputs[parameter.opts[-1]] = Path(value)
             elif isinstance(parameter.type, click.Path | click.File) and value:
                 # A baseline is an earlier result, and is meant to be renewed.
                 name = value.name if isinstance(parameter.type, click.File) else value
                 inputs += [Path(name)] * (parameter.name != "baseline")
+            elif isinstance(parameter, click.Argument) and isinstance(value, str):
+                inputs.append(Path(value))  # a file or something else, such as a token
     written: dict[Path, str] = {}
     for option, path in outputs.items():
         if _problem(path) or (path.exists() and not path.is_file()):  # nothing is replaced there
             continue
-        if any(path.exists() and other.is_file() and other.samefile(path) for other in inputs):
+        is_read = path.exists() and any(
+            path.samefile(other) for other in filter(os.path.isfile, inputs)
+        )
+        if is_read and option != "--out":  # a file may be shrunk in place
             problem = f"{option} would replace {path}, which this command reads"
         elif _is_manifest(path):  # a scenario may read it
             problem = f"{option} would replace {path}, which has manifests"

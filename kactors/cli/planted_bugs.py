@@ -7,7 +7,7 @@ from typing import IO, TYPE_CHECKING, Any, Final, TypeVar
 
 import click
 
-from kactors.cli.output import echo, echo_table
+from kactors.cli.output import echo, echo_table, prints_text
 from kactors.cli.searching import Search
 from kactors.safe_output import is_stdout, write_json, write_text
 
@@ -64,9 +64,8 @@ def hunt_bugs(
         problem = bug
     count, complete = bugs.count_found(), search.runner.complete
     search.write(bugs.campaign(complete=complete), bugs.as_json(bugs.table()), "")
-    if search.prints_text or not is_stdout(markdown):
-        write_text(bugs.as_markdown(), markdown)
-    if search.prints_text and not is_stdout(markdown):
+    write_text(bugs.as_markdown(), markdown)
+    if prints_text():
         echo_table(_as_table(bugs))
         for _, command in sorted(bugs.commands.items()):
             if command:

@@ -12,7 +12,7 @@ import attrs
 import click
 
 from kactors.cli.options import json_option, replay_seed_option
-from kactors.cli.output import echo
+from kactors.cli.output import echo, prints_text, warn
 from kactors.cli.progress import StatusLine, Terminal
 from kactors.cli.saved_failures import (
     is_raft_text,
@@ -32,7 +32,6 @@ from kactors.cli.scenarios import (
 from kactors.cli.shared_options import max_time_option, refuse_given, report_option, shared_option
 from kactors.safe_output import (
     PRIVATE,
-    is_stdout,
     note_private,
     replace_file,
     shell_command,
@@ -40,7 +39,7 @@ from kactors.safe_output import (
     write_json,
 )
 from kactors.search.delta_debugging import RUNS_MAX
-from kactors.search.job_files import YAML_SUFFIXES, split_selector
+from kactors.search.job_files import YAML_SUFFIXES, split_selector, suffix_for
 from kactors.search.replay_file import SavedFailure
 from kactors.search_options import RUNS
 
@@ -102,11 +101,17 @@ def shrink(
       2  usage error, or an invalid file
       3  interrupted before the first run had ended
     """
+    from kactors.search.saved_runs import Smaller
+
     saved = saved_failure_in(file, subject)
     path = out or _default_path(file, is_scenario=saved is None)
     with StatusLine() as line:
 
         def save_smaller(smaller: Smaller) -> None:
+            nonlocal path
+            if saved is None and _is_yaml(path) and suffix_for(smaller.source) == ".py":
+                warn([f"this run cannot be written as YAML, so its file is {path}.py"])
+                path = Path(f"{path}.py")
             is_written = _write(path, smaller.source, first=smaller.runs == 1)
             if smaller.runs == 1:
                 line.clear()
@@ -125,12 +130,14 @@ def shrink(
             context.exit(INCONCLUSIVE)
     if smallest is None:
         echo("nothing to shrink: the run passes", err=True)
+        nothing = Smaller(signature="", text="", source="", replay="", faults=0, runs=1)
+        write_json({**attrs.asdict(nothing), "file": None}, json_file)
         context.exit(0)
     is_written = _write(path, smallest.source)
     if smallest.has_secrets:
         smallest = attrs.evolve(smallest, source="")
     write_json({**attrs.asdict(smallest), "file": str(path) if is_written else None}, json_file)
-    if not is_stdout(json_file) and not is_stdout(options["report"]):
+    if prints_text():
         echo(f"{smallest.signature}: after {smallest.runs} runs, faults left: {smallest.faults}")
         echo(f"  {smallest.text}")
         again = shell_command("kactors", "replay", path)
@@ -146,8 +153,11 @@ def _default_path(source: Path, *, is_scenario: bool) -> Path:
 
     folder = Path() if source in shipped_scenarios().values() else source.parent
     file, name = split_selector(source)
-    suffix = ".yaml" if file.suffix.lower() in YAML_SUFFIXES else ".py"
-    return folder / f"{name or file.stem}_shrunk{suffix}"
+    return folder / f"{name or file.stem}_shrunk{'.yaml' if _is_yaml(file) else '.py'}"
+
+
+def _is_yaml(path: Path) -> bool:
+    return path.suffix.lower() in YAML_SUFFIXES
 
 
 def _shrink_scenario(

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import click
 
+from kactors.cli.interrupts import inconclusive_if_interrupted
 from kactors.cli.output import echo
 from kactors.cli.searching import Search, all_failures_option, search_options, shrink_option
 from kactors.evidence.supervision_log import quiet_supervisors
@@ -81,6 +82,7 @@ def hunt_command(make: Callable[[], Subject[Any, Any]]) -> click.Command:
     """
 
     @click.command(help=f"Search for a schedule in which {make().name} fails.")
+    @inconclusive_if_interrupted()
     @search_options(SUBJECT_RUNS, earlier={RUNS: ["--schedules"], MAX_TIME: ["--time-limit"]})
     @click.option(
         "--replay", type=click.IntRange(min=0), metavar="NUMBER", help="Run only this schedule."

@@ -10,12 +10,7 @@ import click
 from kactors.cli.detail import at_detail, detail_options
 from kactors.cli.options import json_option, replay_seed_option
 from kactors.cli.output import echo
-from kactors.cli.scenarios import (
-    VIOLATED,
-    ScenarioFile,
-    broken_files_end,
-    images_option,
-)
+from kactors.cli.scenarios import VIOLATED, ScenarioFile, broken_files_end, images_option
 from kactors.cli.shared_options import replays_option
 from kactors.safe_output import is_stdout, write_json
 
@@ -78,7 +73,7 @@ def verify(
         def differs(window: tuple[int, int]) -> None:
             """Report the range of events in which the runs differ."""
             why = f"runs differ between events {window[0]} and {window[1]}"
-            path = save_unrepeatable(loaded, chosen, why, replays)
+            path = save_unrepeatable(loaded, chosen, program, replays, why)
             saved = "" if path is None else f"\n  saved: {path}"
             echo(f"{why}: looking for the first one{saved}", err=True)
 
@@ -93,7 +88,7 @@ def verify(
             on_difference=differs,
         )
         if verification.difference is not None:
-            save_unrepeatable(loaded, chosen, str(verification.difference), replays)
+            save_unrepeatable(loaded, chosen, program, replays, str(verification.difference))
     difference = None if verification.difference is None else str(verification.difference)
     compared = verification.complete or difference is not None
     answer = {
@@ -105,8 +100,5 @@ def verify(
     if not compared:
         echo("Interrupted: no two runs were compared.", err=True)
     elif not is_stdout(json_file):
-        if verification.same:
-            echo(f"the same: {verification.events} events, digest {verification.digest}")
-        else:
-            echo(difference)
+        echo(difference or f"the same: {verification.events} events, digest {verification.digest}")
     context.exit(0 if verification.same else VIOLATED)

@@ -1,5 +1,6 @@
 """Finds the run that a replay file or a token describes, and says what has changed since."""
 
+import os
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
@@ -35,7 +36,7 @@ class Repetition:
         Raises:
             ScenarioError: the source is neither, or its scenario cannot be loaded.
         """
-        if split_selector(Path(source))[0].is_file():
+        if os.path.isfile(split_selector(Path(source))[0]):  # noqa: PTH113 - tokens can be long
             loaded = load(Path(source), images)
             return cls(loaded, loaded.seed or 0)
         if not source.strip().startswith("kactors-") and Path(source).suffix:
@@ -52,7 +53,7 @@ class Repetition:
         Raises:
             ScenarioError: there is no such scenario, or it cannot be loaded.
         """
-        if source.startswith("kactors-") and not Path(source).exists():
+        if source.startswith("kactors-") and not os.path.exists(source):  # noqa: PTH110 - as above
             return cls.of(source, find_scenario(Path(Token.parse(source).scenario)), images)
         loaded = load(find_scenario(Path(source)), images)
         return cls(loaded, loaded.seed or 0)

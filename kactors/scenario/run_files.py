@@ -78,8 +78,11 @@ def write_trace(recorder: Recorder, path: Path) -> None:
         replace_files([NewFile(path, partial(writer, recorder.records))])
 
 
-def save_unrepeatable(loaded: LoadedScenario, seed: int, why: str, folder: Path) -> Path | None:
-    """Write the replay file of an irreproducible run; return its path, or None on failure."""
-    drawn = loaded.scenario.drawn(seed)
+def save_unrepeatable(
+    loaded: LoadedScenario, seed: int, program: str, folder: Path, why: str
+) -> Path | None:
+    """Write the replay file of a run and its extra program; return its path, or None on failure."""
+    programs = (*loaded.scenario.programs, *filter(None, [program]))
+    drawn = attrs.evolve(loaded.scenario, programs=programs).drawn(seed)
     source = replay_source(loaded, drawn, seed, why)
     return FailureFiles(folder).write_source(drawn.name, seed, "not repeatable", source)

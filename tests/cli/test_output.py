@@ -186,6 +186,29 @@ def test_a_result_does_not_replace_the_input(tmp_path: Path, option: str) -> Non
     assert file.read_text() == "manifests"
 
 
+@pytest.mark.parametrize(
+    ("line", "problem"),
+    [
+        ("replay saved.json --json saved.json", "which this command reads"),
+        ("store saved.json --history saved.json", "which this command reads"),
+        ("shrink saved.json --out web.yaml", "which has manifests"),
+        ("shrink saved.json --out new.json --json new.json", "would both write"),
+        ("shrink saved.json --out saved.json", "it lacks 'make'"),
+        (f"replay kactors-{'x' * 300} --json saved.json", "is not a replay token"),
+        ("replay saved.json --json - --report -", "--json and --report are printed one after"),
+    ],
+    ids=lambda text: text[:50],
+)
+def test_the_files_of_replays_are_checked_too(tmp_path, monkeypatch, line, problem) -> None:
+    monkeypatch.chdir(tmp_path)
+    Path("saved.json").write_text('{"subject": "python"}')
+    Path("web.yaml").write_text("{apiVersion: v1, kind: Service, metadata: {name: web}}")
+
+    done = CliRunner().invoke(main, line.split())
+
+    assert (done.exit_code, problem in done.stderr) == (2, True), done.output
+
+
 def test_a_result_replaces_neither_manifests_nor_another_result(tmp_path: Path) -> None:
     manifest, same = tmp_path / "web.yaml", str(tmp_path / "out")
     manifest.write_text("{apiVersion: v1, kind: Service, metadata: {name: web}}")

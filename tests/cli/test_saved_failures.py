@@ -4,11 +4,13 @@ import dataclasses
 import json
 import re
 import shlex
+import signal
 import sys
 from contextlib import ExitStack, redirect_stdout
 from enum import Enum
 from io import StringIO
 from pathlib import Path
+from types import SimpleNamespace
 from typing import NamedTuple
 
 import attrs
@@ -16,8 +18,11 @@ import pytest
 from click.testing import CliRunner
 
 from kactors.cli.main import main
+from kactors.cli.subjects import hunt_command
 from kactors.faults import At, Bounce, FaultPlan, For
 from kactors.forks.forked_process import in_copy
+from kactors.scenario.campaigns.verify import Fingerprint
+from kactors.scenario.loader import load
 from kactors.search.plain_values import as_plain, from_plain_value
 from kactors.testing.maelstrom.process import why_no_tracer
 from tests.cli.test_run import FAILING
@@ -318,3 +323,51 @@ def test_a_schedule_of_any_classes_of_data_is_stored():
         as_plain(_Outer((object(),)), home)
     with pytest.raises(TypeError, match="not a data class"):
         from_plain_value({"class": "io:StringIO", "fields": {}}, home)
+
+
+def test_a_shrinking_that_finds_no_failure_replaces_the_earlier_result():
+    search("hunt toy_mended.py --no-shrink", toy_mended_dot_py=SUBJECT)
+    Path("toy_whole.py").write_text(SUBJECT.replace("if bounced", "if False"))
+    call("shrink", "replays/toy_0_2.json", "--json=result.json")
+    earlier = json.loads(Path("result.json").read_text())
+
+    done = call("shrink", "replays/toy_0_2.json", "--json=result.json", "--subject=toy_whole.py")
+
+    result = json.loads(Path("result.json").read_text())
+    assert (done.exit_code, result["signature"], result["file"]) == (0, "", None)
+    assert result.keys() == earlier.keys()
+
+
+@pytest.mark.slow
+def test_a_run_that_only_python_can_express_is_not_saved_as_yaml():
+    Path("failing.py").write_text(FAILING)
+
+    done = call("shrink", "failing.py", "--seed=1", "--runs=1", "--out=small.yaml")
+
+    assert "cannot be written as YAML" in done.stderr
+    assert call(*shlex.split(done.stdout.splitlines()[-1])[1:]).exit_code == 1
+
+
+@pytest.mark.slow
+def test_the_file_of_runs_that_differ_has_the_program_of_the_command_line(monkeypatch):
+    runs = [Fingerprint(9, digest, (), "held", ()) for digest in "abc"]
+    monkeypatch.setattr(
+        "kactors.scenario.campaigns.verify.fingerprints",
+        lambda _path, _seed, ways, *_, **__: runs[: len(ways)],
+    )
+    Path("failing.py").write_text(FAILING)
+    Path("shuffled.py").touch()
+
+    call("verify", "failing.py", "--program", "python shuffled.py")
+
+    (saved,) = load(Path("replays/tiny_0_not_repeatable.py")).scenario.programs
+    assert saved.program == "python shuffled.py"
+
+
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
+def test_the_interrupted_command_of_a_script_is_inconclusive(number):
+    subject = SimpleNamespace(name="toy", run=None, draw=lambda *_: signal.raise_signal(number))
+
+    done = CliRunner().invoke(hunt_command(lambda: subject), ["--replay", "1"])
+
+    assert done.exit_code == 3
