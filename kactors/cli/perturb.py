@@ -10,7 +10,7 @@ import click
 
 from kactors.cli.detail import detail_option
 from kactors.cli.options import DURATION, kubernetes_option
-from kactors.cli.output import echo
+from kactors.cli.output import echo, prints_text
 from kactors.cli.scenarios import ScenarioFile, broken_files_end, images_option
 from kactors.cli.searching import Search, search_options
 from kactors.cli.shared_options import RenamedOption
@@ -178,7 +178,7 @@ def perturb(
         write_text(as_html(result, saved.files, judgement), search.report)
     if search.junit is not None:
         write_text(as_junit(result, saved.files, judgement), search.junit)
-    if search.prints_text:
+    if prints_text():
         for line in as_text(result, saved.files, judgement, saved.stand_ins):
             echo(line)
     context.exit(judgement.exit_status)

@@ -9,7 +9,7 @@ import attrs
 import click
 
 from kactors.cli.options import json_option, strict_option
-from kactors.cli.output import echo, warn
+from kactors.cli.output import echo, prints_text, warn
 from kactors.cli.saved_failures import opened, saved_failure_in, subject_option, write_explanation
 from kactors.cli.scenarios import (
     broken_files_end,
@@ -24,7 +24,7 @@ from kactors.cli.scenarios import (
     write_report,
 )
 from kactors.cli.shared_options import refuse_given, report_option, warn_given
-from kactors.safe_output import is_stdout, write_json
+from kactors.safe_output import write_json
 
 if TYPE_CHECKING:
     from kactors.search.replay_file import SavedFailure
@@ -109,7 +109,7 @@ def replay(
     write_logs(outcome, logs)
     write_report(outcome, report)
     write_json(outcome.as_json(), json_file)
-    if not is_stdout(json_file):
+    if prints_text():
         show(outcome)
     context.exit(outcome.judgement.exit_status)
 
@@ -144,6 +144,6 @@ def _replay_saved(
     write_explanation(explanation, report)
     if logs is not None:
         write_log_files(logs, explanation.logs, "this subject keeps none")
-    if not is_stdout(json_file) and not is_stdout(report):
+    if prints_text():
         echo(verdict_text(judgement, explanation.text))
     return judgement.exit_status

@@ -12,7 +12,7 @@ import click
 from kactors.cli.detail import at_detail, detail_options
 from kactors.cli.interrupts import interrupts
 from kactors.cli.options import fault_plan_option, json_option, replay_seed_option, strict_option
-from kactors.cli.output import OutputPath, echo, warn
+from kactors.cli.output import OutputPath, echo, prints_text, warn
 from kactors.cli.progress import StatusLine
 from kactors.cli.run_release import RunCommand, ScenarioOrRelease, release_options, run_if_release
 from kactors.cli.scenarios import (
@@ -35,7 +35,7 @@ from kactors.cli.shared_options import (
     report_option,
     warn_given,
 )
-from kactors.safe_output import is_stdout, shell_command, write_json, write_text
+from kactors.safe_output import shell_command, write_json, write_text
 
 if TYPE_CHECKING:
     from kactors.scenario.loader import LoadedScenario
@@ -176,7 +176,7 @@ def run(
             outcome, recorder = run_with_progress(loaded, chosen, options, files)
     outcome = attrs.evolve(of_file(outcome, loaded), strict=strict).with_warnings(left_out)
     if faults is not None:
-        command = _command_of(scenario, chosen, faults.name, images, detail, lean)
+        command = _command_of(scenario, chosen, faults.name, images, detail)
         outcome = attrs.evolve(outcome, command=command)
     saved = run_files.save_failure(loaded, outcome, files)
     if trace is not None and recorder is not None:
@@ -188,7 +188,7 @@ def run(
     write_logs(outcome, logs)
     write_report(outcome, report)
     write_json(outcome.as_json(), json_file)
-    if not is_stdout(json_file):
+    if prints_text():
         show(outcome)
         if saved is not None:
             echo(f"  saved: {saved} and {saved.with_suffix('.html')}")
@@ -202,17 +202,13 @@ def run(
 
 
 def _command_of(
-    scenario: Path,
-    seed: int,
-    plan: str,
-    images: tuple[str, ...],
-    detail: str | None,
-    lean: bool | None,
+    scenario: Path, seed: int, plan: str, images: tuple[str, ...], detail: str | None
 ) -> str:
     """Return the command that repeats a run with a fault plan, which no token describes."""
     words = ["kactors", "run", scenario, "--seed", seed, "--fault-plan", plan]
     words += [f"--images={path}" for path in images]
-    return shell_command(*words, *[f"--detail={detail}"] * bool(detail), *["--lean"] * bool(lean))
+    words += given_options(["lean", "paranoid", "reference", "keep_going"])
+    return shell_command(*words, *[f"--detail={detail}"] * bool(detail))
 
 
 def _run_live(loaded: LoadedScenario, seed: int, runtime: str, *, keep_going: bool) -> Outcome:

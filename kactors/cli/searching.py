@@ -14,7 +14,7 @@ import click
 
 from kactors import platforms
 from kactors.cli.options import json_option, strict_option
-from kactors.cli.output import echo
+from kactors.cli.output import echo, prints_text
 from kactors.cli.progress import Terminal
 from kactors.cli.shared_options import (
     fault_option,
@@ -28,7 +28,7 @@ from kactors.cli.shared_options import (
     warn_given,
 )
 from kactors.errors import KactorsError
-from kactors.safe_output import is_stdout, printable, write_baseline, write_json, write_text
+from kactors.safe_output import printable, write_baseline, write_json, write_text
 from kactors.search.cpu_limit import EndlessLoop
 from kactors.search.dask_workers import DaskWorkers, EngineError, Workers
 from kactors.search.failure_files import FailureFiles
@@ -81,11 +81,6 @@ class Search:
         """The number of runs; None if only the time is limited."""
         return self.runs if self.max_time is None or is_given("runs") else None
 
-    @property
-    def prints_text(self) -> bool:
-        """False if standard output is taken by one of the files."""
-        return not any(map(is_stdout, (self.json_file, self.junit, self.report)))
-
     def write(
         self, campaign: Campaign, body: Any, text: str, judgement: Judgement | None = None
     ) -> None:
@@ -106,7 +101,7 @@ class Search:
             from kactors.scenario.report import draw_campaign
 
             write_text(draw_campaign(campaign, self.runner.wall_s, judgement), self.report)
-        if text and self.prints_text:
+        if text and prints_text():
             echo(text)
 
     def end_without_runs(self, problem: TimeUp) -> NoReturn:
@@ -118,7 +113,7 @@ class Search:
         text = "\n".join((judgement.headline, *judgement.warning_lines()))
         baseline = click.get_current_context().params.get("baseline")
         write_baseline(judgement.as_json(), self.json_file, baseline, lack="no run was made")
-        attrs.evolve(self, json_file=None).write(campaign, {}, text * self.prints_text, judgement)
+        attrs.evolve(self, json_file=None).write(campaign, {}, text, judgement)
         raise click.exceptions.Exit(judgement.exit_status)
 
 

@@ -71,6 +71,15 @@ def test_a_scenario_that_does_not_ends_with_1(folder: Path) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize(
+    ("command", "option"), [("run", "--junit"), ("run", "--timeline"), ("replay", "--report")]
+)
+def test_a_printed_result_is_not_followed_by_text(folder: Path, command: str, option: str) -> None:
+    done = call(command, folder / "tiny.py", option, "-")
+    assert (done.exit_code, done.stdout.rstrip()[-1] in ">}") == (0, True)
+
+
+@pytest.mark.slow
 def test_a_run_that_goes_on_has_saved_its_first_violation(folder: Path) -> None:
     """The replay file is there before the run ends; the text says what users felt."""
     done = call("run", folder / "failing.py", "--seed", 1, "--keep-going")
@@ -126,7 +135,7 @@ def test_faults_of_a_manifest_are_repeated_and_an_error_if_they_strike_nothing(
         "spec: {action: pod-kill, mode: one, selector: {labelSelectors: {app: web}}}\n"
     )
     manifest.write_text(text)
-    command = f"run {folder / 'tiny.py'} --seed 1 --fault-plan {manifest}"
+    command = f"run {folder / 'tiny.py'} --seed 1 --fault-plan {manifest} --no-lean --reference"
     struck = call(*command.split())
     manifest.write_text(text.replace("web", "wbe"))
     missed = call(*command.split())
