@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
+from itertools import product
 from pathlib import Path
 
 import attrs
@@ -22,6 +23,7 @@ from kactors.api.redaction import Redactor
 from kactors.api.registry import REGISTRY
 from kactors.api.schema.conform import conform
 from kactors.whatif.admission import Admission
+from kactors.whatif.budgets import owner_kind
 from kactors.whatif.storage import bound_at_once
 from kactors.whatif.workloads import WORKLOADS, expand, with_defaults
 
@@ -148,15 +150,17 @@ def extended(dump: Dump, objects: Sequence[Object], notes: Iterable[str] = ()) -
     merged = {kind: list(there) for kind, there in dump.objects.items()} | {"Pod": staying}
     added = {kind: _merge(merged, kind, objects) for kind in {obj["kind"]: None for obj in objects}}
     after = attrs.evolve(dump, objects=merged)
-    new_nodes = [
-        node for node in added.get("Node", ()) if not _has_same_name(dump.of("Node"), node)
-    ]
+    known_nodes = set(map(name_of, dump.of("Node")))
+    new_nodes = [node for node in added.get("Node", ()) if name_of(node) not in known_nodes]
     all_notes += [
         f"node {name_of(node)} has no status.allocatable: no pod fits there"
         for node in added.get("Node", ())
         if not field(node, "status", "allocatable") and not field(node, "status", "capacity")
     ]
-    if new_nodes and (daemons := list(_daemon_pods(dump, new_nodes))):
+    if new_nodes and not dump.of("DaemonSet") and "DaemonSet" in map(owner_kind, staying):
+        all_notes.append("not in the dump: DaemonSets, whose pods would take room on the new nodes")
+    unchanged = [obj for obj in after.of("DaemonSet") if obj not in added.get("DaemonSet", ())]
+    if daemons := list(_daemon_pods(unchanged, new_nodes)):
         staying += daemons
         all_notes.append(f"{len(daemons)} pods of DaemonSets run on the new nodes")
     admission = Admission(after, leaving)
@@ -168,6 +172,8 @@ def extended(dump: Dump, objects: Sequence[Object], notes: Iterable[str] = ()) -
             continue
         expanded = expand(obj, after.nodes) if obj["kind"] in WORKLOADS else [obj]
         for new_object in expanded:
+            if new_object["kind"] == "PersistentVolumeClaim" and key_of(new_object) in known_claims:
+                continue  # It stays as it is, with its volume.
             new_object, problem = admission.admit(new_object)
             if new_object["kind"] == "Pod":
                 pods.append(new_object)
@@ -178,7 +184,7 @@ def extended(dump: Dump, objects: Sequence[Object], notes: Iterable[str] = ()) -
                     f"{new_object['kind']} {name_of(new_object)} is not created: {problem}"
                 )
             else:
-                _add_beside(merged, new_object, known_claims)
+                _add_beside(merged, new_object)
     all_notes += admission.notes()
     return Extended(after, tuple(pods), refused, tuple(all_notes))
 
@@ -194,35 +200,24 @@ def _merge(merged: dict[str, list[Object]], kind: str, objects: Sequence[Object]
     return added
 
 
-def _add_beside(merged: dict[str, list[Object]], obj: Object, known_claims: set[str]) -> None:
+def _add_beside(merged: dict[str, list[Object]], obj: Object) -> None:
     """Add the volume of a claim, or the ReplicaSet of a Deployment."""
     there = merged.setdefault(obj["kind"], [])
     if obj["kind"] != "PersistentVolumeClaim":
         there.append(obj)
         return
-    if key_of(obj) in known_claims:
-        return  # It stays as it is, with its volume.
-    classes = {
-        name_of(storage_class): storage_class for storage_class in merged.get("StorageClass", ())
-    }
+    classes = merged.get("StorageClass", ())
     for bound in bound_at_once(obj, classes, merged.setdefault("PersistentVolume", [])):
         if bound["kind"] == "PersistentVolumeClaim":
             there.append(bound)
 
 
-def _has_same_name(objects: Iterable[Object], obj: Object) -> bool:
-    wanted = namespace_of(obj), name_of(obj)
-    return any((namespace_of(other), name_of(other)) == wanted for other in objects)
-
-
-def _daemon_pods(dump: Dump, nodes: Sequence[Object]) -> Iterator[Object]:
-    """Yield the pods of the dump's DaemonSets on new nodes."""
-    for daemon_set in dump.of("DaemonSet"):
-        if not daemon_set["spec"].get("template"):
-            continue
-        for node in nodes:
-            for pod in expand(daemon_set, [node]):
-                yield replaced(pod, name_of(node), "spec", "nodeName")
+def _daemon_pods(daemon_sets: Iterable[Object], nodes: Sequence[Object]) -> Iterator[Object]:
+    """Yield the pods of DaemonSets on new nodes."""
+    for daemon_set, node in product(daemon_sets, nodes):
+        for obj in expand(daemon_set, [node]) if daemon_set["spec"].get("template") else ():
+            if obj["kind"] == "Pod":
+                yield replaced(obj, name_of(node), "spec", "nodeName")
 
 
 def _without_predecessors(

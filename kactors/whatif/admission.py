@@ -13,7 +13,7 @@ from kactors.api.errors import ApiError
 from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object, deep_copy, field
 from kactors.api.quantity import Quantity, parse_quantity
-from kactors.api.quota_usage import in_scope, usage_of
+from kactors.api.quota_usage import in_scope, missing_resources, usage_of
 from kactors.api.registry import REGISTRY
 from kactors.api.resource import Resource
 from kactors.apiserver.admission.defaults import DefaultStorageClass
@@ -41,10 +41,11 @@ class Admission:
             "Pod": [LimitRanger(backend)],
             "PersistentVolumeClaim": [DefaultStorageClass(backend), LimitRanger(backend)],
         }
-        self._unknown_runtimes: Counter[str] = Counter()
+        self._dump = dump
+        self._missing: dict[str, None] = {}
         if dump.of("RuntimeClass"):
             self._plugins["Pod"].append(RuntimeClass(backend))
-        self._quotas = [_Quota(quota, removed) for quota in dump.of("ResourceQuota")]
+        self._quotas = [_Quota(quota, dump, removed) for quota in dump.of("ResourceQuota")]
 
     def admit(self, obj: Object) -> tuple[Object, str]:
         """Return an object after admission, and the reason if it is rejected.
@@ -67,19 +68,21 @@ class Admission:
                 _run_without_waiting(plugin.validate(request))
         except ApiError as problem:
             return admitted, str(problem)
-        if obj["kind"] == "Pod":
-            name = field(admitted, "spec", "runtimeClassName")
-            if name and not any(isinstance(plugin, RuntimeClass) for plugin in plugins):
-                self._unknown_runtimes[name] += 1
-            for quota in self._quotas:
-                if refusal := quota.charge(admitted):
-                    return admitted, refusal
+        name = field(admitted, "spec", "runtimeClassName")
+        if name and not self._dump.of("RuntimeClass"):
+            self._missing[f"the runtime class {name!r}, whose overhead is not counted"] = None
+        if obj["kind"] != "Pod" and not self._dump.of("StorageClass"):
+            self._missing["storage classes, so new claims only get existing volumes"] = None
+        for quota in self._quotas:
+            if refusal := quota.refusal(admitted):
+                return admitted, refusal
+        for quota in self._quotas:
+            quota.used.update(quota.usage_of(admitted))
         return admitted, ""
 
     def notes(self) -> Iterator[str]:
         """Yield a sentence for each missing object."""
-        for name in self._unknown_runtimes:
-            yield f"not in the dump: the runtime class {name!r}, whose overhead is not counted"
+        return (f"not in the dump: {description}" for description in self._missing)
 
 
 def _run_without_waiting(work: Coroutine[Any, Any, None]) -> None:
@@ -131,35 +134,42 @@ class _Cache:
 class _Quota:
     """A ResourceQuota with its usage; amounts are in units of 10**-9."""
 
-    def __init__(self, quota: Object, removed: Sequence[Object]) -> None:
+    def __init__(self, quota: Object, dump: Dump, removed: Sequence[Object]) -> None:
         self._quota = quota
         hard = field(quota, "spec", "hard", default={})
         self._hard = {name: parse_quantity(text) for name, text in hard.items()}
         used = field(quota, "status", "used", default={})
-        self._used = Counter(
-            {name: parse_quantity(text).nanos for name, text in used.items() if name in hard}
-        )
-        for pod in removed:
-            self._used.subtract(self._usage_of(pod))
+        self.used = Counter({name: parse_quantity(text).nanos for name, text in used.items()})
+        for pod in removed if used else ():
+            self.used.subtract(self.usage_of(pod))
+        # A quota from a manifest has no status.
+        for obj in () if used else (*dump.of("Pod"), *dump.of("PersistentVolumeClaim")):
+            self.used.update(self.usage_of(obj))
 
-    def _usage_of(self, pod: Object) -> dict[str, int]:
-        if namespace_of(pod) != namespace_of(self._quota):
+    def usage_of(self, obj: Object) -> dict[str, int]:
+        """Return the amounts of a pod or claim that the quota counts."""
+        plural = f"{obj['kind'].lower()}s"
+        if not self._covers(plural, obj):
             return {}
-        if not in_scope(self._quota, "", "pods", pod):
-            return {}
-        usage = usage_of("", "pods", pod)
+        usage = usage_of("", plural, obj)
         return {name: usage[name].nanos for name in usage if name in self._hard}
 
-    def charge(self, pod: Object) -> str:
-        """Add a new pod to the usage; return the reason if it exceeds the quota."""
-        usage = self._usage_of(pod)
-        over = [name for name in usage if self._used[name] + usage[name] > self._hard[name].nanos]
+    def _covers(self, plural: str, obj: Object) -> bool:
+        quota = self._quota
+        return namespace_of(obj) == namespace_of(quota) and in_scope(quota, "", plural, obj)
+
+    def refusal(self, obj: Object) -> str:
+        """Return why the quota does not admit a new pod or claim; empty if it does."""
+        lacking = obj["kind"] == "Pod" and missing_resources(obj, self._hard)
+        if lacking and self._covers("pods", obj):
+            return f"failed quota: {name_of(self._quota)}: must specify {lacking}"
+        usage = self.usage_of(obj)
+        over = [name for name in usage if self.used[name] + usage[name] > self._hard[name].nanos]
         if not over:
-            self._used.update(usage)
             return ""
         name = over[0]
         form = self._hard[name].format
-        used, asked = Quantity(self._used[name], form), Quantity(usage[name], form)
+        used, asked = Quantity(self.used[name], form), Quantity(usage[name], form)
         return (
             f"exceeded quota: {name_of(self._quota)}, requested: {name}={asked}, "
             f"used: {name}={used}, limited: {name}={self._hard[name]}"

@@ -5,7 +5,7 @@ them. Without these assumptions its successors would wait for them for ever.
 """
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from typing import Final
 
 from kactors.api.dumps.dump import Dump
@@ -22,26 +22,16 @@ _OWN_CLASSES: Final = {
 class Assumptions:
     """Completes the pods of a dump.
 
-    Args:
-        more: further objects that pods may refer to.
-
     Attributes:
         schedules_groups: whether the scheduler places the pods of a group together.
     """
 
-    def __init__(self, dump: Dump, more: Iterable[Object] = ()) -> None:
+    def __init__(self, dump: Dump) -> None:
         self._classes = {
             name_of(priority_class): priority_class for priority_class in dump.of("PriorityClass")
         }
         self._claims = {key_of(claim) for claim in dump.of("PersistentVolumeClaim")}
         self._devices = {key_of(claim) for claim in dump.of("ResourceClaim")}
-        for obj in more:
-            if obj["kind"] == "PriorityClass":
-                self._classes[name_of(obj)] = obj
-            elif obj["kind"] == "PersistentVolumeClaim":
-                self._claims.add(key_of(obj))
-            elif obj["kind"] == "ResourceClaim":
-                self._devices.add(key_of(obj))
         self._missing: Counter[str] = Counter()
         self._groups: dict[str, None] = {}
         self.schedules_groups = False

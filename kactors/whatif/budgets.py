@@ -7,6 +7,7 @@ from typing import Final
 from kactors.api.dumps.dump import Dump
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import (
+    annotations_of,
     get_condition,
     is_being_deleted,
     key_of,
@@ -22,16 +23,24 @@ from kactors.controllers.disruption import budget, rule_of
 _STATIC: Final = "kubernetes.io/config.mirror"
 
 
+def owner_kind(pod: Object) -> str:
+    """Return the kind of a pod's controller; empty if it has none."""
+    return str((owner_of_controller(pod) or {}).get("kind", ""))
+
+
 def belongs_to_node(pod: Object) -> bool:
     """Return whether a pod cannot leave its node: it is static, or belongs to a DaemonSet."""
-    owner = owner_of_controller(pod)
-    static = _STATIC in (pod["metadata"].get("annotations") or {})
-    return static or (owner is not None and owner.get("kind") in {"DaemonSet", "Node"})
+    return _STATIC in annotations_of(pod) or owner_kind(pod) in {"DaemonSet", "Node"}
 
 
 def movable_pods(dump: Dump) -> list[Object]:
-    """Return the pods that can be moved: not ended, static, or of a DaemonSet."""
-    return [pod for pod in dump.of("Pod") if not is_terminal(pod) and not belongs_to_node(pod)]
+    """Return the pods that need a successor if they leave their node."""
+    return [pod for pod in dump.of("Pod") if not _is_over(pod) and not belongs_to_node(pod)]
+
+
+def _is_over(pod: Object) -> bool:
+    """Return whether a pod has ended or is replaced; only a StatefulSet waits until it is gone."""
+    return is_terminal(pod) or (is_being_deleted(pod) and owner_kind(pod) != "StatefulSet")
 
 
 def selects(pdb: Object, pod: Object) -> bool:

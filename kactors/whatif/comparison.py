@@ -8,15 +8,25 @@ from typing import Any, Final
 import attrs
 
 from kactors.api.dumps.dump import Dump
-from kactors.api.meta import key_of, labels_of, name_of, namespace_of, owner_of_controller, uid_of
-from kactors.api.objects import Object, replaced
+from kactors.api.meta import (
+    is_being_deleted,
+    key_of,
+    labels_of,
+    name_of,
+    namespace_of,
+    owner_of_controller,
+    uid_of,
+)
+from kactors.api.objects import Object
 from kactors.api.pods import is_terminal
 from kactors.bench.traces.results.fragmentation import fragmentation
 from kactors.scheduler.config import SchedulerConfig
 from kactors.scheduler.framework.framework import Registry
 from kactors.scheduler.node_info import NodeInfo
 from kactors.scheduler.pod_info import PodInfo
-from kactors.whatif.scheduling import place, scheduler_of, unattempted
+from kactors.whatif.assumptions import Assumptions
+from kactors.whatif.budgets import belongs_to_node
+from kactors.whatif.scheduling import place, released, scheduler_of, unattempted
 from kactors.whatif.table import Table
 
 ZONE: Final = "topology.kubernetes.io/zone"
@@ -39,6 +49,7 @@ class Arrangement:
         requested: the requested share of each resource besides CPU and memory, such as GPUs.
         fragmented: for each resource, the share of its free amount that is on nodes where a pod
             does not fit; see `kactors.bench.traces.results.fragmentation`.
+        notes: the assumptions.
     """
 
     nodes: Mapping[str, str]
@@ -52,6 +63,7 @@ class Arrangement:
     zone_skew: float
     requested: Mapping[str, float] = attrs.field(factory=dict)
     fragmented: Mapping[str, float] = attrs.field(factory=dict)
+    notes: tuple[str, ...] = ()
 
     def figures(self) -> dict[str, float]:
         """Return all statistics by their names; `label_of` describes these."""
@@ -89,7 +101,10 @@ def rearranged(
         _unfinished_pods(dump), key=lambda pod: pod["metadata"].get("creationTimestamp") or ""
     )
     names = {profile.scheduler_name for profile in config.profiles}
-    freed = [_without_node(pod) if _is_movable(pod, names) else pod for pod in pods]
+    assumptions = Assumptions(dump)
+    freed = [
+        released(assumptions.completed(pod)) if _is_movable(pod, names) else pod for pod in pods
+    ]
     core = scheduler_of(dump, config, registry=registry, seed=seed, pods=freed)
     nodes = {key_of(pod): pod["spec"]["nodeName"] for pod in freed if pod["spec"].get("nodeName")}
     pending: dict[str, str] = {}
@@ -106,7 +121,9 @@ def rearranged(
     for pod in freed:
         if key_of(pod) not in nodes:
             pending.setdefault(key_of(pod), unattempted(core, pod))
-    return measured(dump, pods, nodes, pending, core.cache.snapshot().nodes)
+    assumptions.schedules_groups = any(profile.gangs for profile in core.frameworks.values())
+    arrangement = measured(dump, pods, nodes, pending, core.cache.snapshot().nodes)
+    return attrs.evolve(arrangement, notes=tuple(assumptions.notes()))
 
 
 def _unfinished_pods(dump: Dump) -> list[Object]:
@@ -114,13 +131,8 @@ def _unfinished_pods(dump: Dump) -> list[Object]:
 
 
 def _is_movable(pod: Object, names: set[str]) -> bool:
-    owner = owner_of_controller(pod)
-    of_node = owner is not None and owner.get("kind") in {"DaemonSet", "Node"}
-    return not of_node and pod["spec"].get("schedulerName", "default-scheduler") in names
-
-
-def _without_node(pod: Object) -> Object:
-    return replaced(pod, {**pod["spec"], "nodeName": ""}, "spec")
+    name = pod["spec"].get("schedulerName") or "default-scheduler"
+    return name in names and not belongs_to_node(pod) and not is_being_deleted(pod)
 
 
 def measured(
@@ -140,7 +152,7 @@ def measured(
     daemons = {key for key, owner in owners.items() if owner[0] in {"DaemonSet", "Node"}}
     others = _other_resources(infos)
     amounts = {
-        name: [(_requested(info, name), info.known.allocatable.get(name)) for info in infos]
+        name: [(requested_on(info, name), info.known.allocatable.get(name)) for info in infos]
         for name in ("cpu", "memory", *others)
     }
     cpu, memory = amounts["cpu"], amounts["memory"]
@@ -167,7 +179,8 @@ def _other_resources(infos: Sequence[NodeInfo]) -> list[str]:
     return sorted(names)
 
 
-def _requested(info: NodeInfo, name: str) -> int:
+def requested_on(info: NodeInfo, name: str) -> int:
+    """Return the amount of a resource that the pods of a node request."""
     native = {
         "cpu": info.cpu_milli,
         "memory": info.memory_bytes,
@@ -301,4 +314,4 @@ def compared(first: Arrangement, other: Arrangement) -> Comparison:
     ]
     rows.append({"figure": "pods on another node", "against": 0, "config": len(moved),
                  "unit": "pods", "moved": moved})  # fmt: skip
-    return Comparison(rows)
+    return Comparison(rows, notes=first.notes)

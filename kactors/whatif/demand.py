@@ -13,11 +13,12 @@ import attrs
 
 from kactors.api import costs
 from kactors.api.dumps.dump import Dump
-from kactors.api.meta import name_of, owner_of_controller
+from kactors.api.meta import name_of
 from kactors.api.objects import Object, field
 from kactors.api.times import parse_time
 from kactors.scheduler.algorithm import feasible_wanted
 from kactors.whatif import metrics as names
+from kactors.whatif.budgets import owner_kind
 from kactors.whatif.metrics import Metrics, Series
 
 _HOUR_S: Final = 3600
@@ -115,7 +116,7 @@ def _is_agent(pod: Object) -> bool:
     """Return whether a pod belongs to a DaemonSet whose account reads more than Services."""
     spec = pod["spec"]
     return (
-        (owner_of_controller(pod) or {}).get("kind") == "DaemonSet"
+        owner_kind(pod) == "DaemonSet"
         and spec.get("serviceAccountName", "default") not in {"", "default"}
         and spec.get("automountServiceAccountToken") is not False
         and not name_of(pod).startswith("kube-proxy")

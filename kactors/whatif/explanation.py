@@ -9,9 +9,10 @@ from typing import TYPE_CHECKING, Any, Final
 import attrs
 
 from kactors.api.meta import key_of, uid_of
-from kactors.api.objects import Object, replaced
+from kactors.api.objects import Object, field, replaced
 from kactors.api.placement import find_untolerated
 from kactors.api.pods import is_terminal
+from kactors.plain_text import listed
 from kactors.scheduler.core import SchedulerCore
 from kactors.scheduler.framework.cycle_state import CycleState
 from kactors.scheduler.framework.framework import Framework
@@ -20,7 +21,8 @@ from kactors.scheduler.node_info import NodeInfo
 from kactors.scheduler.pod_info import PodInfo
 from kactors.scheduler.resources import Resources
 from kactors.whatif.assumptions import Assumptions
-from kactors.whatif.scheduling import Placement, place, released, scheduler_of, unattempted
+from kactors.whatif.comparison import requested_on
+from kactors.whatif.scheduling import Placement, place, released, scheduler_factory, unattempted
 from kactors.whatif.table import Table
 
 if TYPE_CHECKING:
@@ -29,7 +31,6 @@ if TYPE_CHECKING:
 #: The highest priority that users' classes may have.
 _HIGHEST: Final = 1_000_000_000
 _SHOWN_MAX: Final = 5
-_NAMES_MAX: Final = 3
 _UNITS = ("Ki", "Mi", "Gi", "Ti", "Pi")
 
 
@@ -118,10 +119,7 @@ def explained(cluster: DumpedCluster, chosen: Object) -> Table:
         if other is not chosen and other["spec"].get("nodeName")
     ]
     assumptions = Assumptions(cluster.dump)
-    core = scheduler_of(
-        cluster.dump, cluster.config, registry=cluster.registry, seed=cluster.seed,
-        pods=others, assumptions=assumptions,
-    )  # fmt: skip
+    core = scheduler_factory(cluster)(cluster.dump, pods=others, assumptions=assumptions)
     pod = released(assumptions.completed(chosen))
     name = pod["spec"].get("schedulerName") or "default-scheduler"
     notes = list(assumptions.notes())
@@ -144,18 +142,18 @@ def _conclusion(
 ) -> str:
     """Return where the pod would be scheduled, or the necessary changes."""
     key = key_of(pod)
+    if pod["spec"].get("schedulingGates"):
+        return f"{key} stays pending: {unattempted(core, pod)}"
     highest = verdicts[0].total if verdicts else None
     best = [
         verdict.node for verdict in verdicts if highest is not None and verdict.total == highest
     ]
     if here and here in best:
-        same = (
-            f"; {_join_first_few([node_name for node_name in best if node_name != here])} would "
-            "be equally good" * (len(best) > 1)
-        )
+        best.remove(here)
+        same = f"; {listed(best)} would be equally good" if best else ""
         return f"{key} would stay on {here}{same}"
     if len(best) > 1:
-        return f"{key} would go to one of {_join_first_few(best)}, which are equally good"
+        return f"{key} would go to one of {listed(best)}, which are equally good"
     if best:
         return f"{key} would go to {best[0]}" + (
             f", and not to {here}, where it is" if here else ""
@@ -172,14 +170,12 @@ def _conclusion(
         Placement(key, reason=unattempted(core, pod)),
     )
     if placement.node:
-        evicted = _join_first_few(placement.evicts)
+        evicted = listed(placement.evicts)
         return f"{key} would go to {placement.node}, for which {evicted} would be evicted"
-    if pod["spec"].get("schedulingGates"):
-        return f"{key} stays pending: {placement.reason}"
     if victims := _victims(core, pod, others):
-        changes.append(
-            f"give it a higher priority: then {_join_first_few(victims)} would be evicted"
-        )
+        changes.append(f"give it a higher priority: then {listed(victims)} would be evicted")
+    if not changes:
+        return f"{key} stays pending: {placement.reason}"
     lines = "".join(f"\n  - {change}" for change in changes)
     return f"{key} would stay pending. One of these changes would help:{lines}"
 
@@ -196,11 +192,6 @@ def _victims(core: SchedulerCore, pod: Object, others: list[Object]) -> tuple[st
     return ()
 
 
-def _join_first_few(names: list[str] | tuple[str, ...]) -> str:
-    shown = ", ".join(names[:5])
-    return f"{shown} and {len(names) - 5} others" if len(names) > 5 else shown
-
-
 def remedies(
     pod: PodInfo, verdicts: Sequence[NodeVerdict], nodes: Mapping[str, NodeInfo]
 ) -> list[str]:
@@ -210,16 +201,18 @@ def remedies(
         pod: the unschedulable pod.
         verdicts: the results of all nodes.
     """
+    # Nodes without objections were ruled out beforehand, such as all but one for a daemon pod.
+    verdicts = [verdict for verdict in verdicts if verdict.objections]
     fewest = min((len(verdict.objections) for verdict in verdicts), default=0)
     groups: defaultdict[tuple[str, ...], list[NodeVerdict]] = defaultdict(list)
     for verdict in verdicts:
         if len(verdict.objections) == fewest:
-            groups[tuple(_rejection_key(*objection) for objection in verdict.objections)].append(
-                verdict
-            )
+            node = nodes[verdict.node]
+            keys = (_rejection_key(*objection, pod, node) for objection in verdict.objections)
+            groups[tuple(keys)].append(verdict)
     remedies = []
     for group in groups.values():
-        there = [nodes[verdict.node] for verdict in group if verdict.node in nodes]
+        there = [nodes[verdict.node] for verdict in group]
         steps = [
             _remedies_for(plugin, reason, pod, there) for plugin, reason in group[0].objections
         ]
@@ -229,40 +222,44 @@ def remedies(
     return remedies
 
 
-def _rejection_key(plugin: str, reason: str) -> str:
+def _rejection_key(plugin: str, reason: str, pod: PodInfo, node: NodeInfo) -> str:
     """Return a key that is equal for rejections with the same reason."""
+    if plugin == "TaintToleration":
+        return _untolerated_taints(pod, node)
     return plugin if plugin == "NodeResourcesFit" else f"{plugin}: {reason}"
 
 
 def _remedies_for(plugin: str, reason: str, pod: PodInfo, nodes: Sequence[NodeInfo]) -> list[str]:
     """Return alternative changes that would remove one rejection."""
-    node_names = _node_names_text(nodes)
+    node_names = listed(node.name for node in nodes)
     if plugin == "NodeResourcesFit":
         return list(_resource_remedies(pod, nodes)) or [f"{reason} ({node_names})"]
     if plugin == "NodeUnschedulable":
         return [f"uncordon {node_names}"]
     if plugin == "TaintToleration":
-        taint = _untolerated_taint(pod, nodes[0]) if nodes else reason
-        return [
-            f"tolerate the taint {taint} of {node_names}",
-            f"remove the taint {taint} from {node_names}",
-        ]
+        taints = _untolerated_taints(pod, nodes[0])
+        return [f"tolerate {taints} of {node_names}", f"remove {taints} from {node_names}"]
     if plugin == "NodeAffinity":
         wanted = ", ".join(
             f"{key}={value}" for key, value in (pod.pod["spec"].get("nodeSelector") or {}).items()
         )
         rule = f"node selector {wanted}" if wanted else "node affinity"
+        if wanted and field(pod.pod, "spec", "affinity", "nodeAffinity"):
+            rule += " or its node affinity"
         return [f"change the pod's {rule}", f"label {node_names} accordingly"]
     if plugin == "NodePorts":
         return [f"free the host port on {node_names}"]
     return [f"change what refuses {node_names}: {reason}"]
 
 
-def _untolerated_taint(pod: PodInfo, node: NodeInfo) -> str:
-    """Return the first untolerated taint of a node, in kubectl's format."""
-    taint = find_untolerated(node.known.taints, pod.pod["spec"].get("tolerations") or ()) or {}
-    value = f"={taint['value']}" if taint.get("value") else ""
-    return f"{taint.get('key')}{value}:{taint.get('effect')}"
+def _untolerated_taints(pod: PodInfo, node: NodeInfo) -> str:
+    """Return the untolerated taints of a node, in kubectl's format."""
+    texts = []
+    for taint in node.known.taints:
+        if find_untolerated([taint], pod.pod["spec"].get("tolerations") or ()):
+            value = f"={taint['value']}" if taint.get("value") else ""
+            texts.append(f"the taint {taint.get('key')}{value}:{taint.get('effect')}")
+    return " and ".join(texts)
 
 
 def _resource_remedies(pod: PodInfo, nodes: Sequence[NodeInfo]) -> Iterator[str]:
@@ -293,12 +290,6 @@ def _resource_remedies(pod: PodInfo, nodes: Sequence[NodeInfo]) -> Iterator[str]
         yield f"add a node on which {asked} are free"
 
 
-def _node_names_text(nodes: Sequence[NodeInfo]) -> str:
-    names = [node.name for node in nodes]
-    more = len(names) - _NAMES_MAX
-    return ", ".join(names[:_NAMES_MAX]) + (f" and {more} others" if more > 0 else "")
-
-
 def amount_text(resource: str, amount: int) -> str:
     """Return an amount with its unit.
 
@@ -326,13 +317,8 @@ def lacking(needs: Resources, node: NodeInfo) -> Iterator[tuple[str, int, int]]:
     """Yield each insufficient resource on a node: name, free amount and total amount."""
     room = node.known.allocatable
     for name in ("cpu", "memory", "ephemeral-storage", *needs.scalars):
-        used = {
-            "cpu": node.cpu_milli,
-            "memory": node.memory_bytes,
-            "ephemeral-storage": node.ephemeral_bytes,
-        }.get(name, node.scalars.get(name, 0))
-        free = room.get(name) - used
+        free = max(0, room.get(name) - requested_on(node, name))
         if needs.get(name) > free:
-            yield name, max(0, free), room.get(name)
+            yield name, free, room.get(name)
     if len(node.pods) >= room.pods:
         yield "pods", 0, room.pods

@@ -8,14 +8,17 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.api.dumps.errors import WhatIfError
-from kactors.api.meta import key_of, name_of, owner_of_controller, uid_of
+from kactors.api.meta import key_of, name_of, uid_of
 from kactors.api.objects import Object, field, replaced
+from kactors.controllers.persistentvolume.ephemeral import ephemeral_claims
 from kactors.whatif.additions import extended, read_objects
 from kactors.whatif.admission import Admission
 from kactors.whatif.assumptions import Assumptions
+from kactors.whatif.budgets import owner_kind
 from kactors.whatif.reports import FitReport
-from kactors.whatif.scheduling import place, released, scheduler_of, unattempted
+from kactors.whatif.scheduling import place, released, scheduler_factory, unattempted
 from kactors.whatif.selection import find_pod
+from kactors.whatif.storage import bound_at_once
 from kactors.whatif.table import Table
 from kactors.whatif.trial import Trial
 from kactors.whatif.workloads import WORKLOADS, expand
@@ -42,38 +45,41 @@ def count_fitting(cluster: DumpedCluster, source: str | Path | Object, namespace
     else:
         model = find_pod(dump, source, namespace)
     assumptions = Assumptions(dump)
-    trial = Trial.of(cluster, dump, assumptions)
+    trial = Trial(scheduler_factory(cluster)(dump, assumptions=assumptions))
     if trial.placed_before:
         notes.append(f"{len(trial.placed_before)} pods that were pending are placed first")
     admission = Admission(dump)
     nodes: Counter[str] = Counter()
     reason = ""
-    for pod in _copies(model, dump.nodes, trial, assumptions):
-        admitted, reason = admission.admit(pod)
-        if not reason:
-            _, placement = trial.put(assumptions.completed(admitted))
-            reason = placement.reason
-            nodes[placement.node] += 1
+    volumes = list(dump.of("PersistentVolume"))
+    for obj in _copies(model, assumptions):
+        admitted, reason = admission.admit(obj)
         if reason:
-            nodes.pop("", None)
             break
+        if obj["kind"] == "Pod":
+            _, placement = trial.put(assumptions.completed(admitted))
+            if reason := placement.reason:
+                break
+            nodes[placement.node] += 1
+        elif obj["kind"] == "PersistentVolumeClaim":
+            for bound in bound_at_once(admitted, dump.of("StorageClass"), volumes):
+                trial.core.object_changed(bound["kind"], None, bound)
+        else:
+            trial.core.object_changed(obj["kind"], None, obj)
     notes += [*assumptions.notes(), *admission.notes()]
     return FitReport(
         key_of(model), nodes.total(), dict(sorted(nodes.items())), reason, tuple(notes)
     )
 
 
-def _copies(
-    model: Object, nodes: list[Object], trial: Trial, assumptions: Assumptions
-) -> Iterator[Object]:
-    """Yield further pods of a workload, or copies of a pod, with unique names."""
+def _copies(model: Object, assumptions: Assumptions) -> Iterator[Object]:
+    """Yield further pods of a workload, or copies of a pod, each after the objects it needs."""
     kind = model["kind"]
     if kind == "DaemonSet":
         raise WhatIfError("a DaemonSet has one pod on each node: give another workload or a pod")
     if kind == "Pod":
         pod = released(assumptions.completed(model))
-        owner = owner_of_controller(pod)
-        if owner is not None and owner.get("kind") == "StatefulSet":
+        if owner_kind(pod) == "StatefulSet":
             volumes = [
                 volume
                 for volume in pod["spec"].get("volumes") or ()
@@ -82,18 +88,16 @@ def _copies(
             pod = replaced(pod, volumes, "spec", "volumes")
         for number in range(1, _COUNT_MAX + 1):
             metadata = {**pod["metadata"], "name": f"{name_of(pod)}-copy-{number}"}
-            yield {**pod, "metadata": {**metadata, "uid": f"{uid_of(pod)}-copy-{number}"}}
+            metadata["uid"] = f"{uid_of(pod)}-copy-{number}"
+            copy = {**pod, "apiVersion": "v1", "metadata": metadata}
+            yield from (*ephemeral_claims(copy), copy)
         return
     count = "parallelism" if kind in {"Job", "CronJob"} else "replicas"
     path = ("spec", "jobTemplate", "spec") if kind == "CronJob" else ("spec",)
     many = replaced(model, _COUNT_MAX, *path, count)
     if field(many, *path, "completions") is not None:
         many = replaced(many, _COUNT_MAX, *path, "completions")
-    for obj in expand(many, nodes):
-        if obj["kind"] == "Pod":
-            yield obj
-        else:
-            trial.core.object_changed(obj["kind"], None, obj)
+    yield from expand(many, ())
 
 
 def added(cluster: DumpedCluster, sources: Sequence[str | Path | Object], namespace: str) -> Table:
@@ -103,10 +107,7 @@ def added(cluster: DumpedCluster, sources: Sequence[str | Path | Object], namesp
     after = extended(cluster.dump, objects, not_used(left_out))
     assumptions = Assumptions(after.dump)
     there = after.dump.of("Pod")
-    core = scheduler_of(
-        after.dump, cluster.config, registry=cluster.registry, seed=cluster.seed,
-        pods=there, assumptions=assumptions,
-    )  # fmt: skip
+    core = scheduler_factory(cluster)(after.dump, assumptions=assumptions)
     new = {key_of(pod): pod for pod in after.pods}
     nodes = {node["metadata"]["name"] for node in after.dump.nodes}
     rows: dict[str, dict[str, Any]] = {}

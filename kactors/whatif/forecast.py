@@ -24,9 +24,9 @@ from kactors.controllers.node_lifecycle.decisions import (
 )
 from kactors.controllers.taint_eviction import tolerated_for
 from kactors.whatif.assumptions import Assumptions
-from kactors.whatif.budgets import Budgets, movable_pods
+from kactors.whatif.budgets import Budgets, is_ready, movable_pods, owner_kind
 from kactors.whatif.reports import DrainReport, OutageReport, WorkloadOutage
-from kactors.whatif.scheduling import place, scheduler_of
+from kactors.whatif.scheduling import SchedulerFactory, place, released, scheduler_of, unattempted
 from kactors.whatif.selection import nodes_of
 
 #: Time from a pod's creation until it is ready, if its image is present.
@@ -38,31 +38,29 @@ _TOLERATED_S: Final = 300.0
 _UNREACHABLE: Final = {"key": "node.kubernetes.io/unreachable", "effect": "NoExecute"}
 
 
-def lose(dump: Dump, selector: str, seconds: float, *, seed: int = 0) -> OutageReport:
+def lose(
+    dump: Dump, selector: str, seconds: float, scheduler: SchedulerFactory = scheduler_of
+) -> OutageReport:
     """Estimate the effects of a loss of nodes; see `kactors.whatif.simulation.lose`."""
     lost = dict.fromkeys(nodes_of(dump, selector))
     given_up = _taint_times(dump, lost)
     gone: dict[str, float] = {}
-    staying: list[Object] = []
     evicted: list[tuple[float, Object]] = []
-    pods = movable_pods(dump)
+    assumptions = Assumptions(dump)
+    pods = [assumptions.completed(pod) for pod in movable_pods(dump)]
     for pod in pods:
         node = pod["spec"].get("nodeName") or ""
         if node not in lost:
-            staying.append(pod)
             continue
         due = given_up.get(node, inf) + _stays_for(pod)
         gone[uid_of(pod)] = seconds  # unless a successor is ready earlier
-        kind = (owner_of_controller(pod) or {}).get("kind")
-        if due < seconds and kind not in {None, "StatefulSet"}:
+        if due < seconds and owner_kind(pod) not in {"", "StatefulSet"}:
             evicted.append((due, pod))
-        else:
-            staying.append(pod)
     evicted.sort(key=lambda pair: pair[0])
-    replacements = _replacements(dump, lost, staying, [pod for _, pod in evicted], seed)
+    replacements = _replacements(dump, lost, [pod for _, pod in evicted], scheduler)
     pending = {}
     for due, pod in evicted:
-        node, reason = replacements[uid_of(pod)]
+        node, reason = replacements[key_of(pod)]
         if node:
             gone[uid_of(pod)] = due + _START_S
         else:
@@ -70,9 +68,10 @@ def lose(dump: Dump, selector: str, seconds: float, *, seed: int = 0) -> OutageR
     return OutageReport(
         nodes=tuple(lost),
         pods=len(gone),
-        workloads=_outages(pods, gone),
+        workloads=_outages([pod for pod in pods if is_ready(pod)], gone),
         pending=pending,
         recovered_s=max([seconds, *gone.values()]) + _START_S,
+        notes=tuple(assumptions.notes()),
     )
 
 
@@ -107,11 +106,7 @@ def _stays_for(pod: Object) -> float:
 
 
 def _replacements(
-    dump: Dump,
-    closed: Iterable[str],
-    staying: Sequence[Object],
-    evicted: Sequence[Object],
-    seed: int,
+    dump: Dump, closed: Iterable[str], evicted: Sequence[Object], scheduler: SchedulerFactory
 ) -> dict[str, tuple[str, str]]:
     """Return the node of each evicted pod's replacement, or why there is none."""
     shut = set(closed)
@@ -120,15 +115,14 @@ def _replacements(
         for node in dump.nodes
     ]
     left = attrs.evolve(dump, objects={**dump.objects, "Node": nodes})
-    core = scheduler_of(left, seed=seed, pods=staying)
-    for pod in evicted:
-        core.pod_changed(None, replaced(pod, {**pod["spec"], "nodeName": ""}, "spec"), 0)
-    wanted = {key_of(pod): uid_of(pod) for pod in evicted}
-    return {
-        wanted[placement.pod]: (placement.node, placement.reason)
-        for placement in place(core, {uid_of(pod): pod for pod in staying})
-        if placement.pod in wanted
-    }
+    leaving = {key_of(pod): pod for pod in evicted}
+    staying = [pod for pod in dump.of("Pod") if key_of(pod) not in leaving]
+    core = scheduler(left, pods=[*staying, *map(released, filter(owner_kind, evicted))])
+    places = {key: ("", unattempted(core, pod)) for key, pod in leaving.items() if owner_kind(pod)}
+    for placement in place(core, {uid_of(pod): pod for pod in staying}):
+        if placement.pod in places:
+            places[placement.pod] = placement.node, placement.reason
+    return places
 
 
 def _outages(pods: Sequence[Object], gone: Mapping[str, float]) -> tuple[WorkloadOutage, ...]:
@@ -148,18 +142,17 @@ def _outages(pods: Sequence[Object], gone: Mapping[str, float]) -> tuple[Workloa
     return tuple(sorted(outages, key=lambda outage: (-outage.seconds, outage.workload)))
 
 
-def drain(dump: Dump, node: str, *, patience_s: float = 600.0, seed: int = 0) -> DrainReport:
+def drain(
+    dump: Dump, node: str, scheduler: SchedulerFactory = scheduler_of, patience_s: float = 600.0
+) -> DrainReport:
     """Estimate the course of a drain; see `kactors.whatif.simulation.drain`."""
     names = nodes_of(dump, node)
     drained = set(names)
     assumptions = Assumptions(dump)
     pods = [assumptions.completed(pod) for pod in movable_pods(dump)]
     leaving = [pod for pod in pods if pod["spec"].get("nodeName") in drained]
-    elsewhere = [pod for pod in pods if pod["spec"].get("nodeName") not in drained]
-    staying = [pod for pod in elsewhere if pod["spec"].get("nodeName")]
-    created = [pod for pod in leaving if owner_of_controller(pod) is not None]
-    places = _replacements(dump, names, staying, created, seed)
-    budgets = Budgets(dump, [*staying, *leaving], leaving)
+    places = _replacements(dump, names, leaving, scheduler)
+    budgets = Budgets(dump, pods, leaving)
     blocked: Counter[str] = Counter()
     time_s, left, starting = 0.0, leaving, [0.0]
     moves: dict[str, str] = {}
@@ -170,7 +163,7 @@ def drain(dump: Dump, node: str, *, patience_s: float = 600.0, seed: int = 0) ->
             if objecting := budgets.objecting(pod):
                 refused.append((pod, objecting))
                 continue
-            new_node, reason = places.get(uid_of(pod), ("", ""))
+            new_node, reason = places.get(key_of(pod), ("", ""))
             budgets.take(pod, time_s + _START_S if new_node else inf)
             starting.append(time_s + _START_S if new_node else inf)
             moves[key_of(pod)] = new_node
@@ -192,6 +185,4 @@ def drain(dump: Dump, node: str, *, patience_s: float = 600.0, seed: int = 0) ->
         left=tuple(key_of(pod) for pod in left),
         pending=pending,
         moves=moves,
-        never={name: rule for name, rule in budgets.never.items() if name in blocked},
-        notes=tuple(assumptions.notes()),
     )

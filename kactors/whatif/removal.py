@@ -8,11 +8,12 @@ from typing import TYPE_CHECKING, Final
 
 import attrs
 
-from kactors.api.dumps.errors import UnknownObject, WhatIfError
+from kactors.api.dumps.dump import Dump
+from kactors.api.dumps.errors import WhatIfError
 from kactors.api.errors import ApiError
 from kactors.api.meta import (
     annotations_of,
-    is_being_deleted,
+    get_condition,
     key_of,
     labels_of,
     name_of,
@@ -22,13 +23,14 @@ from kactors.api.meta import (
 from kactors.api.objects import Object, replaced
 from kactors.api.pods import is_terminal
 from kactors.client.errors import ClientError
+from kactors.plain_text import listed
 from kactors.scheduler.node_info import NodeInfo
 from kactors.whatif import forecast, simulation
 from kactors.whatif.assumptions import Assumptions
-from kactors.whatif.budgets import Budgets, is_ready, movable_pods
+from kactors.whatif.budgets import Budgets, is_ready, movable_pods, owner_kind
 from kactors.whatif.comparison import measured
 from kactors.whatif.reports import DrainReport, EvictedPod, EvictionReport, OutageReport
-from kactors.whatif.scheduling import released
+from kactors.whatif.scheduling import released, scheduler_factory
 from kactors.whatif.selection import find_pod, nodes_of
 from kactors.whatif.simulation import Progress
 from kactors.whatif.table import Table
@@ -39,7 +41,6 @@ if TYPE_CHECKING:
 
 _CONTROL_PLANE: Final = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
 _SAFE: Final = "cluster-autoscaler.kubernetes.io/safe-to-evict"
-_NAMES_MAX = 5
 
 
 def removable_nodes(cluster: DumpedCluster) -> Table:
@@ -50,11 +51,12 @@ def removable_nodes(cluster: DumpedCluster) -> Table:
     """
     dump = cluster.dump
     assumptions = Assumptions(dump)
-    trial = Trial.of(cluster, dump, assumptions)
+    trial = Trial(scheduler_factory(cluster)(dump, assumptions=assumptions))
     pods: defaultdict[str, list[Object]] = defaultdict(list)
     movable = [assumptions.completed(pod) for pod in movable_pods(dump)]
     for pod in movable:
-        pods[pod["spec"].get("nodeName") or trial.placed_before.get(key_of(pod), "")].append(pod)
+        name = pod["spec"].get("nodeName") or trial.placed_before.get(key_of(pod), "")
+        pods[name].append(replaced(pod, name, "spec", "nodeName"))
     never = Budgets(dump, movable, movable)
     infos = {info.name: info for info in trial.core.cache.snapshot().nodes}
     load = {name: _utilization(info) for name, info in infos.items()}
@@ -105,8 +107,8 @@ def _try_to_empty(
     trial: Trial, node: Object, pods: defaultdict[str, list[Object]], name: str
 ) -> str:
     """Move all pods of a node to others; if that is impossible, undo it and return why."""
-    cordoned = replaced(node, True, "spec", "unschedulable")
-    trial.core.node_changed(node, cordoned, 0)
+    # A cordoned node would still take tolerant pods, and count in topology spread constraints.
+    trial.core.node_changed(node, None, 0)
     leaving = pods[name]
     for pod in leaving:
         trial.take(pod)
@@ -116,9 +118,9 @@ def _try_to_empty(
         if not placement.node:
             for moved_pod in moved:
                 trial.take(moved_pod)
+            trial.core.node_changed(None, node, 0)
             for leaving_pod in leaving:
                 trial.put_back(leaving_pod)
-            trial.core.node_changed(cordoned, node, 0)
             return f"{key_of(pod)} fits nowhere else: {placement.reason}"
         moved.append(successor)
     for moved_pod in moved:
@@ -131,44 +133,33 @@ def drain_notes(pods: Sequence[Object]) -> Iterator[str]:
     alone = [key_of(pod) for pod in pods if owner_of_controller(pod) is None]
     if alone:
         yield (
-            f"no controller recreates {_pod_names_text(alone)}: 'kubectl drain' needs --force, "
+            f"no controller recreates {listed(alone)}: 'kubectl drain' needs --force, "
             "and deletes them permanently"
         )
     local = [key_of(pod) for pod in pods if _has_local_data(pod)]
     if local:
         yield (
-            f"the emptyDir volumes of {_pod_names_text(local)} are lost: 'kubectl drain' needs "
+            f"the emptyDir volumes of {listed(local)} are lost: 'kubectl drain' needs "
             "--delete-emptydir-data"
         )
-    going = [key_of(pod) for pod in pods if is_being_deleted(pod)]
-    if going:
-        yield f"{_pod_names_text(going)} were being deleted already"
 
 
 def _has_local_data(pod: Object) -> bool:
     return any(volume.get("emptyDir") is not None for volume in pod["spec"].get("volumes") or ())
 
 
-def _pod_names_text(names: list[str]) -> str:
-    more = len(names) - _NAMES_MAX
-    return ", ".join(names[:_NAMES_MAX]) + (f" and {more:,} other pods" if more > 0 else "")
-
-
 def lost(
     cluster: DumpedCluster, nodes: str, seconds: float, on_progress: Progress | None
 ) -> OutageReport:
     """Return the effects of a loss of nodes; see `DumpedCluster.lose`."""
-    if cluster.is_large:
-        return forecast.lose(cluster.dump, nodes, seconds, seed=cluster.seed)
-    try:
-        return simulation.lose(
-            cluster.dump, nodes, seconds, seed=cluster.seed, on_progress=on_progress
-        )
-    except UnknownObject:
-        raise
-    except (ApiError, ClientError, WhatIfError) as problem:
-        report = forecast.lose(cluster.dump, nodes, seconds, seed=cluster.seed)
-        return attrs.evolve(report, notes=(*report.notes, _not_simulated_note(problem)))
+    dump, notes = cluster.dump, []
+    if _can_be_simulated(cluster, _pods_on(dump, nodes)):
+        try:
+            return simulation.lose(dump, nodes, seconds, seed=cluster.seed, on_progress=on_progress)
+        except (ApiError, ClientError, WhatIfError) as problem:
+            notes.append(_not_simulated_note(problem))
+    report = forecast.lose(dump, nodes, seconds, scheduler_factory(cluster))
+    return attrs.evolve(report, notes=(*report.notes, *notes))
 
 
 def drained(
@@ -176,13 +167,12 @@ def drained(
 ) -> DrainReport:
     """Return the progress of a drain over time; see `DumpedCluster.drain`."""
     dump = cluster.dump
-    nodes = set(nodes_of(dump, node))
     assumptions = Assumptions(dump)
     pods = [assumptions.completed(pod) for pod in movable_pods(dump)]
-    leaving = [pod for pod in pods if pod["spec"].get("nodeName") in nodes]
+    leaving = _pods_on(dump, node)
     notes = list(drain_notes(leaving))
     report = None
-    if not cluster.is_large and not _has_unready(cluster):
+    if _can_be_simulated(cluster, leaving):
         try:
             report = simulation.drain(
                 dump, node, patience_s=patience_s, seed=cluster.seed, on_progress=on_progress
@@ -190,7 +180,7 @@ def drained(
         except (ApiError, ClientError, WhatIfError) as problem:
             notes.append(_not_simulated_note(problem))
     if report is None:
-        report = forecast.drain(dump, node, patience_s=patience_s, seed=cluster.seed)
+        report = forecast.drain(dump, node, scheduler_factory(cluster), patience_s)
     never = Budgets(dump, pods, leaving).never if report.blocked else {}
     return attrs.evolve(
         report,
@@ -199,11 +189,34 @@ def drained(
     )
 
 
-def _has_unready(cluster: DumpedCluster) -> bool:
-    """Return whether running pods are unready; in a simulation, all would become ready."""
-    return any(
-        pod["spec"].get("nodeName") and not is_terminal(pod) and not is_ready(pod)
-        for pod in cluster.dump.of("Pod")
+def _pods_on(dump: Dump, selector: str) -> list[Object]:
+    nodes = set(nodes_of(dump, selector))
+    return [pod for pod in movable_pods(dump) if pod["spec"].get("nodeName") in nodes]
+
+
+def _can_be_simulated(cluster: DumpedCluster, leaving: Sequence[Object]) -> bool:
+    """Return whether a simulated copy would behave like the cluster.
+
+    It has the default scheduler and no claims, its nodes and pods all become ready, and it
+    recreates only pods that run for ever.
+    """
+    dump = cluster.dump
+    placed = (pod for pod in dump.of("Pod") if pod["spec"].get("nodeName") and not is_terminal(pod))
+    conditions = (get_condition(node, "Ready") for node in dump.nodes)
+    return (
+        not (cluster.is_large or cluster.config or cluster.registry)
+        and all(map(is_ready, placed))
+        and all(condition.get("status") == "True" for condition in conditions if condition)
+        and not any(map(_needs_more_than_stand_in, leaving))
+    )
+
+
+def _needs_more_than_stand_in(pod: Object) -> bool:
+    spec = pod["spec"]
+    return bool(
+        (owner_kind(pod) and spec.get("restartPolicy", "Always") != "Always")
+        or spec.get("resourceClaims")
+        or any("persistentVolumeClaim" in volume for volume in spec.get("volumes") or ())
     )
 
 
@@ -219,7 +232,7 @@ def evicted(cluster: DumpedCluster, named: Sequence[str], namespace: str) -> Evi
         pod for pod in running if not namespace or namespace_of(pod) == namespace
     ]
     assumptions = Assumptions(dump)
-    trial = Trial.of(cluster, dump, assumptions)
+    trial = Trial(scheduler_factory(cluster)(dump, assumptions=assumptions))
     nodes = {key_of(pod): pod["spec"]["nodeName"] for pod in running}
     before = measured(dump, running, nodes, {}, trial.core.cache.snapshot().nodes)
     budgets = Budgets(dump, running, chosen)

@@ -4,8 +4,9 @@ This uses `kactors.scheduler`, with its queue, preemption and messages. Pods tha
 deleted at once, and those with a controller are created again.
 """
 
-from collections.abc import Iterable, Iterator, Mapping
-from typing import Final
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from functools import partial
+from typing import TYPE_CHECKING, Final
 
 import attrs
 
@@ -22,6 +23,11 @@ from kactors.scheduler.framework.framework import Registry
 from kactors.scheduler.schedule_one import SchedulingAttempt
 from kactors.whatif.assumptions import Assumptions
 from kactors.whatif.storage import use_capacity
+
+if TYPE_CHECKING:
+    from kactors.whatif.cluster import DumpedCluster
+
+SchedulerFactory = Callable[..., SchedulerCore]
 
 #: Maximum rounds in which unschedulable pods are retried after others were placed.
 _ROUNDS_MAX: Final = 10
@@ -92,12 +98,20 @@ def scheduler_of(
     return core
 
 
+def scheduler_factory(cluster: "DumpedCluster") -> SchedulerFactory:
+    """Return `scheduler_of` with the configuration, the plugins and the seed of a cluster."""
+    return partial(
+        scheduler_of, config=cluster.config, registry=cluster.registry, seed=cluster.seed
+    )
+
+
 def released(pod: Object) -> Object:
     """Return a pod as its replacement would be created: without node and status."""
     spec = {key: value for key, value in pod["spec"].items() if key != "nodeName"}
     status = pod.get("status") or {}
     new_status = {key: status[key] for key in ("resourceClaimStatuses",) if key in status}
-    return {**pod, "spec": spec, "status": {"phase": "Pending", **new_status}}
+    metadata = {key: value for key, value in pod["metadata"].items() if key != "deletionTimestamp"}
+    return {**pod, "metadata": metadata, "spec": spec, "status": {"phase": "Pending", **new_status}}
 
 
 def place(core: SchedulerCore, pods: Mapping[str, Object]) -> Iterator[Placement]:
@@ -177,6 +191,4 @@ def unattempted(core: SchedulerCore, pod: Object) -> str:
     gates = [str(gate.get("name")) for gate in pod["spec"].get("schedulingGates") or ()]
     if gates:
         return f"it waits until its scheduling gates are removed: {', '.join(gates)}"
-    if is_being_deleted(pod):
-        return "it is being deleted"
-    return "the scheduler has not tried it yet"
+    return "it is being deleted" if is_being_deleted(pod) else "the scheduler has not tried it yet"

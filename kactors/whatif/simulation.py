@@ -10,12 +10,10 @@ from typing import Final
 
 from kactors.api.dumps.dump import Dump
 from kactors.api.dumps.errors import WhatIfError
-from kactors.api.labels import LabelSelector
 from kactors.api.meta import (
     is_being_deleted,
     is_true,
     key_of,
-    labels_of,
     name_of,
     namespace_of,
     owner_of_controller,
@@ -27,6 +25,7 @@ from kactors.cluster.errors import NotReady
 from kactors.cluster.manifests import apply
 from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
 from kactors.scenario.script.steps import Drain
+from kactors.whatif.budgets import belongs_to_node, selects
 from kactors.whatif.reports import DrainReport, OutageReport, WorkloadOutage
 from kactors.whatif.selection import nodes_of
 from kactors.whatif.stand_ins import StandIns, stand_ins_of
@@ -62,9 +61,7 @@ def lose(
     with _running(dump, seed, on_progress) as (cluster, stand_ins):
         hosts = [stand_ins.names[name] for name in lost]
         before = _ready_pods_by_workload(cluster)
-        pods = sum(
-            field(pod, "spec", "nodeName") in hosts for pod in cluster.observer.objects("pods")
-        )
+        pods = len(_on_nodes(cluster, hosts))
         start = cluster.world.time
         for host in hosts:
             cluster.world.crash(host)
@@ -242,9 +239,9 @@ def _ready_pods_by_workload(cluster: SimulatedCluster) -> dict[str, int]:
     }
     counts: Counter[str] = Counter()
     for pod in cluster.observer.objects("pods"):
-        owner = owner_of_controller(pod)
-        if owner is not None and owner["kind"] == "DaemonSet":
+        if belongs_to_node(pod):
             continue
+        owner = owner_of_controller(pod)
         works = is_true(pod, "Ready") and pod["spec"].get("nodeName") not in lost
         name = name_of(pod) if owner is None else owner["name"]
         counts[f"{namespace_of(pod)}/{name}"] += works
@@ -252,13 +249,10 @@ def _ready_pods_by_workload(cluster: SimulatedCluster) -> dict[str, int]:
 
 
 def _on_nodes(cluster: SimulatedCluster, hosts: list[str]) -> list[Object]:
-    pods = []
-    for pod in cluster.observer.objects("pods"):
-        owner = owner_of_controller(pod)
-        daemon = owner is not None and owner["kind"] == "DaemonSet"
-        if pod["spec"].get("nodeName") in hosts and not daemon:
-            pods.append(pod)
-    return pods
+    pods = cluster.observer.objects("pods")
+    return [
+        pod for pod in pods if pod["spec"].get("nodeName") in hosts and not belongs_to_node(pod)
+    ]
 
 
 def _successors(
@@ -318,14 +312,9 @@ def _pending_reason(pod: Object) -> str:
 
 def _blocking_budgets(cluster: SimulatedCluster, pods: Sequence[Object]) -> list[str]:
     """Return the budgets that forbid the eviction of one of these pods now."""
-    keys = []
-    for budget in cluster.observer.objects("poddisruptionbudgets"):
-        if field(budget, "status", "disruptionsAllowed", default=0) > 0:
-            continue
-        selector = LabelSelector.from_object(budget["spec"].get("selector") or {})
-        if any(
-            namespace_of(pod) == namespace_of(budget) and selector.matches(labels_of(pod))
-            for pod in pods
-        ):
-            keys.append(key_of(budget))
-    return keys
+    return [
+        key_of(budget)
+        for budget in cluster.observer.objects("poddisruptionbudgets")
+        if not field(budget, "status", "disruptionsAllowed")
+        and any(selects(budget, pod) for pod in pods)
+    ]

@@ -20,6 +20,7 @@ from kactors.resilience.runs.sizing import pool_for_node
 from kactors.scenario.stand_ins import OWN_CLASSES, OWN_NAMESPACES
 from kactors.scheduler.resources import Resources, pod_requests
 from kactors.whatif.assumptions import with_priority
+from kactors.whatif.budgets import owner_kind
 
 _CONTAINER: Final = ("image", "name", "ports", "resources", "restartPolicy")
 #: The image for containers without one, which an edited dump may have.
@@ -101,7 +102,7 @@ def _static_requests(dump: Dump) -> dict[str, list[Resources]]:
     """Return the requests of the static pods on each node, which only its kubelet knows."""
     by_node: dict[str, list[Resources]] = {}
     for pod in dump.of("Pod"):
-        if (owner_of_controller(pod) or {}).get("kind") == "Node" and not is_terminal(pod):
+        if owner_kind(pod) == "Node" and not is_terminal(pod):
             requests, _, _ = pod_requests(pod["spec"])
             by_node.setdefault(pod["spec"].get("nodeName") or "", []).append(requests)
     return by_node
@@ -148,6 +149,13 @@ def _without_server_fields(obj: Object, *fields: str) -> Object:
     }
     parts = {key: obj[key] for key in fields if key in obj}
     return {"apiVersion": obj["apiVersion"], "kind": obj["kind"], "metadata": metadata} | parts
+
+
+def _node_terms(spec: Object) -> list[Object]:
+    """Return the alternatives of a pod's required node affinity."""
+    path = ("affinity", "nodeAffinity", "requiredDuringSchedulingIgnoredDuringExecution")
+    terms: list[Object] = field(spec, *path, "nodeSelectorTerms", default=[])
+    return terms
 
 
 class _Workloads:
@@ -198,6 +206,9 @@ class _Workloads:
                     | {key: deep_copy(container[key]) for key in _CONTAINER if container.get(key)}
                     for container in spec[field_name]
                 ]
+        for term in _node_terms(new_spec):
+            for by_name in term.get("matchFields") or ():
+                by_name["values"] = [self._names.get(name, name) for name in by_name["values"]]
         return new_spec
 
     def _assign_controller(self, kind: str, namespace: str, name: str, pod: Object) -> None:
@@ -215,6 +226,8 @@ class _Workloads:
             shared = owner["spec"]["template"]["metadata"]["labels"]
             for label in [label for label in shared if own.get(label) != shared[label]]:
                 del shared[label]
+            if kind == "DaemonSet":  # Each of its pods names only its own node.
+                _node_terms(owner["spec"]["template"]["spec"]).extend(_node_terms(pod["spec"]))
         else:
             labels = {label: value for label, value in own.items() if label not in _OF_ONE_POD}
             template = {"metadata": {"labels": dict(labels)}, "spec": deep_copy(pod["spec"])}
@@ -228,6 +241,7 @@ class _Workloads:
             if kind != "DaemonSet":
                 owner["spec"]["replicas"] = 0
             if kind == "StatefulSet":
-                owner["spec"]["serviceName"] = name
+                # The pods are not of this template's revision, and would be replaced at once.
+                owner["spec"] |= {"serviceName": name, "updateStrategy": {"type": "OnDelete"}}
         if kind != "DaemonSet":
             owner["spec"]["replicas"] += 1

@@ -3,7 +3,7 @@
 In a cluster, controllers and drivers do this between two attempts of the scheduler.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Final
 
 from kactors.api.labels import LabelSelector
@@ -26,15 +26,15 @@ _NO_PROVISIONER: Final = ("", "kubernetes.io/no-provisioner")
 
 
 def bound_at_once(
-    claim: Object, classes: dict[str, Object], volumes: list[Object]
+    claim: Object, classes: Iterable[Object], volumes: list[Object]
 ) -> Iterator[Object]:
     """Yield a new claim, with its volume if it is bound before a pod uses it.
 
     Args:
-        classes: the storage classes by name.
+        classes: the storage classes.
         volumes: the existing volumes; the one for the claim is updated or added.
     """
-    of_class = classes.get(class_of(claim)) or {}
+    of_class: Object = next((obj for obj in classes if name_of(obj) == class_of(claim)), {})
     if of_class.get("volumeBindingMode") == _DELAYED:
         yield claim
         return

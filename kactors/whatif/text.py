@@ -1,14 +1,12 @@
 """Answers as text for terminals; JSON output contains all details."""
 
-import re
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final
-
-import attrs
 
 from kactors.whatif.comparison import Comparison, figure_text, label_of
 from kactors.whatif.reports import DrainReport, EvictionReport, FitReport, LoadReport, OutageReport
 from kactors.whatif.table import Table
+from kactors.whatif.trial import PREEMPTION_SENTENCE
 
 Answer = DrainReport | EvictionReport | FitReport | LoadReport | OutageReport | Table
 """The results of `kactors.whatif.DumpedCluster`'s questions."""
@@ -17,7 +15,6 @@ Answer = DrainReport | EvictionReport | FitReport | LoadReport | OutageReport | 
 _ROWS_MAX: Final = 40
 _CONSUMERS_MAX: Final = 10
 _BAR_WIDTH: Final = 20
-_TAIL: Final = re.compile(r"\.? (?:no new claims to deallocate, )?preemption: .*")
 
 
 def lines_of(answer: Answer) -> Iterator[str]:
@@ -69,18 +66,17 @@ def _compact(table: Table) -> Table:
 def _without_tail(reason: Any) -> str:
     """Return a scheduler message without the sentence about preemption."""
     text = str(reason or "")
-    return text if "No preemption victims found" not in text else _TAIL.sub("", text)
+    return text if "No preemption victims found" not in text else PREEMPTION_SENTENCE.sub("", text)
 
 
 def _outage_lines(answer: OutageReport) -> Iterator[str]:
     yield f"Lost nodes: {len(answer.nodes):,}, with {answer.pods:,} pods."
-    rows = [attrs.asdict(workload) for workload in answer.workloads]
-    if rows:
+    if answer.workloads:
         yield "Workloads with too few ready pods:"
         yield from _first_rows(
-            {"workload": row["workload"], "pods": row["pods"], "fewest_ready": row["fewest"],
-             "duration": _duration(row["seconds"])}
-            for row in rows
+            {"workload": outage.workload, "pods": outage.pods, "fewest_ready": outage.fewest,
+             "duration": _duration(outage.seconds)}
+            for outage in answer.workloads
         )  # fmt: skip
     after = answer.recovered_s
     yield (

@@ -1,23 +1,16 @@
 """A scheduler that places pods one by one, and can undo each placement."""
 
-from __future__ import annotations
-
 import re
-from typing import TYPE_CHECKING, Final, Self
+from typing import Final
 
 import attrs
 
-from kactors.api.dumps.dump import Dump
 from kactors.api.meta import key_of, name_of, uid_of
 from kactors.api.objects import Object, replaced
 from kactors.scheduler.core import SchedulerCore
-from kactors.whatif.assumptions import Assumptions
-from kactors.whatif.scheduling import Placement, place, scheduler_of, unattempted
+from kactors.whatif.scheduling import Placement, place, unattempted
 
-if TYPE_CHECKING:
-    from kactors.whatif.cluster import DumpedCluster
-
-_OF_PREEMPTION: Final = re.compile(r"\.? (?:no new claims to deallocate, )?preemption: .*")
+PREEMPTION_SENTENCE: Final = re.compile(r"\.? (?:no new claims to deallocate, )?preemption: .*")
 
 
 class Trial:
@@ -32,44 +25,22 @@ class Trial:
         self.placed_before = {
             placement.pod: placement.node for placement in place(core, {}) if placement.node
         }
-        self._serial = 0
-
-    @classmethod
-    def of(cls, cluster: DumpedCluster, dump: Dump, assumptions: Assumptions) -> Self:
-        """Return a trial with the scheduler configuration of a cluster.
-
-        Args:
-            cluster: provides the configuration.
-            dump: the objects, which may include additions.
-            assumptions: completes the pods.
-        """
-        core = scheduler_of(
-            dump,
-            cluster.config,
-            registry=cluster.registry,
-            seed=cluster.seed,
-            assumptions=assumptions,
-        )
-        return cls(core)
 
     def put(self, pod: Object) -> tuple[Object, Placement]:
         """Schedule a pod; return the scheduled pod and its placement.
 
         If there is no suitable node, the pod is forgotten.
         """
-        self._serial += 1
-        spec = {**pod["spec"], "preemptionPolicy": "Never"}
-        pod = replaced(replaced(pod, spec, "spec"), f"trial-{self._serial}", "metadata", "uid")
+        pod = replaced(pod, "Never", "spec", "preemptionPolicy")
         key = key_of(pod)
         self.core.pod_changed(None, pod, 0)
         placement = next(
-            (candidate for candidate in place(self.core, {}) if candidate.pod == key), None
+            (candidate for candidate in place(self.core, {}) if candidate.pod == key),
+            Placement(key, reason=unattempted(self.core, pod)),
         )
-        if placement is None:
-            placement = Placement(key, reason=unattempted(self.core, pod))
         if not placement.node:
             self.core.pod_changed(pod, None, 0)
-            reason = _OF_PREEMPTION.sub("", placement.reason)
+            reason = PREEMPTION_SENTENCE.sub("", placement.reason)
             return pod, attrs.evolve(placement, reason=reason)
         pod = replaced(pod, placement.node, "spec", "nodeName")
         self.core.pod_changed(None, pod, 0)

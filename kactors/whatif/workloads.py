@@ -4,7 +4,6 @@ from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
 from kactors.api.defaults import default_pod_resources
-from kactors.api.dumps.errors import WhatIfError
 from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object, deep_copy, field
 from kactors.api.registry import REGISTRY
@@ -14,6 +13,7 @@ from kactors.controllers.deployment.revisions import new_replica_set
 from kactors.controllers.deployment.rolling import limits_of
 from kactors.controllers.history import new_revision
 from kactors.controllers.job.controller import pod_template
+from kactors.controllers.persistentvolume.ephemeral import ephemeral_claims
 from kactors.controllers.statefulset.identity import claims_of, first_ordinal, new_pod
 
 #: The kinds that create pods.
@@ -38,13 +38,8 @@ def expand(obj: Object, nodes: Iterable[Object]) -> Iterator[Object]:
     Args:
         obj: an object such as a Deployment, Job or pod; for a CronJob, one Job is created.
         nodes: the nodes of the cluster, which determine the pods of a DaemonSet.
-
-    Raises:
-        WhatIfError: the kind stands for no pods.
     """
     kind = obj["kind"]
-    if kind not in WORKLOADS:
-        raise WhatIfError(f"a {kind} does not create pods: give one of {', '.join(WORKLOADS)}")
     obj = with_defaults(obj)
     obj["metadata"].setdefault("uid", f"{kind}/{namespace_of(obj)}/{name_of(obj)}")
     for expanded in _EXPANSIONS[kind](obj, nodes):
@@ -54,6 +49,7 @@ def expand(obj: Object, nodes: Iterable[Object]) -> Iterator[Object]:
         pod = with_defaults(expanded)
         pod["metadata"].pop("generateName", None)
         pod["metadata"].setdefault("uid", f"new/{namespace_of(pod)}/{name_of(pod)}")
+        yield from ephemeral_claims(pod)
         yield pod
 
 

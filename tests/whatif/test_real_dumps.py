@@ -1,0 +1,225 @@
+"""Tests of answers about dumps with what real clusters have: daemons, volumes, quotas, rollouts."""
+
+from typing import Any
+
+import attrs
+import pytest
+
+from kactors.api.objects import replaced
+from kactors.scheduler.config import Profile, SchedulerConfig
+from kactors.whatif import forecast, simulation
+from tests.whatif.dumps import budget, node, pod
+from tests.whatif.test_questions import cluster_of, deployment
+
+Object = dict[str, Any]
+
+NODES = (node("east-1", "east"), node("west-1", "west"))
+WEB = pod("web-0", "east-1", "web")
+VOLUMES = [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]
+CLAIM_SPEC = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+DEFAULT_CLASS = {
+    "apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "provisioner": "disks",
+    "metadata": {
+        "name": "disks", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"},
+    },
+}  # fmt: skip
+STATEFUL_SET = replaced(
+    deployment("db", 2) | {"kind": "StatefulSet"},
+    [{"metadata": {"name": "data"}, "spec": CLAIM_SPEC}], "spec", "volumeClaimTemplates",
+)  # fmt: skip
+TERMINATING = replaced(
+    pod("web-old", "west-1", "web"), "2026-01-01T00:00:00Z", "metadata", "deletionTimestamp"
+)
+
+
+def owned_by(kind: str, manifest: Object) -> Object:
+    """Return a pod whose controller is of another kind."""
+    manifest["metadata"]["ownerReferences"][0]["kind"] = kind
+    return manifest
+
+
+def affinity(term: Object) -> Object:
+    """Return a required node affinity."""
+    required = {"nodeSelectorTerms": [term]}
+    return {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": required}}
+
+
+def daemon(name: str, cpu: str, *, runs: bool = True) -> Object:
+    """Return the pod of a DaemonSet for a node."""
+    term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [name]}]}
+    manifest = pod(f"agent-{name}", name if runs else "", "agent", cpu, affinity=affinity(term))
+    return owned_by("DaemonSet", manifest)
+
+
+def quota(hard: Object) -> Object:
+    """Return a quota without a status."""
+    metadata = {"name": "team", "namespace": "shop"}
+    return {
+        "apiVersion": "v1",
+        "kind": "ResourceQuota",
+        "metadata": metadata,
+        "spec": {"hard": hard},
+    }
+
+
+@pytest.mark.parametrize("way", [forecast, pytest.param(simulation, marks=pytest.mark.slow)])
+def test_daemon_pods_keep_their_room_in_a_drain(way) -> None:
+    dump = cluster_of(*NODES, daemon("east-1", "3"), daemon("west-1", "3"), WEB,
+                      pod("db-0", "west-1", "db")).dump  # fmt: skip
+
+    assert "Insufficient cpu" in way.drain(dump, "east-1").pending["shop/web-0"]
+
+
+@pytest.mark.slow
+def test_pods_of_a_stateful_set_start_on_their_own_nodes() -> None:
+    pods = [owned_by("StatefulSet", pod(f"db-{number}", "east-1", "db")) for number in range(2)]
+
+    report = cluster_of(*NODES, *pods).drain("east-1")
+
+    assert report.moves == {"shop/db-0": "west-1", "shop/db-1": "west-1"}
+
+
+def test_a_job_recreates_its_evicted_pod() -> None:
+    job = owned_by("Job", pod("job-0", "east-1", "job", restartPolicy="Never"))
+
+    assert cluster_of(*NODES, job).drain("east-1").moves == {"shop/job-0": "west-1"}
+
+
+def test_a_node_that_is_down_takes_no_pods() -> None:
+    down = node("down", taints=[{"key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"}])
+    down["status"]["conditions"] = [{"type": "Ready", "status": "Unknown"}]
+
+    assert cluster_of(NODES[0], down, WEB).drain("east-1").moves == {"shop/web-0": ""}
+
+
+def test_a_volume_ties_its_pod_to_a_zone() -> None:
+    zone = {"key": "topology.kubernetes.io/zone", "operator": "In", "values": ["east"]}
+    terms = [{"matchExpressions": [zone]}]
+    volume = {
+        "apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "disk"},
+        "spec": {"nodeAffinity": {"required": {"nodeSelectorTerms": terms}}},
+    }  # fmt: skip
+    bound = {"pv.kubernetes.io/bind-completed": "yes"}
+    claim = {
+        "apiVersion": "v1", "kind": "PersistentVolumeClaim",
+        "metadata": {"name": "data", "namespace": "shop", "annotations": bound},
+        "spec": {**CLAIM_SPEC, "volumeName": "disk"}, "status": {"phase": "Bound"},
+    }  # fmt: skip
+    cluster = cluster_of(*NODES, volume, claim, pod("db-0", "east-1", "db", volumes=VOLUMES))
+
+    assert "node affinity" in cluster.drain("east").pending["shop/db-0"]
+    assert "node affinity" in cluster.lose("east", 3600).pending["shop/db-0"]
+
+
+def test_claims_that_a_dump_lacks_leave_no_pod_pending() -> None:
+    cluster = cluster_of(*NODES, pod("db-0", "east-1", "db", volumes=VOLUMES))
+
+    for answer in (cluster.lose("east", 3600), cluster.arrange(SchedulerConfig())):
+        assert not answer.pending
+        assert "persistentvolumeclaims" in answer.notes[0]
+
+
+def test_losses_and_drains_use_the_given_scheduler() -> None:
+    config = SchedulerConfig(profiles=(Profile(scheduler_name="other"),))
+    other = pod("db-0", "east-1", "db", schedulerName="other")
+    cluster = attrs.evolve(cluster_of(*NODES, WEB, other), config=config)
+
+    for report in (cluster.drain("east"), cluster.lose("east", 3600)):
+        assert list(report.pending) == ["shop/web-0"]
+        assert "is not simulated" in report.pending["shop/web-0"]
+
+
+def test_an_outage_counts_only_ready_pods() -> None:
+    status = {"phase": "Running", "conditions": [{"type": "Ready", "status": "False"}]}
+    unready = pod("web-1", "west-1", "web") | {"status": status}
+
+    (outage,) = cluster_of(*NODES, WEB, unready).lose("east", 3600).workloads
+
+    assert (outage.pods, outage.fewest) == (1, 0)
+
+
+@pytest.mark.parametrize(
+    ("third", "left"), [(pod("web-2", "", "web", "9"), ("shop/web-0",)), (TERMINATING, ())]
+)
+def test_a_budget_expects_pending_pods_but_not_terminating_ones(third: Object, left: Any) -> None:
+    pdb = budget("web", 0)
+    pdb["spec"] = {"selector": pdb["spec"]["selector"], "maxUnavailable": 1}
+    dump = cluster_of(*NODES, pdb, WEB, pod("web-1", "west-1", "web"), third).dump
+
+    assert forecast.drain(dump, "east-1").left == left
+
+
+SPREAD = {
+    "maxSkew": 1, "topologyKey": "kubernetes.io/hostname", "whenUnsatisfiable": "DoNotSchedule",
+    "labelSelector": {"matchLabels": {"app": "web"}},
+}  # fmt: skip
+
+
+@pytest.mark.parametrize(
+    "spec", [{"tolerations": [{"operator": "Exists"}]}, {"topologySpreadConstraints": [SPREAD]}]
+)
+def test_a_removed_node_neither_takes_pods_nor_counts_for_spreading(spec: Object) -> None:
+    pods = [pod(f"web-{name}", name, "web", **spec) for name in ("east-1", "west-1")]
+
+    assert [row["removable"] for row in cluster_of(*NODES, *pods).removable()] == ["yes", "no"]
+
+
+def test_a_terminating_pod_does_not_keep_its_node() -> None:
+    answer = cluster_of(*NODES, pod("alone", "east-1"), TERMINATING).removable()
+
+    assert answer.conclusion.endswith("together: west-1")
+
+
+@pytest.mark.parametrize(
+    ("hard", "refusal"),
+    [
+        ({"limits.cpu": "9"}, "must specify limits.cpu for: main"),
+        ({"pods": "2"}, "used: pods=2"),
+        ({"requests.storage": "1Gi"}, "data-db-1 is not created: exceeded quota"),
+    ],
+)
+def test_an_added_quota_refuses_what_an_apiserver_would(hard: Object, refusal: str) -> None:
+    answer = cluster_of(*NODES, WEB, DEFAULT_CLASS).add(quota(hard), STATEFUL_SET)
+
+    (second,) = (row for row in answer if row["pod"] == "shop/db-1")
+    assert not second["node"]
+    assert refusal in " ".join([second["reason"], *answer.notes])
+
+
+def test_new_pods_get_their_claims() -> None:
+    volume = {"name": "data", "ephemeral": {"volumeClaimTemplate": {"spec": CLAIM_SPEC}}}
+    web = deployment("web", 1, volumes=[volume])
+    cluster = cluster_of(*NODES, DEFAULT_CLASS)
+
+    assert cluster.add(web)[0]["node"]
+    assert (cluster.fit(web).count, cluster.fit(STATEFUL_SET).count) == (8, 8)
+
+
+def test_additions_name_the_kinds_that_the_dump_lacks() -> None:
+    notes = cluster_of(*NODES, daemon("east-1", "1")).add(node("new"), STATEFUL_SET).notes
+
+    assert [note.split(",")[0] for note in notes] == [
+        "not in the dump: DaemonSets", "not in the dump: storage classes",
+    ]  # fmt: skip
+
+
+ON_GPUS = affinity({"matchExpressions": [{"key": "gpu", "operator": "Exists"}]})
+
+
+@pytest.mark.parametrize(
+    ("items", "advice"),
+    [
+        ([*NODES, daemon("east-1", "9", runs=False)], "add a node on which 9 CPU are free"),
+        ([*NODES, pod("a", schedulingGates=[{"name": "quota"}])], "gates are removed: quota"),
+        (
+            [*(node(key, taints=[{"key": key, "effect": "NoSchedule"}]) for key in "xy"), pod("a")],
+            "tolerate the taint y:NoSchedule of y",
+        ),
+        (
+            [*NODES, pod("a", nodeSelector={"kubernetes.io/hostname": "east-1"}, affinity=ON_GPUS)],
+            "or its node affinity",
+        ),
+    ],
+)  # fmt: skip
+def test_an_explanation_names_the_obstacle(items: list[Object], advice: str) -> None:
+    assert advice in cluster_of(*items).explain(items[-1]["metadata"]["name"]).conclusion
