@@ -7,9 +7,11 @@ to answer, and which writes a saved scenario has to repeat.
 from collections import deque
 from collections.abc import Callable
 from typing import Final
+from urllib.parse import parse_qsl
 
 import httptools
 
+from kactors.apiserver.options import is_true
 from kactors.transport.http.messages import MalformedMessage, Request
 from kactors.transport.http.server import HttpLimits, RequestParser
 
@@ -95,5 +97,5 @@ class Conversation:
 def _is_stream(request: Request) -> bool:
     """Return whether the response is a stream: a watch, or a followed log."""
     path, _, query = request.target.partition("?")
-    lasting = ("watch=true", "watch=1", "follow=true", "follow=1")
-    return any(word in query for word in lasting) or "/watch/" in path
+    flags = dict(parse_qsl(query, keep_blank_values=True))
+    return is_true(flags, "watch") or is_true(flags, "follow") or "/watch/" in path

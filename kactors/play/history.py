@@ -3,22 +3,13 @@
 from collections import deque
 from collections.abc import Iterator
 from itertools import islice
-from typing import Any, Final, Protocol
+from typing import Any, Final
 
 from kactors.api.meta import kind_of, metadata_of, owner_of_controller
 from kactors.api.objects import Object, field
 from kactors.scenario.runner.ground_truth import Change
 from kactors.scenario.why.objects import author_text, differences
-from kactors.scenario.why.records import Records
-
-
-class ScenarioTime(Protocol):
-    """Converts times to seconds since the cluster was ready."""
-
-    def seconds(self, at_ns: int, /) -> float:
-        """Return a time in seconds."""
-        ...
-
+from kactors.scenario.why.records import Clock, Records
 
 _CHANGES_MAX: Final = 10_000
 _QUIET: Final = ("leases", "events")
@@ -33,7 +24,7 @@ class ChangeHistory:
             from the objects.
     """
 
-    def __init__(self, clock: ScenarioTime, records: Records | None = None) -> None:
+    def __init__(self, clock: Clock, records: Records | None = None) -> None:
         self._clock = clock
         self._records = records
         self._changes: deque[Change] = deque(maxlen=_CHANGES_MAX)

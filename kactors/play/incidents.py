@@ -33,10 +33,6 @@ _HELD_S: Final = 10.0
 AHEAD_S: Final = 45.0
 
 
-def _always_true(_view: View) -> bool:
-    return True
-
-
 def _n1_is_empty(view: View) -> bool:
     """Return whether no pod of web is left on n1."""
     return not any(
@@ -62,7 +58,7 @@ class Incident:
     cause: str
     remedy: str
     script: tuple[Step, ...]
-    solved: Callable[[View], bool] = _always_true
+    solved: Callable[[View], bool] = lambda _view: True
 
 
 def _release(at_s: float = _BREAKS_S + 2) -> SetImage:

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 import trio  # noqa: TID251 - live-only module
 
-from kactors.api.meta import is_true, labels_of, name_of, namespace_of, revision_of
+from kactors.api.meta import labels_of, name_of, namespace_of, revision_of
 from kactors.api.objects import Object, field
 from kactors.api.registry import REGISTRY
 from kactors.api.resource import Resource
@@ -26,8 +26,9 @@ from kactors.play.errors import CannotPlay
 from kactors.play.history import ChangeHistory
 from kactors.play.object_questions import ObjectQuestions
 from kactors.play.page_server import PageServer
-from kactors.play.picture import pod_state
+from kactors.play.picture import node_and_state, node_state
 from kactors.runtime import current_host, current_time, stream
+from kactors.runtime.sim.world import EPOCH_NS
 from kactors.scenario.runner.ground_truth import Change
 from kactors.scenario.why.records import Records
 from kactors.transport.endpoint import split_endpoint
@@ -138,7 +139,7 @@ class _LivePage:
         self.history.add(change)
         self.records.changed(change)
         if change.resource == "pods":
-            self.pods[f"{change.namespace}/{change.name}"] = _node_and_state(change.after)
+            self.pods[f"{change.namespace}/{change.name}"] = node_and_state(change.after)
 
     def whole(self) -> dict[str, Any]:
         """Return the complete state, for a newly opened page."""
@@ -150,7 +151,7 @@ class _LivePage:
             "scenario": self._name,
             "live": True,
             "hosts": hosts,
-            "pods": {"/".join(key): _node_and_state(pod) for key, pod in pods},
+            "pods": {"/".join(key): node_and_state(pod) for key, pod in pods},
         }
 
     def changes(self) -> dict[str, Any]:
@@ -162,14 +163,10 @@ class _LivePage:
         """Return the state of all hosts, and the leaders."""
         nodes = self.objects.objects("nodes").values()
         states = ["u" if name in self.serving else "n" for name in self._masters]
-        states += [
-            "n" if not is_true(node, "Ready")
-            else "c" if field(node, "spec", "unschedulable", default=False)
-            else "u"
-            for node in nodes
-        ]  # fmt: skip
+        states += map(node_state, nodes)
         return {
             "now_s": round(self.clock.now_s, 1),
+            "zero_s": (current_host().clock.wall_ns() - EPOCH_NS) / 1e9 - self.clock.now_s,
             "leaders": self.leaders,
             "faults": [],
             "states": "".join(states),
@@ -182,10 +179,6 @@ class _LivePage:
         if name not in self.questions:
             raise CannotPlay("only a simulated cluster can do this: see `kactors play`")
         return self.questions.answer(name, arguments)
-
-
-def _node_and_state(pod: Object | None) -> list[str] | None:
-    return None if pod is None else [field(pod, "spec", "nodeName", default=""), pod_state(pod)]
 
 
 async def serve_page(data: DataDirectory, host: str, opened: Callable[[str], None]) -> None:

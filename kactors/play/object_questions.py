@@ -6,7 +6,6 @@ from typing import Any, Final, Protocol
 from kactors.api.dumps.dump import Dump
 from kactors.api.objects import Object, without
 from kactors.api.redaction import redacted
-from kactors.api.registry import REGISTRY
 from kactors.api.resource import Resource
 from kactors.errors import KactorsError
 from kactors.play.errors import CannotPlay
@@ -38,7 +37,7 @@ class ObjectQuestions:
 
     Args:
         truth: provides the objects.
-        records: the records that explain what happened to pods; None without them.
+        records: the records that explain what happened to pods.
         seed: the seed for random choices of the scheduler.
 
     Attributes:
@@ -73,8 +72,6 @@ class ObjectQuestions:
             return self.answers[name](**arguments)
         except TypeError as problem:
             raise CannotPlay(f"{name}: {problem}") from problem
-        except CannotPlay:
-            raise
         except KactorsError as problem:
             raise CannotPlay(str(problem)) from problem
 
@@ -100,12 +97,9 @@ class ObjectQuestions:
         obj = self._objects_of_kind(kind).get((namespace, name))
         shown = redacted(without(obj, "metadata", "managedFields")) if obj is not None else None
         text = yaml_text(shown) if shown else ""
-        about = f"/{name}"
-        events = [
-            row
-            for event in self._truth.objects("events").values()
-            if (row := event_row(event))["about"].endswith(f"{namespace}{about}")
-        ]
+        kinds = {resource.plural: resource.kind for resource in self._truth.resources()}
+        rows = map(event_row, self._truth.objects("events").values())
+        events = [row for row in rows if row["about"] == f"{kinds.get(kind)} {namespace}/{name}"]
         return {
             "yaml": text,
             "state": "deleted" if obj is None else _state_of(kind, obj),
@@ -143,7 +137,7 @@ class ObjectQuestions:
         if pod is None or (pod.get("spec") or {}).get("nodeName"):
             return answer
         dump = Dump()
-        for resource in REGISTRY:
+        for resource in self._truth.resources():
             if resource.plural not in {"events", "leases"}:
                 for obj in self._truth.objects(resource.plural).values():
                     dump.add({"apiVersion": resource.api_version, "kind": resource.kind, **obj})

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 
 import attrs
 
@@ -118,7 +118,7 @@ def _of_dump(path: Path) -> Opening:
     scenario = Scenario(
         name=path.name.partition(".")[0],
         topology=stand_ins.topology,
-        workload=_object_tuple(stand_ins.surroundings),
+        workload=tuple(stand_ins.surroundings),
         script=tuple(script),
         come_up_s=_COME_UP_S,
     )
@@ -129,7 +129,3 @@ def _of_dump(path: Path) -> Opening:
         more = f", and {len(renamed) - 3} more" if len(renamed) > 3 else ""
         notes = (f"nodes have short names here: {examples}{more}",)
     return Opening(scenario, ahead_s=30.0, notes=notes)
-
-
-def _object_tuple(objects: Any) -> tuple[dict[str, Any], ...]:
-    return tuple(objects)

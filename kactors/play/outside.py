@@ -3,7 +3,7 @@
 from collections import deque
 from collections.abc import Callable
 from functools import partial
-from typing import Any, Final, Literal
+from typing import Final, Literal
 
 import attrs
 
@@ -187,7 +187,3 @@ class Input:
     connection: int = 0
     data: bytes = b""
     text: str = ""
-
-    def plain(self) -> list[Any]:
-        """Return the fields as a list, for messages."""
-        return [self.at_ns, self.kind, self.connection, self.data, self.text]

@@ -26,6 +26,17 @@ def pod_state(pod: Object) -> str:
     return "c" if field(pod, "spec", "nodeName", default="") else "p"
 
 
+def node_and_state(pod: Object | None) -> list[str] | None:
+    """Return a pod's entry in the map; None if it was deleted."""
+    return None if pod is None else [field(pod, "spec", "nodeName", default=""), pod_state(pod)]
+
+
+def node_state(node: Object) -> str:
+    """Return a node's state: ``u`` up, ``c`` cordoned, ``n`` not ready."""
+    cordoned = field(node, "spec", "unschedulable", default=False)
+    return "n" if not is_true(node, "Ready") else "c" if cordoned else "u"
+
+
 class Picture:
     """Records the changes of pods and nodes.
 
@@ -43,19 +54,9 @@ class Picture:
     def _on_change(self, change: Change) -> None:
         after = change.after
         if change.resource == "pods":
-            key = f"{change.namespace}/{change.name}"
-            if after is None:
-                self._pods[key] = None
-            else:
-                node = field(after, "spec", "nodeName", default="")
-                self._pods[key] = [node, pod_state(after)]
+            self._pods[f"{change.namespace}/{change.name}"] = node_and_state(after)
         elif change.resource == "nodes":
-            if after is None:
-                self._nodes[change.name] = "x"
-            else:
-                cordoned = field(after, "spec", "unschedulable", default=False)
-                ready = is_true(after, "Ready")
-                self._nodes[change.name] = "n" if not ready else "c" if cordoned else "u"
+            self._nodes[change.name] = "x" if after is None else node_state(after)
 
     def whole(self) -> dict[str, Any]:
         """Return the complete state, for a newly opened page."""
@@ -63,10 +64,7 @@ class Picture:
         truth, environment = played.environment.truth, played.environment
         topology = played.scenario.topology
         zones = environment.timeline.zones
-        pods = {
-            f"{namespace}/{name}": [field(pod, "spec", "nodeName", default=""), pod_state(pod)]
-            for (namespace, name), pod in truth.objects("pods").items()
-        }
+        pods = {"/".join(key): node_and_state(pod) for key, pod in truth.objects("pods").items()}
         return {
             "scenario": played.scenario.name,
             "seed": played.seed,

@@ -16,8 +16,7 @@ from kactors.api.redaction import Redactor
 from kactors.evidence.digest import Digest, Name
 from kactors.evidence.verdict import Coverage
 from kactors.faults.errors import FaultError
-from kactors.faults.fault import Fault
-from kactors.faults.injector import Counts, Injector
+from kactors.faults.injector import Counts, FiredFault, Injector
 from kactors.faults.plan import FaultPlan
 from kactors.faults.worlds import SimTarget
 from kactors.play.errors import CannotPlay
@@ -115,6 +114,7 @@ class PlayedCluster:
         requests: the requests of external clients.
         messages: the latest that were delivered.
         incident: the rehearsed incident with its start time.
+        heals: the time of each ``heal``, and the crashed hosts that it has restarted.
         ended: the reason if the simulation cannot continue; otherwise empty.
     """
 
@@ -134,6 +134,7 @@ class PlayedCluster:
         self.environment = prepare(scenario, seed, options)
         self.cluster = self.environment.cluster
         self.ended = ""
+        self.heals: list[tuple[float, list[str]]] = []
         self.incident: tuple[Incident, float] | None = None
         self.requests = RequestsDone(self.environment.clock, self.environment.truth)
         self._kernel = self.environment.world.simulation.kernel
@@ -287,11 +288,17 @@ class PlayedCluster:
                 self.incident = (incident, self.now_s)
                 self.environment.admin.start(incident.script)
             case "heal":
+                self.heals.append((self.now_s, self._crashed_hosts()))
                 for injector in self.environment.injectors:
                     injector.heal()
             case "rewind":
                 self._outside.end_all()
                 self._futures.abandon(self.environment.truth.revision, recorded.connection)
+
+    def _crashed_hosts(self) -> list[str]:
+        crashed = {host for span in self.faults() if span.kind == "Crash" for host in span.hosts}
+        hosts = self.environment.world.hosts
+        return [name for name in hosts if name in crashed and not hosts[name].machine.up]
 
     def _parse_checked_plan(self, text: str) -> FaultPlan:
         plan = FaultPlan((parse_fault(text),))
@@ -330,14 +337,10 @@ class PlayedCluster:
     def _injectors_by_hand(self) -> list[Injector]:
         return self.environment.injectors[bool(self.scenario.plan) :]
 
-    def faults_by_hand(self) -> list[tuple[FaultSpan, Fault]]:
-        """Return the faults that were not part of the scenario, with their times."""
-        clock = self.environment.clock
-        return [
-            (fault_spans(injector, clock)[0], span.fault)
-            for injector in self._injectors_by_hand()
-            for span in injector.spans()
-        ]
+    def unplanned_faults(self) -> list[FiredFault]:
+        """Return the faults by hand; also the scenario's, if a ``heal`` has cut its plan short."""
+        injectors = self.environment.injectors if self.heals else self._injectors_by_hand()
+        return [span for injector in injectors for span in injector.spans()]
 
     def outcome(self, *, explained: bool = False) -> Outcome:
         """Return the result so far in the form of a scenario's outcome, for the report.
@@ -347,7 +350,7 @@ class PlayedCluster:
         """
         environment, digest = self.environment, self.messages
         counts: dict[str, Counts] = {}
-        for injector in self.environment.injectors:
+        for injector in environment.injectors:
             for kind, count in injector.counts().items():
                 before = counts.get(kind, Counts(0, 0, 0))
                 counts[kind] = Counts(

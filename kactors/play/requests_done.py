@@ -1,7 +1,7 @@
 """The requests of external clients, and their conversion to scenario steps."""
 
 from collections import deque
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from typing import Any, Final
 
 import attrs
@@ -11,6 +11,7 @@ from kactors.api.codec import decode_patch, decode_request
 from kactors.api.errors import ApiError
 from kactors.api.meta import name_of
 from kactors.api.objects import Object, field
+from kactors.api.registry import REGISTRY
 from kactors.apiserver.http.reading import body_of, media_type_of
 from kactors.apiserver.http.requests import ResourcePath, place_of, segments_of
 from kactors.scenario.runner.ground_truth import GroundTruth
@@ -34,6 +35,8 @@ _WRITES: Final = frozenset({"POST", "PUT", "PATCH", "DELETE"})
 _QUESTIONS: Final = ("accessreviews", "rulesreviews", "tokenreviews", "selfsubjectreviews")
 #: The resources of operators' heartbeats, which a saved scenario does not repeat.
 _QUIET: Final = ("leases", "events")
+#: A cordon that precedes an eviction by at most these seconds is part of the drain.
+_CORDON_S: Final = 1.0
 _APPLY: Final = "application/apply-patch+yaml"
 #: The metadata that the apiserver sets, which is not part of a manifest.
 _WRITTEN: Final = ("creationTimestamp", "generation", "managedFields", "resourceVersion", "uid")
@@ -116,23 +119,21 @@ def steps_of(writes: Iterable[AnsweredRequest]) -> tuple[list[Step], list[str]]:
             step = None
         if step is None:
             others.append(f"{done.at_s:.1f} s: {done.request.method} {path}")
-        elif not (isinstance(step, Drain) and _continues_drain(steps, step)):
+        elif not isinstance(step, Drain):
             steps.append(step)
-    return list(_without_cordons(steps)), others
+        else:
+            _add_drain(steps, step)
+    return steps, others
 
 
-def _continues_drain(steps: list[Step], drain: Drain) -> bool:
-    """Return whether the last step drains the same node; a drain consists of many requests."""
-    last = next((step for step in reversed(steps) if isinstance(step, Drain)), None)
-    return last is not None and last.node == drain.node
-
-
-def _without_cordons(steps: list[Step]) -> Iterator[Step]:
-    """Yield steps without the cordons that belong to drains."""
-    drained = {step.node: step.at_s for step in steps if isinstance(step, Drain)}
-    for step in steps:
-        if not (isinstance(step, Cordon) and drained.get(step.node, -1.0) >= step.at_s):
-            yield step
+def _add_drain(steps: list[Step], drain: Drain) -> None:
+    """Add the drain that an eviction belongs to, unless it has begun with an earlier one."""
+    of_node = (step for step in reversed(steps) if getattr(step, "node", "") == drain.node)
+    last = next(of_node, None)
+    if isinstance(last, Cordon) and drain.at_s - last.at_s <= _CORDON_S:
+        steps.remove(last)
+    if not isinstance(last, Drain):
+        steps.append(drain)
 
 
 def _step_for_request(done: AnsweredRequest, target: ResourcePath) -> Step | None:
@@ -147,7 +148,7 @@ def _step_for_request(done: AnsweredRequest, target: ResourcePath) -> Step | Non
         options = orjson.loads(request.body) if request.body[:1] == b"{" else {}
         return Delete(
             target.name,
-            kind=target.resource,
+            kind=_kind_of(target),
             namespace=target.namespace or "default",
             propagation=options.get("propagationPolicy") or "",
             at_s=at_s,
@@ -174,7 +175,7 @@ def _patch_step(target: ResourcePath, body: Any, media_type: str, at_s: float) -
         return Apply((_manifest_in(body, target),), at_s=at_s)
     return Patch(
         target.name,
-        kind=target.resource,
+        kind=_kind_of(target),
         namespace=target.namespace or "default",
         patch=body,
         at_s=at_s,
@@ -186,8 +187,14 @@ def _patch_step(target: ResourcePath, body: Any, media_type: str, at_s: float) -
 def _scale_step(target: ResourcePath, replicas: int, at_s: float) -> Scale:
     namespace = target.namespace or "default"
     return Scale(
-        target.name, kind=target.resource, namespace=namespace, replicas=replicas, at_s=at_s
+        target.name, kind=_kind_of(target), namespace=namespace, replicas=replicas, at_s=at_s
     )
+
+
+def _kind_of(target: ResourcePath) -> str:
+    """Return the kind as steps name it, which includes the group of a custom resource."""
+    is_built_in = REGISTRY.find(target.group, target.version, target.resource) is not None
+    return target.resource if is_built_in else f"{target.resource}.{target.group}"
 
 
 def _manifest_in(body: Object, target: ResourcePath) -> Object:

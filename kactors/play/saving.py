@@ -8,7 +8,8 @@ import attrs
 
 import kactors.scenario as vocabulary
 from kactors.cluster.topology import Topology
-from kactors.faults import At, For
+from kactors.faults import At, For, Restart
+from kactors.faults.fault import Fault
 from kactors.faults.plan import FaultPlan
 from kactors.play.played_cluster import PlayedCluster
 from kactors.play.requests_done import steps_of
@@ -31,22 +32,30 @@ def scenario_of(played: PlayedCluster, name: str) -> tuple[Scenario, list[str]]:
         late = [attrs.evolve(step, at_s=begun_s + step.at_s) for step in incident.script]
         steps = [*late, *steps]
     end_s = max(played.now_s, *(step.at_s for step in steps), 1.0)
-    plan = list(played.scenario.plan)
-    for span, fault in played.faults_by_hand():
-        begin_s = round(span.begin_s, 3)
-        changes: dict[str, Any] = {"start": At(begin_s)}
-        if fault.lasting:
-            until_s = end_s if span.end_s is None else span.end_s
-            changes |= {"end": For(max(round(until_s - begin_s, 3), 0.001)), "forever": False}
-        plan.append(attrs.evolve(fault, **changes))
+    original = played.scenario
+    plan = () if played.heals else original.plan
     saved = attrs.evolve(
-        played.scenario,
+        original,
         name=name,
-        script=(*played.scenario.script, *steps),
-        faults=FaultPlan(tuple(plan)),
-        chaos_s=max(round(end_s, 3), played.scenario.chaos_s if played.scenario.goals else 1.0),
+        script=(*original.script, *steps),
+        faults=FaultPlan((*plan, *(fault for _, fault in _timed_faults(played, end_s)))),
+        chaos_s=max(round(end_s, 3), original.chaos_s if original.goals or original.script else 0),
     )
     return saved, others
+
+
+def _timed_faults(played: PlayedCluster, end_s: float) -> Iterator[tuple[float, Fault]]:
+    """Yield the faults that the scenario's plan does not repeat, each with its start."""
+    seconds = played.environment.clock.seconds
+    for span in played.unplanned_faults():
+        begin_s = round(seconds(span.began_ns), 3)
+        changes: dict[str, Any] = {"start": At(begin_s)}
+        if span.fault.lasting:
+            until_s = end_s if span.ended_ns is None else seconds(span.ended_ns)
+            changes |= {"end": For(max(round(until_s - begin_s, 3), 0.001)), "forever": False}
+        yield begin_s, attrs.evolve(span.fault, **changes)
+    for at_s, hosts in played.heals:
+        yield from ((at_s, Restart(host, start=At(round(at_s, 3)))) for host in hosts)
 
 
 def saved(played: PlayedCluster, name: str, loaded: LoadedScenario | None = None) -> str:
@@ -58,7 +67,7 @@ def saved(played: PlayedCluster, name: str, loaded: LoadedScenario | None = None
     """
     saved, others = scenario_of(played, name)
     happened = [f"{step.at_s:9.3f} s  {step.summary}" for step in saved.script]
-    happened += [f"{span.begin_s:9.3f} s  {fault!r}" for span, fault in played.faults_by_hand()]
+    happened += [f"{at_s:9.3f} s  {fault!r}" for at_s, fault in _timed_faults(played, played.now_s)]
     happened += [f"not repeated, at {text}" for text in others]
     if loaded is not None:
         return replay_source(loaded, saved, played.seed, "\n".join(sorted(happened)))

@@ -159,13 +159,8 @@ class Session:
                 nursery.cancel_scope.cancel()
             server.worlds.send({"kind": "busy", "busy": None})
         finally:
-            _end_session(process)
+            platforms.signal_group(process.pid, signal.SIGTERM)  # what the command has left
         self._status = status if status >= 0 else 128 - status
         now: dict[str, Any] = server.worlds.now
         ending = f"exit status {self._status}"
         self._print_to_stderr(f"{command}: {ending} after {clock_of(now['now_s'])} of virtual time")
-
-
-def _end_session(process: trio.Process) -> None:
-    """Kill remaining processes of a command."""
-    platforms.signal_group(process.pid, signal.SIGTERM)

@@ -37,7 +37,7 @@ def line_of(status: dict[str, Any]) -> str:
         parts.append(f"{len(faults)} {'fault' if len(faults) == 1 else 'faults'} active")
     if status.get("ended"):
         parts.append(f"ended: {status['ended']}")
-    return " · ".join(parts)
+    return " · ".join(filter(None, [*parts, status.get("note")]))
 
 
 def change_line(change: dict[str, Any]) -> str:

@@ -58,14 +58,12 @@ class WorldSettings:
         seed: decides all chance.
         speed: virtual seconds per real second; see `Pace`.
         stopped: whether time is stopped at first.
-        snapshots: whether snapshots to go back to are kept.
     """
 
     opening: Opening
     seed: int = 0
     speed: float = 1.0
     stopped: bool = False
-    snapshots: bool = True
 
 
 def run_world(socket_path: Path, settings: WorldSettings) -> None:
@@ -156,7 +154,7 @@ class _World:
         if now_s - self._tick_s >= _TICK_S:
             self._report_progress(now_s)
         self._flush_frames()
-        if self._ran_s >= _SNAPSHOT_S and self._settings.snapshots:
+        if self._ran_s >= _SNAPSHOT_S:
             self._keep_snapshot()
         return True
 
@@ -256,7 +254,7 @@ class _World:
     ) -> None:
         new_input = self.played.take(kind, connection, data, text)
         self._taken += 1
-        self._queue_frame({"kind": "input", "input": new_input.plain()})
+        self._queue_frame({"kind": "input", "input": attrs.astuple(new_input)})
 
     def _queue_answer(self, number: int, value: Any = None, error: str = "") -> None:
         self._queue_frame({"kind": "answer", "number": number, "value": value, "error": error})
@@ -287,17 +285,17 @@ class _World:
             case "picture":
                 self._queue_answer(number, self.picture.whole() | self._pace_state())
                 return
-            case _:
-                self._change_state(name, arguments)
+        note = self._change_state(name, arguments)
         pace.anchor(monotonic(), played.now_ns)
-        self._queue_answer(number, self.status())
+        self._queue_answer(number, self.status() | ({"note": note} if note else {}))
 
-    def _change_state(self, name: str, arguments: dict[str, Any]) -> None:
-        """Change the speed or the state of the cluster."""
+    def _change_state(self, name: str, arguments: dict[str, Any]) -> str:
+        """Change the speed or the state of the cluster; return a note about ignored input."""
         pace, played = self._pace, self.played
         match name:
             case "stop":
                 pace.stopped, pace.until_ns = True, 0
+                self._forwards = [(0, number) for _, number in self._forwards]  # they end here
                 self._start_recording_changes()
             case "go":
                 pace.stopped = False
@@ -307,6 +305,8 @@ class _World:
                 fault = parse_fault(arguments["text"], arguments.get("seconds"))
                 self._record_input("fault", text=repr(fault))
                 played.run_to(played.now_ns + 1)
+                if arguments.get("seconds") is not None and not fault.lasting:
+                    return f"--for is ignored, because {fault.kind} has no duration"
             case "rehearse":
                 self._rehearse(arguments["name"])
             case "heal":
@@ -316,6 +316,7 @@ class _World:
                 pass
             case _:
                 raise CannotPlay(f"there is no command {name!r}")
+        return ""
 
     def _rehearse(self, name: str) -> None:
         """Start an incident, and run until clients notice it."""
@@ -348,8 +349,6 @@ class _World:
 
     def _keep_snapshot(self) -> None:
         """Fork this process as a snapshot."""
-        if not self._settings.snapshots:
-            return
         self._ran_s = 0.0
         self._flush_frames()
         sys.stdout.flush()

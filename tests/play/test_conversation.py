@@ -1,5 +1,7 @@
 """Conversations are followed without taking part."""
 
+import pytest
+
 from kactors.play.conversation import Conversation
 from kactors.transport.http.messages import Request
 
@@ -32,9 +34,10 @@ def test_a_client_waits_from_its_first_byte_to_the_last_of_the_answer() -> None:
     assert client.answers == [("/a", 200)]
 
 
-def test_a_watch_is_answered_with_its_head() -> None:
+@pytest.mark.parametrize("query", [b"watch=true", b"watch=True", b"a=b&follow=True"])
+def test_a_watch_is_answered_with_its_head(query: bytes) -> None:
     client = Client()
-    client.conversation.sent(b"GET /pods?watch=true HTTP/1.1\r\nhost: x\r\n\r\n")
+    client.conversation.sent(b"GET /pods?%b HTTP/1.1\r\nhost: x\r\n\r\n" % query)
 
     client.conversation.received(b"HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n")
 

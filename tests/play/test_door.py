@@ -4,12 +4,16 @@ import re
 import shlex
 import shutil
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
 
 from kactors.cli.main import main
+from kactors.play.directory import PlayDirectory
+from kactors.play.directory import command as ask
+from kactors.play.status_text import line_of
 from tests.play.browser import CHROMIUM, Browser, wait
 from tests.play.conftest import COMMAND, Door, playing, variables
 
@@ -144,3 +148,24 @@ def test_a_command_is_run_against_a_fresh_cluster(tmp_path: Path) -> None:
     assert done.returncode == 3, done.stderr
     assert "successfully rolled out" in done.stdout
     assert "<!doctype html>" in (tmp_path / "out.html").read_text()
+
+
+@pytest.mark.slow
+def test_a_stop_ends_a_jump_ahead(door: Door) -> None:
+    place = PlayDirectory(door.folder / "kactors-play")
+    ask(place, "stop")
+    pool = ThreadPoolExecutor()
+    jump = pool.submit(ask, place, "forward", seconds=1e6)
+    pool.shutdown(wait=False)
+    wait(lambda: not ask(place, "status")["stopped"], 200, "the jump")
+
+    ask(place, "stop")
+
+    assert jump.result(60)["stopped"]
+
+
+@pytest.mark.slow
+def test_a_duration_that_a_fault_cannot_have_is_reported(door: Door) -> None:
+    reply = ask(PlayDirectory(door.folder / "kactors-play"), "fault", text='Crash("n5")', seconds=3)
+
+    assert "--for is ignored, because Crash has no duration" in line_of(reply)

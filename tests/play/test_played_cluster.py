@@ -10,13 +10,14 @@ import attrs
 import orjson
 import pytest
 
+from kactors.faults import At, Crash, FaultPlan, For, Isolate, Restart
 from kactors.play.errors import CannotPlay
 from kactors.play.history import ChangeHistory
 from kactors.play.opening import plain_cluster
 from kactors.play.played_cluster import PlayedCluster
 from kactors.play.questions import Questions
 from kactors.play.saving import saved, scenario_of
-from kactors.scenario import deployment
+from kactors.scenario import Scale, deployment
 from kactors.scenario.loader import load
 from kactors.scenario.oracle import Oracle, Scene
 from kactors.scenario.oracles.end_state import EndRecorder
@@ -174,3 +175,23 @@ def test_a_scenario_opens_although_its_workload_does_not_come_up():
 
         assert played.now_s == 1
         assert "Insufficient cpu" in played.outcome().violations[0].text
+
+
+def test_a_saved_session_repeats_a_heal_and_keeps_the_steps_that_are_still_to_come() -> None:
+    faults = FaultPlan((Isolate("n1", start=At(0.5), end=For(30)), Crash("n1", start=At(20))))
+    script = (Scale("web", replicas=2, at_s=40),)
+    scenario = attrs.evolve(plain_cluster(1, 1, 1).scenario, faults=faults, script=script)
+
+    with PlayedCluster(scenario) as played:
+        played.come_up()
+        for kind, text in (("fault", 'Crash("n1")'), ("heal", "")):
+            played.run_to(played.now_ns + 10**9)
+            played.take(kind, text=text)
+        repeated, _ = scenario_of(played, "healed")
+
+    assert repeated.script == script
+    assert list(repeated.plan) == [
+        Isolate("n1", start=At(0.5), end=For(1.5)),
+        Crash("n1", start=At(1)),
+        Restart("n1", start=At(2)),
+    ]

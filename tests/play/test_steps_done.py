@@ -3,6 +3,7 @@
 import json
 from typing import Any
 
+import attrs
 import pytest
 
 from kactors.play.requests_done import AnsweredRequest, steps_of
@@ -62,6 +63,10 @@ def done(
             Delete("web", propagation="Orphan", at_s=5.0),
         ),
         (
+            done("DELETE", "/apis/batch.volcano.sh/v1/namespaces/default/jobs/a"),
+            Delete("a", kind="jobs.batch.volcano.sh", at_s=5.0),
+        ),
+        (
             done("POST", "/api/v1/namespaces/shop/pods", POD),
             Apply(
                 {
@@ -106,3 +111,21 @@ def test_signs_of_life_are_left_out_and_what_no_step_does_is_told() -> None:
     many = done("DELETE", "/api/v1/namespaces/default/pods")
 
     assert steps_of([lease, many]) == ([], ["5.0 s: DELETE /api/v1/namespaces/default/pods"])
+
+
+def test_an_earlier_cordon_and_a_second_drain_are_kept() -> None:
+    eviction = done("POST", "/api/v1/namespaces/default/pods/a/eviction", {}, node="n1")
+    cordon, uncordon = (
+        done("PATCH", "/api/v1/nodes/n1", {"spec": {"unschedulable": value}}, STRATEGIC)
+        for value in (True, None)
+    )
+    requests = {5: cordon, 60: eviction, 70: uncordon, 80: cordon, 80.5: eviction}
+
+    steps, _ = steps_of(attrs.evolve(request, at_s=at_s) for at_s, request in requests.items())
+
+    assert steps == [
+        Cordon("n1", at_s=5),
+        Drain("n1", at_s=60),
+        Uncordon("n1", at_s=70),
+        Drain("n1", at_s=80.5),
+    ]
