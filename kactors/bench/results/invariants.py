@@ -35,7 +35,8 @@ def violations(record: WorkloadRecord) -> list[str]:
     given_keys = {key_of(obj) for obj in dumped if obj["kind"] == "Pod" and _node_of(obj)}
     given = [pod for pod in pods if key_of(pod) in given_keys]
     placed = [pod for pod in pods if key_of(pod) not in given_keys]
-    inherited = set(over_committed(nodes, given))
+    inherited = dict.fromkeys(over_committed(nodes, given))
+    record.warnings += (f"already in the dump: {text}" for text in inherited)
     # No kubelet refuses a resize that does not fit, and the scheduler is not to blame for it.
     unresized = [pod for pod in pods if _node_of(pod) not in record.resized]
     excesses = over_committed(nodes, unresized, record.devices)
