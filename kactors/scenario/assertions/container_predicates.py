@@ -7,11 +7,12 @@ import attrs
 from kactors import classes
 from kactors.actors.supervision import at_least
 from kactors.api.meta import uid_of
-from kactors.scenario.assertions.predicates import Predicate, container_statuses
+from kactors.scenario.assertions.predicates import Predicate
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.runner.known_objects import did_you_mean
 from kactors.scenario.runner.logs import SourceLog
 from kactors.scenario.runner.view import View
+from kactors.scenario.why.records import container_statuses
 from kactors.scenario.why.unready import termination
 
 _LINE_SHOWN = 200

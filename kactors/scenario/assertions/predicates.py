@@ -27,6 +27,7 @@ from kactors.faults.checks import as_call
 from kactors.scenario.runner.known_objects import WORKLOADS, did_you_mean
 from kactors.scenario.runner.view import View
 from kactors.scenario.why.objects import thing
+from kactors.scenario.why.records import container_statuses
 from kactors.scenario.why.unready import not_created, state_of
 
 _ZONE: Final = "topology.kubernetes.io/zone"
@@ -307,12 +308,6 @@ class Waiting(Predicate):
             hint = did_you_mean(self.reason, _WAITING_REASONS)
             return f"no kubelet gives the reason `{self.reason}` for a waiting container{hint}"
         return view.known.no_pod_named(self.namespace, self.prefix)
-
-
-def container_statuses(pod: Object) -> list[Object]:
-    """Return the statuses of a pod's init containers and containers."""
-    parts = ("initContainerStatuses", "containerStatuses")
-    return [status for part in parts for status in field(pod, "status", part, default=())]
 
 
 @classes.frozen(repr=False)
