@@ -122,7 +122,9 @@ class FindingGroup:
         """The cause and what followed, as a sentence without a full stop."""
         first, *others = self.violations
         if self.cause is None:
-            return first.text + (f" (and {len(others)} more with the same cause)" if others else "")
+            # The number comes first, as a long answer loses its last clauses.
+            count = f"{len(self.violations)} failures have the same cause, starting with "
+            return count + first.text if others else first.text
         after = f"After {self.cause.text} at {_seconds(self.cause.at_s)}"
         if not others:
             return f"{after}: {first.text}"

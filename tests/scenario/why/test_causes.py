@@ -5,6 +5,7 @@ text, ``*`` stands for the rest of a word, and ``...`` for the rest of a compone
 """
 
 import ast
+import inspect
 import re
 from pathlib import Path
 
@@ -44,6 +45,7 @@ from kactors.scenario import (
     Patch,
     Reboot,
     Reset,
+    Running,
     Scale,
     Served,
     SetImage,
@@ -54,7 +56,7 @@ from kactors.scenario import (
     stateful_set,
     why,
 )
-from kactors.scenario.report.answer import answer_of
+from kactors.scenario.report.answer import FindingGroup, answer_of
 from kactors.scenario.runner.ground_truth import Change
 from kactors.scenario.runner.outcome import Violation
 from kactors.scenario.runner.timeline import Overload
@@ -169,6 +171,12 @@ def headline(*parts, db=None):
     parts = (db or database(), service("db"), Calls("db", ["n2"]), *parts)
     goal = Always("served", Served("db"), after=3)
     return asked(lambda _, outcome: [answer_of(outcome)], *parts, goal, on=WITH_DNS)
+
+
+def two_goals(*parts):
+    """Ask for the first sentence of the report of a run in which two goals fail."""
+    goals = (Always(name, Running("db", 1), after=4) for name in ("one", "two"))
+    return asked(lambda _, outcome: [answer_of(outcome)], *parts, *goals, until=8)
 
 
 def without_audit(run, _):
@@ -1444,6 +1452,17 @@ OTHERS = {
             "not answer, for an unknown reason."
         ),
     ),
+    "finding: the only step before it": (
+        two_goals(database(**NO_IMAGE)),
+        "After Apply StatefulSet db at 0 s, 2 goals failed: 'one' and 'two'.",
+    ),
+    "finding: two goals with one root, after two steps": (
+        headline(scale(0), Always("served, too", Served("db"), after=3)),
+        (
+            "2 failures have the same cause, starting with served, too: * of * calls of db were "
+            "not served."
+        ),
+    ),
     "overload of processors": (
         overloaded("cpu"),
         "The control plane was overloaded",
@@ -1553,6 +1572,7 @@ def _without_row(source):
 
 def test_every_cause_in_the_source_has_a_row():
     sources = [path.read_text() for path in Path(why.__file__).parent.glob("*.py")]
+    sources.append(inspect.getsource(FindingGroup))  # it names the cause in a report's answer
     assert set().union(*map(_without_row, sources)) == _NO_CAUSES
 
 
