@@ -70,8 +70,8 @@ def named_resources(scenario: Scenario) -> list[str]:
 def _can_be_checked(predicate: Predicate, scenario: Scenario, *, containers: bool) -> bool:
     if isinstance(predicate, Served | FasterThan):
         return containers and any(calls.service == predicate.service for calls in scenario.calls)
-    if isinstance(predicate, Gone):
-        return predicate.kind in named_resources(scenario)
+    if isinstance(predicate, Gone):  # the run refuses a built-in kind that is not a plural
+        return any(predicate.kind.lower() in {kind.plural, kind.singular} for kind in REGISTRY)
     return not isinstance(predicate, _SIMULATED_ONLY)
 
 

@@ -260,6 +260,12 @@ def test_what_only_a_simulated_cluster_has_is_named(changes: dict[str, Any], par
     assert any(part in text for text in left_out)
 
 
+@pytest.mark.parametrize("kind", ["secrets", "Secret"])
+def test_a_goal_about_a_built_in_kind_is_kept_to_be_checked_or_refused(kind: str) -> None:
+    scenario = Scenario(name="x", goals=(Eventually("gone", Gone(kind)),))
+    assert live_scenario(scenario, containers=False)[0].goals == scenario.goals
+
+
 @pytest.mark.slow
 @pytest.mark.live
 @pytest.mark.parametrize(
