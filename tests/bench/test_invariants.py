@@ -1,6 +1,7 @@
 """Invariants at the end: each check objects to what is wrong, and to nothing else."""
 
 from collections.abc import Sequence
+from pathlib import Path
 from typing import Any
 
 import attrs
@@ -19,12 +20,14 @@ from kactors.bench.results.invariants import (
 from kactors.bench.results.record import WorkloadRecord
 from kactors.bench.workloads.operations import (
     Churn,
+    CreateAny,
     CreateNodes,
     CreateObjects,
     CreatePods,
     DeletePods,
     Operation,
 )
+from kactors.bench.workloads.template import Template
 from tests.bench.objects import ZONE, node, pod, workload
 
 SPREAD: Sequence[Any] = [
@@ -180,12 +183,18 @@ def test_the_scheduler_is_not_blamed_for_the_state_of_a_dump() -> None:
     assert violations(worse) == ["node n1 has 4000 of cpu (milli), its pods ask for 8000"]
 
 
+NODE, POD = (Template(Path("t.yaml"), "", obj) for obj in (node("n"), pod("p")))
+
+
 @pytest.mark.parametrize(
     ("step", "is_checked"),
     [
         (Churn(index=2, templates=(), namespace="other"), True),
         (Churn(index=2, templates=(), namespace="other", recreate=True), False),
         (CreateNodes(index=2, count=1), False),
+        (CreateAny(index=2, template=NODE), False),
+        (CreateAny(index=2, template=POD), True),
+        (Churn(index=2, templates=(NODE,), namespace="other"), False),
         (CreatePods(index=2, count=1, namespace="other", seconds=1.0), False),
         (DeletePods(index=2, namespace="default"), False),
     ],
@@ -200,6 +209,15 @@ def test_checks_that_a_later_step_spoils_give_way_to_a_warning(
     record.evicted = [pod("gone", "b")]
 
     assert (len(violations(record)), len(record.warnings)) == ((2, 0) if is_checked else (0, 1))
+
+
+def test_the_first_pods_may_come_from_a_step_for_any_kind() -> None:
+    steps = (CreateAny(index=0, template=POD), CreateNodes(index=1, count=1))
+    record = WorkloadRecord(attrs.evolve(workload(), operations=steps), "algorithm")
+    record.nodes = [node(zone, zone=zone) for zone in "ab"]
+    record.pods = [pod(name, "a", topologySpreadConstraints=SPREAD) for name in "pq"]
+
+    assert (violations(record), len(record.warnings)) == ([], 1)
 
 
 def test_everything_is_looked_at() -> None:

@@ -15,6 +15,7 @@ from kactors.api.placement import RequiredNodeAffinity, find_untolerated, with_s
 from kactors.bench.results.record import WorkloadRecord
 from kactors.bench.workloads.operations import (
     Churn,
+    CreateAny,
     CreateNodes,
     CreateObjects,
     CreatePods,
@@ -22,6 +23,7 @@ from kactors.bench.workloads.operations import (
     Operation,
     UpdateAny,
 )
+from kactors.bench.workloads.workload_warnings import sample_objects
 from kactors.scheduler.resources import Resources, pod_requests, resources_of
 
 Amounts = Counter[str]
@@ -64,10 +66,21 @@ def _only_adds_pods(operations: Sequence[Operation]) -> bool:
     """Return whether the objects at the end still show why each pod was placed or evicted."""
     return not any(
         isinstance(step, CreateNodes | DeletePods | UpdateAny)
+        or _creates(step, "Node")
         or (isinstance(step, Churn) and step.recreate)
         or (isinstance(step, CreatePods) and step.seconds)
-        for step in dropwhile(lambda step: not isinstance(step, Churn | CreatePods), operations)
+        for step in dropwhile(_creates_no_pods, operations)
     )
+
+
+def _creates_no_pods(step: Operation) -> bool:
+    return not (isinstance(step, Churn | CreatePods) or _creates(step, "Pod"))
+
+
+def _creates(step: Operation, kind: str) -> bool:
+    """Return whether a step that can create objects of any kind creates some of this one."""
+    objects = sample_objects((step,)) if isinstance(step, Churn | CreateAny) else ()
+    return any(obj.get("kind") == kind for obj in objects)
 
 
 def _unwaited_namespaces(operations: Sequence[Operation]) -> set[str]:
