@@ -1,6 +1,7 @@
 """A node of Maelstrom's protocol in a few lines: handlers for messages, requests, and a timer."""
 
 import json
+import os
 import select
 import sys
 import time
@@ -51,14 +52,18 @@ class Node:
 
     def run(self):
         """Handle messages until standard input ends."""
+        unfinished = b""
         while True:
             due = min((timer[1] for timer in self.every), default=None)
             wait = None if due is None else max(0, due - time.monotonic())
             if select.select([sys.stdin], [], [], wait)[0]:
-                line = sys.stdin.readline()
-                if not line:
+                # readline() would keep further lines in a buffer, where select() does not see them.
+                data = os.read(sys.stdin.fileno(), 65536)
+                if not data:
                     return
-                self.handle(json.loads(line))
+                *lines, unfinished = (unfinished + data).split(b"\n")
+                for line in lines:
+                    self.handle(json.loads(line))
             for timer in self.every:
                 if timer[1] <= time.monotonic():
                     timer[1] = time.monotonic() + timer[0]

@@ -6,7 +6,7 @@ from pathlib import Path
 import attrs
 import pytest
 
-from kactors.faults import At, Bounce, FaultPlan, For, Partition
+from kactors.faults import At, Bounce, FaultPlan, For, Partition, Pause
 from kactors.testing.maelstrom import cluster
 from kactors.testing.maelstrom.process import why_no_tracer
 from kactors.testing.maelstrom.run import ProgramSubject, run_test
@@ -78,6 +78,14 @@ def test_an_idle_loop_polls_rarely_and_still_answers_at_once(tmp_path: Path, pau
     assert outcome.problems == ()
     assert int((tmp_path / "n0.log").read_text().split()[-1]) < 2000  # instead of 20,000 or more
     assert max(waits_ns) < 2_000_000
+
+
+@pytest.mark.slow
+def test_the_library_of_the_examples_handles_messages_that_arrive_together(tmp_path: Path) -> None:
+    plan = FaultPlan((Pause("n0", start=At(0.5), end=For(1)),))
+    outcome = run_test(settings(tmp_path, "ids", node_count=1, time_limit=1.0, plan=plan))
+
+    assert outcome.answered == outcome.requests
 
 
 def test_a_node_has_the_users_variables_and_keeps_its_files_when_it_is_killed(
