@@ -86,9 +86,9 @@ class Cluster:
         limit = self._settings.time_limit + 120.0
         events = 0
         while not self.world.run_until(self._is_over, timeout=limit):
-            if events == (events := len(self.clients.history)):  # long logs take long to read
+            if events == len(self.clients.history):  # long logs take long to read
                 self.fail(f"the clients have done nothing for {limit:g} s of virtual time")
-                return
+            events = len(self.clients.history)
 
     def close(self) -> None:
         """Stop all processes."""

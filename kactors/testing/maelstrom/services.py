@@ -85,8 +85,9 @@ class SequentialStore(Service):
         oldest = self._last - len(self._states) + 1
         seen = max(self._seen.get(client, 0), oldest)
         index = seen + self._chance.below(self._last - seen + 1)
-        answer, changed = _apply(self._states[index - oldest], body)
-        if changed not in (None, self._states[index - oldest]):
+        past, key = self._states[index - oldest], _key(body.get("key"))
+        answer, changed = _apply(past, body)
+        if changed and (key not in past or _key(past[key]) != _key(changed[key])):
             answer, changed = _apply(self._states[-1], body)
             self._states.append(changed or self._states[-1])
             self._last = index = self._last + 1

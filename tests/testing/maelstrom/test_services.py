@@ -69,6 +69,14 @@ def test_a_write_that_changes_nothing_may_take_place_in_the_past(
     assert seen == {"read_ok", "error"}
 
 
+def test_a_write_of_true_changes_a_value_of_one() -> None:
+    store = service("seq-kv")
+    for value in (1, True):
+        store.answer("n0", write("x", value))
+
+    assert store.answer("n0", read("x"))["value"] is True
+
+
 def test_the_last_write_wins_in_the_end_and_not_before() -> None:
     store = service("lww-kv")
     store.answer("n0", write("x", 1))
