@@ -89,9 +89,7 @@ def replay(
         refuse_given(["folder", "images", "keep_going", "pods"], "is only for scenarios")
         context.exit(_replay_saved(saved, json_file, report, logs, strict=strict))
 
-    from kactors.scenario.campaigns.planted_marks import planted_for
     from kactors.scenario.campaigns.seed_runs import of_file
-    from kactors.scenario.loader import located
     from kactors.scenario.replaying import Repetition
     from kactors.scenario.runner.run import Options
 
@@ -102,8 +100,7 @@ def replay(
             warn_given(["folder"], "with a file, which contains its scenario")
         warn(repetition.warnings_before())
         options = Options(reference=loaded.reference, keep_going=keep_going, why=pods)
-        with located(loaded.path, loaded.source), planted_for(loaded.source):
-            outcome, _ = run_with_progress(loaded, seed, options)
+        outcome, _ = run_with_progress(loaded, seed, options)
     outcome = attrs.evolve(of_file(repetition.with_token(outcome), loaded), strict=strict)
     warn(repetition.warnings_after(outcome))
     write_logs(outcome, logs)

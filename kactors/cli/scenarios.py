@@ -127,11 +127,17 @@ def run_with_progress(
     loaded: LoadedScenario, seed: int, options: Options, files: FailureFiles | None = None
 ) -> tuple[Outcome, Recorder | None]:
     """Run a scenario with a progress display; ``files`` gets the first violation immediately."""
+    from kactors.scenario.campaigns.planted_marks import planted_for
     from kactors.scenario.loader import located
     from kactors.scenario.run_files import save_first
     from kactors.scenario.runner.run import run
 
-    with located(loaded.path, loaded.source), interrupts() as interrupted, StatusLine() as line:
+    with (
+        located(loaded.path, loaded.source),
+        planted_for(loaded.source),
+        interrupts() as interrupted,
+        StatusLine() as line,
+    ):
 
         def look(environment: RunEnvironment) -> bool:
             """Display the progress; return whether the run was interrupted."""

@@ -39,7 +39,8 @@ def test_a_planted_bug_is_found_shrunk_and_replayed(
     assert done.stdout.rstrip().endswith("1 of 1 bugs caught")
     (file,) = kept.iterdir()
     assert f"kactors replay {file}" in done.stdout
-    assert CliRunner().invoke(main, ["replay", str(file)]).exit_code == 1
+    for command in ("replay", "run"):
+        assert CliRunner().invoke(main, [command, str(file)]).exit_code == 1
 
 
 def test_a_bug_that_is_not_found_is_told(tmp_path: Path) -> None:
