@@ -12,7 +12,7 @@ from kactors.cli.options import kubernetes_option, seed_option
 from kactors.cli.play_commands import COMMANDS, play_data_option
 from kactors.cli.scenarios import images_option
 from kactors.cli.searching import search_errors
-from kactors.cli.shared_options import Parsed, fault_option, is_given, shared_option
+from kactors.cli.shared_options import Parsed, fault_option, is_given, shared_option, warn_given
 from kactors.play.status_text import speed_of
 from kactors.search_options import REPORT
 
@@ -139,6 +139,8 @@ def start(
 
     if source is not None and incident is not None:
         raise click.UsageError("--incident has its own cluster: leave out the scenario")
+    if source is not None or incident is not None:
+        warn_given(["masters", "nodes"], "with a scenario, dump or incident, which has its cluster")
     try:
         opening: Opening
         if incident is not None:

@@ -169,3 +169,13 @@ def test_a_duration_that_a_fault_cannot_have_is_reported(door: Door) -> None:
     reply = ask(PlayDirectory(door.folder / "kactors-play"), "fault", text='Crash("n5")', seconds=3)
 
     assert "--for is ignored, because Crash has no duration" in line_of(reply)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("source", "count"), [(["zone-loss"], 2), (["--incident=1"], 2), ([], 0)])
+def test_a_size_is_reported_as_ignored_beside_a_given_cluster(monkeypatch, source, count) -> None:
+    monkeypatch.setattr("kactors.play.session.Session.run", lambda _session: 0)
+
+    result = CliRunner().invoke(main, ["play", *source, "--nodes=2", "--masters=1"])
+
+    assert (result.exit_code, result.stderr.count("has no effect")) == (0, count)
