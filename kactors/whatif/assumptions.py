@@ -30,7 +30,12 @@ class Assumptions:
         self._classes = {
             name_of(priority_class): priority_class for priority_class in dump.of("PriorityClass")
         }
-        self._claims = {key_of(claim) for claim in dump.of("PersistentVolumeClaim")}
+        volumes = {"", *map(name_of, dump.of("PersistentVolume"))}
+        self._claims = {
+            key_of(claim)
+            for claim in dump.of("PersistentVolumeClaim")
+            if field(claim, "spec", "volumeName", default="") in volumes
+        }
         self._devices = {key_of(claim) for claim in dump.of("ResourceClaim")}
         self._missing: Counter[str] = Counter()
         self._groups: dict[str, None] = {}
@@ -57,7 +62,8 @@ class Assumptions:
         present = [volume for volume in volumes if self._volume_exists(pod, volume)]
         if len(present) == len(volumes):
             return pod
-        self._missing["persistentvolumeclaims, assumed to be reachable from all nodes"] += 1
+        kinds = "persistentvolumeclaims or their volumes"
+        self._missing[f"{kinds}, assumed to be reachable from all nodes"] += 1
         return replaced(pod, present, "spec", "volumes")
 
     def _volume_exists(self, pod: Object, volume: Object) -> bool:

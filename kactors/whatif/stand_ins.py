@@ -12,9 +12,10 @@ import attrs
 
 from kactors.api.dumps.dump import Dump
 from kactors.api.meta import labels_of, name_of, namespace_of, owner_of_controller
-from kactors.api.objects import Object, deep_copy, field
+from kactors.api.objects import Object, deep_copy, field, put
 from kactors.api.pods import is_terminal
 from kactors.cluster.topology import NodePool, Topology
+from kactors.controllers.daemonset.decisions import target_node
 from kactors.resilience.inputs.release import HOSTNAME
 from kactors.resilience.runs.sizing import pool_for_node
 from kactors.scenario.stand_ins import OWN_CLASSES, OWN_NAMESPACES
@@ -29,6 +30,10 @@ _SPEC: Final = (
     "affinity", "hostNetwork", "nodeSelector", "overhead", "preemptionPolicy", "priority",
     "priorityClassName", "restartPolicy", "terminationGracePeriodSeconds", "tolerations",
     "topologySpreadConstraints",
+)  # fmt: skip
+_NODE_TERMS: Final = (
+    "affinity", "nodeAffinity", "requiredDuringSchedulingIgnoredDuringExecution",
+    "nodeSelectorTerms",
 )  # fmt: skip
 #: Labels that differ between the pods of one controller: set by name, and by the node's place.
 _OF_ONE_POD: Final = (
@@ -80,14 +85,17 @@ def stand_ins_of(dump: Dump) -> StandIns:
         ),
     )
     names = {name_of(node): name for node, name in zip(nodes, topology.node_names, strict=True)}
+    hostnames = {
+        names[name_of(node)]: labels_of(node).get(HOSTNAME, name_of(node)) for node in nodes
+    }
     patches = {
         names[name_of(node)]: {
-            "metadata": {"labels": {HOSTNAME: labels_of(node).get(HOSTNAME, name_of(node))}},
+            "metadata": {"labels": {HOSTNAME: hostnames[names[name_of(node)]]}},
             "spec": {"unschedulable": bool(field(node, "spec", "unschedulable"))},
         }
         for node in nodes
     }
-    workloads = _Workloads(dump, names)
+    workloads = _Workloads(dump, names, hostnames)
     return StandIns(
         topology=topology,
         names=names,
@@ -151,20 +159,13 @@ def _without_server_fields(obj: Object, *fields: str) -> Object:
     return {"apiVersion": obj["apiVersion"], "kind": obj["kind"], "metadata": metadata} | parts
 
 
-def _node_terms(spec: Object) -> list[Object]:
-    """Return the alternatives of a pod's required node affinity."""
-    path = ("affinity", "nodeAffinity", "requiredDuringSchedulingIgnoredDuringExecution")
-    terms: list[Object] = field(spec, *path, "nodeSelectorTerms", default=[])
-    return terms
-
-
 class _Workloads:
     """Assigns controllers to the pods of a dump, which create equal replacements."""
 
-    def __init__(self, dump: Dump, names: Mapping[str, str]) -> None:
+    def __init__(self, dump: Dump, names: Mapping[str, str], hostnames: Mapping[str, str]) -> None:
         self.pods: list[Object] = []
         self.owners: dict[tuple[str, str, str], Object] = {}
-        self._names = names
+        self._names, self._hostnames = names, hostnames
         self._classes = {
             name_of(priority_class): priority_class for priority_class in dump.of("PriorityClass")
         }
@@ -206,7 +207,7 @@ class _Workloads:
                     | {key: deep_copy(container[key]) for key in _CONTAINER if container.get(key)}
                     for container in spec[field_name]
                 ]
-        for term in _node_terms(new_spec):
+        for term in field(new_spec, *_NODE_TERMS, default=()):
             for by_name in term.get("matchFields") or ():
                 by_name["values"] = [self._names.get(name, name) for name in by_name["values"]]
         return new_spec
@@ -226,8 +227,6 @@ class _Workloads:
             shared = owner["spec"]["template"]["metadata"]["labels"]
             for label in [label for label in shared if own.get(label) != shared[label]]:
                 del shared[label]
-            if kind == "DaemonSet":  # Each of its pods names only its own node.
-                _node_terms(owner["spec"]["template"]["spec"]).extend(_node_terms(pod["spec"]))
         else:
             labels = {label: value for label, value in own.items() if label not in _OF_ONE_POD}
             template = {"metadata": {"labels": dict(labels)}, "spec": deep_copy(pod["spec"])}
@@ -238,10 +237,16 @@ class _Workloads:
                 "metadata": {"name": name, "namespace": namespace, "labels": dict(labels)},
                 "spec": {"selector": {"matchLabels": mark}, "template": template},
             }
-            if kind != "DaemonSet":
+            if kind == "DaemonSet":  # Each of its pods names only its own node.
+                hosts = {"key": HOSTNAME, "operator": "In", "values": []}
+                put(template["spec"], [{"matchExpressions": [hosts]}], *_NODE_TERMS)
+            else:
                 owner["spec"]["replicas"] = 0
             if kind == "StatefulSet":
                 # The pods are not of this template's revision, and would be replaced at once.
                 owner["spec"] |= {"serviceName": name, "updateStrategy": {"type": "OnDelete"}}
-        if kind != "DaemonSet":
+        if kind == "DaemonSet":
+            (term,) = field(owner, "spec", "template", "spec", *_NODE_TERMS)
+            term["matchExpressions"][0]["values"].append(self._hostnames.get(target_node(pod), ""))
+        else:
             owner["spec"]["replicas"] += 1

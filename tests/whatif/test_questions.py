@@ -376,8 +376,8 @@ def test_what_a_dump_lacks_is_assumed_and_said() -> None:
     assert list(found.notes) == [
         "not in the dump: 1 pod uses the priority class 'important', assumed to be priority 0",
         (
-            "not in the dump: 1 pod uses persistentvolumeclaims, assumed to be reachable "
-            "from all nodes"
+            "not in the dump: 1 pod uses persistentvolumeclaims or their volumes, assumed to be "
+            "reachable from all nodes"
         ),
     ]
 

@@ -6,8 +6,10 @@ import attrs
 import pytest
 
 from kactors.api.objects import replaced
+from kactors.controllers.daemonset.decisions import fitness
 from kactors.scheduler.config import Profile, SchedulerConfig
 from kactors.whatif import forecast, simulation
+from kactors.whatif.stand_ins import stand_ins_of
 from tests.whatif.dumps import budget, node, pod
 from tests.whatif.test_questions import cluster_of, deployment
 
@@ -17,6 +19,14 @@ NODES = (node("east-1", "east"), node("west-1", "west"))
 WEB = pod("web-0", "east-1", "web")
 VOLUMES = [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]
 CLAIM_SPEC = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+BOUND_CLAIM = {
+    "apiVersion": "v1", "kind": "PersistentVolumeClaim",
+    "metadata": {
+        "name": "data", "namespace": "shop",
+        "annotations": {"pv.kubernetes.io/bind-completed": "yes"},
+    },
+    "spec": {**CLAIM_SPEC, "volumeName": "disk"}, "status": {"phase": "Bound"},
+}  # fmt: skip
 DEFAULT_CLASS = {
     "apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "provisioner": "disks",
     "metadata": {
@@ -70,6 +80,18 @@ def test_daemon_pods_keep_their_room_in_a_drain(way) -> None:
     assert "Insufficient cpu" in way.drain(dump, "east-1").pending["shop/web-0"]
 
 
+def test_a_simulated_daemon_set_selects_the_nodes_of_its_pods_with_one_term() -> None:
+    daemons = daemon("east-1", "1"), daemon("west-1", "1", runs=False)
+    stand_ins = stand_ins_of(cluster_of(*NODES, node("other"), *daemons).dump)
+
+    (daemon_set,) = stand_ins.workloads
+    for name in ("east-1", "west-1", "other"):
+        patch = stand_ins.node_patches[stand_ins.names[name]]
+        assert fitness(daemon_set, patch).should_run == (name != "other")
+    (required,) = daemon_set["spec"]["template"]["spec"]["affinity"]["nodeAffinity"].values()
+    assert len(required["nodeSelectorTerms"]) == 1  # The controller parses them for each node.
+
+
 @pytest.mark.slow
 def test_pods_of_a_stateful_set_start_on_their_own_nodes() -> None:
     pods = [owned_by("StatefulSet", pod(f"db-{number}", "east-1", "db")) for number in range(2)]
@@ -99,22 +121,18 @@ def test_a_volume_ties_its_pod_to_a_zone() -> None:
         "apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "disk"},
         "spec": {"nodeAffinity": {"required": {"nodeSelectorTerms": terms}}},
     }  # fmt: skip
-    bound = {"pv.kubernetes.io/bind-completed": "yes"}
-    claim = {
-        "apiVersion": "v1", "kind": "PersistentVolumeClaim",
-        "metadata": {"name": "data", "namespace": "shop", "annotations": bound},
-        "spec": {**CLAIM_SPEC, "volumeName": "disk"}, "status": {"phase": "Bound"},
-    }  # fmt: skip
-    cluster = cluster_of(*NODES, volume, claim, pod("db-0", "east-1", "db", volumes=VOLUMES))
+    cluster = cluster_of(*NODES, volume, BOUND_CLAIM, pod("db-0", "east-1", "db", volumes=VOLUMES))
 
     assert "node affinity" in cluster.drain("east").pending["shop/db-0"]
     assert "node affinity" in cluster.lose("east", 3600).pending["shop/db-0"]
 
 
-def test_claims_that_a_dump_lacks_leave_no_pod_pending() -> None:
-    cluster = cluster_of(*NODES, pod("db-0", "east-1", "db", volumes=VOLUMES))
+@pytest.mark.parametrize("claims", [(), (BOUND_CLAIM,)])
+def test_claims_and_volumes_that_a_dump_lacks_leave_no_pod_pending(claims: Any) -> None:
+    cluster = cluster_of(*NODES, *claims, pod("db-0", "east-1", "db", volumes=VOLUMES))
+    arrangement = cluster.arrange(SchedulerConfig())
 
-    for answer in (cluster.lose("east", 3600), cluster.arrange(SchedulerConfig())):
+    for answer in (cluster.drain("east"), cluster.lose("east", 3600), arrangement):
         assert not answer.pending
         assert "persistentvolumeclaims" in answer.notes[0]
 
