@@ -86,6 +86,7 @@ class ChartOptions:
         post_render: changes each rendering, as an application of Argo CD or Flux may.
         earlier: an installation of the same chart, whose CRDs and kinds save runs of helm. For an
             upgrade it must have the same values.
+        upgrade_crds: Flux's policy for the folder ``crds`` in an upgrade, which Helm skips.
     """
 
     values: Sequence[str | Path] = ()
@@ -100,6 +101,7 @@ class ChartOptions:
     deployer: Deployer = Deployer.HELM
     post_render: "Callable[[Source], Source] | None" = None
     earlier: "Source | None" = None
+    upgrade_crds: str = "Skip"
 
 
 def in_release(obj: Object, namespace: str = "") -> Object:

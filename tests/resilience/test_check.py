@@ -312,12 +312,13 @@ def test_calls_count_for_the_workload_behind_their_port_of_a_shared_service():
 
 
 @pytest.mark.slow
-def test_a_pod_that_does_not_listen_at_its_udp_port_does_not_serve():
+@pytest.mark.parametrize("event", ["rollout", "bad-rollout"])
+def test_a_pod_that_does_not_listen_at_its_udp_port_does_not_serve(event):
     web = Web()
     web.container["ports"][0]["protocol"] = web.service["ports"][0]["protocol"] = "UDP"
     del web.container["readinessProbe"]
-    result = check(web.objects, events=("bad-rollout",))
-    assert result.trial.row("web")["bad-rollout"].unending
+    result = check(web.objects, events=(event,))
+    assert result.trial.row("web")[event].unending == (event == "bad-rollout")
     assert [finding.cause for finding in result.findings] == ["no-readiness-probe"]
 
 

@@ -37,6 +37,7 @@ from tests.resilience.checkouts import (
     write_chart,
 )
 from tests.resilience.releases import Web
+from tests.resilience.small_cluster import small_cluster
 
 DEFINITION = {
     "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
@@ -546,3 +547,43 @@ def test_flux_adopts_a_crd_that_becomes_a_template(read):
     write({"web.yaml": helm_release()})
     old, new = read("web.yaml", charts=Path("../old")), read("web.yaml")
     assert read_lifecycle(new.source.chart, new.options, new.source, old.source).diagnoses == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("policy", "old_version", "is_refused"),
+    [
+        ("Skip", "", True), ("Create", "", False), ("Create", "v0", True),
+        ("CreateReplace", "v0", False),
+    ],
+)  # fmt: skip
+def test_flux_upgrades_the_folder_crds_by_its_policy(read, policy, old_version, is_refused):
+    write_chart("../old/web")
+    if old_version:
+        spec = DEFINITION["spec"] | {"versions": [{"name": old_version}]}
+        write({"../old/web/crds/a.yaml": DEFINITION | {"spec": spec}})
+    thing = {"apiVersion": "example.com/v1", "kind": "Thing", "metadata": {"name": "a"}}
+    write({"../charts/web/crds/a.yaml": DEFINITION, "../charts/web/templates/a.yaml": thing})
+    write({"web.yaml": helm_release(upgrade={"crds": policy})})
+    old, new = read("web.yaml", charts=Path("../old")), read("web.yaml")
+    lifecycle = read_lifecycle(new.source.chart, new.options, new.source, old.source)
+    assert len(lifecycle.diagnoses) == is_refused
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("read")
+@small_cluster()
+def test_flux_adopts_a_hook_that_becomes_an_ordinary_object():
+    write_chart("../charts/web-0.9.0", "0.9.0")
+    hook = resource("ConfigMap", "settings")
+    hook["metadata"]["annotations"] = {"helm.sh/hook": "pre-install"}
+    old = helm_release()
+    old["spec"]["chart"]["spec"]["version"] = "0.9.0"
+    write({
+        "../charts/web-0.9.0/templates/a.yaml": hook, "old/web.yaml": old,
+        "../charts/web/templates/a.yaml": resource("ConfigMap", "settings"),
+        "new/web.yaml": helm_release(),
+    })  # fmt: skip
+    _, result = run("new/web.yaml", "--from=old/web.yaml", "--event=helm-upgrade", "--no-fixes")
+    assert result["findings"] == []
+    assert "helm-upgrade" in result["workloads"][0]["events"]

@@ -22,7 +22,7 @@ from kactors.resilience.diagnosis.near_misses import (
 from kactors.resilience.inputs.application import why_not_application
 from kactors.resilience.inputs.release import HOSTNAME, ZONE, Release, Workload
 from kactors.resilience.runs.assumptions import allowed_start_s
-from kactors.resilience.runs.events import DRAINS, LOSSES, ROLLOUTS
+from kactors.resilience.runs.events import DRAINS, LOSSES, ROLLOUTS, main_port
 from kactors.resilience.runs.impact import Impact, WaitReason
 from kactors.resilience.runs.installation import Installation
 from kactors.resilience.terms import INSTALL, Cause, Severity
@@ -150,7 +150,10 @@ def _stuck_cause(installation: Installation, workload: Workload, impact: Impact)
 def _outage_cause(installation: Installation, workload: Workload, impact: Impact) -> Cause:
     release, pods = installation.release, len(impact.nodes)
     spare = pods - installation.assumptions.of(workload).needed(pods)
-    is_unprobed = bool(unprobed_containers(installation, workload))
+    has_probe = release.main_container(workload).get("readinessProbe")
+    # The main port may also be one for UDP, for which no probe can be proposed.
+    is_main_unprobed = main_port(installation, workload) and not has_probe
+    is_unprobed = is_main_unprobed or unprobed_containers(installation, workload)
     has_disk = bool(release.disks_of(workload))
     if impact.event == "control-plane":  # it takes no pod away, so more of them would not help
         return Cause.UNKNOWN
@@ -159,7 +162,6 @@ def _outage_cause(installation: Installation, workload: Workload, impact: Impact
     if impact.event in ROLLOUTS:
         at_once = replaced_at_once(workload, pods)
         if at_once <= spare:
-            has_probe = release.main_container(workload).get("readinessProbe")
             is_exposed = is_unprobed or (impact.event == "bad-rollout" and not has_probe)
             return Cause.NO_READINESS if is_exposed else Cause.UNKNOWN
         if not has_disk and (workload.kind == "Deployment" or at_once > 1):

@@ -171,7 +171,7 @@ def read_lifecycle(
         warnings += [text for text in new.ignored if text not in source.ignored]
         if by_helm:
             diagnoses += early_hooks((*installed.objects, *beside), new.objects, event, namespace)
-            diagnoses += unknown_kinds(installed, new, event)
+            diagnoses += unknown_kinds(installed, new, event, options.upgrade_crds)
             diagnoses += moved_crds(installed, new, event, source, takes_ownership=by_flux)
     return Lifecycle(
         is_chart=True,

@@ -52,15 +52,19 @@ def _custom_resources(source: Source) -> list[tuple[Object, Object]]:
     return [(o, definitions[type_of(o)]) for o in source.objects if type_of(o) in definitions]
 
 
-def unknown_kinds(old: Source, new: Source, event: str) -> Iterator[Diagnosis]:
+def unknown_kinds(old: Source, new: Source, event: str, policy: str) -> Iterator[Diagnosis]:
     """Yield the CRDs that an upgrade needs, although it ignores the folder ``crds``.
+
+    With the ``policy`` Create, Flux adds new CRDs. With CreateReplace it also updates the others.
 
     Source: helm pkg/action/install.go, ``installCRDs``, which upgrade.go does not call.
     """
     served = {name for obj in old.objects for name in (type_of(obj), *versions_defined_by(obj))}
     for obj, definition in _custom_resources(new):
         is_sent = not phases_of(obj) or is_upgrade_hook(obj)
-        if is_sent and new.is_in_crds(definition) and type_of(obj) not in served:
+        is_new = name_of(definition) not in _crds_of(old)
+        is_applied = policy == "CreateReplace" or (policy == "Create" and is_new)
+        if is_sent and new.is_in_crds(definition) and not is_applied and type_of(obj) not in served:
             # The output of `helm get manifest` lacks the CRDs of that folder.
             yield Diagnosis(
                 Severity.BROKEN if old.chart else Severity.ADVICE, Cause.REFUSED,
@@ -86,16 +90,11 @@ def moved_crds(
     """
     after, wanted = _crds_of(new), _crds_of(at_install)
     for name, crd in _crds_of(old).items():
-        notes, heir = annotations_of(crd), after.get(name)
+        heir = after.get(name)
         was_owned = not old.is_in_crds(crd) and not phases_of(crd)
         is_owned = heir is not None and not new.is_in_crds(heir) and not phases_of(heir)
-        if (
-            heir
-            and is_owned
-            and not was_owned
-            and RELEASE_NAME not in notes
-            and not takes_ownership
-        ):
+        may_be_taken = was_owned or takes_ownership or RELEASE_NAME in annotations_of(crd)
+        if heir and is_owned and not may_be_taken:
             yield Diagnosis(
                 Severity.BROKEN if old.chart else Severity.ADVICE, Cause.REFUSED,
                 f"the CRD {name} becomes a template, but the old release does not own it",

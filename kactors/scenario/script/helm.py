@@ -174,6 +174,8 @@ async def _check_ownership(
             # The chart check makes up objects, whose owners in a real cluster are unknown. It also
             # reports the hooks that are in the way of a rollback with Helm 3.
             is_foreign = bool(phases_of(stored)) and not all(_owner_of(stored))
+            # Flux installs and upgrades with --take-ownership.
+            is_foreign &= release.action == "rollback" or not helm_release_of(obj)
         else:
             is_checked = release.action != "rollback" and obj["kind"] != "Namespace"
             is_foreign = is_checked and _owner_of(stored) != _owner_of(obj)

@@ -326,7 +326,10 @@ class Flux:
         namespace = target or release.namespace or space.options.namespace or "default"
         chart, values = self._chart_of(release, spec)
         settings = self._add_values(release, spec, values)
-        options = ChartOptions(release=name, namespace=namespace, settings=settings)
+        crds = spec.map("upgrade").text("crds") or "Skip"
+        options = ChartOptions(
+            release=name, namespace=namespace, settings=settings, upgrade_crds=crds
+        )
         space.deployer = Deployer.FLUX
         rendering = space.render(prepared(space, chart), values, options)
         for renderer in spec.maps("postRenderers"):
@@ -335,7 +338,7 @@ class Flux:
         rendering = rendering.then(lambda manifests: _with_metadata(manifests, spec))
         origin = {HELM_RELEASE: release.name}
         rendering = rendering.then(lambda ms: [m.with_metadata("labels", origin) for m in ms])
-        for action in ("install", "upgrade", "rollback"):
+        for action in ("install", "rollback"):
             spec.map(action)  # so that the warning names the fields inside
         space.warn_unread(spec, _HARMLESS)
         return rendering.in_namespace(namespace)
