@@ -3,6 +3,7 @@
 import inspect
 import re
 import shutil
+import sys
 from importlib import import_module
 from pathlib import Path
 from xml.etree import ElementTree as ET
@@ -49,10 +50,7 @@ def task():
 
 @pytest.fixture(autouse=True, scope="module")
 def imported():
-    """Import all that a cluster needs: inner runs forget what they import, and numpy objects.
-
-    They also go on from one cluster, which each would start anew otherwise.
-    """
+    """Import what the inner runs need, and start their cluster, once and not for each of them."""
     for name in (
         "kactors.client",
         "kactors.scenario",
@@ -449,3 +447,12 @@ def test_it(cluster, value):
     cluster.run_for(5)
 """
     run(tests).stdout.fnmatch_lines(["*ends at every start: FileNotFoundError*", "*1 failed*"])
+
+
+@pytest.mark.slow
+def test_an_inner_run_unloads_no_module_of_a_library(run):
+    result = run("def test_it():\n    import tabnanny")
+
+    result.assert_outcomes(passed=1)
+    assert "tabnanny" in sys.modules
+    assert "test_it" not in sys.modules
