@@ -129,7 +129,7 @@ class S3:
 
     def _handle_object(self, request: ServiceRequest, bucket: str, key: str) -> ServiceResponse:
         objects = self._bucket_objects(bucket)
-        _check_preconditions(request, objects.get(key))
+        _check_preconditions(request, objects, key)
         if "uploads" in request.query or "uploadId" in request.query:
             return self._handle_multipart(request, bucket, key)
         match request.method:
@@ -202,16 +202,13 @@ def _require_object(objects: dict[str, Stored], key: str) -> Stored:
     return objects[key]
 
 
-def _check_preconditions(request: ServiceRequest, present: Stored | None) -> None:
+def _check_preconditions(request: ServiceRequest, objects: dict[str, Stored], key: str) -> None:
     """Raise an error unless the conditions of a request are met."""
     wanted = request.headers.get("if-match", "").strip('"')
-    if wanted and (present is None or wanted not in {"*", present.tag.strip('"')}):
-        raise S3Error(404 if present is None else 412, "PreconditionFailed")
-    if (
-        present
-        and request.method in {"PUT", "POST"}
-        and request.headers.get("if-none-match") == "*"
-    ):
+    if wanted and wanted not in {"*", _require_object(objects, key).tag.strip('"')}:
+        raise S3Error(412, "PreconditionFailed")
+    is_write = request.method in {"PUT", "POST"}
+    if is_write and key in objects and request.headers.get("if-none-match") == "*":
         raise S3Error(412, "PreconditionFailed")
 
 

@@ -92,6 +92,11 @@ def test_an_upload_in_parts_is_an_object_at_its_end(ask: Any) -> None:
     assert "<Bucket>backups</Bucket>" in answers[4][1]  # minio-go takes it for an error otherwise
 
 
+def test_a_missing_object_is_missing_for_a_conditional_request_too(ask: Any) -> None:
+    answers = ask(S3("b"), lambda: send(("GET", "/b/none", "", {"If-Match": '"0"'})))
+    assert codes(answers) == [(404, "NoSuchKey")]
+
+
 OLD_TAG = "149603e6c03516362a8da23f624db945"
 PART = "<Part><PartNumber>1</PartNumber></Part>"
 UPLOAD = "/b/it's?uploadId=upload-1"
