@@ -13,7 +13,7 @@ from kactors.operators.scripted.cluster import Cluster, Violated
 from kactors.operators.scripted.options import Options
 from kactors.operators.scripted.schedule import Replay
 from kactors.runtime.clock import NANOSECONDS
-from kactors.scenario import Always, Eventually, Gone, Ready, deployment
+from kactors.scenario import Always, Eventually, Gone, Logged, Ready, deployment
 from kactors.scenario.oracle import Oracle
 from kactors.scenario.oracles import ORACLES
 from kactors.transport.link import LinkRule
@@ -124,6 +124,16 @@ def test_a_goal_begins_when_it_is_required(run):
         return cluster.coverage().goals_judged
 
     assert run(story) == 1
+
+
+def test_a_goal_sees_the_lines_that_were_logged_before_it_was_required(run):
+    def story(cluster):
+        cluster.run_program(lambda: print("ready"), name="once", restart_after=None)  # noqa: T201
+        cluster.run_for(5)
+        cluster.require(Eventually("said", Logged("once", "ready"), within=3))
+        return error_of(Violated, cluster.settle)
+
+    assert not run(story)
 
 
 class Last(Oracle):

@@ -34,7 +34,7 @@ from kactors.programs.command import words_of
 from kactors.programs.endings import ends_at_every_start
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.random import stream
-from kactors.scenario.assertions.goals import Eventually, Goal
+from kactors.scenario.assertions.goals import Goal
 from kactors.scenario.runner.coverage import coverage_of
 from kactors.scenario.runner.goal_checker import GoalChecker
 from kactors.scenario.runner.ground_truth import Change
@@ -268,9 +268,8 @@ class Cluster:
 
     def require(self, *goals: Goal) -> None:
         """Check goals of `kactors.scenario` from now on, once every second."""
-        now_s = self._environment.clock.now_s
-        later = [_not_before(goal, now_s) for goal in goals]
-        self._goals.append(GoalChecker(later, self._environment.object_to, liveness=True))
+        report, now_s = self._environment.object_to, self._environment.clock.now_s
+        self._goals.append(GoalChecker(goals, report, liveness=True, began_s=now_s))
 
     def run_for(self, seconds: float) -> None:
         """Let time pass.
@@ -567,12 +566,6 @@ class Cluster:
         now_s = self._environment.clock.now_s
         if not self._environment.violations:
             self._environment.violations.append(Violation("test", "test", text, now_s))
-
-
-def _not_before(goal: Goal, now_s: float) -> Goal:
-    """Return a goal that neither judges the past, nor counts it against its deadline."""
-    is_over = not isinstance(goal, Eventually) and goal.until is not None and goal.until < now_s
-    return goal if is_over else attrs.evolve(goal, after=max(goal.after, now_s))
 
 
 def _kind_and_name(obj: Object) -> str:

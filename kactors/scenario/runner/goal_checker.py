@@ -95,15 +95,21 @@ class GoalChecker:
         goals: the goals of the scenario.
         liveness: whether an `Eventually` that is not met counts as a violation.
         report: called with each violation.
+        began_s: the time from which the goals are evaluated; no deadline counts from earlier.
     """
 
     def __init__(
-        self, goals: Iterable[Goal], report: Callable[[Violation], None], *, liveness: bool
+        self,
+        goals: Iterable[Goal],
+        report: Callable[[Violation], None],
+        *,
+        liveness: bool,
+        began_s: float = 0.0,
     ) -> None:
         self._standings = [_Standing(goal) for goal in goals]
         self._liveness = liveness
         self._report = report
-        self._now_s = 0.0
+        self._began_s = self._now_s = began_s
 
     @property
     def goals(self) -> tuple[Goal, ...]:
@@ -152,19 +158,22 @@ class GoalChecker:
     def _check_eventually(self, standing: _Standing, goal: Eventually, view: View) -> None:
         # What was false at the deadline comes too late, even if it is true a second later.
         was_false = bool(standing.missing) and not isinstance(standing.missing, Undecided)
-        was_due = goal.within is not None and self._now_s >= goal.after + goal.within
+        was_due = self._now_s >= self._deadline_s(goal)
         if (missing := _evaluate_goal(goal, view)) or not (was_false and was_due):
             standing.missing = missing
         standing.note(standing.missing, view.now_s)
         if not standing.missing:
             standing.met_at_s = view.now_s
-        elif goal.is_late(view.now_s):
+        elif view.now_s > self._deadline_s(goal):
             self._report_late(standing, goal, view.now_s)
+
+    def _deadline_s(self, goal: Eventually) -> float:
+        return inf if goal.within is None else max(goal.after, self._began_s) + goal.within
 
     def _report_late(self, standing: _Standing, goal: Eventually, now_s: float) -> None:
         standing.broken_at_s = now_s
         span = "by the end" if goal.within is None else f"within {goal.within:g} s"
-        if goal.within is not None and now_s < goal.after + goal.within:
+        if now_s < self._deadline_s(goal) < inf:
             span = "by the end, which came before its deadline (give the scenario more converge_s)"
         if self._liveness:
             self._report_violation(goal, f"{goal.name}: not {span}: {standing.missing}", now_s)
