@@ -10,6 +10,7 @@ import select
 import signal
 import traceback
 from collections.abc import Callable, Generator, Iterable
+from contextlib import suppress
 from copy import copy as shallow_copy
 from functools import partial
 from multiprocessing.connection import Connection, wait
@@ -40,12 +41,12 @@ class _Pickler(ForkingPickler):
     """Also pickles exceptions whose constructor has other parameters than their ``args``."""
 
     def reducer_override(self, value: Any) -> Any:
-        if isinstance(value, Exception):
-            try:
-                shallow_copy(value)
-            except TypeError:
-                return BaseException.__new__, (type(value), *value.args), vars(value)
-        return NotImplemented
+        if not isinstance(value, Exception):
+            return NotImplemented
+        with suppress(Exception):  # whatever a user's constructor raises
+            if shallow_copy(value).args == value.args:
+                return NotImplemented
+        return type(value).__new__, (type(value),), vars(value) | {"args": value.args}
 
 
 class Copy(Generic[T]):

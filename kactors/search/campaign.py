@@ -18,7 +18,7 @@ from kactors.faults.injector import Counts, Injector, started_injectors
 from kactors.runtime.probes import is_rare
 from kactors.safe_output import shell_command
 from kactors.search.cpu_limit import endless_loops_end
-from kactors.search.subject import Subject, plus
+from kactors.search.subject import Subject, plus, violation_text
 
 #: The number of a failure's seeds that a terminal shows.
 _SEEDS_SHOWN: Final = 20
@@ -135,8 +135,7 @@ def run_of(
         injectors: those of the run. They say what was tested if the outcome does not.
     """
     failed = outcome.violation is not None
-    # A run without a signature counts as held, and the error of a bare `assert` has no text.
-    fallback = repr(outcome.violation) if outcome.violation else ""
+    text = violation_text(outcome.violation) if failed else ""
     faults: dict[str, Counts] = getattr(outcome, "faults", {})
     roles: dict[str, int] = {}
     if injectors is not None and not hasattr(outcome, "faults"):
@@ -153,8 +152,8 @@ def run_of(
     return Run(
         scenario=subject.name,
         seed=number,
-        signature=(str(subject.signature(outcome)) or fallback) if failed else "",
-        text=(str(outcome.violation) or fallback) if failed else "",
+        signature=(str(subject.signature(outcome)) or text) if failed else "",
+        text=text,
         further=tuple(
             FurtherViolation(*pair) for pair in subject.further_violations(outcome).items()
         ),

@@ -16,7 +16,7 @@ import attrs
 from kactors.errors import KactorsError
 from kactors.html_page import html_page
 from kactors.safe_output import printable
-from kactors.search.subject import Subject
+from kactors.search.subject import Subject, violation_text
 
 VERSION: Final = 1
 #: The fields of the first replay files of stores, which do not name their subject.
@@ -135,8 +135,7 @@ class SubjectSource(ABC):
 
     def explain(self, schedule: Any, outcome: Any) -> Explanation:
         """Return the description of a schedule's run."""
-        text = str(outcome.violation or "No violation.") or repr(outcome.violation)
-        return Explanation(f"{text}\n{schedule}")
+        return Explanation(f"{violation_text(outcome.violation or 'No violation.')}\n{schedule}")
 
 
 def source_text(source: SubjectSource, schedule: Any, signature: str, text: str) -> str:

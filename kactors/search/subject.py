@@ -94,7 +94,7 @@ class Subject(ABC, Generic[ScheduleT, OutcomeT]):
 
     def signature(self, outcome: OutcomeT) -> Hashable:
         """Return the signature of a failure, which smaller schedules must keep; else None."""
-        return None if outcome.violation is None else str(outcome.violation)
+        return None if outcome.violation is None else violation_text(outcome.violation)
 
     def further_violations(self, outcome: OutcomeT) -> Mapping[str, str]:
         """Return the texts of a run's violations besides the first, by their other signatures."""
@@ -123,6 +123,11 @@ class Subject(ABC, Generic[ScheduleT, OutcomeT]):
         """Return a function that shortens schedules, if the failure does not need the rest."""
         del outcome
         return lambda schedule: schedule
+
+
+def violation_text(violation: object) -> str:
+    """Return the text of a violation; the error of a bare ``assert`` has none, but must count."""
+    return str(violation) or (repr(violation) if violation else "")
 
 
 def _with(schedule: Any, name: str, value: Any) -> Any:

@@ -70,13 +70,20 @@ class Lost(Exception):
         super().__init__(f"{key} has lost {value}")
 
 
+class Refused(ConnectionError):
+    """An error of the system, whose text `pickle` alone would wrap a second time."""
+
+    def __init__(self, host):
+        super().__init__(f"{host} refuses")
+
+
 @pytest.mark.live
-@pytest.mark.parametrize("error", [EOFError("too short"), Lost("x", 1)])
+@pytest.mark.parametrize("error", [EOFError("too short"), Lost("x", 1), Refused("m1")])
 def test_the_exception_of_a_copy_arrives_unchanged(error):
     def fail():
         raise error
 
-    with pytest.raises(type(error), match=str(error)):
+    with pytest.raises(type(error), match=f"^{error}\n"):
         in_copy(fail)
 
 
