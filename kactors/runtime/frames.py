@@ -24,13 +24,6 @@ def is_users_module(namespace: Mapping[str, Any]) -> bool:
     return "site-packages" not in file and "dist-packages" not in file
 
 
-def users_files() -> set[str]:
-    """Return the files of the user's modules that the running code has imported."""
-    namespaces = (getattr(module, "__dict__", {}) for module in list(sys.modules.values()))
-    own = filter(is_users_module, namespaces)
-    return {file for namespace in own if (file := namespace.get("__file__"))}
-
-
 def awaiting(coroutine: Any) -> Iterator[FrameType]:
     """Yield the frames of a suspended coroutine, from the outermost to the innermost."""
     while coroutine is not None:

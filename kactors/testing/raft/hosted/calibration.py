@@ -17,7 +17,6 @@ import attrs
 
 from kactors.checking.raft_view import Role
 from kactors.programs.errors import NotSimulated
-from kactors.runtime.frames import users_files
 from kactors.search.user_code import located
 from kactors.testing.raft.adapters.descriptions import describe_exception
 from kactors.testing.raft.hosted.glue import BadGlue, Glue, commands_in
@@ -79,7 +78,6 @@ class Survey:
         timeout: the user's ``ELECTION_TIMEOUT``.
         uses_peers: whether ``start`` reads the argument from which it learns the cluster's size.
         sends_messages: whether they use UDP or ``rpc``, and not only TCP.
-        file: the source file of the user's module.
         tolerated: the reasons why calls were refused that the members did without.
         errors: clauses about the members' exceptions.
         shadowed: the members' own packages in whose place they got those of kactors.
@@ -95,7 +93,6 @@ class Survey:
     saves: bool
     timeout: float | None
     sends_messages: bool
-    file: str | None
     tolerated: tuple[str, ...]
     errors: tuple[str, ...]
     shadowed: tuple[str, ...]
@@ -175,7 +172,6 @@ class _SurveyWorld(HostedWorld):
 
     def _sample(self, life: Life) -> Sample:
         assert life.glue is not None, "the member has started"
-        self.implementation.files |= users_files()  # only a member sees its own modules
         pointers, sample = life.glue.pointers, {}
         found = [(part, path) for part, path in candidates(life.node) if part not in pointers]
         for part, path in [*((part, None) for part in pointers if pointers[part]), *found]:
@@ -278,7 +274,7 @@ def survey(implementation: "HostedRaft", members: int) -> Survey:
             answers=world.clients.acknowledged > 0, reads=world.glue.read is not None,
             saves=bool(world.written()),
             timeout=world.glue.election_timeout, sends_messages=world.network.sent > 0,
-            file=world.glue.file, tolerated=tuple(world.refusals),
+            tolerated=tuple(world.refusals),
             errors=world.causes(), shadowed=world.glue.shadowed(),
             uses_peers=world.glue.uses_peers(), leftovers=world.leftovers(),
         )  # fmt: skip

@@ -80,7 +80,6 @@ class Glue:
         self._folders = tuple(str(Path(one).absolute()) for one in sys.path if one not in path)
         functions: dict[str, Any] = {name: getattr(module, name, None) for name in _SIGNATURES}
         self.start, self.submit, self.read = functions.values()
-        self.file = module.__file__
         self.pointers: Mapping[str, Any] = getattr(module, "STATE", {})
         self.election_timeout: float | None = getattr(module, "ELECTION_TIMEOUT", None)
         for function, (counts, form) in _SIGNATURES.items():

@@ -58,7 +58,6 @@ class HostedRaft(Adapter):
         start_ms: the time that a new cluster needs until it works.
         answers: whether they confirm writes.
         saves: whether they write files.
-        file, files: the source file of the module, and those of all the user's modules.
         without_effect: kinds of faults that cannot affect it, such as repeated packets of TCP.
         tolerated: the reasons why calls are refused that the members do without.
         limits: sentences about what cannot be checked.
@@ -84,13 +83,11 @@ class HostedRaft(Adapter):
         self.violations: list[Violation] = []
         self.unhandled: dict[str, str] = {}
         self.libraries = ReusedSpares()
-        self.files: set[str] = set()
         learn_imports(self)
         facts = self._survey()
         self.tolerated, self._errors = facts.tolerated, facts.errors
         self.layout, self.start_ms = facts.layout, facts.start_ms
         self.answers, self.saves, self.always_leases = facts.answers, facts.saves, facts.reads
-        self.file = facts.file
         self.without_effect = () if facts.sends_messages else (Kind.REPLAY, Kind.DUPLICATE)
         if facts.reads:
             self.capabilities = frozenset({Capability.READS})

@@ -1,5 +1,6 @@
 """The report of a failure begins with its cause, if an experiment confirms that."""
 
+from importlib.util import find_spec
 from pathlib import Path
 
 import pytest
@@ -28,7 +29,7 @@ def opening(raft, folder, faults=(), **fields):
 
 def place(raft, code):
     """Return the file and the number of the first line of the Raft that has some code."""
-    lines = Path(raft.file).read_text().splitlines()
+    lines = Path(find_spec(raft.name).origin).read_text().splitlines()
     return f"{raft.name}.py:{next(at for at, line in enumerate(lines, 1) if code in line)}"
 
 
