@@ -6,7 +6,6 @@ line with each state lists these files as ``inputs``. A run is made anew if one 
 """
 
 import json
-import os
 from collections.abc import Callable, Iterable, Iterator
 from hashlib import sha256
 from pathlib import Path
@@ -53,7 +52,7 @@ class Journal(Generic[T]):
     ) -> None:
         self.path = path
         self._kind = kind
-        self._options = options, os.environ.get("PYTHONPATH")  # which selects the user's modules
+        self._options = options
         self._say = say
         self._said: set[str] = set()
         self._is_writable = True
@@ -77,10 +76,10 @@ class Journal(Generic[T]):
                 self._changes[state] = self._compare(self._states[state])
             if not (changes := self._changes[state]):
                 commands = [name[1:] for name in self._states[state] if name[0] == COMMAND]
-                unseen = f", nor in further files that {listed(commands, 3)} may read"
+                unseen = f", nor further files and variables that {listed(commands, 3)} may read"
                 self._note(
-                    "are skipped if their files and options are unchanged. kactors cannot see a "
-                    f"change in environment variables{unseen * bool(commands)}"
+                    "are skipped if their inputs and options are unchanged. kactors cannot see a "
+                    f"new file that only an import or a program looks for{unseen * bool(commands)}"
                 )
                 return result
         if changes:
@@ -88,7 +87,7 @@ class Journal(Generic[T]):
         return None
 
     def _compare(self, inputs: dict[str, str]) -> list[str]:
-        """Return the paths of the inputs that have changed."""
+        """Return the names of the inputs that have changed."""
         return [
             name[1:] for name, old in inputs.items() if not old or old != self._digests.of(name)
         ]

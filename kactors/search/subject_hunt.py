@@ -98,12 +98,14 @@ class SubjectHunt:
         all_runs = FailureFiles(self.files.folder / "runs")
 
         def add_run(run: Run) -> bool:
-            if not self.keep_going:
-                run = attrs.evolve(run, further=())
-            elif run.signature and run.outcome is None:  # a journal has no schedules
+            is_shown = subject.returns_outcomes and run.seed == total - 1
+            is_saved = self.keep_going and run.signature
+            if run.outcome is None and (is_shown or is_saved):  # a journal has no outcomes
                 with started_injectors() as injectors:
                     outcome = subject.run(subject.draw(self.seed, run.seed))
                 run = run_of(subject, run.seed, outcome, injectors)
+            if not self.keep_going:
+                run = attrs.evolve(run, further=())
             campaign.add(run)
             self.on_run(run)
             if self.keep_going and run.signature:

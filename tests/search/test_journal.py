@@ -1,6 +1,7 @@
 """Tests of the file from which an interrupted hunt goes on."""
 
 import json
+import os
 import shutil
 import subprocess
 import sys
@@ -102,10 +103,18 @@ def load_image() -> None:
     load_images("root")
 
 
+def list_after_a_program() -> None:
+    """List a folder through the functions that a simulated program leaves behind."""
+    from kactors.programs.patches import files
+
+    files.install()
+    list(Path("app").iterdir())
+
+
 FILES = (
     "app/web.yaml", "chart/Chart.yaml", "chart/templates/web.yaml", "base/kustomization.yaml",
     "base/web.yaml", "prod/kustomization.yaml", "root/bin/web", "node", "main.js", "library.js",
-    "helm", "kubectl", "notes.txt",
+    "helm", "kubectl", "notes.txt", "site-packages/node/core.py",
 )  # fmt: skip
 
 
@@ -116,6 +125,14 @@ FILES = (
     [
         (lambda: Path("app/web.yaml").read_text(), "app/web.yaml"),
         (lambda: list(Path("app").iterdir()), "app/new.yaml"),
+        (list_after_a_program, "app/new.yaml"),
+        (lambda: Path("optional.txt").read_text(), "optional.txt"),
+        (lambda: Path("site-packages/node/core.py").read_text(), "site-packages/node/core.py"),
+        (lambda: Path("marker").is_file(), "marker"),
+        (lambda: list(Path("extras").glob("*.txt")), "extras/new.txt"),
+        (lambda: "TOY_SIZE" in os.environ, "$TOY_SIZE"),
+        (lambda: start("./helm", "version"), "$PATH"),
+        (lambda: None, "$PYTHONPATH"),
         (lambda: start("./helm", "template", "chart"), "chart/templates/web.yaml"),
         (lambda: start("./helm", "template", "chart"), "helm"),
         (lambda: start("./kubectl", "kustomize", "prod"), "base/web.yaml"),
@@ -128,18 +145,30 @@ def test_a_run_is_current_until_one_of_its_inputs_changes(tmp_path, monkeypatch,
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text("resources: [../base]")
     monkeypatch.chdir(tmp_path)
+    monkeypatch.syspath_prepend(tmp_path / "site-packages")
+    monkeypatch.syspath_prepend(tmp_path)  # with the script "node", as in a folder bin
     path, notes = Path("runs.jsonl"), []
     with recording():
-        read()
+        with suppress(FileNotFoundError):
+            read()
         TemporaryFile(dir=tmp_path).close()  # which opens the folder for writing
         Path("notes.txt").write_text("an output")
         Path("notes.txt").read_text()
-        names = {name for name in inputs_so_far() if str(tmp_path) in name}
+        names = {
+            name
+            for name in inputs_so_far()
+            if str(tmp_path) in name or name.startswith(("V", "Pnode"))
+        }
     opened(path).add((), 0, run_of(0), names)
 
     Path("notes.txt").write_text("another output")
+    monkeypatch.setenv("UNREAD", "edited")
     assert opened(path).find((), 0) == run_of(0)
-    Path(edited).write_text("edited")
+    if edited.startswith("$"):
+        monkeypatch.setenv(edited[1:], "edited")
+    else:
+        Path(edited).parent.mkdir(exist_ok=True)
+        Path(edited).write_text("edited")
     assert opened(path, notes).find((), 0) is None
     assert "are made again, because of a change in" in notes[0]
 
@@ -167,7 +196,7 @@ def test_a_hunt_notices_the_data_that_an_imported_module_reads(tmp_path: Path) -
     assert hunt(first)[0] == 0
     assert "Pkactors" in json.loads((first / "j").read_text())["inputs"]
     shutil.copytree(first, second)
-    assert "cannot see a change in environment variables" in hunt(second)[1]
+    assert "cannot see a new file" in hunt(second)[1]
     (second / "violation.txt").write_text("broken")
     status, messages = hunt(second)
     assert (status, "because of a change in violation.txt." in messages) == (1, True)
