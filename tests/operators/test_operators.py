@@ -159,7 +159,7 @@ def test_no_run_begins_after_the_budget() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("deploy", "prompt_operator")
+@pytest.mark.usefixtures("deploy", "prompt_operator", "runs_not_cut_off")
 def test_a_limit_names_the_runs_with_two_replicas_that_it_has_prevented() -> None:
     _, result = perturbed("elect", "--fault=leaders", "--workload=db-create", "--max-time=0.001s")
 
