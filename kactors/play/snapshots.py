@@ -176,12 +176,15 @@ class Worlds:
         try:
             frame = await receive.receive()
         except trio.EndOfChannel:
-            raise CannotPlay(self.failed or "the cluster was rewound in the meantime") from None
+            raise CannotPlay(self._why_unanswered()) from None
         finally:
             self._answers.pop(number, None)
         if frame["error"]:
             raise CannotPlay(frame["error"])
         return frame["value"]
+
+    def _why_unanswered(self) -> str:
+        return self.failed or "the cluster was rewound in the meantime"
 
     async def back(self, to_ns: int) -> None:
         """Set the time back; later inputs are removed from the record.

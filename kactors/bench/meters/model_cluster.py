@@ -54,10 +54,10 @@ class ModelCluster:
     def as_created(self, obj: Object) -> Object:
         """Return an object as the API server stores it, for example with limits as requests."""
         if obj["kind"] != "Pod":
-            obj = deep_copy(obj)
+            stored: Object = deep_copy(obj)
             if resource := REGISTRY.find_kind(obj.get("apiVersion") or "v1", obj["kind"]):
-                resource.strategy.default(obj)
-            return obj
+                resource.strategy.default(stored)
+            return stored
         given, metadata = obj.get("spec") or {}, obj["metadata"]
         if given != self._last_spec[0]:  # equal pods share their spec, which saves time and memory
             spec = deep_copy(given)
