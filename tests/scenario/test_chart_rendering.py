@@ -9,6 +9,7 @@ import tarfile
 import pytest
 
 from kactors.actors import World
+from kactors.api.objects import put
 from kactors.api.registry import REGISTRY
 from kactors.resilience.inputs.lifecycle import read_lifecycle
 from kactors.scenario import manifests
@@ -17,6 +18,7 @@ from kactors.scenario.charts.loopback import run_client
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import read_source
 from kactors.scenario.manifest_rendering import ChartOptions, Deployer
+from kactors.scenario.script.hooks import HELM_RELEASE
 from tests.scenario.test_manifest_sources import CHART, DEFINITION, fake_helm, needs_helm, write
 
 SECRET = "apiVersion: v1\nkind: Secret\nmetadata: {name: pw}\ndata: {key: {{ %s }} }\n"
@@ -47,6 +49,9 @@ def chart_of(folder, *templates):
 
 def rendered(chart, **options):
     source = read_source(chart, ChartOptions(**options))
+    if options.get("deployer") is Deployer.FLUX:  # whose label tells a chart's objects from others
+        for obj in source.objects:
+            put(obj, "web", "metadata", "labels", HELM_RELEASE)
     return source, read_lifecycle(chart, ChartOptions(**options), source, None)
 
 
@@ -219,7 +224,7 @@ def test_argo_cd_renders_without_a_cluster_and_flux_like_helm(tmp_path, deployer
     source, lifecycle = rendered(chart, deployer=deployer, definitions=["a.io/v1"])
     upgraded, is_flux = lifecycle.upgrades["rollout"], deployer is Deployer.FLUX
     assert answers_in(upgraded) == [str(is_flux).lower(), "true"]
-    assert (named("pw", upgraded) == named("pw", source.objects)) is is_flux
+    assert (named("pw", upgraded)["data"] == named("pw", source.objects)["data"]) is is_flux
     assert bool(lifecycle.refusals) is is_flux
 
 
