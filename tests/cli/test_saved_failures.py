@@ -365,7 +365,10 @@ def test_the_file_of_runs_that_differ_has_the_program_of_the_command_line(monkey
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
-def test_the_interrupted_command_of_a_script_is_inconclusive(number):
+def test_the_interrupted_command_of_a_script_is_inconclusive(number, request):
+    # A shell's background job begins with Ctrl-C ignored.
+    before = signal.signal(signal.SIGINT, signal.default_int_handler)
+    request.addfinalizer(lambda: signal.signal(signal.SIGINT, before))
     subject = SimpleNamespace(name="toy", run=None, draw=lambda *_: signal.raise_signal(number))
 
     done = CliRunner().invoke(hunt_command(lambda: subject), ["--replay", "1"])
