@@ -1,4 +1,4 @@
-"""What runs have read, by which a journal knows whether its results are still current.
+"""The inputs of runs, by which a journal knows whether its results are still current.
 
 A scenario is a program, so its inputs cannot be found in its text. They are observed with Python's
 audit events. Code that leaves the reading to others raises an event of its own: ``kactors.input``
