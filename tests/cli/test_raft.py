@@ -148,7 +148,7 @@ class Mine(MinimalRaft):
     assert result.exit_code == 1
     assert "then forgot its vote" in result.stdout.splitlines()[0]
     assert "mine violates this rule: a member votes for one candidate" in result.stdout
-    command = re.search(r"kactors raft (replay \d+ --seed 0 --implementation raft_of_mine:Mine.*)",
+    command = re.search(r"kactors raft (replay \d+ --implementation raft_of_mine:Mine --check.*)",
                         result.stdout)  # fmt: skip
     assert command is not None
     again = run(*command[1].split())
