@@ -47,6 +47,8 @@ class _TimeUp(Exception):
 @contextmanager
 def _interrupted_at(end: float) -> Iterator[None]:
     """Raise `_TimeUp` in the context at a time of `time.perf_counter`."""
+    if time.perf_counter() >= end:
+        raise _TimeUp
     if end == float("inf") or current_thread() is not main_thread():
         yield  # elsewhere only the search looks at the clock
         return
