@@ -418,11 +418,13 @@ def plain_form(
         return None
     few = attrs.evolve(measured, count=min(measured.count, _BASELINE_PODS), seconds=0.0)
     setup = WorkloadRecord(attrs.evolve(workload, operations=steps[: steps.index(measured)]), "")
+    record = WorkloadRecord(attrs.evolve(workload, operations=(few,)), "plain form")
+    plain = AlgorithmRun(record, silent, seed=seed, vector=False, settings=settings)
     try:
         (run := AlgorithmRun(setup, silent, seed=seed, settings=settings)).run()
-        steps = (CreateObjects(index=0, objects=tuple(run.model.objects())), few)
-        record = WorkloadRecord(attrs.evolve(workload, operations=steps), "plain form")
-        AlgorithmRun(record, silent, seed=seed, vector=False, settings=settings).run()
+        for obj in run.model.objects():
+            plain.model.put(obj)
+        plain.run()
     except Stuck:
         return None
     return Baseline("BaselinePlainForm", "plain form", record.pods_per_cpu_second)

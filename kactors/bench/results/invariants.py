@@ -37,6 +37,7 @@ def violations(record: WorkloadRecord) -> list[str]:
     given_keys = {key_of(obj) for obj in dumped if obj["kind"] == "Pod" and _node_of(obj)}
     given = [pod for pod in pods if key_of(pod) in given_keys]
     placed = [pod for pod in pods if key_of(pod) not in given_keys]
+    # A text names the amount, so it changes if the scheduler adds to an excess of the dump.
     inherited = dict.fromkeys(over_committed(nodes, given))
     record.warnings += (f"already in the dump: {text}" for text in inherited)
     # No kubelet refuses a resize that does not fit, and the scheduler is not to blame for it.
@@ -116,10 +117,9 @@ def over_committed(
         devices: extended resources provided by DeviceClasses, which are counted as devices instead.
     """
     used = _requests_by_node(pods)
-    for node in nodes:
-        name = name_of(node)
-        has = _allocatable_amounts(node)
-        for resource, amount in sorted(used.pop(name, Counter()).items()):
+    for node in (node for node in nodes if name_of(node) in used):
+        name, has = name_of(node), _allocatable_amounts(node)
+        for resource, amount in sorted(used.pop(name).items()):
             if amount > has[resource] and resource not in devices:
                 yield f"node {name} has {has[resource]} of {resource}, its pods ask for {amount}"
     for name in sorted(used):
