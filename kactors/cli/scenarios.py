@@ -157,11 +157,11 @@ def show(outcome: Outcome) -> None:
     echo("\n".join(outcome_lines(outcome)))
 
 
-def show_explanations(explanations: Iterable[Explanation], *, indent: int = 0) -> None:
+def show_explanations(explanations: Iterable[Explanation]) -> None:
     """Print explanations of pods with their causes."""
     for explanation in explanations:
         for line in explanation.lines():
-            echo(" " * indent + line)
+            echo(line)
 
 
 def write_report(outcome: Outcome, file: IO[str] | None) -> None:

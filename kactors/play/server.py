@@ -48,12 +48,10 @@ class Opened:
 
     Attributes:
         kubeconfig: the file for kubectl.
-        api: the URL of the apiservers.
         page: the URL of the page.
     """
 
     kubeconfig: str
-    api: str
     page: str
 
 
@@ -68,7 +66,6 @@ class PlayServer:
 
     def __init__(self, directory: PlayDirectory, seed: int, log: Callable[[str], None]) -> None:
         self._directory = directory
-        self._seed = seed
         self._log = log
         self._clients: dict[int, trio.MemorySendChannel[bytes]] = {}
         self._opened = 0
@@ -135,7 +132,7 @@ class PlayServer:
                 nursery.start_soon(self.worlds.send_all)
                 nursery.start_soon(self._accept, https, self._serve)
                 nursery.start_soon(self._accept, http, self._page.serving(key, page))
-                opened(Opened(str(directory.kubeconfig), f"https://{api}", page_url))
+                opened(Opened(str(directory.kubeconfig), page_url))
                 await until()
                 nursery.cancel_scope.cancel()
         finally:
