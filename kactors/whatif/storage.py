@@ -19,10 +19,10 @@ from kactors.api.volume_binding import (
 )
 from kactors.scheduler.core import SchedulerCore
 from kactors.scheduler.effects import WriteObject
+from kactors.scheduler.plugins.volume_binding import has_provisioner, size_of
 from kactors.scheduler.schedule_one import SchedulingAttempt
 
 _DELAYED: Final = "WaitForFirstConsumer"
-_NO_PROVISIONER: Final = ("", "kubernetes.io/no-provisioner")
 
 
 def bound_at_once(
@@ -39,7 +39,7 @@ def bound_at_once(
         yield claim
         return
     volume = find_volume(claim, volumes)
-    if volume is None and (of_class.get("provisioner") or "") not in _NO_PROVISIONER:
+    if volume is None and has_provisioner(of_class):
         volume = _made_for(claim, of_class)
     elif volume is not None:
         volumes.remove(volume)
@@ -93,7 +93,7 @@ def use_capacity(core: SchedulerCore, attempt: SchedulingAttempt) -> None:
 
 
 def _consume_capacity(core: SchedulerCore, claim: Object, node: str) -> None:
-    size = value(field(claim, "spec", "resources", "requests", "storage", default="0"))
+    size = size_of(claim)
     info = core.cache.snapshot().get(node)
     if info is None or not size:
         return

@@ -7,7 +7,7 @@ Source: kubernetes test/integration/scheduler_perf/executor.go.
 """
 
 from abc import ABC, abstractmethod
-from collections.abc import Awaitable, Callable, Iterable, Iterator
+from collections.abc import Iterable
 from typing import Final
 
 from kactors.api.meta import key_of, labels_of, name_of, namespace_of
@@ -41,7 +41,8 @@ from kactors.bench.workloads.operations import (
     StopProfile,
     UpdateAny,
 )
-from kactors.runtime import Nursery, current_time_ns, move_on_after, open_nursery, sleep
+from kactors.controllers.object_controller import parallelize
+from kactors.runtime import Nursery, current_time_ns, move_on_after, sleep
 
 #: The number of workers with which upstream creates pods.
 WORKERS: Final = 30
@@ -117,11 +118,11 @@ class Steps(ABC):
         match operation:
             case CreateNodes():
                 nodes = list(making.nodes(operation))
-                await concurrently(nodes, self._store)
+                await parallelize(WORKERS, nodes, self._store)
                 storage = (making.storage_node(operation, name_of(node)) for node in nodes)
-                await concurrently((part for part in storage if part), self._store)
+                await parallelize(WORKERS, (part for part in storage if part), self._store)
             case CreateNamespaces():
-                await concurrently(making.namespaces(operation), self._store)
+                await parallelize(WORKERS, making.namespaces(operation), self._store)
             case CreatePods():
                 await self._create_pods(operation)
             case Barrier():
@@ -131,9 +132,9 @@ class Steps(ABC):
             case CreateObjects(objects=objects):
                 for turn in range(3):
                     batch = (obj for obj in objects if _TURNS.get(obj["kind"], 1) == turn)
-                    await concurrently(map(_as_new, batch), self._create)
+                    await parallelize(WORKERS, map(_as_new, batch), self._create)
             case CreateAny():
-                await concurrently(making.any_objects(operation), self._create)
+                await parallelize(WORKERS, making.any_objects(operation), self._create)
             case DeletePods():
                 await self._delete_pods(operation)
             case StartCollecting():
@@ -169,7 +170,7 @@ class Steps(ABC):
         pods = list(making.pods(operation))
         if operation.measured:
             await self._start_collecting()
-        await concurrently(pods, self._create)
+        await parallelize(WORKERS, pods, self._create)
         await self._wait(operation)
         if not operation.goes_on:
             with move_on_after(_POLL):
@@ -230,18 +231,3 @@ def check_controllers(workload: Workload, place: str) -> None:
                 f"changes, for which there are no controllers {place}: measure it with --meter "
                 "algorithm"
             )
-
-
-async def concurrently(
-    objects: Iterable[Object], work: Callable[[Object], Awaitable[None]]
-) -> None:
-    """Call a function for each object, with as many workers as upstream has."""
-    left: Iterator[Object] = iter(objects)
-
-    async def worker() -> None:
-        for obj in left:
-            await work(obj)
-
-    async with open_nursery() as nursery:
-        for _ in range(WORKERS):
-            nursery.start_soon(worker)

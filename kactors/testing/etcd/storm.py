@@ -52,6 +52,7 @@ from kactors.faults.shapes import flapping_link, rolling_bounce, swizzle_clog
 from kactors.testing.etcd.knobs import Knobs
 from kactors.testing.etcd.schedule import Schedule, Work, Worker
 from kactors.testing.raft.adapters.protocol import Rng
+from kactors.testing.raft.schedules.storm import random_choice
 
 _T = TypeVar("_T")
 _LENGTHS: Final = (0, 2, 4, 8, 8, 16)
@@ -69,7 +70,7 @@ class _Draw:
         self._knobs = knobs
 
     def pick(self, choices: Sequence[_T]) -> _T:
-        return choices[self.rng.below(len(choices))]
+        return random_choice(self.rng, choices)
 
     def at(self) -> At:
         """Draw a start time."""
@@ -264,10 +265,10 @@ _OF_LEADERS: Final = (_leader_alone, _rotate_leaders, _cut_at_handover, _old_lea
 def storm(rng: Rng) -> Schedule:
     """Return a random schedule; one in four concentrates on leases and leader changes."""
     about_leases = rng.below(4) == 3
-    length = _LENGTHS[rng.below(len(_LENGTHS))]
+    length = random_choice(rng, _LENGTHS)
     knobs = _draw_knobs(rng)
     chaos_ms = (12_000, 8000) if about_leases else (5000, 3000, 8000, 12_000)
-    seconds = _random_choice(rng, chaos_ms) / 1000
+    seconds = random_choice(rng, chaos_ms) / 1000
     works = (_draw_lease_works if about_leases else _draw_works)(rng)
     draw = _Draw(rng, knobs, seconds)
     share = (4, 2, 8)[rng.below(3)]
@@ -292,27 +293,23 @@ def _with_one_slow_disk(faults: Sequence[Fault]) -> tuple[Fault, ...]:
     return tuple(fault for fault in faults if fault not in slow[1:])
 
 
-def _random_choice(rng: Rng, choices: Sequence[_T]) -> _T:
-    return choices[rng.below(len(choices))]
-
-
 def _draw_knobs(rng: Rng) -> Knobs:
     return Knobs(
-        members=_random_choice(rng, (3, 3, 3, 5, 3, 2, 1, 4)),
-        keys=_random_choice(rng, (3, 1, 6)),
-        election_ticks=_random_choice(rng, (10, 10, 4)),
-        snapshot_entries=_random_choice(rng, (10_000, 5, 20, 60)),
-        catch_up_entries=_random_choice(rng, (5_000, 0, 3, 20)),
-        chunk_bytes=_random_choice(rng, (256 * 1024, 300, 2000)),
-        segment_bytes=_random_choice(rng, (64_000_000, 4096, 20_000)),
-        progress_ms=_random_choice(rng, (600_000, 200, 1000)),
-        checkpoint_ms=_random_choice(rng, (300_000, 500, 1500)),
-        drift_ppm=_random_choice(rng, (500, 100_000)),
-        feed_events=_random_choice(rng, (1024, 2, 8)),
-        scan_changes=_random_choice(rng, (1024, 1, 5)),
-        response_events=_random_choice(rng, (1000, 1, 3)),
-        latency_ms=_random_choice(rng, (0, 0, 5, 50)),
-        sync_ms=_random_choice(rng, (0, 0, 5, 60)),
+        members=random_choice(rng, (3, 3, 3, 5, 3, 2, 1, 4)),
+        keys=random_choice(rng, (3, 1, 6)),
+        election_ticks=random_choice(rng, (10, 10, 4)),
+        snapshot_entries=random_choice(rng, (10_000, 5, 20, 60)),
+        catch_up_entries=random_choice(rng, (5_000, 0, 3, 20)),
+        chunk_bytes=random_choice(rng, (256 * 1024, 300, 2000)),
+        segment_bytes=random_choice(rng, (64_000_000, 4096, 20_000)),
+        progress_ms=random_choice(rng, (600_000, 200, 1000)),
+        checkpoint_ms=random_choice(rng, (300_000, 500, 1500)),
+        drift_ppm=random_choice(rng, (500, 100_000)),
+        feed_events=random_choice(rng, (1024, 2, 8)),
+        scan_changes=random_choice(rng, (1024, 1, 5)),
+        response_events=random_choice(rng, (1000, 1, 3)),
+        latency_ms=random_choice(rng, (0, 0, 5, 50)),
+        sync_ms=random_choice(rng, (0, 0, 5, 60)),
     )
 
 
@@ -321,7 +318,7 @@ def _draw_works(rng: Rng) -> list[Work]:
     chosen = [Work.WRITE, Work.WRITE, (Work.WATCH, Work.SLOW_WATCH)[rng.below(2)]]
     mixed = (Work.WRITE, Work.READ, Work.TXN, Work.WATCH, Work.LEASE, Work.COMPACT, Work.MOVE)
     more = (*mixed, Work.READ, Work.SLOW_WATCH, Work.LEASE)
-    return chosen + [_random_choice(rng, more) for _ in range(rng.below(7))]
+    return chosen + [random_choice(rng, more) for _ in range(rng.below(7))]
 
 
 def _draw_lease_works(rng: Rng) -> list[Work]:
@@ -334,7 +331,7 @@ def _draw_worker(rng: Rng, work: Work, knobs: Knobs) -> Worker:
     homes = {Work.READ, Work.WATCH, Work.SLOW_WATCH}
     return Worker(
         work,
-        pace_ms=_random_choice(rng, paces),
+        pace_ms=random_choice(rng, paces),
         home=rng.below(knobs.members + 1) if work in homes else 0,
         pick=rng.below(256),
     )

@@ -13,8 +13,9 @@ from kactors.api.objects import Object, field
 from kactors.bench.errors import BenchError, WorkloadRefused
 from kactors.bench.meters.adapting import OPEN_QUEUE, VOLCANO, VOLCANO_QUEUE, PodAdapter
 from kactors.bench.meters.live.api import EVENTS, NAMESPACES, NODES, PODS, Api, Kind, Refused
-from kactors.bench.meters.steps import concurrently
+from kactors.bench.meters.steps import WORKERS
 from kactors.bench.workloads import making
+from kactors.controllers.object_controller import parallelize
 from kactors.runtime import Event, current_time, sleep
 
 #: The label of every object that the meter creates, and the taint of its nodes. The value is that
@@ -165,7 +166,7 @@ async def remove_labelled(api: Api, kinds: Iterable[Kind], selector: str) -> int
         left = 0
         for kind in ordered:
             objects = await api.objects(kind.path(), selector)
-            await concurrently(objects, partial(_remove, api, kind))
+            await parallelize(WORKERS, objects, partial(_remove, api, kind))
             removed.update(obj["metadata"]["uid"] for obj in objects)
             left += len(objects)
         if not left:
@@ -204,7 +205,7 @@ async def _remove_namespaces(api: Api, selector: str) -> int:
         if terminating and not has_controller:
             # Do the controller's work: only the scheduler's Events are left in the namespace.
             events = await api.objects(EVENTS.path(name_of(namespace)))
-            await concurrently(events, partial(_remove, api, EVENTS))
+            await parallelize(WORKERS, events, partial(_remove, api, EVENTS))
             finalized = {**orjson.loads(terminating), "spec": {"finalizers": []}}
             with suppress(Refused):  # a controller was there after all, and faster
                 await api.send("PUT", f"{path}/finalize", finalized)

@@ -57,7 +57,7 @@ _TARGETS: Final = (
 
 def storm(rng: Rng, capabilities: frozenset[Capability]) -> Schedule:
     """Return a random schedule for an implementation with these ``capabilities``."""
-    length = _LENGTHS[rng.below(len(_LENGTHS))]
+    length = random_choice(rng, _LENGTHS)
     knobs = draw_knobs(rng, capabilities)
     offered = [kind for kind in offered_kinds(capabilities) if kind in _STORM_KINDS]
     kinds = _draw_kinds(rng, offered)
