@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping, Sequence
 
 from kactors import classes
-from kactors.scenario.report.markup import WIDTH, plot, rect, row, tag, text_at
+from kactors.scenario.report.markup import WIDTH, plot, rect, row, svg, tag, text_at
 from kactors.scenario.runner.timeline import FaultSpan, Timeline
 
 #: Steps between marks that people can count by, in seconds.
@@ -97,15 +97,8 @@ def overlay(
         _vertical_line(axis.x(at_s), "border") for name, at_s in phases.items() if name != "end"
     ]
     shapes += [_vertical_line(min(axis.x(at_s), WIDTH - 1), "finding") for at_s in broken]
-    drawing = tag(
-        "svg",
-        "".join(shapes),
-        viewBox=f"0 0 {WIDTH:.0f} 100",
-        preserveAspectRatio="none",
-        aria_hidden="true",
-    )
     span = {"data_begin": f"{axis.begin_s:g}", "data_end": f"{axis.end_s:g}"}
-    return tag("div", drawing, class_="overlay", id="overlay", **span)
+    return tag("div", svg(100, shapes), class_="overlay", id="overlay", **span)
 
 
 def _vertical_line(x: float, look: str) -> str:

@@ -51,16 +51,16 @@ def path(data: str, look: str) -> str:
     return tag("path", d=data, class_=look)
 
 
+def svg(height: float, shapes: Iterable[str]) -> str:
+    """Return a drawing that is stretched to the size of the element around it."""
+    box = f"0 0 {WIDTH:.0f} {height:.0f}"
+    return tag("svg", "".join(shapes), viewBox=box, preserveAspectRatio="none", aria_hidden="true")
+
+
 def plot(height: float, shapes: Iterable[str], texts: Iterable[str] = ()) -> str:
     """Return a chart that fills the available width, with labels that are not stretched."""
-    drawing = tag(
-        "svg",
-        "".join(shapes),
-        viewBox=f"0 0 {WIDTH:.0f} {height:.0f}",
-        preserveAspectRatio="none",
-        aria_hidden="true",
-    )
-    return tag("div", drawing + "".join(texts), class_="plot", style=f"height:{height:.0f}px")
+    content = svg(height, shapes) + "".join(texts)
+    return tag("div", content, class_="plot", style=f"height:{height:.0f}px")
 
 
 def row(name: str, drawn: str, *, details: str = "", look: str = "", title: str = "") -> str:
