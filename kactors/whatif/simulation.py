@@ -11,6 +11,7 @@ from typing import Final
 from kactors.api.dumps.dump import Dump
 from kactors.api.dumps.errors import WhatIfError
 from kactors.api.meta import (
+    get_condition,
     is_being_deleted,
     is_true,
     key_of,
@@ -301,13 +302,8 @@ def _pods_without_node(cluster: SimulatedCluster, stand_ins: StandIns) -> dict[s
 
 
 def _pending_reason(pod: Object) -> str:
-    conditions: Sequence[Object] = field(pod, "status", "conditions", default=())
-    messages = [
-        condition.get("message", "")
-        for condition in conditions
-        if condition["type"] == "PodScheduled"
-    ]
-    return messages[0] if messages else "the scheduler has not tried it yet"
+    condition = get_condition(pod, "PodScheduled")
+    return str(condition.get("message", "")) if condition else "the scheduler has not tried it yet"
 
 
 def _blocking_budgets(cluster: SimulatedCluster, pods: Sequence[Object]) -> list[str]:

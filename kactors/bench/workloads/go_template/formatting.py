@@ -6,8 +6,9 @@ Where Go writes a complaint such as ``%!d(string=a)`` into its output, these fun
 
 import math
 import re
-from decimal import Decimal
 from typing import Any, Final
+
+from kactors.api.go_text import number_text, quoted
 
 _DIRECTIVE: Final = re.compile(
     r"%(?P<flags>[-+# 0]*)(?P<width>\*|\d*)(?:\.(?P<precision>\*|\d*))?"
@@ -24,7 +25,6 @@ _TYPES: Final[dict[type, str]] = {
     str: "string",
 }
 _PREFIXES: Final = {"b": "0b", "o": "0", "x": "0x", "X": "0X"}
-_ESCAPES: Final = dict(zip('\a\b\f\n\r\t\v\\"', 'abfnrtv\\"', strict=True))
 
 
 def text_of(value: object) -> str:
@@ -40,23 +40,13 @@ def text_of(value: object) -> str:
         case bool():
             return "true" if value else "false"
         case float():
-            return _shortest(value)
+            return number_text(value)
         case list():
             return f"[{' '.join(map(text_of, value))}]"
         case dict():
             keys = sorted(value, key=str)
             return f"map[{' '.join(f'{key}:{text_of(value[key])}' for key in keys)}]"
     return str(value)
-
-
-def _shortest(number: float) -> str:
-    if not math.isfinite(number):
-        return {"inf": "+Inf", "-inf": "-Inf"}.get(str(number), "NaN")
-    decimal = Decimal(repr(number)).normalize()
-    if -4 <= decimal.adjusted() < 6:
-        return f"{decimal:f}"
-    mantissa, _, exponent = f"{decimal:e}".partition("e")
-    return f"{mantissa}e{int(exponent):+03}"
 
 
 def sprint(*values: object) -> str:
@@ -129,8 +119,8 @@ def _formatted(value: Any, verb: str, flags: str, width: int, precision: int | N
         text = text_of(value)
     elif verb in {"c", "q", "U"}:
         character = chr(value)
-        quoted = "'\\''" if character == "'" else f"'{_quoted(character)[1:-1]}'"
-        text = {"c": character, "q": quoted, "U": f"U+{value:04X}"}[verb]
+        literal = "'\\''" if character == "'" else f"'{quoted(character)[1:-1]}'"
+        text = {"c": character, "q": literal, "U": f"U+{value:04X}"}[verb]
     else:
         plus = "+" in flags and verb != "v"
         sign = "-" if math.copysign(1, value) < 0 else "+" if plus else " " * (" " in flags)
@@ -149,7 +139,7 @@ def _digits(number: float, verb: str, flags: str, precision: int | None) -> str:
         prefix = "0o" if verb == "O" else _PREFIXES.get(verb, "") if "#" in flags else ""
         return prefix + digits
     if verb in {"v", "g", "G"} and precision is None:
-        text = _shortest(float(number))
+        text = number_text(float(number))
         return text.upper() if verb == "G" else text
     if verb not in {"v", "e", "E", "f", "F", "g", "G"}:
         raise ValueError(f"%{verb} cannot print {text_of(number)}")
@@ -163,18 +153,4 @@ def _string(text: str, verb: str) -> str:
         return text.encode().hex() if verb == "x" else text.encode().hex().upper()
     if verb != "q":
         raise ValueError(f"%{verb} cannot print a string")
-    return _quoted(text)
-
-
-def _quoted(text: str) -> str:
-    def escaped(character: str) -> str:
-        code = ord(character)
-        if character in _ESCAPES:
-            return f"\\{_ESCAPES[character]}"
-        if character.isprintable():
-            return character
-        if code < 0x80:
-            return f"\\x{code:02x}"
-        return f"\\u{code:04x}" if code < 0x10000 else f"\\U{code:08x}"
-
-    return f'"{"".join(map(escaped, text))}"'
+    return quoted(text)
