@@ -34,6 +34,7 @@ from kactors.resilience.runs.trial import Progress, Trial, run_trial
 from kactors.resilience.terms import DRAIN_ALL, MISTAKE, Severity, event_name
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import Origins
+from kactors.scenario.script.helm import HelmFailed
 from kactors.search.limits import TimeUp
 from kactors.search.overruns import cut_off_text
 
@@ -212,12 +213,8 @@ class Check:
         )
         unused = accepted_scopes({f.key[:2] for f in findings}, scopes)[1] * trial.is_complete
         result = self._result(intake, trial, findings, fix_search, unused, redactor=redactor)
-        warnings = result.warnings
-        on_table(
-            attrs.evolve(
-                result, warnings=(*warnings, *cut_off), interrupted=progress("the events: done")
-            )
-        )
+        warnings, interrupted = result.warnings, progress("the events: done")
+        on_table(attrs.evolve(result, warnings=(*warnings, *cut_off), interrupted=interrupted))
         if trial.is_complete and self.fixes:
             try:
                 fix_search.search()
@@ -305,6 +302,9 @@ class Check:
         release = installation.release
         yield from trial.warnings
         yield from trial.doubts
+        for _, failure in trial.failures:
+            if (failure.reason, failure.obj["kind"]) == ("not-ready", "Job"):
+                yield f"the check went on although a Job did not succeed: {HelmFailed([failure])}"
         yield from untested_services(release)
         yield from installation.warnings()
         yield from _untested_workloads(trial, findings, self.events)
@@ -357,7 +357,8 @@ def _untested_workloads(
 
 def _unused_images(installation: Installation) -> Iterator[str]:
     templates = filter(None, map(template_of, installation.release.objects))
-    names = [c["image"] for template in templates for c in template["spec"]["containers"]]
+    specs = [template["spec"] for template in templates]
+    names = [c["image"] for s in specs for c in (*s["containers"], *s.get("initContainers", ()))]
     if simulated := [name for name in names if not installation.is_real(name)]:
         yield f"--images lacks {listed(simulated)}, so these containers were simulated"
 

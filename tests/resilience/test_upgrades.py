@@ -7,7 +7,7 @@ from click.testing import CliRunner
 from kactors.api.objects import deep_copy
 from kactors.api.patch import apply_strategic_patch
 from kactors.cli.main import main
-from kactors.resilience.check import Check
+from kactors.resilience.check import Check, _unused_images
 from kactors.resilience.diagnosis.installs import diagnose_install
 from kactors.resilience.diagnosis.upgrade_losses import losses_between
 from kactors.resilience.diagnosis.upgrades import _kept, diagnose_upgrades
@@ -17,6 +17,7 @@ from kactors.resilience.inputs.lifecycle import Lifecycle, read_lifecycle
 from kactors.resilience.report import page, text, wording
 from kactors.resilience.report.sarif import sarif
 from kactors.resilience.runs.assumptions import Assumptions
+from kactors.resilience.runs.events import events_for
 from kactors.resilience.runs.impact import Impact, Second
 from kactors.resilience.runs.installation import Installation
 from kactors.resilience.runs.sizing import sized_for
@@ -217,6 +218,93 @@ def test_helm_waits_in_vain_for_a_completed_pod_and_for_an_unused_claim(
     web.add("v1", "Pod", {"restartPolicy": "Never", "containers": [Web().container]}, "setup")
     web.add("v1", "PersistentVolumeClaim", CLAIM, "backups")
     assert without_a_run(web.objects) == [f"{severity} never-ready", "advice never-ready"]
+
+
+@pytest.mark.parametrize(
+    ("name", "diagnoses"),
+    [
+        ("data-web-1", []),
+        ("data-web-2", ["advice never-ready"]),
+        ("web-backup", ["advice never-ready"]),
+    ],
+)
+def test_a_stateful_set_uses_only_the_claims_of_its_templates(name, diagnoses):
+    web = Web()
+    web.as_kind("StatefulSet")
+    web.spec["volumeClaimTemplates"] = [{"metadata": {"name": "data"}, "spec": CLAIM}]
+    web.add("v1", "PersistentVolumeClaim", CLAIM, name)
+    assert without_a_run(web.objects) == diagnoses
+
+
+VOLUME = {
+    "capacity": {"storage": "1Gi"},
+    "accessModes": ["ReadWriteOnce"],
+    "hostPath": {"path": "/a"},
+}
+
+
+@pytest.mark.parametrize(
+    ("version", "kind", "spec", "is_bound"),
+    [
+        ("monitoring.coreos.com/v1", "ServiceMonitor", {"jobLabel": "web"}, False),
+        ("volsync.backube/v1alpha1", "ReplicationSource", {"sourcePVC": "web"}, True),
+        ("example.com/v1", "Unknown", {"disk": "web"}, True),
+        ("v1", "PersistentVolume", VOLUME, True),
+        ("v1", "PersistentVolume", VOLUME | {"storageClassName": "nfs"}, False),
+    ],
+)
+def test_a_claim_is_bound_only_by_what_may_mount_or_match_it(version, kind, spec, is_bound):
+    web = Web()
+    web.add("v1", "PersistentVolumeClaim", CLAIM)
+    web.add(version, kind, spec, "other")
+    add_job(web, "test-connection", "web:80", hook="test")
+    assert without_a_run(web.objects) == ["advice never-ready"] * (not is_bound)
+
+
+@pytest.mark.parametrize(("replicas", "diagnoses"), [(2, ["broken hook-order"]), (0, [])])
+def test_a_workload_without_pods_waits_for_no_hook(replicas, diagnoses):
+    web = Web()
+    web.spec["replicas"] = replicas
+    web.container["envFrom"] = [{"secretRef": {"name": "key"}}]
+    assert without_a_run([*web.objects, plain("Secret", "key", hook="post-install")]) == diagnoses
+
+
+def test_a_job_at_which_the_installation_fails_is_a_warning():
+    web = Web()
+    add_job(web, "migrate")
+    failure = Failure("not-ready", "install", web.objects[-1], "it has failed")
+    trial = Trial(installation_of(web.objects), failures=[("install", failure)])
+    assert "Job migrate: it has failed" in "".join(Check()._untested(trial, []))
+
+
+def test_a_simulated_init_container_among_real_programs_is_a_warning():
+    web = Web()
+    web.pod["initContainers"] = [{"name": "wait", "image": "wait:1"}]
+    installation = attrs.evolve(installation_of(web.objects), is_real="web:1".__eq__)
+    assert "--images lacks wait:1," in next(_unused_images(installation))
+
+
+def test_a_priority_class_of_the_cluster_needs_no_stand_in():
+    web = Web()
+    web.pod["priorityClassName"] = "low"
+    low = {
+        "apiVersion": "scheduling.k8s.io/v1",
+        "kind": "PriorityClass",
+        "metadata": {"name": "low"},
+        "value": -5,
+    }
+    installation = installation_of(web.objects)
+    cluster = attrs.evolve(installation.cluster, objects=(low,))
+    objects = attrs.evolve(installation, cluster=cluster).scenario.workload
+    assert [obj["value"] for obj in objects if obj["kind"] == "PriorityClass"] == [-5]
+
+
+def test_a_startup_probe_is_enough_for_a_bad_rollout():
+    web = Web()
+    del web.objects[1]
+    web.container["startupProbe"] = web.container.pop("readinessProbe")
+    events = events_for(installation_of(web.objects), {"web": ["n1", "n2"]}, ())
+    assert "bad-rollout" in [event.kind for event in events]
 
 
 SECRET = "apiVersion: v1\nkind: Secret\nmetadata: {name: key}\ndata: {key: {{ %s }} }\n"

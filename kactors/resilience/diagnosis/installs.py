@@ -3,8 +3,8 @@
 from collections.abc import Iterator
 from typing import Final
 
-from kactors.api.meta import name_of, namespace_of
-from kactors.api.objects import Object
+from kactors.api.meta import name_of
+from kactors.api.objects import Object, field
 from kactors.api.volume_binding import default_storage_class
 from kactors.plain_text import listed
 from kactors.resilience.diagnosis.deployers import (
@@ -15,13 +15,14 @@ from kactors.resilience.diagnosis.deployers import (
     is_later,
     wave_name,
 )
+from kactors.resilience.inputs.custom_resources import ANY, title_of
 from kactors.resilience.inputs.program_settings import has_name
 from kactors.resilience.inputs.release import Release, Workload, identity_of, template_of
-from kactors.resilience.inputs.stand_ins import needs_of
+from kactors.resilience.inputs.stand_ins import is_claim_of, needs_of
 from kactors.resilience.patches import patch_of
 from kactors.resilience.runs.trial import Trial
 from kactors.resilience.terms import INSTALL, Cause, Diagnosis, Fix, Severity, severity_with_helm
-from kactors.scenario.manifest_files import texts_in
+from kactors.scenario.manifest_files import leaves_of, texts_in
 from kactors.scenario.manifest_rendering import Deployer
 from kactors.scenario.script.hooks import (
     DELETE_POLICY,
@@ -64,7 +65,7 @@ def diagnose_install(trial: Trial) -> Iterator[Diagnosis]:
 
 
 def _names(objects: list[Object]) -> str:
-    return listed(f"{obj['kind']} {name_of(obj)}" for obj in objects)
+    return listed(map(title_of, objects))
 
 
 def _endless(deployer: Deployer) -> str:
@@ -152,7 +153,7 @@ def _earlier(missing: list[Object], user: Object) -> Fix:
 def _needed_hooks(trial: Trial, workload: Workload) -> Iterator[Diagnosis]:
     """Yield what a workload needs, and is deleted before it starts or made when it is ready."""
     release, label = trial.installation.release, workload.label
-    if phases_of(workload.manifest):
+    if phases_of(workload.manifest) or not workload.replicas:
         return
     needed = set(map(identity_of, needs_of(workload.manifest)))
     objects = [obj for obj in release.objects if identity_of(obj) in needed]
@@ -267,14 +268,25 @@ def _never_ready(
         and (is_sync or not phases_of(obj) or "pre-install" in phases_of(obj))
     ]  # fmt: skip
     needs = [(obj, set(map(identity_of, needs_of(obj)))) for obj in users]
-    named = "\n".join(texts_in([obj.get("spec") for obj in release.left_out]))
+    owners = [product.owner for product in release.custom.products if product.kind in {"Pod", ANY}]
+    # A route or a monitor often has the name of the application, as its claim does.
+    named = "\n".join(
+        text
+        for obj, _ in release.custom.entries
+        for path, text in leaves_of(obj.get("spec"))
+        if isinstance(text, str) and (obj in owners or "pvc" in str(path).lower())
+    )
     classes = [obj for obj in (*release.objects, *of_cluster) if obj["kind"] == "StorageClass"]
-    has_volumes = bool(release.of_kind("PersistentVolume"))
     for claim in release.of_kind("PersistentVolumeClaim"):
         wanted = claim["spec"].get("storageClassName")
         name = wanted or default_storage_class(classes)
         known = next((c for c in classes if name_of(c) == name), None)
-        is_bound = has_volumes or wanted == "" or claim["spec"].get("volumeName")
+        has_volume = any(
+            (volume["spec"].get("storageClassName") or "") in {wanted or "", name}
+            or field(volume, "spec", "claimRef", "name") == name_of(claim)
+            for volume in release.of_kind("PersistentVolume")
+        )
+        is_bound = has_volume or wanted == "" or claim["spec"].get("volumeName")
         consumers = [obj for obj, needed in needs if identity_of(claim) in needed]
         is_awaited = not phases_of(claim) and applier_of(claim) is Deployer.HELM
         if is_sync:
@@ -282,11 +294,7 @@ def _never_ready(
             is_awaited = bool(phases_of(claim)) or any(is_later(obj, claim) for obj in others)
         is_used = any(not is_later(obj, claim) for obj in consumers)
         is_used = is_used or has_name(named, name_of(claim))
-        # A StatefulSet adopts a claim that has the name which it would give to one.
-        is_adopted = any(
-            name_of(claim).rpartition("-")[0].endswith(name_of(owner))
-            for owner in release.of_kind("StatefulSet", namespace_of(claim))
-        )
+        is_adopted = any(is_claim_of(owner, claim) for owner in release.of_kind("StatefulSet"))
         if is_bound or is_used or is_adopted or not is_awaited or is_stand_in(claim):
             continue
         if known is None or known.get("volumeBindingMode") == "WaitForFirstConsumer":

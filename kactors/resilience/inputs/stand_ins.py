@@ -40,11 +40,11 @@ def missing_objects(objects: Sequence[Object], custom: CustomResources) -> list[
     for identity, obj in missing.items():
         if "data" in obj and custom.named(*identity):
             obj["metadata"]["annotations"][STAND_IN] = "produced"
-    return [need for need in missing.values() if not any(_is_claim_of(o, need) for o in sets)]
+    return [need for need in missing.values() if not any(is_claim_of(o, need) for o in sets)]
 
 
-def _is_claim_of(obj: Object, need: Object) -> bool:
-    """Return whether a StatefulSet creates a PVC itself, so that it would adopt a stand-in."""
+def is_claim_of(obj: Object, need: Object) -> bool:
+    """Return whether a StatefulSet creates a PVC itself, or adopts it if it exists."""
     stem, _, ordinal = name_of(need).rpartition("-")
     stems = [f"{name_of(c)}-{name_of(obj)}" for c in obj["spec"].get("volumeClaimTemplates") or ()]
     first = field(obj, "spec", "ordinals", "start", default=0)

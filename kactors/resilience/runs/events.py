@@ -112,7 +112,8 @@ def events_for(
     observed = [
         workload
         for workload in rolling
-        if release.ports_of(workload) or release.main_container(workload).get("readinessProbe")
+        if release.ports_of(workload)
+        or release.main_container(workload).keys() & {"readinessProbe", "startupProbe"}
     ]
     if observed:
         yield plan.event("bad-rollout", steps=map(_bad_rollout, observed), only=observed)

@@ -96,6 +96,8 @@ class Installation:
     def scenario(self) -> Scenario:
         """The scenario in which the release comes up, and nothing else happens."""
         objects = list(map(self.as_simulated, self.release.objects))
+        real = set(map(identity_of, self.cluster.objects))
+        objects = [obj for obj in objects if not (is_stand_in(obj) and identity_of(obj) in real)]
         if self.uses_helm:
             objects = [obj if is_stand_in(obj) else in_release(obj) for obj in objects]
         objects += [_first_job(self.as_simulated(job.manifest)) for job in self._started_cron_jobs]
