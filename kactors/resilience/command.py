@@ -80,9 +80,10 @@ def check_release(
             return Path(stack.enter_context(TemporaryDirectory(prefix="kactors-")))
 
         new = _read(path, options, scratch)
-        if (options["release"] and not new.has_used_name) or (
-            (options["values"] or options["settings"]) and not new.has_used_values
-        ):
+        is_unknown = options["release"] and not new.has_used_name
+        if is_unknown and new.has_used_values:
+            raise BadOptions(f"--release: {path} has no application {options['release']}.")
+        if (is_unknown or options["values"] or options["settings"]) and not new.has_used_values:
             raise BadOptions(
                 f"--values, --set and --release are for charts, and {path} is not one."
             )

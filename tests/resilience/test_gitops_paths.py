@@ -124,3 +124,30 @@ def test_workloads_stay_valid_if_an_application_around_them_fails(read, files):
     (container,) = named(reading, "Deployment")["spec"]["template"]["spec"]["containers"]
     assert isinstance(container["env"][0]["value"], str)
     assert "was left out" in warnings_of(reading)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("prefix", ["", "new-"])
+def test_a_file_stands_only_for_its_own_helm_release(read, prefix):
+    write({
+        "web.yaml": [resource("HelmRepository", "db"), helm_release()],
+        "db.yaml": helm_release("db"),
+        "kustomization.yaml": {"namePrefix": prefix, "resources": ["web.yaml", "db.yaml"]},
+    })  # fmt: skip
+    assert read("web.yaml").options.release == f"{prefix}web"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("path", "is_left_out"), [("apps", False), ("api", True)])
+def test_a_helm_release_that_its_namesake_does_not_deploy_is_a_warning(read, path, is_left_out):
+    write({"apps/all.yaml": [helm_release(), flux_kustomization("web", path)]})
+    write({"api/api.yaml": Web("api").objects})
+    assert ("were left out: HelmRelease web" in warnings_of(read("apps"))) == is_left_out
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("read")
+def test_another_name_than_that_of_the_only_application_is_refused():
+    write({"app.yaml": application(chart="web")})
+    result = CliRunner().invoke(main, ["run", "app.yaml", "--release=shop", "--charts=../charts"])
+    assert "app.yaml has no application shop" in result.output

@@ -125,7 +125,8 @@ class _Selection:
         kinds = {m.obj["kind"] for m in manifests if is_application(m.obj)}
         if rendering.charts or kinds & {"Application", "ApplicationSet"}:
             return rendering
-        names = {m.name for m in manifests if kinds == {"HelmRelease"} and path.is_file()}
+        is_named = kinds == {"HelmRelease"} and path.is_file()
+        names = {m.name for m in manifests if is_named and is_application(m.obj)}
         if names and kustomize.mentions(path.parent, path):
             path = path.parent  # its values and its volumes are usually in the files beside it
             manifests = kustomize.build(space, path, {}).manifests
@@ -143,10 +144,10 @@ class _Selection:
             manifests = deployed
         elif "HelmRelease" in kinds:
             manifests = self.flux.substituted(manifests, Variables(is_complete=False))
-        others = [m for m in manifests if names and is_application(m.obj) and m.name not in names]
-        if len(others) == sum(is_application(m.obj) for m in manifests):
-            others = []  # the kustomization has renamed it
-        manifests = [manifest for manifest in manifests if manifest not in others]
+        releases = [m for m in manifests if names and is_application(m.obj)]
+        # A kustomization may have renamed them.
+        own = [m for m in releases if m.name in names or m.origin.file == shortened(self.path)]
+        manifests = [m for m in manifests if m in (own or releases) or m not in releases]
         if not deployed and "HelmRelease" in kinds:
             self._warn_of_overlays({path, *map(shortened, files)}, manifests)
         return Rendering(manifests)
@@ -237,11 +238,19 @@ class _Selection:
             applications = {name: applications[name]}
         parents = [m for m in applications.values() if m.obj["kind"] != "HelmRelease"]
         if len(parents) == len(applications) == 1 and (is_chosen or not is_runnable):
-            if not is_chosen and (others := [m for m in manifests if not is_application(m.obj)]):
+            inner = self._follow(parents[0])
+            reached = {str(m) for m in inner.manifests}
+            others = [
+                m
+                for m in manifests
+                if not is_application(m.obj)
+                or (m.obj["kind"] == "HelmRelease" and str(m) not in reached)
+            ]
+            if others and not is_chosen:
                 self.space.warnings.append(
                     f"objects beside {parents[0]} were left out: {listed(others)}"
                 )
-            return self.resolved(self._follow(parents[0]))
+            return self.resolved(inner)
         releases = [m for m in applications.values() if m not in parents]
         releases = releases if len(releases) <= _RELEASES_MAX else []
         commands = {n: self._command(self.path, *self.chosen, n) for n in applications}
