@@ -7,7 +7,8 @@ file, or in one beside it.
 
 import ast
 import re
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import chain
 from pathlib import Path
 from typing import Any, Final
 
@@ -32,7 +33,8 @@ def regression_test(
         parts: the faults that are needed, by parts of the test.
 
     Returns:
-        Source code; an empty text if that of the failed test is not found.
+        Source code; an empty text if that of the failed test is not found, or if the test
+        has its cluster only through other fixtures.
     """
     try:
         source = Path(item.path).read_text(encoding="utf-8")
@@ -45,10 +47,12 @@ def regression_test(
     if path is None:
         return ""
     *outer, function = path
+    if {"cluster", "kactors_cluster"}.isdisjoint(argument.arg for argument in function.args.args):
+        return ""
     function.decorator_list = [
         decorator for decorator in function.decorator_list if not _is_marker(decorator)
     ]
-    lines = source.splitlines()
+    lines = source.split("\n")  # as Python counts them, for which a form feed ends none
     imports = _Imports()
     text = _with_faults(lines, function, _marker(marker, seed, imports), parts)
     for part in parts:
@@ -59,15 +63,16 @@ def regression_test(
         head, members = _class(lines, outer_class)
         text = "\n\n".join([head, *(_source_of(lines, member) for member in members), text])
         wanted += [*outer_class.decorator_list, *outer_class.bases, *members]
-    names = _used_names(wanted) | _named_fixtures(tree, wanted)
-    module: Any = getattr(item, "module", None)
+    test: Any = item
+    fixtures = chain(*test._fixtureinfo.name2fixturedefs.values())  # also those that others need
+    names = _used_names(wanted) | {fixture.func.__name__ for fixture in fixtures}
+    undefined = names & vars(test.module).keys()
     for statement in tree.body:
         if isinstance(statement, ast.Import | ast.ImportFrom):
-            imports.add(statement, names)
-        elif module is not None:
-            for defined, imported in _defined_names(statement).items():
-                if defined in names:
-                    imports.add_from(module.__name__, imported)
+            undefined -= imports.add(statement, names)
+    for name in undefined:
+        if not name.startswith("__"):
+            imports.add_from(test.module.__name__, name)
     return "\n\n\n".join(["\n".join(imports.lines()), text])
 
 
@@ -193,16 +198,17 @@ class _Imports:
         self._plain: dict[str, None] = {"import pytest": None}
         self._from: dict[str, dict[str, None]] = {}
 
-    def add(self, node: ast.Import | ast.ImportFrom, names: Collection[str]) -> None:
-        """Copy an import, with only the names that are needed."""
+    def add(self, node: ast.Import | ast.ImportFrom, names: set[str]) -> set[str]:
+        """Copy an import, with only the names that are needed; return all that it binds."""
         for alias in node.names:
-            if _bound_name(alias) not in names:
+            if _bound_name(alias) not in names and getattr(node, "module", "") != "__future__":
                 continue
             text = alias.name if alias.asname is None else f"{alias.name} as {alias.asname}"
             if isinstance(node, ast.Import):
                 self._plain[f"import {text}"] = None
             else:
                 self.add_from("." * node.level + (node.module or ""), text)
+        return set(map(_bound_name, node.names))
 
     def add_from(self, module: str, name: str) -> None:
         """Import a name from a module."""
@@ -237,45 +243,3 @@ def _used_names(nodes: Iterable[ast.AST]) -> set[str]:
     return {child.id for child in inner if isinstance(child, ast.Name)} | {
         child.arg for child in inner if isinstance(child, ast.arg)
     }
-
-
-def _named_fixtures(tree: ast.Module, wanted: Iterable[ast.AST]) -> set[str]:
-    """Return the fixtures that apply to all tests, or that a decorator names."""
-    everywhere = {
-        node.name
-        for node in tree.body
-        if isinstance(node, _Function)
-        and any("autouse=True" in ast.unparse(decorator) for decorator in node.decorator_list)
-    }
-    decorators = [decorator for node in wanted for decorator in getattr(node, "decorator_list", ())]
-    constants = [
-        child.value
-        for decorator in decorators
-        for child in ast.walk(decorator)
-        if isinstance(child, ast.Constant)
-    ]
-    return everywhere | {value for value in constants if isinstance(value, str)}
-
-
-def _defined_names(node: ast.stmt) -> dict[str, str]:
-    """Return the names that a module's statement defines, each with the name to import.
-
-    The two differ for fixtures such as ``@pytest.fixture(name="server") def make_server()``.
-    """
-    if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef):
-        keywords = [
-            key for decorator in node.decorator_list for key in getattr(decorator, "keywords", ())
-        ]
-        named = [key.value for key in keywords if key.arg == "name"]
-        names = [
-            node.name,
-            *(str(value.value) for value in named if isinstance(value, ast.Constant)),
-        ]
-        return dict.fromkeys(names, node.name)
-    definitions = {}
-    for child in ast.walk(node):
-        if isinstance(child, ast.Name) and isinstance(child.ctx, ast.Store):
-            definitions[child.id] = child.id
-        elif isinstance(child, ast.alias):
-            definitions[_bound_name(child)] = _bound_name(child)
-    return definitions

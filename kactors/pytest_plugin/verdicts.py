@@ -38,6 +38,7 @@ def mark_reports(
             report.user_properties.append((_INCONCLUSIVE, judgement.reason))
             if report.when == phase:
                 report.outcome = "failed"
+                vars(report).pop("wasxfail", None)  # with which pytest would not count the failure
                 report.longrepr = "\n".join((judgement.headline, *judgement.warning_lines()))
 
 
@@ -77,11 +78,13 @@ class Verdicts:
             filters[:0] = own_filters
             show_other = warnings.showwarning
 
-            def show(message: Warning | str, category: type[Warning], *details: Any) -> None:
+            def show(
+                message: Warning | str, category: type[Warning], *args: Any, **kw: Any
+            ) -> None:
                 if category is UntestedWarning:
                     self._untested += re.split(r"\n(?=\S)", str(message))  # details are indented
                 else:
-                    show_other(message, category, *details)
+                    show_other(message, category, *args, **kw)
 
             warnings.showwarning = show  # type: ignore[assignment]  # Python passes them by place
             return (yield)

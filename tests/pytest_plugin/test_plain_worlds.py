@@ -98,3 +98,21 @@ def test_unhandled_errors_are_reported_in_a_world_that_is_never_closed(pytester,
         ["  warning: nobody has handled LookupError at *", "    at 0.* s with seed 0:"],
         consecutive=True,
     )
+
+
+def test_an_inconclusive_test_that_may_fail_does_not_hide_a_failure(pytester):
+    pytester.makepyfile("""
+        import pytest, warnings
+        from kactors.errors import UntestedWarning
+
+        @pytest.mark.xfail
+        def test_untested():
+            warnings.showwarning("other", UserWarning, "file", 1, line="")
+            warnings.warn("untested", UntestedWarning)
+
+        def test_failure():
+            assert False
+    """)
+    result = pytester.runpytest_subprocess("--kactors-strict")
+    result.assert_outcomes(failed=2)
+    assert result.ret == 1

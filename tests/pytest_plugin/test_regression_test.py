@@ -150,3 +150,37 @@ class TestIt:
 def test_faults_are_injected_through_the_fixture_that_the_test_uses(pytester):
     test, _ = printed(pytester, "def test_it(cluster, kactors_cluster):\n    pass", 2)
     assert "    kactors_cluster.inject(" in test
+
+
+def test_exactly_what_the_module_has_and_the_test_needs_is_imported(pytester):
+    _, imports = printed(
+        pytester,
+        """
+from __future__ import annotations
+from base64 import *
+from typing import TYPE_CHECKING
+import pytest
+if TYPE_CHECKING:
+    from pathlib import Path
+\f
+NAMES = [name for name in "ab"]
+
+@pytest.fixture
+def base(): pass
+
+@pytest.fixture
+def given(base): pass
+
+def test_it(cluster, given: Path):
+    for name in NAMES:
+        b64encode(name)
+""",
+        18,
+    )
+    assert imports.splitlines()[0] == "from __future__ import annotations"
+    assert imports.endswith(" import NAMES, b64encode, base, given")
+
+
+def test_a_test_that_has_its_cluster_only_through_a_fixture_cannot_inject_faults(pytester):
+    item = pytester.getitem("def test_func(operator):\n    pass")
+    assert regression_test(item, {}, 0, [FaultsOfPart(2, (CRASH,))]) == ""
