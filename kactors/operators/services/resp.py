@@ -33,7 +33,7 @@ def encode(value: Any, version: int) -> bytes:
         case SimpleString():
             return f"+{value.text}\r\n".encode()
         case CommandError():
-            return f"-{value}\r\n".encode()
+            return f"-{value}".replace("\r", " ").replace("\n", " ").encode() + b"\r\n"
         case int():
             return b":%d\r\n" % value
         case bytes():
@@ -74,7 +74,7 @@ async def read_command(reader: asyncio.StreamReader) -> list[bytes]:
 
 
 async def _read_line(reader: asyncio.StreamReader) -> bytes:
-    return (await reader.readuntil(b"\r\n"))[:-2]
+    return (await reader.readuntil(b"\n"))[:-1].removesuffix(b"\r")
 
 
 def _parse_length(line: bytes) -> int:

@@ -35,6 +35,8 @@ async def talk(*lines: str, seconds: float = 0.0) -> list[str]:
 
 DIALOGUES: dict[str, list[tuple[str, str]]] = {
     "texts": [
+        ("SET a 0\nGET a", f"{OK}\r\n{text('0')}"),
+        (several(text("a\r\nb")), "-ERR unknown command 'a  b': this small server has no such one"),
         ("SET a 1", OK),
         ("SET a 2 NX", NOTHING),
         ("INCRBY a 4", ":5"),
