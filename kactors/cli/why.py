@@ -57,15 +57,17 @@ def why(
       2  usage error, an invalid file, or no such pod
       3  the run was interrupted
     """
-    from kactors.scenario.replaying import Repetition, image_warnings
+    from kactors.scenario.replaying import Repetition
     from kactors.scenario.runner.run import Options
 
     with broken_files_end(context):
         repetition = Repetition.named(source, images)
         chosen = repetition.seed if seed is None else seed
         loaded = at_detail(repetition.loaded, detail, lean)
-        warn(image_warnings(loaded))
+        warn(repetition.warnings_before())
         outcome, _ = run_with_progress(loaded, chosen, Options(keep_going=keep_going, why=pods))
+    if (seed, detail, lean) == (None, None, None):
+        warn(repetition.warnings_after(outcome))
     document = {
         "scenario": outcome.scenario.name,
         "seed": outcome.seed,

@@ -53,8 +53,10 @@ class Repetition:
         Raises:
             ScenarioError: there is no such scenario, or it cannot be loaded.
         """
-        if source.startswith("kactors-") and not os.path.exists(source):  # noqa: PTH110 - as above
-            return cls.of(source, find_scenario(Path(Token.parse(source).scenario)), images)
+        if source.startswith("kactors-1:"):
+            name = Token.parse(source).scenario
+            file = named_in(Path("scenarios"), name) or find_scenario(Path(name))
+            return cls.of(source, file, images)
         loaded = load(find_scenario(Path(source)), images)
         return cls(loaded, loaded.seed or 0)
 

@@ -227,3 +227,9 @@ def test_a_noisy_client_without_rights_says_so() -> None:
 
     with pytest.raises(InvalidScenario, match=r"noisy-client may not write: .*bind its service"):
         calm(controllers=(client,)).run()
+
+
+def test_a_load_takes_any_name_of_pods_and_an_empty_part_to_pad() -> None:
+    assert Listers("a", "pod", own_node=True).own_node
+    writers = Writers("a", CONFIG_MAP | {"data": None}, padding_bytes=2)
+    assert writers.padded["data"] == {"padding": "xx"}

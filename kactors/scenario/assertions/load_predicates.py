@@ -77,7 +77,8 @@ class NoOutOfMemory(Predicate):
 class LoadServed(Predicate):
     """For a share of the clients that generate API load, the latest request has succeeded.
 
-    A watcher counts as served while its watch is open.
+    A watcher counts as served while its watch is open. For other clients only requests that have
+    ended count, so one that hangs shows after the load's ``timeout_s``.
 
     Attributes:
         name: the name of the load.
@@ -97,7 +98,7 @@ class LoadServed(Predicate):
             )
         problem = f": {log.problem}" if log.problem else ""
         if not log.served:
-            return Undecided(f"no request of {self.name} has ended{problem}")
+            return Undecided(f"no running client of {self.name} has ended a request{problem}")
         served, clients = sum(log.served.values()), len(log.served)
         if served / clients >= self.share:
             return ""

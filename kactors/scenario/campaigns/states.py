@@ -6,18 +6,17 @@ from kactors.apiserver.server import ApiServer
 from kactors.etcd.server.member_base import MemberBase
 from kactors.scenario.runner.run_environment import RunEnvironment
 
-__all__ = ["Feature", "features_of"]
-
 Feature = tuple[str | int, ...]
 """A name with its values; equal in all runs that reach the same state."""
 
 
 def features_of(environment: RunEnvironment) -> frozenset[Feature]:
     """Return the features of the present state of a cluster."""
-    return frozenset(_state_features(environment))
+    parts = (_run_features, _member_features, _cache_features)
+    return frozenset(feature for part in parts for feature in part(environment))
 
 
-def _state_features(environment: RunEnvironment) -> Iterator[Feature]:
+def _run_features(environment: RunEnvironment) -> Iterator[Feature]:
     probes = environment.world.probes
     if probes is not None:
         yield from (("probe", name) for name, hits in probes.hits.items() if hits)
@@ -27,8 +26,6 @@ def _state_features(environment: RunEnvironment) -> Iterator[Feature]:
     yield "nodes ready", sample.nodes_ready
     for phase, count in sample.pods.items():
         yield "pods", phase, _size(count)
-    yield from _member_features(environment)
-    yield from _cache_features(environment)
 
 
 def _member_features(environment: RunEnvironment) -> Iterator[Feature]:

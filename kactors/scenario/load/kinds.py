@@ -129,11 +129,10 @@ class Readers(Load):
         Load.__attrs_post_init__(self)
         try:
             LabelSelector.parse(self.label_selector)
-            if "." not in self.resource:
-                find_resource(self.resource)
+            plural = "" if "." in self.resource else find_resource(self.resource).resource
         except (MalformedSelector, UnknownKind) as problem:
             raise InvalidScenario(f"{self.name} cannot read its objects: {problem}") from problem
-        if self.own_node and self.resource != "pods":
+        if self.own_node and plural != "pods":
             raise InvalidScenario(
                 f"{self.name} reads {self.resource}, and own_node selects pods: leave it out",
                 literal="own_node",
@@ -201,4 +200,4 @@ class Writers(Load):
             return self.manifest
         part = "data" if self.manifest.get("kind") == "ConfigMap" else "spec"
         padding = {"padding": "x" * self.padding_bytes}
-        return {**self.manifest, part: {**self.manifest.get(part, {}), **padding}}
+        return {**self.manifest, part: {**(self.manifest.get(part) or {}), **padding}}

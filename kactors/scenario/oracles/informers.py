@@ -138,9 +138,8 @@ class _Order:
         self._check_not_older(new, revision_of(old))
 
     def on_delete(self, obj: Object, *, final_state_unknown: bool) -> None:
-        """Store the revision of the deletion, or the last known one."""
-        del final_state_unknown
-        self._gone[key_of(obj)] = revision_of(obj)
+        """Store the revision of the deletion, or the earliest possible one if it was missed."""
+        self._gone[key_of(obj)] = revision_of(obj) + final_state_unknown
 
     def _check_not_older(self, obj: Object, before: int) -> None:
         if revision_of(obj) < before:

@@ -43,7 +43,7 @@ function followChart({ scroller, told, events, logs, find, zoom, pick }) {
     const main = scroller.querySelector("main"), over = overlay();
     if (!main || !over) return;
     const before = over.getBoundingClientRect(), names = main.clientWidth - over.clientWidth;
-    const middle = x ?? before.left + scroller.clientWidth / 2;
+    const middle = x ?? scroller.getBoundingClientRect().left + scroller.clientWidth / 2;
     const place = (middle - before.left) / before.width;
     factor = Math.min(Math.max(next, 1), 64);
     const width = names + (scroller.clientWidth - names) * factor;

@@ -28,10 +28,16 @@ def comparison_lines(comparison: Comparison) -> Iterator[str]:
         objects.setdefault(key, []).append(difference.what)
     for (field, ours, theirs), names in objects.items():
         yield (f"  {listed(names, _NAMED)}")
-        yield (f"    {field or 'number'}: built-in {ours}, programs {theirs}")
+        first = next((n for n, one in enumerate(ours) if one != theirs[n : n + 1]), len(ours))
+        values = f"built-in {_excerpt(ours, first)}, programs {_excerpt(theirs, first)}"
+        yield f"    {field or 'number'}: {values}"
 
 
 def _value_text(value: Any) -> str:
-    """Return a value as text, which may be long."""
-    text = "none" if value is None else value if isinstance(value, str) else json.dumps(value)
-    return text if len(text) <= _LONG else f"{text[:_LONG]}..."
+    return "none" if value is None else value if isinstance(value, str) else json.dumps(value)
+
+
+def _excerpt(text: str, position: int) -> str:
+    """Return a short text whole, and of a long one the part around a position."""
+    start = max(0, min(position - _LONG // 2, len(text) - _LONG))
+    return "..." * (start > 0) + text[start : start + _LONG] + "..." * (len(text) > start + _LONG)

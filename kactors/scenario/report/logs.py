@@ -45,9 +45,14 @@ def log_list(axis: Axis, logs: Sequence[SourceLog]) -> str:
     if not logs:
         return ""
     most = _lines_for_each([len(log.entries) for log in logs])
-    lines = [(line, log) for log in logs for line in log.redacted_lines(most)]
-    lines.sort(key=lambda pair: pair[0].at_s)
-    items = "".join(_log_item(axis, line, log) for line, log in lines)
+    # By true times, because those of lines are rounded, and an answer would precede its request.
+    lines = [
+        (at_ns, line, log)
+        for log in logs
+        for (at_ns, _), line in zip([*log.entries][-most:], log.redacted_lines(most), strict=True)
+    ]
+    lines.sort(key=lambda entry: entry[0])
+    items = "".join(_log_item(axis, line, log) for _, line, log in lines)
     left_out = sum(len(log.entries) + log.dropped for log in logs) - len(lines)
     summary = f"{len(lines):,} lines of {len(logs)} {'log' if len(logs) == 1 else 'logs'}"
     if left_out:

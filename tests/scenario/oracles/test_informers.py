@@ -141,3 +141,14 @@ def test_an_older_state_after_a_newer_one_is_objected_to(stage: Stage, copy: Cop
     handler.on_add(at(one, 6), is_in_initial_list=False)
 
     assert stage.signatures == ["an informer goes back in time"] * 2
+
+
+def test_an_object_that_returns_unchanged_after_a_missed_deletion_is_objected_to(
+    stage: Stage, copy: Copy
+) -> None:
+    stage.oracle.look()
+    (handler,), obj = copy.handlers, stored(stage)[0]
+    handler.on_delete(obj, final_state_unknown=True)
+    handler.on_add(obj, is_in_initial_list=False)
+
+    assert stage.signatures == ["an informer goes back in time"]
