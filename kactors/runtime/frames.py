@@ -1,6 +1,7 @@
 """The source line at which code waits, runs or raises: one of the user's, if there is one."""
 
 import dis
+import gc
 import linecache
 import sys
 from collections.abc import Iterator, Mapping, Sequence
@@ -8,6 +9,8 @@ from types import FrameType, TracebackType
 from typing import Any, Final
 
 _RUNTIMES: Final = ("kactors.runtime.", "trio.", "asyncio.")
+#: These awaitables drive a coroutine or an asynchronous generator, but have no attribute for it.
+_WRAPPERS: Final = ("async_generator_asend", "async_generator_athrow", "coroutine_wrapper")
 
 
 def is_users(frame: FrameType) -> bool:
@@ -27,10 +30,12 @@ def is_users_module(namespace: Mapping[str, Any]) -> bool:
 def awaiting(coroutine: Any) -> Iterator[FrameType]:
     """Yield the frames of a suspended coroutine, from the outermost to the innermost."""
     while coroutine is not None:
-        frame = getattr(coroutine, "cr_frame", None) or getattr(coroutine, "gi_frame", None)
-        if frame is not None:
+        if type(coroutine).__name__ in _WRAPPERS:
+            coroutine = gc.get_referents(coroutine)[0]
+        kind = next((kind for kind in ("gi", "ag") if hasattr(coroutine, f"{kind}_frame")), "cr")
+        if (frame := getattr(coroutine, f"{kind}_frame", None)) is not None:
             yield frame
-        coroutine = getattr(coroutine, "cr_await", None) or getattr(coroutine, "gi_yieldfrom", None)
+        coroutine = getattr(coroutine, "gi_yieldfrom" if kind == "gi" else f"{kind}_await", None)
 
 
 def calling(frame: FrameType | None) -> list[FrameType]:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kactors.operators.scripted.settling import Delay, Delays, is_heartbeat
+from kactors.operators.scripted.settling import Delay, Delays, _kopf_progress, is_heartbeat
 from kactors.scenario.runner.ground_truth import Change
 
 EARLIER, LATER = "2026-01-01T00:00:00Z", "2026-01-01T00:01:00.25+00:00"
@@ -58,8 +58,8 @@ def test_each_delay_is_waited_for_once():
 def test_long_delays_are_not_waited_for_and_retries_of_failures_always_are():
     delays = Delays(120.0)
     assert delays.waits_for(iter([delay(object(), 300.0)])) == ""
-    for _ in range(5):
-        assert delays.waits_for(iter([delay(object(), 1.0, failing=True)]))
+    for seconds in (1.0, 1.0, 1.0, 300.0):
+        assert delays.waits_for(iter([delay(object(), seconds, failing=True)]))
 
 
 def test_a_delay_at_another_place_is_waited_for_after_the_first():
@@ -68,3 +68,8 @@ def test_a_delay_at_another_place_is_waited_for_after_the_first():
     assert delays.waits_for(iter([delay(object(), 60.0, "retry")]))
     assert delays.waits_for(iter([delay(object(), 5.0, "handler")])).startswith("handler waits")
     assert delays.waits_for(iter([])) == ""
+
+
+@pytest.mark.parametrize("status", ["Ready", {"kopf": None}])
+def test_a_status_of_any_form_has_no_handlers_of_kopf(status):
+    assert not list(_kopf_progress({"metadata": {}, "status": status}))

@@ -16,10 +16,11 @@ from typing import Any, Final
 import attrs
 
 from kactors.api.meta import annotations_of
-from kactors.api.objects import Object
+from kactors.api.objects import Object, field
 from kactors.client.controller import Controller
 from kactors.plain_text import file_and_line
 from kactors.runtime.clock import NANOSECONDS
+from kactors.runtime.frames import awaiting, calling, is_users_module
 from kactors.scenario.runner.convergence import unsettled
 from kactors.scenario.runner.ground_truth import SIGNS_OF_LIFE, Change
 from kactors.scenario.runner.run_environment import RunEnvironment
@@ -30,6 +31,7 @@ _WAITS: Final = ("_set_result_unless_cancelled", "_release_waiter", "_on_timeout
 _PAUSES: Final = tuple(
     f"asyncio/{name}.py" for name in ("locks", "queues", "tasks", "timeouts", "events", "futures")
 )
+_SIGNALS: Final = ("asyncio/locks.py", "asyncio/queues.py")
 _LIBRARIES: Final = ("site-packages", "lib/python", "kactors/programs")
 
 _TIME: Final = re.compile(r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:?\d\d)?")
@@ -68,7 +70,7 @@ class Delays:
     """Tracks the delays that must pass before the cluster counts as settled.
 
     Args:
-        longest_s: longer delays are ignored: they are periodic checks, not retries.
+        longest_s: longer delays count as periodic checks, unless they follow a known failure.
     """
 
     def __init__(self, longest_s: float) -> None:
@@ -90,8 +92,9 @@ class Delays:
         present = {
             key: wait
             for key, wait in now.items()
-            if wait.seconds <= self._longest_s
-            and (wait.failing or key in self._awaited or wait.site not in self._passed)
+            if wait.failing
+            or key in self._awaited
+            or (wait.seconds <= self._longest_s and wait.site not in self._passed)
         }
         self._awaited = present
         last = max(present.values(), key=lambda wait: wait.seconds, default=None)
@@ -113,14 +116,11 @@ def delays_of_program(program: Any) -> Iterator[Delay]:
     for loop in process.loops:
         now = loop.time()
         for handle in tuple(loop._scheduled):
-            task = None if handle.cancelled() else _task_of(handle)
-            frames = [] if task is None else list(_frames(task.get_coro()))
-            if _only_waits(frames):
-                site = tuple(map(_site_of, frames))
+            if not handle.cancelled() and (site := _site_of_timer(handle)):
                 text = f"{program.name} waits in {_user_code_location(site)}"
                 yield Delay(handle, (program.name, *site), handle.when() - now, text)
     for thread in process.sleeping():
-        site = tuple(_outwards(thread.frame))[::-1]
+        site = tuple(map(_site_of, calling(thread.frame)))
         text = f"a thread of {program.name} sleeps in {_user_code_location(site)}"
         seconds = thread.until - process.monotonic()
         yield Delay(thread.nap, (program.name, *site), seconds, text)
@@ -157,18 +157,17 @@ def _task_of(handle: Any) -> Any:
     return None
 
 
-def _frames(awaited: Any) -> Iterator[FrameType]:
-    """Yield the frames of coroutines that await one another, from the outermost one."""
-    while awaited is not None:
-        for kind in ("cr", "gi", "ag"):
-            frame = getattr(awaited, f"{kind}_frame", None)
-            if frame is not None:
-                yield frame
-                following = "gi_yieldfrom" if kind == "gi" else f"{kind}_await"
-                awaited = getattr(awaited, following, None)
-                break
-        else:
-            return
+def _site_of_timer(handle: Any) -> Site:
+    """Return the place of the delay that a timer ends; empty if it only guards a connection."""
+    if (task := _task_of(handle)) is not None:
+        frames = list(awaiting(task.get_coro()))
+        return tuple(map(_site_of, frames)) if _only_waits(frames) else ()
+    # A program may also set a timer itself, for its own function or for a queue or an event.
+    function = getattr(handle._callback, "func", handle._callback)
+    code = getattr(function, "__code__", None)
+    if code and (is_users_module(function.__globals__) or code.co_filename.endswith(_SIGNALS)):
+        return ((code.co_filename, code.co_name, code.co_firstlineno),)
+    return ()
 
 
 def _only_waits(frames: list[FrameType]) -> bool:
@@ -178,19 +177,12 @@ def _only_waits(frames: list[FrameType]) -> bool:
     innermost = frames[-1]
     inner = innermost.f_locals.get("fut") if innermost.f_code.co_name == "wait_for" else None
     if isinstance(inner, asyncio.Task):
-        return _only_waits(list(_frames(inner.get_coro())))
+        return _only_waits(list(awaiting(inner.get_coro())))
     return innermost.f_code.co_filename.endswith(_PAUSES)
 
 
 def _site_of(frame: FrameType) -> tuple[str, str, int]:
     return frame.f_code.co_filename, frame.f_code.co_name, frame.f_lineno
-
-
-def _outwards(frame: Any) -> Iterator[tuple[str, str, int]]:
-    """Yield file, function and line of a thread's frames, from the innermost one."""
-    while frame is not None:
-        yield _site_of(frame)
-        frame = frame.f_back
 
 
 def _user_code_location(site: Site) -> str:
@@ -299,7 +291,7 @@ class Settling:
 
 def _kopf_progress(obj: Any) -> Iterator[tuple[str, str]]:
     """Yield kopf's unfinished handlers, each with its last error."""
-    progress = dict((obj.get("status") or {}).get("kopf", {}).get("progress") or {})
+    progress = dict(field(obj, "status", "kopf", "progress", default={}))
     for key, text in annotations_of(obj).items():
         with suppress(ValueError):  # other annotations may quote a spec with the same words
             if text.startswith("{") and {"started", "retries"} <= json.loads(text).keys():

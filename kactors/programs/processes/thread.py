@@ -90,7 +90,7 @@ class ProgramThread:
         handled: the number of signals with a handler that were delivered to it.
         wanted: the lock for which it waits.
         gives_up: whether that wait has a timeout.
-        nap: the present `sleep`, an object of its own; nothing while it does not sleep.
+        nap: an object of its own for the present `sleep` or `wait_until` with a timeout, if any.
         until: when that is over, by the host's monotonic time.
     """
 
@@ -293,12 +293,17 @@ class ProgramThread:
             timeout: the maximum time in seconds; negative for no limit.
         """
         deadline = None if timeout < 0 else self.process.monotonic() + timeout
-        while not condition():
-            left = None if deadline is None else deadline - self.process.monotonic()
-            if left is not None and left <= 0:
-                return False
-            self.wait(left)
-        return True
+        if deadline is not None:
+            self.until, self.nap = deadline, object()
+        try:
+            while not condition():
+                left = None if deadline is None else deadline - self.process.monotonic()
+                if left is not None and left <= 0:
+                    return False
+                self.wait(left)
+            return True
+        finally:
+            self.nap = None
 
     def sleep(self, seconds: float) -> None:
         """Let virtual time pass."""
