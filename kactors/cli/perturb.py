@@ -13,7 +13,7 @@ from kactors.cli.options import DURATION, kubernetes_option
 from kactors.cli.output import echo, prints_text
 from kactors.cli.scenarios import ScenarioFile, broken_files_end, images_option
 from kactors.cli.searching import Search, search_options
-from kactors.cli.shared_options import RenamedOption
+from kactors.cli.shared_options import RenamedOption, spelling_of
 from kactors.safe_output import write_baseline, write_text
 from kactors.search.dask_workers import Workers
 from kactors.search.limits import family_cpu_s
@@ -141,7 +141,8 @@ def perturb(
       3  inconclusive: nothing was tested, a run is missing, or the campaign was interrupted
     """
     began_cpu_s = family_cpu_s()  # the imports take seconds
-    search.runner.limit(cpu_s=max_cpu_time or None)
+    if max_cpu_time or spelling_of("max_cpu_time") != "--cpu-budget":  # there 0 has meant none
+        search.runner.limit(cpu_s=max_cpu_time)
     _check_usage(context, search.jobs, subject)
     _check_programs(context, subject)
     from kactors.faults.names import choose_faults

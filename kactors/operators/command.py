@@ -4,7 +4,7 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import nullcontext
 from math import inf
 from pathlib import Path
-from typing import Any, Final, Protocol
+from typing import Any, Final
 
 import attrs
 
@@ -25,6 +25,7 @@ from kactors.scenario.replay import replay_source
 from kactors.scenario.report import draw
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.scenario import Scenario
+from kactors.search.failure_files import FailureFiles
 from kactors.search.inputs import recording
 from kactors.search.runner import Runner
 
@@ -34,20 +35,6 @@ _NAMED_MAX: Final = 30
 
 class UnknownWorkload(ScenarioError):
     """No workload has one of the names that were asked for."""
-
-
-class ReplayFolder(Protocol):
-    """The folder for the files of findings; its methods return None if it cannot be written to."""
-
-    def write_source(
-        self, scenario: str, seed: int, signature: str, source: str, page: str = ""
-    ) -> Path | None:
-        """Write a replay file and its report; return the replay file."""
-        ...
-
-    def write_text(self, name: str, text: str) -> Path | None:
-        """Write any other file, and return its path."""
-        ...
 
 
 @attrs.frozen(kw_only=True)
@@ -88,7 +75,7 @@ class SavedCampaign:
 
 def run_campaign(
     target: Target,
-    folder: ReplayFolder,
+    folder: FailureFiles,
     runner: Runner,
     *,
     seed: int = 0,
@@ -104,41 +91,35 @@ def run_campaign(
         UnknownWorkload: ``target.workload`` matches nothing.
         ScenarioError: the target cannot be tested; see `perturb`.
     """
-    with recording() if runner.resume else nullcontext():
-        return _run_campaign(target, folder, runner, seed, options)
-
-
-def _run_campaign(
-    target: Target, folder: ReplayFolder, runner: Runner, seed: int, options: dict[str, Any]
-) -> SavedCampaign:
     say = runner.display.say
-    checkpoint = Checkpoint(runner.resume, repr((seed, attrs.evolve(target, workload=()))), say)
-    tested: Scenario | Sequence[Workload]
-    with runner.enforced():  # helm runs here, and an operator that creates its CRDs
-        samples = _samples_of(target) if target.samples else None
-        if samples is not None:
-            tested, files = samples.workloads(), samples.loaded
-            name = samples.installation.program().name
-            for note in samples.installation.notes:
-                say(f"note: {note}")
-        else:
-            tested, name, files = _scenario_of(target)
-    first = next(iter(files.values()))
-    saver, progress = _Saver(files, folder, say), _Progress(first.scenario.name, runner)
-    with nullcontext() if samples else located(first.path, first.source):
-        result = perturb(
-            tested,
-            name,
-            seed=seed,
-            progress=progress.after_plan,
-            runner=runner,
-            on_found=saver.save_at_once,
-            on_note=say,
-            on_tried=progress.after_change,
-            on_total=progress.set_total,
-            checkpoint=checkpoint,
-            **options,
-        )
+    with recording() if runner.resume else nullcontext():
+        checkpoint = Checkpoint(runner.resume, repr((seed, attrs.evolve(target, workload=()))), say)
+        tested: Scenario | Sequence[Workload]
+        with runner.enforced():  # helm runs here, and an operator that creates its CRDs
+            samples = _samples_of(target) if target.samples else None
+            if samples is not None:
+                tested, files = samples.workloads(), samples.loaded
+                name = samples.installation.program().name
+                for note in samples.installation.notes:
+                    say(f"note: {note}")
+            else:
+                tested, name, files = _scenario_of(target)
+        first = next(iter(files.values()))
+        saver, progress = _Saver(files, folder, say), _Progress(first.scenario.name, runner)
+        with nullcontext() if samples else located(first.path, first.source):
+            result = perturb(
+                tested,
+                name,
+                seed=seed,
+                progress=progress.after_plan,
+                runner=runner,
+                on_found=saver.save_at_once,
+                on_note=say,
+                on_tried=progress.after_change,
+                on_total=progress.set_total,
+                checkpoint=checkpoint,
+                **options,
+            )
     names = samples.names if samples else []
     # Only a campaign that gets to its end comes across all names.
     wanted = target.workload if result.is_exhaustive and not runner.out_of_time else ()
@@ -186,9 +167,7 @@ def _scenario_of(target: Target) -> tuple[Scenario, str, dict[str, LoadedScenari
     if target.kubernetes:
         topology = attrs.evolve(tested.topology, kubernetes=target.kubernetes)
         tested = attrs.evolve(tested, topology=topology)
-    if target.detail:
-        tested = with_detail(tested, target.detail)
-    return tested, name, {tested.name: loaded}
+    return with_detail(tested, target.detail), name, {tested.name: loaded}
 
 
 @attrs.define
@@ -247,7 +226,7 @@ class _Saver:
     """
 
     files: Mapping[str, LoadedScenario]
-    folder: ReplayFolder
+    folder: FailureFiles
     say: Callable[[str], None]
     names: dict[tuple[str, ...], str] = attrs.Factory(dict)
 
@@ -261,8 +240,11 @@ class _Saver:
     def save(self, finding: Found) -> Path | None:
         """Write the files of a finding, replacing those of its kind; return the replay file."""
         outcome, (scenario, signature, subject) = finding.outcome, finding.kind
+        if finding.evidence.field.startswith("at "):  # panics also differ by their lines
+            subject = finding.evidence.field
         taken = any(kind[:2] == (scenario, signature) for kind in self.names)
-        name = self.names.setdefault(finding.kind, f"{signature} {subject}" if taken else signature)
+        words = f"{signature} {subject or 'other'}" if taken else signature
+        name = self.names.setdefault((scenario, signature, subject), words)
         loaded = self.files[scenario]
         why = f"{finding.perturbed.text}\n{outcome.violations[0].text}"
         has_reference = finding.perturbed.pattern != "spec"

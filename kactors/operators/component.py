@@ -10,7 +10,7 @@ from kactors.cluster.http_front import HTTP_FRONT
 from kactors.controllers.controller_manager import CONTROLLERS
 from kactors.faults.fault import Fault
 from kactors.faults.host import Bounce, KillActor
-from kactors.faults.network import Direction, Isolate
+from kactors.faults.network import Isolate
 from kactors.faults.when import For, Start, When
 from kactors.scenario.errors import ScenarioError
 from kactors.scenario.scenario import Scenario
@@ -55,12 +55,10 @@ class Component:
 
         A program may react to the response within microseconds; components need longer.
         """
-        if self.sort == "program":
-            return (self.away(arrival, seconds),)
-        stored = self.away(attrs.evolve(arrival, delay=STORED_S), seconds)
-        if HTTP_FRONT not in self.writers:
-            return (stored,)
-        return (Isolate(self.host, Direction.IN, start=arrival, end=For(2 * STORED_S)), stored)
+        stored = arrival if self.sort == "program" else attrs.evolve(arrival, delay=STORED_S)
+        away = self.away(stored, seconds)
+        # A node is only cut off, because its crash would take its pods along.
+        return (away, self.restarted(stored)) if self.actor in _ON_NODES else (away,)
 
     def away(self, start: Start, seconds: float) -> Fault:
         """Return the fault that pauses or disconnects the component."""
@@ -77,25 +75,24 @@ def component_of(scenario: Scenario, name: str) -> Component:
     """
     for controller in scenario.controllers:
         if controller.name == name:
-            pattern = f"{name}-*/*" if controller.replicas > 1 else f"{name}/*"
+            pattern = f"{name}-[0-9]*/*" if controller.replicas > 1 else f"{name}/*"
             return Component(name, controller.hosts[0], "", pattern, pattern, "controller")
     if name in [program.name for program in scenario.programs]:
         return Component(name, name, "", f"*/{HTTP_FRONT}*", f"*/{HTTP_FRONT}*", "program")
     if name == SCHEDULER:
         return Component(name, "@scheduler", SCHEDULER, f"*/{SCHEDULER}*", f"*/{SCHEDULER}*")
-    if name in _ON_NODES and scenario.topology.nodes:
+    if name in _ON_NODES:
+        if not scenario.topology.nodes:
+            raise UnknownComponent(f"the scenario has no {name}: give it a node")
         host = scenario.topology.node_names[0]
         return Component(name, host, name, f"{host}/{name}*", f"{host}/{name}*")
     manager = f"*/{CONTROLLER_MANAGER}"
-    if name == CONTROLLER_MANAGER:
-        return Component(name, "@controllers", CONTROLLER_MANAGER, f"{manager}*", f"{manager}*")
-    if name in CONTROLLERS:
+    if name == CONTROLLER_MANAGER or name in CONTROLLERS:
         # A program has one way to the apiserver for all of its controllers.
-        replaced = CONTROLLER_MANAGER in scenario.topology.replaced
-        writers = f"{manager}*" if replaced else f"{manager}/{name}*"
+        is_whole = CONTROLLER_MANAGER in (name, *scenario.topology.replaced)
+        writers = f"{manager}*" if is_whole else f"{manager}/{name}*"
         return Component(name, "@controllers", CONTROLLER_MANAGER, f"{manager}*", writers)
-    own = [controller.name for controller in scenario.controllers]
-    own += [program.name for program in scenario.programs]
+    own = [*(one.name for one in scenario.controllers), *(one.name for one in scenario.programs)]
     known = [*own, SCHEDULER, CONTROLLER_MANAGER, *_ON_NODES, *CONTROLLERS]
     near = get_close_matches(name, known, n=3) or known
     raise UnknownComponent(f"there is no controller {name!r}: give {' or '.join(near)}")

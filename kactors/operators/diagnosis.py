@@ -10,6 +10,7 @@ from kactors.images.names import without_tag
 from kactors.node.runtime.access import SimulatedCall
 from kactors.operators.logs import failed_handlers, is_error, readable, shape_of
 from kactors.operators.observation import Observed
+from kactors.plain_text import listed
 from kactors.scenario.runner.end_differences import Difference
 
 _LAST_LINES: Final = 5
@@ -43,7 +44,7 @@ def calls_text(calls: Collection[SimulatedCall]) -> str:
         texts.setdefault(
             key, port if call.port else f"the command {call.request!r} in {call.image}"
         )
-    return _first_few(texts.values())
+    return listed(texts.values(), _SHOWN_MAX)
 
 
 def causes(observed: Observed) -> str:
@@ -55,7 +56,7 @@ def causes(observed: Observed) -> str:
             "give its image or a stand-in with --images"
         )
     if observed.absent:
-        lines.append(f"it asked for objects that do not exist: {_first_few(observed.absent)}")
+        lines.append(f"it asked for objects that do not exist: {listed(observed.absent, 3)}")
     log = [text for _, text in readable(observed.log)]
     errors = {shape_of(text): text for text in log if is_error(text)}
     shown = list(errors.values())[-_SHOWN_MAX:] or list(dict.fromkeys(log[-_LAST_LINES:]))
@@ -103,7 +104,7 @@ def may_still_come(
     It cannot be blamed for work that it has not come to. It has come to an object if, after the
     fault, it has made a write that comes later than that object's in the run without faults.
     """
-    if not (differences and _both_wait(observed, faultless)):
+    if any(one.topic == "data" for one in differences) or not _both_wait(observed, faultless):
         return False
     usual = [event for _, event in faultless.writes if not event.is_custom]
     made = {(event.title, event.effect) for _, event in observed.writes if event.at_s > fault_s}
@@ -113,7 +114,7 @@ def may_still_come(
 
     def is_ahead(difference: Difference) -> bool:
         titles = [event.title for event in usual]
-        if difference.topic == "data" or difference.title not in titles:
+        if difference.title not in titles:
             return False
         is_workload = written[difference.title].resource in _WORKLOADS
         later = usual[len(titles) - titles[::-1].index(difference.title) :]
@@ -178,12 +179,6 @@ def unfinished_state(resource: Object) -> str:
         if is_ready and condition.get("status") != "True":
             return f"the condition {condition['type']}={condition.get('status')}"
     return ""
-
-
-def _first_few(texts: Iterable[str]) -> str:
-    listed = list(texts)
-    more = f" and {len(listed) - _SHOWN_MAX} more" if listed[_SHOWN_MAX:] else ""
-    return ", ".join(listed[:_SHOWN_MAX]) + more
 
 
 def stand_in_source(calls: Iterable[SimulatedCall]) -> str:

@@ -7,7 +7,7 @@ and informers of different kinds that are not in step, as in kubernetes#88097.
 import re
 from bisect import bisect_right
 from collections.abc import Iterator, Sequence
-from itertools import chain, pairwise
+from itertools import chain, pairwise, starmap
 from math import ceil
 from typing import Final
 
@@ -125,9 +125,8 @@ class Planner:
             return []
         firsts = [moment for moment in moments if not moment.repeated]
         deletions = [moment for moment in firsts if moment.event.effect in _DELETIONS]
-        updated = dict.fromkeys(
-            moment.write.resource for moment in moments if moment.write.verb == "update"
-        )
+        writes = (moment.write for moment in moments)
+        updated = {write.resource: write.at_s for write in writes if write.verb == "update"}
         plans = [
             *self._reverted_state_plans(moments),
             *self._unseen_pods(),
@@ -138,17 +137,14 @@ class Planner:
             *map(self._stale_cache_plan, firsts),
             *map(self._reordered_list_plan, self.seen.resources if not self.since_s else ()),
             *map(self._late_watch_plan, firsts),
-            *map(self._conflict_plan, updated),
+            *starmap(self._conflict_plan, updated.items()),
         ]
         return sorted(plans, key=lambda plan: plan.rank)
 
     def leader_plans(self) -> list[Perturbed]:
         """Return the plans for two replicas: a write arrives when the other one has taken over."""
-        return [
-            self._former_leader_plan(moment)
-            for moment in self._moments()
-            if moment.rank <= Rank.LIKELY
-        ]
+        likely = (moment for moment in self._moments() if moment.rank <= Rank.LIKELY)
+        return list(map(self._former_leader_plan, likely))
 
     @property
     def _step_times(self) -> list[float]:
@@ -164,6 +160,11 @@ class Planner:
     def _back_s(self) -> float:
         """The time from a restart until the component is at work again."""
         return self.seen.lease_s + _START_S
+
+    @property
+    def _takeover_s(self) -> float:
+        """The time after a restart in which a part of Kubernetes does not list anything."""
+        return _TAKEOVER_S if self.component.actor == CONTROLLER_MANAGER else 0.0
 
     def _moments(self) -> list[Moment]:
         """Return the writes that differ in object, fields or step; of equal ones only a few."""
@@ -206,8 +207,15 @@ class Planner:
         self, pattern: str, text: str, rank: Rank, span: tuple[float, float], *faults: Fault
     ) -> Perturbed:
         """Return a plan; ``span`` has the times of the disturbance and of the last restart."""
-        chaos_s = 0 if self.component.sort == "built-in" else ceil(span[1] + self._back_s)
+        chaos_s = ceil(span[1] + (0 if self.component.sort == "built-in" else self._back_s))
         return Perturbed(pattern, text, FaultPlan(faults), rank, span[0], chaos_s)
+
+    def _plan_at(
+        self, moment: Moment, pattern: str, text: str, rank: Rank, *faults: Fault, more_s: float = 0
+    ) -> Perturbed:
+        """Return a plan that begins with a write; its faults last ``more_s`` longer than usual."""
+        span = (moment.write.at_s, moment.write.at_s + _AWAY_S + more_s)
+        return attrs.evolve(self._plan(pattern, text, rank, span, *faults), between=(moment.event,))
 
     def _write_trigger(self, write: Written, delay: float = 0.0) -> When:
         return written(self.component, write.verb, write.resource, write.occurrence, delay)
@@ -229,22 +237,20 @@ class Planner:
     def _crash_plan(self, moment: Moment) -> Perturbed:
         write = moment.write
         faults = self.component.crash(self._write_trigger(write), _AWAY_S)
-        span = (write.at_s, write.at_s + _AWAY_S)
-        plan = self._plan("crash", f"crash after {write}", moment.rank, span, *faults)
+        plan = self._plan_at(moment, "crash", f"crash after {write}", moment.rank, *faults)
         return attrs.evolve(plan, between=tuple(filter(None, (moment.event, moment.following))))
 
     def _stale_cache_plan(self, moment: Moment) -> Perturbed:
         write, component = moment.write, self.component
-        stale: Fault = late_caches(self._write_trigger(write), _AWAY_S)
+        stale: Fault = late_caches(self._write_trigger(write), _AWAY_S + self._takeover_s)
         if component.sort == "program" and self.seen.reads_caches:
             stale = StaleCaches(
                 component.host, start=self._write_trigger(write), end=For(self._back_s)
             )
         restart = component.restarted(self._write_trigger(write, STORED_S))
         rank = Rank.POSSIBLE if moment.event.effect != "changed" else Rank.UNLIKELY
-        span = (write.at_s, write.at_s + _AWAY_S)
-        plan = self._plan("stale", f"stale caches after {write}", rank, span, stale, restart)
-        return attrs.evolve(plan, between=(moment.event,))
+        text = f"stale caches after {write}"
+        return self._plan_at(moment, "stale", text, rank, stale, restart, more_s=self._takeover_s)
 
     def _reverted_state_plans(self, moments: list[Moment]) -> Iterator[Perturbed]:
         """Yield plans in which a state comes back that has made the component delete an object."""
@@ -376,35 +382,30 @@ class Planner:
         fields = {"verb": "list", "resource": resource}
         lists = Messages("api.request", self.component.readers, "*", fields)
         text = f"restarts, and gets its list of {resource} later than others"
-        late_s = _LATE_S + (self.seen.lease_s if self.component.sort == "program" else 0)
-        if self.component.actor == CONTROLLER_MANAGER:
-            late_s += _TAKEOVER_S
-        late = Hold(lists, start=At(1.0), end=For(late_s))
+        late_s = _LATE_S + self._takeover_s
+        lease_s = self.seen.lease_s if self.component.sort == "program" else 0
+        late = Hold(lists, start=At(1.0), end=For(late_s + lease_s))
         restart = self.component.restarted(At(1.1))
-        return self._plan("reordered", text, Rank.UNLIKELY, (1.1, 1 + _LATE_S), late, restart)
+        return self._plan("reordered", text, Rank.UNLIKELY, (1.1, 1 + late_s), late, restart)
 
     def _late_watch_plan(self, moment: Moment) -> Perturbed:
         write = moment.write
         late = late_watches(self.component, self._write_trigger(write))
         rank = Rank.POSSIBLE if moment.event.effect == "created" else Rank.UNLIKELY
-        span = (write.at_s, write.at_s + _AWAY_S)
-        plan = self._plan("late", f"watches are late after {write}", rank, span, late)
-        return attrs.evolve(plan, between=(moment.event,))
+        return self._plan_at(moment, "late", f"watches are late after {write}", rank, late)
 
     def _pause_plan(self, moment: Moment) -> Perturbed:
         """Return the plan in which an attempt goes on when a deletion has had all its effects."""
         write, event = moment.write, moment.event
         pause = Pause(self.component.host, start=self._write_trigger(write), end=For(_AWAY_S))
         rank = Rank.LIKELIEST if event.is_custom and event.effect == "gone" else Rank.UNLIKELY
-        span = (write.at_s, write.at_s + _AWAY_S)
-        plan = self._plan("slow", f"stands still after {write}", rank, span, pause)
-        return attrs.evolve(plan, between=(event,))
+        return self._plan_at(moment, "slow", f"stands still after {write}", rank, pause)
 
-    def _conflict_plan(self, resource: str) -> Perturbed:
+    def _conflict_plan(self, resource: str, last_update_s: float) -> Perturbed:
         text = f"another client changes {resource} right before each update"
         until_s = self.scenario.chaos_s
         if self.component.sort != "built-in":
-            until_s = max(until_s, ceil(self.seen.quiet_s))
+            until_s = max(until_s, ceil(self.seen.quiet_s), ceil(last_update_s + _STEP_S))
         fault = conflicts(self.component, resource, until_s)
         return self._plan("conflict", text, Rank.POSSIBLE, (self.since_s, until_s), fault)
 
@@ -418,6 +419,5 @@ class Planner:
         held = Hold(request, start=start, end=For(late_s))
         pause = Pause(write.host, start=start, end=For(late_s))
         text = f"the leader stands still, and its {write} arrives after the other has taken over"
-        span = (write.at_s, write.at_s + _START_S + _AWAY_S + _AWAY_S)
-        plan = self._plan("leaders", text, Rank.UNLIKELY, span, held, pause)
-        return attrs.evolve(plan, between=(moment.event,))
+        more_s = _START_S + _AWAY_S
+        return self._plan_at(moment, "leaders", text, Rank.UNLIKELY, held, pause, more_s=more_s)

@@ -69,3 +69,14 @@ def test_a_replay_file_has_the_program_that_was_tested(
 
     replayed = load(tmp_path / "replay.py").scenario
     assert [one.program for one in replayed.programs if one.must_pause] == [tested]
+
+
+@pytest.mark.parametrize(("option", "is_late"), [("--max-cpu-time", True), ("--cpu-budget", False)])
+def test_a_cpu_time_of_zero_is_a_limit_except_in_the_earlier_spelling(monkeypatch, option, is_late):
+    def stop(_target, _folder, runner, **_):
+        raise InvalidScenario(f"late: {runner.left_s <= 0}")
+
+    monkeypatch.setattr("kactors.operators.command.run_campaign", stop)
+    done = CliRunner().invoke(main, ["perturb", "lifecycle", "--controller", "x", option, "0"])
+
+    assert f"late: {is_late}" in done.stderr

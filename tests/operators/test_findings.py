@@ -3,10 +3,12 @@
 import json
 from types import SimpleNamespace
 
+from kactors.operators import command
 from kactors.operators.findings import Evidence, Found, _history
 from kactors.operators.logs import last_panic, lines_around, panic_place, readable
 from kactors.operators.observation import ObjectEvent, Observed
 from kactors.scenario import Scenario
+from kactors.search.failure_files import FailureFiles
 
 
 def test_after_a_restart_the_log_shows_the_work_and_unusual_lines_instead_of_the_banner() -> None:
@@ -76,3 +78,15 @@ def test_an_earlier_crash_that_loses_more_of_the_same_work_is_the_same_bug():
 
     assert later.is_same_bug(crash_that_loses("Service a", "Db a"))
     assert not later.is_same_bug(crash_that_loses("Service a"))
+
+
+def test_panics_in_two_lines_of_one_function_get_a_replay_file_each(tmp_path, monkeypatch):
+    for name in ("replay_source", "of_file", "draw"):
+        monkeypatch.setattr(command, name, lambda *_, **__: "")
+    scenario, plan = Scenario(name="db"), SimpleNamespace(pattern="crash", text="")
+    outcome = SimpleNamespace(scenario=scenario, signature="panics", seed=0, violations=[plan])
+    places = ("at main.go:10 in Reconcile", "at main.go:20 in Reconcile", "")
+    findings = [Found(plan, outcome, 1, Evidence(field=place)) for place in places]
+    saver = command._Saver({"db": None}, FailureFiles(tmp_path), print)
+
+    assert len({saver.save(finding) for finding in findings * 2}) == len(findings)

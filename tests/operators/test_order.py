@@ -9,9 +9,10 @@ import attrs
 import pytest
 
 from kactors.cluster.clients import RIVAL_ANNOTATION
+from kactors.faults.host import KillActor
 from kactors.node.runtime.access import SimulatedCall
 from kactors.operators import Workload, perturb
-from kactors.operators.component import Component
+from kactors.operators.component import Component, component_of
 from kactors.operators.diagnosis import awaits_replacement, lasting_error, may_still_come
 from kactors.operators.fault_campaign import _held_up_work
 from kactors.operators.observation import Effect, ObjectEvent, Observed, Written
@@ -87,6 +88,31 @@ def test_the_old_spec_that_has_deleted_data_comes_back_for_as_long_as_that_took(
 
     assert "a cache of databases from before delete secrets" in stale.text
     assert stale.chaos_s > stale.at_s + 40
+
+
+def plan_for(component: Component, pattern: str, at_s: float) -> Perturbed:
+    """Return the plan of a pattern for a component that updates one object."""
+    seen = Observed((write(at_s, "changed", "pods/a"),), (), (), 0, reads_caches=True, log=())
+    plans = Planner(STEPS, component, seen).plans()
+    return next(plan for plan in plans if plan.pattern == pattern)
+
+
+def test_caches_are_stale_until_the_next_controller_manager_has_listed() -> None:
+    """It gets the Lease up to 25 s after the end of its predecessor."""
+    stale = plan_for(component_of(STEPS, "job-controller"), "stale", 60)
+
+    assert stale.plan.faults[0].end.seconds > 25
+    assert stale.chaos_s > 60 + 25
+
+
+def test_a_crash_of_the_kubelet_restarts_it() -> None:
+    crash = plan_for(component_of(STEPS, "kubelet"), "crash", 2)
+
+    assert KillActor in map(type, crash.plan.faults)
+
+
+def test_conflicts_last_until_an_update_that_comes_long_after_the_last_step() -> None:
+    assert plan_for(OPERATOR, "conflict", 70).plan.faults[0].end.seconds > 70
 
 
 @pytest.mark.nightly
@@ -180,6 +206,15 @@ def test_an_operator_that_is_held_up_is_blamed_only_for_work_that_it_has_gone_pa
     differences = [Difference("missing", missing, "")]
 
     assert may_still_come(differences, crashed, attrs.evolve(usual, calls=calls), 2) == is_excused
+
+
+def test_lost_data_is_not_excused_by_other_work_that_may_still_come():
+    calls = (SimulatedCall("db", 6379, ""),)
+    seen = Observed((write(2, "created", "secrets/tls"),), (), (), 0, True, (), calls=calls)
+    missing, lost = Difference("missing", "secrets/tls", ""), Difference("data", "claims/db", "")
+
+    assert may_still_come([missing], seen, seen, 3)
+    assert not may_still_come([lost, missing], seen, seen, 3)
 
 
 def test_old_pods_that_are_ready_are_excused_only_while_the_operator_waits_for_its_database():

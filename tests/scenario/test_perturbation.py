@@ -82,11 +82,20 @@ def test_of_several_replicas_the_leader_is_crashed() -> None:
     assert "announcer-2" in repr(crash.plan)
 
 
-def test_a_controller_is_not_taken_for_one_whose_name_begins_alike() -> None:
-    writers = component_of(SCENARIO, "announcer").writers
+@pytest.mark.parametrize("replicas", [1, 2])
+def test_a_controller_is_not_taken_for_one_whose_name_begins_alike(replicas: int) -> None:
+    controller = CustomController(Announcer, replicas=replicas)
+    writers = component_of(attrs.evolve(SCENARIO, controllers=(controller,)), "announcer").writers
 
-    assert matches_address(writers, "announcer", "announcer")
+    assert matches_address(writers, controller.hosts[-1], "announcer")
     assert not matches_address(writers, "announcer-cleaner", "announcer-cleaner")
+
+
+def test_a_kubelet_needs_a_node() -> None:
+    scenario = Scenario(name="empty", topology=Topology.of(masters=1, nodes=0))
+
+    with pytest.raises(UnknownComponent, match="give it a node"):
+        component_of(scenario, "kubelet")
 
 
 @pytest.mark.slow
