@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
+from functools import partial
+from inspect import signature
 from typing import TYPE_CHECKING, Any
 
 import attrs
@@ -13,7 +15,7 @@ from kactors.bench.workloads.config import Workload
 from kactors.bench.workloads.gates import open_gates
 from kactors.scheduler.config import PluginChoice, PointChoice, Profile, SchedulerConfig
 from kactors.scheduler.framework.cycle_state import Handle
-from kactors.scheduler.framework.framework import EXTENSION_POINTS, PluginFactory, Registry
+from kactors.scheduler.framework.framework import EXTENSION_POINTS, Registry
 from kactors.scheduler.framework.plugin import Plugin
 from kactors.scheduler.plugins.gang_scheduling import GangScheduling
 from kactors.scheduler.plugins.registry import default_registry
@@ -123,7 +125,7 @@ class Settings:
         names = [plugin.name for plugin in dict.fromkeys(self.plugins)]
         if twice := next((name for name in names if names.count(name) > 1), None):
             raise BenchError(f"two plugins are called {twice!r}: give each class its own name")
-        added = {plugin.name: _plugin_factory(plugin) for plugin in self.plugins}
+        added = {plugin.name: partial(_make_plugin, plugin) for plugin in self.plugins}
         return {**default_registry(), **added}
 
 
@@ -135,17 +137,10 @@ def _has_gangs(config: SchedulerConfig | None) -> bool:
     )
 
 
-def _plugin_factory(plugin: Any) -> PluginFactory:
-    """Return a factory for a plugin class that takes either no arguments or two.
-
-    The two are the plugin's arguments and the `Handle`.
-    """
-
-    def make_plugin(args: Any, handle: Handle) -> Plugin:
-        try:
-            instance: Plugin = plugin(args, handle)
-        except TypeError:
-            instance = plugin()
-        return instance
-
-    return make_plugin
+def _make_plugin(plugin: Callable[..., Plugin], args: Any, handle: Handle) -> Plugin:
+    """Create a plugin whose class takes either no arguments, or its own and the `Handle`."""
+    try:
+        signature(plugin).bind(args, handle)
+    except TypeError:
+        return plugin()
+    return plugin(args, handle)

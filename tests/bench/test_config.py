@@ -13,8 +13,10 @@ from kactors.bench.workloads.operations import (
     CreateNamespaces,
     CreateNodes,
     CreatePods,
+    Operation,
     Sleep,
 )
+from kactors.bench.workloads.workload_warnings import warnings_of_operations
 from tests.bench.objects import written
 
 POD = "kind: Pod\nmetadata: {generateName: p-}\nspec: {containers: []}\n"
@@ -55,6 +57,47 @@ def test_a_configuration_becomes_operations(tmp_path: Path) -> None:
     assert pause == Sleep(index=5, seconds=60.5)
     assert isinstance(pods, CreatePods)
     assert (pods.namespace, pods.measured, workload.pods) == ("namespace-6", True, 3)
+
+
+def operations_of(folder: Path, *steps: str) -> tuple[Operation, ...]:
+    """Return the operations of a workload with some steps, and a last one that measures."""
+    last = "opcode: createPods, count: 1, collectMetrics: true"
+    listed = ", ".join(f"{{{step}}}" for step in (*steps, last))
+    text = f"- {{name: A, workloadTemplate: [{listed}], workloads: [{{name: W}}]}}"
+    return read_config(written(folder, text))[0].operations
+
+
+def test_zero_values_mean_the_defaults_as_in_go(tmp_path: Path) -> None:
+    written(tmp_path, POD, "pod.yaml")
+    churn, barrier, _ = operations_of(
+        tmp_path,
+        "opcode: churn, mode: create, templatePaths: [pod.yaml], intervalMilliseconds: 0",
+        "opcode: barrier, stageRequirement: ''",
+    )
+
+    assert (churn.interval_seconds, barrier.attempted) == (0.5, False)
+
+
+def test_a_selector_spells_a_truth_value_as_labels_do(tmp_path: Path) -> None:
+    barrier, _ = operations_of(tmp_path, "opcode: barrier, labelSelector: {big: true, rack: 1}")
+
+    assert barrier.selector.matches({"big": "true", "rack": "1"})
+
+
+def test_each_set_of_pods_counts_for_the_default_namespaces_of_later_steps(tmp_path: Path) -> None:
+    sets = "opcode: createPodSets, count: 3, namespacePrefix: set, createPodsOp: {count: 1}"
+
+    assert operations_of(tmp_path, sets)[-1].namespace == "namespace-3"
+
+
+@pytest.mark.parametrize(("between", "warns"), [("barrier", True), ("deletePods", False)])
+def test_a_name_that_an_earlier_step_has_used_gets_a_warning(tmp_path, between, warns):
+    written(tmp_path, POD.replace("generateName: p-", "name: p-{{.Index}}"), "pod.yaml")
+    pods = "opcode: createPods, count: 2, namespace: x, podTemplatePath: pod.yaml"
+    step = f"opcode: {between}" + ", namespace: x" * (between == "deletePods")
+    warnings = warnings_of_operations(operations_of(tmp_path, pods, step, pods))
+
+    assert ("step 2 repeats the name p-0" in "".join(warnings)) == warns
 
 
 def test_templates_are_found_beside_the_folder_too(tmp_path: Path) -> None:
@@ -112,7 +155,7 @@ def test_a_changed_template_is_read_again(tmp_path: Path) -> None:
         ("Attempted", "Bound", 8, "Scheduled or Attempted"),
         ("mode: recreate", "mode: shake", 9, "create or recreate"),
         ("number: 2, ", "", 9, "number is missing"),
-        ("intervalMilliseconds: 50", "intervalMilliseconds: 0", 9, "at least 1"),
+        ("countParam: $nodes", "countParam: $nodes, nodeTemplatePath: pod.yaml", 5, "not a Node"),
         ("templatePaths: [pod.yaml]", "templatePaths: [pot.yaml]", 9, "no template 'pot.yaml'"),
         ("1m500ms", "1 minute", 10, "a duration such as 500ms"),
         ("collectMetrics: true, ", "", 2, "0 steps"),

@@ -44,7 +44,7 @@ def test_what_is_not_understood_is_refused_before_anything_runs(tmp_path: Path, 
     file = written(tmp_path, HEAD + text + "\n", "pod.yaml")
 
     with pytest.raises(BrokenConfig, match=r"pod\.yaml:3: "):
-        read_template(file)
+        read_template(file).with_values({})
 
 
 @pytest.mark.parametrize("text", ["[]", "kind: 1", "metadata: {}", "kind: Pod\nmetadata: x"])
@@ -73,3 +73,14 @@ def test_later_objects_are_those_that_yaml_would_give(tmp_path, value):
 
 def test_a_missing_field_does_no_harm_in_a_comment(tmp_path):
     assert name_of(tmp_path, "x # {{.nothing}}", 0, 1) == "x"
+
+
+def test_numbers_and_truth_values_become_text_where_a_pod_has_text(tmp_path):
+    spec = "spec: {priority: {{.Index}}, tolerations: [{value: 1}]}"
+    text = f"{HEAD}x\n  labels:\n    rack: {{{{.Index}}}}\n    big: true\n{spec}"
+    template = read_template(written(tmp_path, text))
+
+    for index in range(5):
+        pod = template.object(index, 5)
+        assert pod["metadata"]["labels"] == {"rack": str(index), "big": "true"}
+        assert pod["spec"] == {"priority": index, "tolerations": [{"value": "1"}]}

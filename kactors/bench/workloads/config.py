@@ -346,13 +346,10 @@ def workload_with_params(file: Path, name: str, params: Mapping[str, int]) -> Wo
 
 
 def _read_operations(case: Part, params: Params, notes: list[str]) -> tuple[Operation, ...]:
-    steps = case.parts("workloadTemplate")
     default_pod = find_template(case, "defaultPodTemplatePath")
-    operations = tuple(
-        operation
-        for index, step in enumerate(steps)
-        for operation in read_operations(step, index, params, default_pod)
-    )
+    operations: list[Operation] = []
+    for step in case.parts("workloadTemplate"):  # each set of pods has a number, as upstream
+        operations += read_operations(step, len(operations), params, default_pod)
     measurements = _measurements(case, operations)
     if len(measurements) > 1:
         notes.append(f"of its {len(measurements)} measurements only the last is taken")

@@ -34,7 +34,7 @@ from kactors.bench.workloads.operations import (
     UpdateAny,
 )
 from kactors.bench.workloads.params import Params
-from kactors.bench.workloads.template import Template, read_template
+from kactors.bench.workloads.template import Template, read_template, with_texts
 
 
 def read_operations(
@@ -62,7 +62,7 @@ def find_template(owner: Part, field: str) -> Template | None:
     Its actions have not been tried yet; see `Template.with_values`.
     """
     part = owner.part(field)
-    return None if part is None else _load_template(part)
+    return None if part is None else read_template(part.file_beside("template"))
 
 
 _NODES_MAX: Final = 100_000
@@ -75,20 +75,13 @@ def _limited(op: Part, count: int, most: int, noun: str) -> int:
     return count
 
 
-def _ready(template: Template | None, values: Mapping[str, object], count: int) -> Template | None:
-    return template and template.with_values(values, count)
-
-
-def _required_template(op: Part, params: Params) -> Template:
-    """Return the template of an operation that creates or updates objects of any kind."""
-    template = find_template(op, "templatePath")
-    if template is None:
-        raise op.broken("the field 'templatePath' is missing: write the path of a template")
-    return template.with_values(params.values(op), params.integer(op, "count", 1))
-
-
-def _load_template(part: Part) -> Template:
-    return read_template(part.file_beside("template"), check=False)
+def _ready(
+    op: Part, template: Template | None, kind: str, values: Mapping[str, object], count: int
+) -> Template | None:
+    template = template and template.with_values(values, count)
+    if template and count and template.object(0, count)["kind"] != kind:
+        raise op.broken(f"the object in {template.file.name} is not a {kind}: name another file")
+    return template
 
 
 def _read_create_nodes(op: Part, index: int, params: Params, _: Template | None) -> CreateNodes:
@@ -104,13 +97,9 @@ def _read_create_nodes(op: Part, index: int, params: Params, _: Template | None)
             "migrated": storage.texts("migratedPlugins"),
         }
     count = _limited(op, params.integer(op, "count"), _NODES_MAX, "nodes")
-    return CreateNodes(
-        **more,
-        index=index,
-        count=count,
-        template=_ready(find_template(op, "nodeTemplatePath"), params.values(op), count),
-        label=_read_node_label(op),
-    )
+    template = _ready(op, find_template(op, "nodeTemplatePath"), "Node", params.values(op), count)
+    label = _read_node_label(op)
+    return CreateNodes(**more, index=index, count=count, template=template, label=label)
 
 
 def _volume_limits(storage: Part) -> dict[str, int]:
@@ -143,7 +132,7 @@ def _read_create_namespaces(
     op: Part, index: int, params: Params, _: Template | None
 ) -> CreateNamespaces:
     count = _limited(op, params.integer(op, "count"), _OBJECTS_MAX, "namespaces")
-    template = _ready(find_template(op, "namespaceTemplatePath"), {}, count)
+    template = _ready(op, find_template(op, "namespaceTemplatePath"), "Namespace", {}, count)
     return CreateNamespaces(index=index, prefix=op.text("prefix"), count=count, template=template)
 
 
@@ -158,7 +147,7 @@ def _create_pods(op: Part, index: int, params: Params, default: Template | None)
         index=index,
         count=count,
         namespace=op.text("namespace", f"namespace-{index}"),
-        template=_ready(template, params.values(op), count),
+        template=_ready(op, template, "Pod", params.values(op), count),
         measured=op.truth("collectMetrics"),
         goes_on=op.truth("skipWaitToCompletion"),
         volume=find_template(op, "persistentVolumeTemplatePath"),
@@ -197,25 +186,23 @@ def _create_pod_sets(
 
 def _selector(op: Part) -> LabelSelector | None:
     """Return the label selector in the field ``labelSelector``, a plain mapping."""
-    labels = {name: str(value) for name, value in op.mapping("labelSelector").items()}
+    labels = {name: str(with_texts(it, "s")) for name, it in op.mapping("labelSelector").items()}
     return LabelSelector.from_labels(labels) if labels else None
 
 
 def _read_create_any(op: Part, index: int, params: Params, _: Template | None) -> CreateAny:
-    return CreateAny(
-        index=index,
-        template=_required_template(op, params),
-        namespace=op.text("namespace", ""),
-        count=_limited(op, params.integer(op, "count", 1), _OBJECTS_MAX, "objects"),
-    )
+    template = find_template(op, "templatePath")
+    if template is None:
+        raise op.broken("the field 'templatePath' is missing: write the path of a template")
+    count = _limited(op, params.integer(op, "count", 1), _OBJECTS_MAX, "objects")
+    template = template.with_values(params.values(op), count)
+    namespace = op.text("namespace", "")
+    return CreateAny(index=index, template=template, namespace=namespace, count=count)
 
 
 def _read_update_any(op: Part, index: int, params: Params, _: Template | None) -> UpdateAny:
     return UpdateAny(
-        index=index,
-        template=_required_template(op, params),
-        namespace=op.text("namespace", ""),
-        count=_limited(op, params.integer(op, "count", 1), _OBJECTS_MAX, "objects"),
+        **attrs.asdict(_read_create_any(op, index, params, None), recurse=False),
         per_second=op.integer("updatePerSecond", 0),
         subresources=op.texts("subresources"),
     )
@@ -267,7 +254,7 @@ def _read_allocate(op: Part, index: int, _: Params, __: Template | None) -> Allo
 
 
 def _read_barrier(op: Part, index: int, _: Params, __: Template | None) -> Barrier:
-    stage = op.text("stageRequirement", "Scheduled")
+    stage = op.text("stageRequirement", "") or "Scheduled"
     if stage not in {"Scheduled", "Attempted"}:
         raise op.broken(f"stageRequirement is {stage!r}: write Scheduled or Attempted")
     return Barrier(
@@ -284,17 +271,14 @@ def _read_churn(op: Part, index: int, _: Params, __: Template | None) -> Churn:
         raise op.broken(f"mode is {mode!r}: write create or recreate")
     if mode == "recreate" and not number:
         raise op.broken("number is missing: say how many ticks create before as many delete")
-    templates = tuple(map(_load_template, op.parts("templatePaths")))
+    templates = tuple(read_template(it.file_beside("template")) for it in op.parts("templatePaths"))
     if not templates:
         raise op.broken("templatePaths are missing: write at least one")
-    milliseconds = op.integer("intervalMilliseconds", 500)
-    if not milliseconds:
-        raise op.broken("intervalMilliseconds is 0: give at least 1")
     return Churn(
         index=index,
         templates=templates,
         namespace=op.text("namespace", f"namespace-{index}"),
-        interval_seconds=milliseconds / 1000,
+        interval_seconds=(op.integer("intervalMilliseconds", 0) or 500) / 1000,
         number=number,
         recreate=mode == "recreate",
     )

@@ -5,6 +5,7 @@ A template sees ``.Index``, ``.Count`` and the ``templateParams`` of its operati
 Source: kubernetes test/integration/scheduler_perf/operations.go (``getSpecFromTextTemplateFile``).
 """
 
+import json
 import re
 from collections.abc import Mapping, Sequence
 from functools import lru_cache
@@ -14,6 +15,7 @@ from typing import Any, Final
 import attrs
 
 from kactors.api.objects import Object
+from kactors.api.schema.types import definition
 from kactors.bench.errors import BrokenConfig, BrokenTemplate
 from kactors.bench.workloads.document import read_document
 from kactors.bench.workloads.go_template.execution import NO_VALUE, Execution
@@ -151,11 +153,8 @@ class _Form:
 _form = lru_cache(maxsize=64)(_Form)
 
 
-def read_template(file: Path, *, check: bool = True) -> Template:
-    """Read a template, and check that it creates an object.
-
-    Args:
-        check: whether to try its actions; False if they require `Template.with_values`.
+def read_template(file: Path) -> Template:
+    """Read a template; only `Template.with_values` tries its actions.
 
     Raises:
         BrokenConfig: the result is not an object.
@@ -166,9 +165,7 @@ def read_template(file: Path, *, check: bool = True) -> Template:
         raise BrokenConfig(file, 1, f"the template cannot be read: {problem.strerror}") from problem
     except MalformedDocument as problem:
         raise BrokenConfig(file, problem.line, problem.problem) from problem
-    if "{{" not in text:
-        return Template(file, text, _parse_object(file, text))
-    return Template(file, text).with_values({}, count=int(check))
+    return Template(file, text, None if "{{" in text else _parse_object(file, text))
 
 
 def _parse_object(file: Path, text: str) -> Object:
@@ -180,5 +177,21 @@ def _parse_object(file: Path, text: str) -> Object:
         )
     if not isinstance(value.get("metadata") or {}, dict):
         raise document.broken("metadata is not a mapping: write a name, or generateName")
-    obj: Object = value
+    kind = value["kind"]
+    obj: Object = with_texts(value, f"@core.v1.{kind}") if kind in {"Node", "Pod"} else value
     return obj
+
+
+def with_texts(value: Any, wanted: str) -> Any:
+    """Return a value with text for each number or truth value where its type (`Field`) has text.
+
+    Source: sigs.k8s.io/yaml (``convertToJSONableObject``).
+    """
+    if isinstance(value, list) and wanted.startswith("["):
+        return [with_texts(item, wanted[1:]) for item in value]
+    if isinstance(value, dict) and wanted.startswith("{"):
+        return {key: with_texts(item, wanted[1:]) for key, item in value.items()}
+    if isinstance(value, dict) and wanted.startswith("@"):
+        types = {name: field.type for name, field in definition(wanted[1:]).fields.items()}
+        return {key: with_texts(item, types.get(key, "")) for key, item in value.items()}
+    return json.dumps(value) if wanted == "s" and isinstance(value, int | float) else value

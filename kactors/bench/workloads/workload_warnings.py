@@ -1,6 +1,7 @@
 """Warnings about the parts of a workload that have no effect, known before it runs."""
 
 from collections.abc import Iterator, Sequence
+from itertools import islice
 from typing import Final
 
 from kactors.api.objects import Object, field
@@ -13,6 +14,7 @@ from kactors.bench.workloads.operations import (
     CreateNodes,
     CreateObjects,
     CreatePods,
+    DeletePods,
     Operation,
     StartProfile,
     UpdateAny,
@@ -25,6 +27,7 @@ _COLLECTED: Final = (
 )
 #: Fields of a test case that limit the scheduler's requests.
 CLIENT_LIMITS: Final = ("schedulerApiClientQPS", "schedulerApiClientBurst")
+_UNIQUE_NAMES: Final = "add {{.Index}}, and a prefix for each step"
 
 
 def sample_objects(operations: Sequence[Operation]) -> Iterator[Object]:
@@ -60,16 +63,22 @@ def warnings_of_case(case: Part) -> Iterator[str]:
 def warnings_of_operations(operations: Sequence[Operation]) -> Iterator[str]:
     """Yield warnings about barriers that wait for nothing, repeated names, and profiles."""
     namespaces: set[str] = set()
+    names: set[tuple[str, str, str]] = set()
     for operation in operations:
-        if isinstance(operation, CreateAny | CreateNodes | CreatePods) and operation.count > 1:
-            names = [field(obj, "metadata", "name") for obj in sample_objects((operation,))]
-            if any(names) and names[0] == names[1]:
-                yield f"step {operation.index} repeats the name {names[0]}: add {{{{.Index}}}}"
+        if isinstance(operation, CreateAny | CreateNodes | CreatePods):
+            for obj in islice(sample_objects((operation,)), operation.count):
+                name = field(obj, "metadata", "name")
+                key = (obj["kind"], getattr(operation, "namespace", ""), str(name))
+                if name and key in names:
+                    yield f"step {operation.index} repeats the name {name}: {_UNIQUE_NAMES}"
+                names.add(key)
         match operation:
             case CreateNamespaces(prefix=prefix, count=count):
                 namespaces.update(f"{prefix}-{number}" for number in range(count))
             case CreateAny(namespace=namespace) | CreatePods(namespace=namespace):
                 namespaces.add(namespace)
+            case DeletePods():
+                names.clear()
             case Barrier():
                 for unknown in (name for name in operation.namespaces if name not in namespaces):
                     yield f"a barrier names the namespace {unknown}, in which no step creates pods"

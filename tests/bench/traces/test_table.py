@@ -31,12 +31,23 @@ def zipped(data):
     return packed.getvalue()
 
 
-def tarred(data):
-    packed, member = io.BytesIO(), tarfile.TarInfo("trace.csv")
-    member.size = len(data)
-    with tarfile.open(fileobj=packed, mode="w:gz") as archive:
-        archive.addfile(member, io.BytesIO(data))
-    return packed.getvalue()
+def tarred(*contents):
+    packed = io.BytesIO()
+    with tarfile.open(fileobj=packed, mode="w") as archive:
+        for number, data in enumerate(contents):
+            member = tarfile.TarInfo(f"trace{number}.csv")
+            member.size = len(data)
+            archive.addfile(member, io.BytesIO(data))
+    return gzip.compress(packed.getvalue(), mtime=0)
+
+
+def padded(archive):
+    return gzip.compress(gzip.decompress(archive) + bytes(200_000), mtime=0)
+
+
+def as_by_pzstd(data):
+    frame = zstandard.compress(data)
+    return b"\x50\x2a\x4d\x18\x04\0\0\0" + len(frame).to_bytes(4, "little") + frame
 
 
 def in_frames(data):
@@ -45,8 +56,9 @@ def in_frames(data):
 
 @pytest.mark.parametrize(
     "pack",
-    [gzip.compress, bz2.compress, lzma.compress, zstandard.compress, in_frames, zipped, tarred],
-)
+    [gzip.compress, bz2.compress, lzma.compress, zstandard.compress, in_frames, zipped, tarred,
+     as_by_pzstd],
+)  # fmt: skip
 def test_compressed_files_are_read(tmp_path, pack):
     assert read(tmp_path, pack(PLAIN.encode())) == (PODS, "")
 
@@ -151,6 +163,8 @@ def test_a_bad_row_is_an_error_with_its_line(tmp_path, row, message):
         ("apiVersion: v1\n", "this is YAML"),
         (gzip.compress(PLAIN.encode(), mtime=0)[:-9], "damaged or cut off"),
         (in_frames(PLAIN.encode())[:-9], "damaged or cut off"),
+        (tarred(b"About this trace", PLAIN.encode()), "has several files"),
+        (padded(tarred(PLAIN.encode()))[:-8] + bytes(8), "CRC check failed"),
         ("cpu,memory_gib\n1,512m\n", "would be 0.512 bytes"),
     ],
 )
@@ -179,6 +193,12 @@ def test_rows_are_sorted_across_runs_and_keep_their_order_at_equal_times(tmp_pat
     )
 
     assert [pod[:2] for pod in pods] == sorted(rows, key=lambda row: row[1])
+
+
+def test_a_listed_node_that_replaces_another_gets_a_warning(tmp_path):
+    _, notes = read(tmp_path, PLAIN, "node,cpu,memory,gpu\nn,8,8Gi,1\nm,8,8Gi,1\n")
+
+    assert notes.endswith("given twice, the last counts: n")
 
 
 def test_a_trace_can_be_cut_and_sped_up(tmp_path):

@@ -58,6 +58,7 @@ _UNPACKERS: Final[dict[bytes, Any]] = {
     b"BZh": bz2.open,
     b"\xfd7zXZ": lzma.open,
     b"\x28\xb5\x2f\xfd": _ZstdFile,
+    b"\x50\x2a\x4d\x18": _ZstdFile,  # a skippable frame, with which pzstd begins
 }
 
 
@@ -127,9 +128,16 @@ def open_source(file: Path) -> Iterator[Source]:
             archive = stack.enter_context(tarfile.open(fileobj=source, mode="r|"))
             members = (member for member in archive if member.isfile() and _is_data(member.name))
             first = next(members, None)
-            yield Source(io.BytesIO() if first is None else archive.extractfile(first))
-            if next(members, None) is not None:
-                raise TraceError(f"{file}: this archive has several files: unpack it first")
+            several = f"{file}: this archive has several files: unpack it first"
+            try:
+                yield Source(io.BytesIO() if first is None else archive.extractfile(first))
+            except TraceError:  # the first file may be a README
+                if not any(members):
+                    raise
+                raise TraceError(several) from None
+            if any(members):
+                raise TraceError(several)
+            source.readall()  # the checksum comes after the padding
     except _DAMAGED as problem:
         raise TraceError(f"{file}: the compressed file is damaged or cut off") from problem
     except OSError as problem:

@@ -1,5 +1,6 @@
 """Loads a trace from files, checks it as a whole, and sorts its events."""
 
+from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from itertools import chain
@@ -11,7 +12,15 @@ import attrs
 
 from kactors.api.objects import Object
 from kactors.bench.progress import Progress, silent
-from kactors.bench.traces.events import Amounts, NodeChange, Notes, Trace, TraceError, initial_nodes
+from kactors.bench.traces.events import (
+    START,
+    Amounts,
+    NodeChange,
+    Notes,
+    Trace,
+    TraceError,
+    initial_nodes,
+)
 from kactors.bench.traces.readers.formats import Formats
 from kactors.bench.traces.readers.job_sizes import JobSizes
 from kactors.bench.traces.readers.jobs import Machine, size_of
@@ -20,6 +29,7 @@ from kactors.bench.traces.readers.repeats import without_repeats
 from kactors.bench.traces.readers.spool import Spool
 from kactors.bench.traces.submissions import Entry, Submission
 from kactors.bench.traces.window import Window
+from kactors.plain_text import listed
 
 _TURN: Final = 1024
 
@@ -42,11 +52,13 @@ class _Contents:
     Attributes:
         spans: the first and the last arrival in each file that has pods.
         sizes: the capacities of the nodes.
+        listed: how often each name occurs among the nodes that exist from the start.
     """
 
     spool: Spool
     spans: dict[int, tuple[int, int]] = attrs.field(factory=dict)
     sizes: dict[Amounts, None] = attrs.field(factory=dict)
+    listed: Counter[str] = attrs.field(factory=Counter)
 
     def add(self, entries: Iterable[Entry], progress: Progress = silent) -> None:
         pods = 0
@@ -58,6 +70,7 @@ class _Contents:
                 pods += entry.replicas or 1
             elif entry.node is not None:
                 self.sizes[size_of(entry.node)] = None
+                self.listed[entry.name] += entry.at_ns == START
             if not number % _TURN:
                 progress(pods)
         self.spool.flush()
@@ -140,6 +153,8 @@ def load_trace(
             for name in priorities or ()
             if not reading.has_priority(name)
         ]
+        if twice := [name for name, count in contents.listed.items() if count > 1]:
+            unused.append(f"of a node that is given twice, the last counts: {listed(twice)}")
         trace = window.trace(title, lambda: job_sizes.filled_in(replayed))
         yield attrs.evolve(
             trace,
