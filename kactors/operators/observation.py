@@ -16,6 +16,7 @@ import attrs
 from kactors import wire
 from kactors.api.meta import annotations_of, is_being_deleted, is_true
 from kactors.api.objects import Object, field
+from kactors.api.pods import is_terminal
 from kactors.api.redaction import Redactor
 from kactors.api.registry import REGISTRY
 from kactors.api.requests import ApiRequest, ApiWatch
@@ -376,7 +377,7 @@ class Observation:
             ),
             redactor,
             any(
-                field(pod, "status", "phase") not in {"Succeeded", "Failed"}
+                not is_terminal(pod)
                 for (namespace, name), pod in truth.objects("pods").items()
                 if namespace != "kube-system" and f"{namespace}/{name}" not in own_pods
             ),

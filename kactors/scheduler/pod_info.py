@@ -12,7 +12,7 @@ import attrs
 from kactors.api.meta import key_of, owner_of_controller, uid_of
 from kactors.api.objects import Object, field
 from kactors.api.placement import with_label_keys
-from kactors.api.pods import all_containers, is_pod_level, total_quantities
+from kactors.api.pods import all_containers, is_pod_level, is_terminal, total_quantities
 from kactors.api.times import parse_time
 from kactors.scheduler.record import record
 from kactors.scheduler.requirements import Requirements, requirements_of
@@ -194,7 +194,7 @@ class PodInfo:
     @property
     def ended(self) -> bool:
         """Return whether the pod has terminated, so that it uses no resources."""
-        return (self.pod.get("status") or {}).get("phase") in {"Succeeded", "Failed"}
+        return is_terminal(self.pod)
 
     def assigned_to(self, node_name: str) -> "PodInfo":
         """Return a copy of the pod that is assigned to a node."""

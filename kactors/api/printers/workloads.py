@@ -8,6 +8,7 @@ from kactors.api.errors import MalformedSelector
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import get_condition, is_being_deleted, is_true, owner_of_controller
 from kactors.api.objects import Object, field
+from kactors.api.pods import is_terminal
 from kactors.api.printers.columns import (
     AGE,
     NAME,
@@ -281,7 +282,7 @@ def _summarize_pod(pod: Object) -> _Summary:
     if is_being_deleted(pod):
         if status.get("reason") == "NodeLost":
             summary.reason = "Unknown"
-        elif status.get("phase") not in {"Succeeded", "Failed"}:
+        elif not is_terminal(pod):
             summary.reason = "Terminating"
     return summary
 

@@ -32,6 +32,7 @@ from kactors.api.meta import (
     with_condition,
 )
 from kactors.api.objects import Object, field, replaced
+from kactors.api.pods import is_terminal
 from kactors.apiserver.admission.plugin import Operation
 from kactors.apiserver.authentication.user import LOOPBACK
 from kactors.apiserver.handlers.get import read, read_page
@@ -50,7 +51,6 @@ _CAUSE: Final = "DisruptionBudget"
 _REFUSES: Final = "does not allow evicting pods currently"
 _NEGATIVE: Final = "pdb disruptions allowed is negative"
 _UNCONFIRMED: Final = "not confirmed by PDB controller"
-_TERMINAL: Final = ("Succeeded", "Failed")
 
 
 async def evict(store: ObjectStore, write: Write, eviction: Object) -> None:
@@ -71,7 +71,7 @@ async def evict(store: ObjectStore, write: Write, eviction: Object) -> None:
         if not _budget_does_not_matter(pod):
             break
         pinned = options
-        if field(pod, "status", "phase") not in _TERMINAL and not is_being_deleted(pod):
+        if not is_terminal(pod) and not is_being_deleted(pod):
             pinned = _with_version_precondition(options, pod)  # it must not become ready meanwhile
         try:
             await _mark_and_delete(store, deletion, pinned)
@@ -166,7 +166,7 @@ def _with_version_precondition(options: DeleteOptions, pod: Object) -> DeleteOpt
 
 def _budget_does_not_matter(pod: Object) -> bool:
     phase = field(pod, "status", "phase")
-    return phase in {*_TERMINAL, "Pending"} or is_being_deleted(pod)
+    return phase == "Pending" or is_terminal(pod) or is_being_deleted(pod)
 
 
 def _does_not_count(pod: Object, budget: Object) -> bool:

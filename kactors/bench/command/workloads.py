@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 import attrs
 
+from kactors.api.pods import is_terminal
 from kactors.bench.command.external import dump_of, live_targets
 from kactors.bench.command.options import NODES, PODS, UPSTREAM_FILTER, BenchOptions
 from kactors.bench.errors import BenchError, NoWorkload
@@ -161,7 +162,6 @@ def _workload(dump: Path | None, case: str, nodes: int | None, pods: int) -> Wor
         BenchError: the file is not a dump, the cluster has no free capacity, or both the dump and
             the number of nodes are given.
     """
-    from kactors.api.objects import field
     from kactors.bench.workloads.cases import workload_of, workload_on
 
     if dump is None:
@@ -173,7 +173,7 @@ def _workload(dump: Path | None, case: str, nodes: int | None, pods: int) -> Wor
         obj
         for kind in sorted(by_kind, key=lambda kind: kind == "Pod")
         for obj in by_kind[kind]
-        if field(obj, "status", "phase") not in {"Succeeded", "Failed"}
+        if not is_terminal(obj)
     ]
     return workload_on(case, objects, pods, dump_name=dump.stem)
 

@@ -22,6 +22,7 @@ from kactors.api.meta import (
     uid_of,
 )
 from kactors.api.objects import Object, field
+from kactors.api.pods import is_terminal
 from kactors.client.resources import JSON_PATCH
 from kactors.cluster.traffic import Call, CallOutcome, Traffic
 from kactors.controllers.pods import node_of
@@ -76,7 +77,7 @@ def pods_by_workload(environment: RunEnvironment) -> dict[str, list[Object]]:
     pods: dict[str, list[Object]] = {}
     for pod in environment.truth.objects("pods").values():
         label = annotations_of(pod).get(WORKLOAD)
-        if label and field(pod, "status", "phase") not in {"Succeeded", "Failed"}:
+        if label and not is_terminal(pod):
             pods.setdefault(label, []).append(pod)
     return pods
 

@@ -16,6 +16,7 @@ from kactors.api.meta import (
     uid_of,
 )
 from kactors.api.objects import Object, field
+from kactors.api.pods import is_terminal
 from kactors.scenario.why.nodes import down_or_cut_off, node_trouble, not_ready
 from kactors.scenario.why.objects import Cause
 from kactors.scenario.why.records import RecordedEvent, Records, container_statuses
@@ -169,7 +170,7 @@ def _reason_in_status(records: Records, pod: Object) -> str:
         return ""
     if ready.get("message") or phase == "Pending":
         return str(ready.get("message") or "its kubelet has not reported on it yet")
-    if phase in {"Succeeded", "Failed"}:
+    if is_terminal(pod):
         return "its containers have ended"
     return _marked_with_node(records, pod) or "its status gives no reason"
 

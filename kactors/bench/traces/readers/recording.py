@@ -13,6 +13,7 @@ import attrs
 
 from kactors.api.meta import owner_of_controller
 from kactors.api.objects import Object, field
+from kactors.api.pods import is_terminal
 from kactors.api.times import parse_time
 from kactors.bench.traces.events import (
     SECOND,
@@ -205,7 +206,7 @@ class Recording:
     def _end(self, obj: Object, *, deleted: bool) -> int | None:
         """Return when a pod has ended, or when its deletion was requested; None if it lives."""
         metadata, status = obj["metadata"], obj.get("status") or {}
-        if status.get("phase") in {"Succeeded", "Failed"}:
+        if is_terminal(obj):
             ends = (
                 self._time(field(container, "state", "terminated", "finishedAt"))
                 for container in status.get("containerStatuses") or ()
