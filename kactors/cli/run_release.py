@@ -255,6 +255,7 @@ def _run_release(context: click.Context, path: Path) -> int:
     with loading_modules():
         from kactors.resilience.command import WRITERS, BadOptions, check_release, write_files
         from kactors.resilience.report.text import finding_lines, table_lines
+        from kactors.scenario.manifest_rendering import RenderingLost
         from kactors.search.overruns import cut_off_text, killed_if_stuck
 
     options, headlines = context.params, []
@@ -281,12 +282,11 @@ def _run_release(context: click.Context, path: Path) -> int:
                     echo("\n".join(table_lines(early)))
 
             result = check_release(path, options, look, show_table)
-    except TimeUp as problem:
+    except (TimeUp, RenderingLost) as problem:
         if result is None:
             activity = "the rendering or the installation of the release"
-            judgement = judge(
-                Coverage(runs=0), violated=False, warnings=[cut_off_text(activity, problem)]
-            )
+            why = cut_off_text(activity, problem) if isinstance(problem, TimeUp) else str(problem)
+            judgement = judge(Coverage(runs=0), violated=False, warnings=[why])
             files = options["json_file"], options["baseline"]
             write_baseline(judgement.as_json(), *files, lack="no event was run")
             echo(

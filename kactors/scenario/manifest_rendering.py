@@ -4,6 +4,7 @@ Neither contacts the user's cluster. Both have template functions and transforme
 every release, so only the programs themselves render what the user will deploy.
 """
 
+import errno
 import os
 import re
 import shutil
@@ -20,7 +21,8 @@ from kactors.api.meta import annotations_of
 from kactors.api.objects import Object
 from kactors.api.redaction import REDACTED
 from kactors.api.releases import DEFAULT_RELEASE
-from kactors.scenario.errors import InvalidScenario
+from kactors.forks.forked_process import death_of
+from kactors.scenario.errors import InvalidScenario, ScenarioError
 from kactors.wire.documents import MalformedDocument, decoded
 
 if TYPE_CHECKING:
@@ -48,6 +50,13 @@ _PREAMBLE: Final = re.compile(
     re.DOTALL | re.MULTILINE,
 )
 _OF_DRY_RUNS: Final = re.compile(rb"^MANIFEST:\r?$|^NOTES:\r?$.*", re.DOTALL | re.MULTILINE)
+
+
+class RenderingLost(ScenarioError):
+    """The program that renders was killed or ran out of time, which says nothing about its input.
+
+    It is no `InvalidScenario`, after which callers leave the input out, or blame it.
+    """
 
 
 class RenderingRefused(InvalidScenario):
@@ -206,15 +215,19 @@ def output_of(
         run: runs the command in another way, within the seconds of its argument ``timeout``.
 
     Raises:
-        InvalidScenario: the command does not start or end; `RenderingRefused` if it fails.
+        InvalidScenario: the command does not start; `RenderingRefused` if it fails.
+        RenderingLost: it does not come to its end.
     """
     name = f"{Path(command[0]).name} {command[1]}"
     try:
         result = (run or partial(_run, folder=folder))(command, timeout=_TIMEOUT_S)
     except subprocess.TimeoutExpired:  # its text has the arguments, which may be passwords
-        raise InvalidScenario(f"`{name}` did not render {path} within {_TIMEOUT_S} s") from None
+        raise RenderingLost(f"`{name}` did not render {path} within {_TIMEOUT_S} s") from None
     except OSError as problem:
-        raise InvalidScenario(f"`{name}` did not render {path}: {problem}") from None
+        error = RenderingLost if problem.errno in {errno.EAGAIN, errno.ENOMEM} else InvalidScenario
+        raise error(f"`{name}` did not render {path}: {problem}") from None
+    if result.returncode < 0:
+        raise RenderingLost(f"`{name}` did not render {path}: it {death_of(result.returncode)}")
     if result.returncode:
         text = _QUOTED_INPUT.sub(REDACTED, result.stderr.decode(errors="replace"))
         lines = [line for line in text.strip().splitlines() if not _NOISE.search(line)]

@@ -1,7 +1,9 @@
 """The table, the assumptions, the limits and the baseline of a check."""
 
 import json
+import os
 import re
+import signal
 
 import attrs
 import pytest
@@ -19,6 +21,7 @@ from kactors.resilience.runs.chain import _first_outage
 from kactors.resilience.runs.events import BEGIN_S
 from kactors.resilience.runs.impact import Impact, Second
 from kactors.resilience.runs.installation import hook_seconds
+from kactors.resilience.runs.observation import Observation
 from kactors.resilience.runs.upgrades import Upgrade
 from kactors.resilience.terms import Cause, Fix
 from kactors.scenario.errors import InvalidScenario
@@ -418,3 +421,38 @@ def test_the_worst_event_of_the_page_is_one_whose_outage_never_ends(single):
 @pytest.mark.slow
 def test_braces_are_no_placeholders_in_sarif(single):
     assert "the value {{0}}" in sarif(attrs.evolve(single, warnings=("the value {0}",)))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("replicas", "fail_on", "verdict"),
+    [(1, "advice", "inconclusive"), (2, "broken", "inconclusive"), (2, "advice", "violated")],
+)
+def test_a_run_whose_process_dies_twice_is_missing(monkeypatch, replicas, fail_on, verdict):
+    """With two replicas, it is a run that verifies the fix."""
+    observe = Observation.run
+
+    def die(observation):
+        if observation._installation.release.workloads[0].replicas == replicas:
+            os.kill(os.getpid(), signal.SIGKILL)
+        return observe(observation)
+
+    monkeypatch.setattr(Observation, "run", die)
+    result = check(SINGLE, fixes=True, fail_on=fail_on).as_json()
+    assert result["verdict"] == verdict
+    assert "is missing, because its process was killed by SIGKILL" in result["warnings"][-1]
+
+
+@pytest.mark.slow
+def test_a_run_whose_process_dies_once_is_repeated(monkeypatch, tmp_path):
+    observe, mark = Observation.run, tmp_path / "died"
+
+    def die_once(observation):
+        if not mark.exists():
+            mark.touch()
+            os.kill(os.getpid(), signal.SIGKILL)
+        return observe(observation)
+
+    monkeypatch.setattr(Observation, "run", die_once)
+    result = check(SINGLE)
+    assert (result.trial.is_complete, result.findings[0].cause) == (True, Cause.TOO_FEW_REPLICAS)

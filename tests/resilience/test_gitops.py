@@ -38,6 +38,7 @@ from tests.resilience.checkouts import (
 )
 from tests.resilience.releases import Web
 from tests.resilience.small_cluster import small_cluster
+from tests.scenario.test_manifest_sources import fake_helm
 
 DEFINITION = {
     "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
@@ -310,6 +311,18 @@ def test_the_fix_of_a_chart_is_a_value_and_that_of_a_sibling_a_patch():
     files = {finding["cause"]: finding["file"] for finding in result["findings"]}
     assert files == {"too-few-replicas": "web/release.yaml", "service-selector": "web/api.yaml"}
     assert (status, result["values"]) == (1, {"replicas": 2})
+
+
+@pytest.mark.usefixtures("read")
+@pytest.mark.parametrize(
+    "script", ["kill -KILL $$", "echo 'Error: Get \"/api\": context deadline exceeded' >&2; exit 1"]
+)
+def test_a_chart_whose_helm_does_not_finish_is_not_left_out(script, tmp_path, monkeypatch):
+    write({"web/release.yaml": helm_release(), "web/api.yaml": Web("api").objects})
+    fake_helm(tmp_path / "bin", monkeypatch, f"[ $1 = version ] && exit; {script}")
+    status, result = run("web", "--event=drain", "--no-fixes")
+    assert (status, result["inconclusive"]) == (3, "no run finished")
+    assert "`helm template` did not render" in result["warnings"][0]
 
 
 @pytest.mark.usefixtures("read")

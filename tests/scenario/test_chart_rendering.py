@@ -15,9 +15,8 @@ from kactors.resilience.inputs.lifecycle import read_lifecycle
 from kactors.scenario import manifests
 from kactors.scenario.charts import storage
 from kactors.scenario.charts.loopback import run_client
-from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import read_source
-from kactors.scenario.manifest_rendering import ChartOptions, Deployer
+from kactors.scenario.manifest_rendering import ChartOptions, Deployer, RenderingLost
 from kactors.scenario.script.hooks import HELM_RELEASE
 from tests.scenario.test_manifest_sources import CHART, DEFINITION, fake_helm, needs_helm, write
 
@@ -256,7 +255,7 @@ def test_helm_reaches_neither_the_cluster_nor_the_proxy_of_the_user(tmp_path, mo
 def test_a_helm_that_hangs_is_ended_without_showing_its_arguments(tmp_path, monkeypatch):
     fake_helm(tmp_path / "bin", monkeypatch, "[ $1 = version ] || exec /bin/sleep 1000")
     monkeypatch.setattr("kactors.scenario.manifest_rendering._TIMEOUT_S", 0.1)
-    with pytest.raises(InvalidScenario, match=r"chart within 0.1 s$"):
+    with pytest.raises(RenderingLost, match=r"chart within 0.1 s$"):
         manifests(chart_of(tmp_path / "chart"), set="password=hunter2")
 
 

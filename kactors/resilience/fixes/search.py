@@ -31,6 +31,7 @@ from kactors.resilience.runs.trial import Progress, Trial
 from kactors.resilience.terms import INSTALL, Cause, Fix, Severity
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import Source
+from kactors.scenario.manifest_rendering import RenderingLost
 
 _ORDER: Final = list(Cause)
 #: Their fixes stop an old pod first, which the fix of the resulting outage would undo.
@@ -89,6 +90,7 @@ class FixSearch:
     Attributes:
         fixed: the findings with a fix, in the order in which these were applied.
         failures: why the events have not verified the fix of a finding.
+        lost: a sentence for each run or rendering whose loss has ended the search.
         is_done: whether the search has run to its end.
         final: the trial of all events with all fixes; None if it was not reached.
         remaining: the findings of that trial, other than accepted ones.
@@ -109,6 +111,7 @@ class FixSearch:
         self.chart, self.take_in, self._progress = chart, take_in, progress
         self.fixed: list[Finding] = []
         self.failures: dict[Finding, str] = {}
+        self.lost: list[str] = []
         self.is_done = False
         self.final: Trial | None = None
         self.remaining: list[Finding] = []
@@ -117,7 +120,13 @@ class FixSearch:
         self._pending = {finding.key: finding for finding in findings if not finding.is_accepted}
 
     def search(self) -> None:
-        """Apply fixes until none is left, or until a trial is interrupted."""
+        """Apply fixes until none is left, or until a trial is incomplete."""
+        try:
+            self._search()
+        except RenderingLost as problem:
+            self.final, self.lost = None, [str(problem)]
+
+    def _search(self) -> None:
         while True:
             installation, chart = self._installation, self.chart
             values = (chart.source, chart.found) if chart else None
@@ -130,7 +139,7 @@ class FixSearch:
                 kinds = self._events
             trial = self._run(self._installation, kinds)
             if not trial.is_complete:
-                self.final = None
+                self.final, self.lost = None, trial.lost
                 return
             troubles = {f.key: f for f in self._diagnose(trial) if not f.is_accepted}
             if self._has_harmed(batch, troubles.values()):

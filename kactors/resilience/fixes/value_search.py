@@ -23,7 +23,7 @@ from kactors.resilience.fixes.chart_values import ChartValues, Key, joined, pars
 from kactors.resilience.inputs.release import Identity, Release, Workload, identity_of
 from kactors.resilience.patches import Change
 from kactors.scenario.manifest_files import Origin, Source, leaves_of, origin_in, read_source
-from kactors.scenario.manifest_rendering import ChartOptions, values_in
+from kactors.scenario.manifest_rendering import ChartOptions, RenderingLost, values_in
 from kactors.wire.yaml_writer import yaml_text
 
 #: Rendering takes up to a second, and the right value is nearly always among the first.
@@ -245,6 +245,8 @@ class ValueSearch:
         try:
             source = read_source(self.chart, options)
             return source, build(source)
+        except RenderingLost:
+            raise
         except KactorsError:  # the chart's schema or an API server refuses the guess
             return None
 

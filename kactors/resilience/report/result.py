@@ -73,10 +73,11 @@ class Result:
         """The verdict: violated by a finding that fails, or by a worse cell that has no excuse."""
         trial = self.trial
         violated = any(map(self.fails, self.findings)) or bool(self.failing_cells)
+        lost = [*trial.lost, *(f"verifying fixes: {text}" for text in self.fix_search.lost)]
         idle = ""
         if trial.down:
             idle = f"{next(iter(trial.down))} did not come up"
-        elif not trial.is_complete:
+        elif not (trial.is_complete or lost):
             idle = "not all events were run"
         elif trial.runs and not any(impacts for _, impacts in trial.runs):
             idle = "no event applied to any workload"
@@ -86,9 +87,10 @@ class Result:
             deployer = trial.installation.lifecycle.deployer
             idle = f"{deployer} has failed, perhaps only in the simulation"
         coverage = Coverage(runs=len(trial.runs), idle=idle)
+        warnings = (*self.warnings, *map(self.redactor.mask, lost))
         return judge(
-            coverage, violated=violated, interrupted=self.interrupted, warnings=self.warnings,
-            strict=self.strict,
+            coverage, violated=violated, interrupted=self.interrupted, lost=len(lost),
+            warnings=warnings, strict=self.strict,
         )  # fmt: skip
 
     def fails(self, finding: Finding) -> bool:

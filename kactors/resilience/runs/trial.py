@@ -57,7 +57,8 @@ class Trial:
         down: why each workload that did not come up did not, by its label.
         wait_reasons: the kind of each of these reasons.
         programs: the state of one pod of each workload whose containers are all real.
-        warnings: a sentence for each run that was lost, and each limit that was met.
+        warnings: a sentence for each limit that was met.
+        lost: a sentence for each run whose process has died twice.
         cut_off: a sentence for each run that was under way when the trial was ended.
         failures: each reason for which Helm has failed, with its event.
         is_complete: whether all events that were asked for were run.
@@ -70,6 +71,7 @@ class Trial:
     wait_reasons: dict[str, WaitReason] = attrs.field(factory=dict)
     programs: dict[str, Program] = attrs.field(factory=dict)
     warnings: list[str] = attrs.field(factory=list)
+    lost: list[str] = attrs.field(factory=list)
     cut_off: list[str] = attrs.field(factory=list)
     failures: list[tuple[str, Failure]] = attrs.field(factory=list)
     is_complete: bool = False
@@ -143,19 +145,27 @@ def run_trial(
 
     def run(environment: RunEnvironment, version: Installation, events: list[Event]) -> bool:
         """Run events in copies of a cluster; return whether all have ended."""
-        runs = [partial(_observe, environment, version, event) for event in events]
-        results = {}
+        results: dict[int, _Observed | Death] = {}
 
-        def note_cut_off(number: int, place: Callable[[], str]) -> None:
-            line = place()
-            text = f"the run of {events[number].description} was cut off"
-            trial.cut_off.append(text + f" (in {line})" * bool(line))
+        def attempt(numbers: Sequence[int]) -> bool:
+            """Run some of the events; return False if the command has to end."""
 
-        with suppress(TimeUp), closing(in_copies(runs, processes, note_cut_off)) as finished:
-            for number, result in finished:
-                results[number] = result
-                if progress(f"{len(results)} of {len(events)} events"):
-                    break
+            def note_cut_off(index: int, place: Callable[[], str]) -> None:
+                line = place()
+                text = f"the run of {events[numbers[index]].description} was cut off"
+                trial.cut_off.append(text + f" (in {line})" * bool(line))
+
+            runs = [partial(_observe, environment, version, events[number]) for number in numbers]
+            with closing(in_copies(runs, processes, note_cut_off)) as finished:
+                for index, result in finished:
+                    results[numbers[index]] = result
+                    if progress(f"{len(results)} of {len(events)} events"):
+                        return False
+            return True
+
+        with suppress(TimeUp):
+            if attempt(range(len(events))):  # the machine may have lacked memory only for a moment
+                attempt([number for number in results if isinstance(results[number], Death)])
         before = len(trial.runs)
         for number, result in sorted(results.items()):
             _note(trial, events[number], result)
@@ -252,7 +262,9 @@ def _failures_in(environment: RunEnvironment) -> list[Failure]:
 
 def _note(trial: Trial, event: Event, result: "_Observed | Death") -> None:
     if isinstance(result, Death):
-        trial.warnings.append(f"the run of {event.description} {result.why}")
+        trial.lost.append(
+            f"the run of {event.description} is missing, because its process {result.why}"
+        )
     else:
         trial.runs.append((event, result.impacts))
         trial.warnings += result.warnings

@@ -20,6 +20,7 @@ from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_rendering import (
     ChartOptions,
     Deployer,
+    RenderingLost,
     RenderingRefused,
     find_program,
     helm_environment,
@@ -144,6 +145,11 @@ def _run(
     try:
         return output_of(command, chart, run=run)
     except RenderingRefused as problem:
+        # On an overloaded machine, helm may give up on this process after 32 s of real time.
+        if re.search(r'Get ".*(context deadline|Client\.Timeout) exceeded', str(problem)):
+            raise RenderingLost(
+                f"`helm {command[1]}` did not render {chart}: kactors answered it too late"
+            ) from None
         redactor = _redactor_of(chart, options.settings, texts)
         redactor.add([*options.installed, *(obj for call in api.lookups for obj in call.objects)])
         text = redactor.mask(str(problem)).replace("UPGRADE FAILED: ", "")

@@ -15,7 +15,13 @@ from kactors.resilience.inputs.gitops.repository import plain_url, shortened
 from kactors.resilience.inputs.gitops.workspace import Workspace
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import Origin
-from kactors.scenario.manifest_rendering import find_program, is_chart, output_of, values_in
+from kactors.scenario.manifest_rendering import (
+    RenderingLost,
+    find_program,
+    is_chart,
+    output_of,
+    values_in,
+)
 from kactors.wire.yaml_writer import yaml_text
 
 _REFERENCE: Final = re.compile(rb'"\$ref"\s*:\s*"[^#]')
@@ -84,7 +90,7 @@ def remote_chart(space: Workspace, url: str, name: str, version: str, origin: Or
     if space.charts is None:
         try:
             chart = _pulled(url, name, version, space.new_folder())
-        except InvalidScenario as problem:
+        except (InvalidScenario, RenderingLost) as problem:  # a repository may not answer
             reason = re.sub(r"(?<=://)[^/\s]*@", "", str(problem).split("\n", 1)[-1])
             raise InvalidScenario(
                 f"{origin.file}: {title} was not downloaded: {reason}\n"
