@@ -28,6 +28,7 @@ _NO_CANDIDATES: Final = (
     "no member was seen as a candidate, so one vote in a term was not checked: let STATE point to "
     "a 'role' that tells candidates from followers"
 )
+_KEEPS_COMMITTED: Final = "a committed entry stays in a member's log until it is compacted"
 
 
 class _Blocked(BaseException):
@@ -49,6 +50,8 @@ class Watch:
         self.state = self._latest = State()
         self._is_looking = self._is_waiting = self._is_new = self.has_sent = False
         self._applied = self._read_ns = 0
+        #: The commit index with which its log has become empty in this life, if it still is.
+        self._emptied_at = 0
         #: The candidate that it has voted for in each term, and the term of the latest vote.
         self._votes: dict[int, str] = {}
         self._voted_in: int | None = None
@@ -65,7 +68,7 @@ class Watch:
         if self._voted_in is not None and not self.has_sent:
             self._votes.pop(self._voted_in, None)
         self._reader = self._voted_in = self._member.view = None
-        self._is_waiting = False
+        self._is_waiting, self._emptied_at = False, 0
 
     def look(self) -> None:
         """Read the member's state; only its own threads may call this."""
@@ -85,6 +88,8 @@ class Watch:
             self._is_looking = False
         self._read_ns = self._world.now_ns
         self._member.promises.stepped(latest)
+        if self._emptied_at and latest.log:
+            self._check_new_beginning(latest)
         if latest == self._latest and (self._is_waiting or not self._is_new):
             return
         self._member.idle_steps = 0
@@ -150,6 +155,9 @@ class Watch:
         state, is_new, self._is_new = self._latest, self._is_new, False
         if world.sees_logs and self._has_lost_its_indexes(state, is_new=is_new):
             world.lose_sight_of_logs(_COMPACTED)
+            shape = world.implementation.layout.shape
+            if shape is not None and shape.index is not None and not is_new:
+                self._emptied_at = before.commit_index
         if not world.sees_logs:
             state = State(*state[:3])
         # By Figure 2 a follower's commit index may go back, and some let it pass their log's end.
@@ -200,7 +208,10 @@ class Watch:
         if layout.shape is None or "first_index" in layout.paths:
             return False
         if layout.shape.index is not None:  # which tells, unless no entry is left
-            had_entries = state.role is Role.LEADER or (bool(self.state.log) and not is_new)
+            is_leader, before = state.role is Role.LEADER, self.state
+            if is_leader and state[:2] == before[:2] and before.last_index > state.commit_index:
+                return False  # no snapshot has entries that are not committed
+            had_entries = is_leader or (bool(before.log) and not is_new)
             return had_entries and not state.log and state.commit_index > 0
         if "compaction" not in layout.paths:
             return False
@@ -217,6 +228,17 @@ class Watch:
             or state.entry(1) != observer.decided(1)
         )
         return has_moved or is_short or _has_lost_its_front(self.state.log, state.log)
+
+    def _check_new_beginning(self, state: State) -> None:
+        """Check that a log which was emptied goes on after its committed entries."""
+        member, first = self._member.member, state.dropped + 1
+        committed, self._emptied_at = self._emptied_at, 0
+        if first < committed:  # the last of them may stand for the snapshot
+            text = (
+                f"Member {member} emptied its log when entry {committed} was committed. That was "
+                f"no compaction, because the log then began again with entry {first}."
+            )
+            self._world.observer.note(_KEEPS_COMMITTED, text, member)
 
     def _check_vote(self, before: State, state: State) -> None:
         """Check that the member's vote cannot help two candidates of one term.

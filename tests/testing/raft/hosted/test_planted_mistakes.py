@@ -154,3 +154,28 @@ def test_a_failure_repeats_in_another_process_although_the_raft_iterates_over_a_
         for text in (hunted.stdout, replayed.stdout)
     ]
     assert events[0] == events[1]
+
+
+def test_a_log_that_begins_again_with_its_first_index_was_not_compacted(tmp_path, monkeypatch):
+    place = "self.heard.set()\n        if start >"
+    mistake = f"if start == 14 and self.commit_index > 12: self.log = []\n        {place}"
+    glue = "STATE = {'log': lambda node: [*enumerate(node.log)]}"
+    raft = load_variant(tmp_path, monkeypatch, (place, mistake), glue=glue)
+
+    assert "a committed entry stays" in run(Schedule(warm_up_ms=3000), raft).violation.invariant
+
+
+def test_a_leader_cannot_compact_entries_that_are_not_committed(tmp_path, monkeypatch):
+    glue = """
+def log(node):
+    is_emptied = node.role == "leader" and len(node.log) > node.commit_index + 1 > 10
+    return [] if is_emptied else [*enumerate(node.log)]
+
+STATE = {"log": log}
+"""
+    raft = load_variant(tmp_path, monkeypatch, glue=glue)
+    faults = (Fault(Kind.PROPOSE_AND_ISOLATE, span_ms=2000),)
+
+    violation = run(Schedule(faults=faults, warm_up_ms=3000), raft).violation
+
+    assert "leader append-only" in violation.invariant
