@@ -9,21 +9,30 @@ from kactors.cluster.traffic import Call, CallOutcome, Traffic, TrafficTarget
 from kactors.errors import KactorsError
 from kactors.scenario import (
     AllOf,
+    Always,
     AnyOf,
     ApiAnswers,
+    At,
+    Calls,
+    Cut,
     FasterThan,
+    FaultPlan,
+    For,
     NodesReady,
     Not,
     NothingWritten,
     NoWriteAcknowledged,
     Served,
+    Topology,
     Undecided,
     View,
 )
 from kactors.scenario.assertions.predicates import Predicate
 from kactors.scenario.oracles.store import StoreAgreement
+from kactors.scenario.runner.run import run
 from kactors.scenario.runner.view import ScenarioClock
 from tests.scenario.oracles.stage import Stage
+from tests.scenario.tiny import tiny
 
 SECOND = 1_000_000_000
 
@@ -233,3 +242,29 @@ def test_a_percentage_is_no_share() -> None:
 
 def test_a_zone_without_worker_nodes_is_reported_as_unmatched(view: View) -> None:
     assert NodesReady(zone="zone-a").unmatched(view) == "no worker node in zone `zone-a`"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("predicate", "until_s", "is_met"),
+    [
+        (Served("web", over_s=2), 7, True),
+        (Served("web", over_s=2), 10, False),
+        (FasterThan("web", 1, over_s=2), 20, False),
+        (AllOf((NodesReady(0), FasterThan("web", 1))), 10, False),
+    ],
+)
+def test_calls_that_hang_beyond_a_goal_or_its_window_are_judged(
+    predicate: Predicate, until_s: int, is_met: bool
+) -> None:
+    scenario = tiny(
+        topology=Topology.of(1, 2, detail="fast"),
+        calls=(Calls("web", period_s=0.5, timeout_s=5),),
+        faults=FaultPlan((Cut("n1", "n2", start=At(8), end=For(1)),)),
+        goals=(Always("served", predicate, until=until_s),),
+        chaos_s=11,
+    )
+
+    outcome, _ = run(scenario, 1)
+
+    assert [violation.signature for violation in outcome.violations] == ["goal: served"][is_met:]

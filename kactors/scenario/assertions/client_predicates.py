@@ -26,7 +26,8 @@ class Served(Predicate):
     """A share of the latest calls to a Service was served by one of its pods.
 
     It considers calls whose outcome is known, whether successful or not, and only after there was
-    enough time for one to fail.
+    enough time for one to fail. A call that still hangs at the ``until`` of an `Always` is judged
+    when it has ended.
 
     Attributes:
         service: as in `Calls`.
@@ -46,7 +47,7 @@ class Served(Predicate):
         if traffic is None:
             return f"no client calls {self.service}: add Calls({self.service!r}) to the scenario"
         zero_s = view.cluster.world.time - view.now_s
-        first_s, until_s = zero_s + view.since_s, traffic.decided_s
+        first_s, until_s = zero_s + view.since_s, min(traffic.decided_s, zero_s + view.until_s)
         since_s = max(first_s, until_s - self.over_s)
         calls = list(_between(traffic, since_s, until_s))
         if len(calls) < self.least:
@@ -110,12 +111,13 @@ class FasterThan(Predicate):
     def _latencies(self, view: View) -> Iterator[float]:
         """Yield the latency of each call in the period; infinite if it has had no answer."""
         if (traffic := view.traffic.get(self.service)) is not None:
-            first_s = view.cluster.world.time - view.now_s + view.since_s
-            since_s = max(first_s, traffic.decided_s - self.over_s)
-            for call in _between(traffic, since_s, traffic.decided_s):
+            zero_s = view.cluster.world.time - view.now_s
+            until_s = min(traffic.decided_s, zero_s + view.until_s)
+            since_s = max(zero_s + view.since_s, until_s - self.over_s)
+            for call in _between(traffic, since_s, until_s):
                 yield call.seconds if call.outcome is CallOutcome.SERVED else inf
             return
-        until_s = view.now_s - self.seconds  # a later operation may still end in time
+        until_s = min(decided_until_s(self, view), view.until_s)
         since_s = max(view.since_s, until_s - self.over_s)
         for history in view.histories[self.service]:
             for operation in reversed(history.operations):
@@ -132,6 +134,14 @@ class FasterThan(Predicate):
         if self.service in known:
             return ""
         return f"no Calls or Clients `{self.service}`{did_you_mean(self.service, known)}"
+
+
+def decided_until_s(predicate: Served | FasterThan, view: View) -> float:
+    """Return the scenario time up to which a predicate can judge all calls that have begun."""
+    if (traffic := view.traffic.get(predicate.service)) is not None:
+        return traffic.decided_s - view.cluster.world.time + view.now_s
+    # A later operation may still end in time.
+    return view.now_s - (predicate.seconds if isinstance(predicate, FasterThan) else 0)
 
 
 def _between(traffic: Traffic, since_s: float, until_s: float) -> Iterator[Call]:

@@ -8,13 +8,20 @@ import attrs
 
 from kactors import classes
 from kactors.scenario.assertions.absence import Gone
-from kactors.scenario.assertions.client_predicates import ApiAnswers, FasterThan, Served
+from kactors.scenario.assertions.client_predicates import (
+    ApiAnswers,
+    FasterThan,
+    Served,
+    decided_until_s,
+)
 from kactors.scenario.assertions.goals import Always, Eventually, Goal
 from kactors.scenario.assertions.predicates import (
+    AllOf,
     Completed,
     Leads,
     NodesReady,
     Pending,
+    Predicate,
     Ready,
     RolloutFailed,
     Running,
@@ -48,6 +55,7 @@ class _Standing:
         unmatched: what the goal names and the run did not have; None until the goal is over.
         vacuous: whether nothing that the goal names has existed, so that it could not fail.
         true_since_s, false_since_s: as in `GoalOutcome`, but up to now.
+        judged_s: for each of `_about_calls`, the time up to which it has seen the calls.
     """
 
     goal: Goal
@@ -59,6 +67,7 @@ class _Standing:
     vacuous: bool = False
     true_since_s: float | None = None
     false_since_s: float | None = None
+    judged_s: dict[Served | FasterThan, float] = attrs.field(factory=dict)
 
     def note(self, missing: str, now_s: float) -> None:
         """Record since when the predicate of an `Eventually` has held, or has not."""
@@ -76,6 +85,13 @@ class _Standing:
             dict.fromkeys(filter(None, (leaf.unmatched(view) for leaf in leaves)))
         )
         self.vacuous = all(leaf.tests_nothing(view) for leaf in leaves)
+
+    def awaits_calls(self, now_s: float) -> bool:
+        """Return whether the goal's period has ended, but not all calls that began in it."""
+        until_s = getattr(self.goal, "until", None)
+        if until_s is None or self.is_over:
+            return False
+        return min(self.judged_s.values(), default=inf) < until_s <= now_s
 
     @property
     def is_over(self) -> bool:
@@ -131,7 +147,7 @@ class GoalChecker:
         for standing in self._standings:
             match standing.goal:
                 case Always() as goal:
-                    if standing.broken_at_s is None and goal.applies(now_s):
+                    if standing.broken_at_s is None and goal.after <= now_s:
                         self._check_always(standing, goal, view)
                 case Eventually() as goal:
                     if not standing.is_over and goal.after <= now_s:
@@ -146,7 +162,10 @@ class GoalChecker:
         self._now_s = now_s
 
     def _check_always(self, standing: _Standing, goal: Always, view: View) -> None:
-        missing = _evaluate_goal(goal, view)
+        missing = _missing_in_late_calls(standing, goal, view)
+        if not (missing or goal.applies(view.now_s)):
+            return
+        missing = missing or _evaluate_goal(goal, view)
         if isinstance(missing, Undecided):
             standing.missing = missing
         elif not missing:
@@ -187,6 +206,7 @@ class GoalChecker:
         for standing in self._standings:
             if isinstance(standing.goal, Always):
                 waits = standing.undecided and standing.goal.applies(self._now_s)
+                waits |= standing.awaits_calls(self._now_s)
             else:
                 waits = not standing.is_over
             if waits:
@@ -268,6 +288,33 @@ class GoalChecker:
                 )
             outcomes.append(outcome)
         return tuple(outcomes)
+
+
+def _about_calls(predicate: Predicate) -> Iterator[Served | FasterThan]:
+    """Yield the predicates about calls that must hold for a predicate to hold."""
+    if isinstance(predicate, AllOf):
+        for part in predicate.predicates:
+            yield from _about_calls(part)
+    elif isinstance(predicate, Served | FasterThan):
+        yield predicate
+
+
+def _missing_in_late_calls(standing: _Standing, goal: Always, view: View) -> str:
+    """Judge the calls of a goal's period that its check in each second would miss.
+
+    A call may hang until the period is over, or until it has left the predicate's window.
+    """
+    until_s = inf if goal.until is None else goal.until
+    for part in _about_calls(goal.predicate):
+        decided_s = min(decided_until_s(part, view), until_s)
+        end_s, standing.judged_s[part] = standing.judged_s.get(part, decided_s), decided_s
+        while end_s < decided_s:
+            end_s = min(end_s + max(part.over_s, 1), decided_s)
+            if end_s < decided_s or not goal.applies(view.now_s):
+                missing = part.missing(attrs.evolve(view, since_s=goal.after, until_s=end_s))
+                if missing and not isinstance(missing, Undecided):
+                    return missing
+    return ""
 
 
 def _can_be_asked_early(goal: Goal) -> bool:

@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 from functools import cached_property
+from math import inf
 from typing import TYPE_CHECKING
 
 import attrs
@@ -77,6 +78,7 @@ class View:
         operations: the operations of API clients so far.
         since_s: the scenario time from which the current goal is checked. A predicate that looks at
             the past must ignore everything earlier, whether good or bad.
+        until_s: the scenario time after which calls that begin do not count for the current goal.
         records: the records from which predicates explain failures; None for clusters without
             records.
         load: the results of the requests of each load, by its name.
@@ -98,6 +100,7 @@ class View:
     known: KnownObjects = attrs.field(factory=KnownObjects)
     logs: Logs = attrs.field(factory=lambda: Logs(int))
     histories: Mapping[str, Sequence[History]] = attrs.field(factory=dict)
+    until_s: float = inf
 
     @property
     def now_s(self) -> float:
