@@ -1,6 +1,7 @@
 """Shrinking: what a failure does not need is left out, and Ctrl-C keeps the smallest run."""
 
 import attrs
+import pytest
 
 from kactors.scenario import (
     Always,
@@ -119,3 +120,34 @@ def test_the_step_and_the_time_that_a_goal_needs_are_kept() -> None:
 
     assert found is not None
     assert (found.scenario.script, found.scenario.chaos_s) == (STEPS[1:], WHOLE.chaos_s)
+
+
+@pytest.mark.parametrize(
+    ("without_it", "is_kept"), [("all nodes are ready", True), ("2 of 3", False)]
+)
+def test_a_fault_that_a_goal_needs_is_kept(without_it: str, is_kept: bool) -> None:
+    """Without the fault, or with a shorter one, the goal fails too; but maybe in other words."""
+    needed = Bounce("n2", start=At(1), end=For(64))
+
+    def attempt(scenario: Scenario, seed: int) -> Outcome:
+        del seed
+        missing = "2 of 3" if needed in scenario.plan.faults else without_it
+        return attrs.evolve(goal_fails_if(missing), scenario=scenario)
+
+    found = shrink(attrs.evolve(WHOLE, faults=FaultPlan((needed, *FAULTS))), 1, attempt=attempt)
+
+    assert found is not None
+    assert found.scenario.plan.faults == (needed,) * is_kept
+
+
+def test_a_fault_is_kept_without_which_a_late_goal_is_never_met() -> None:
+    def attempt(scenario: Scenario, seed: int) -> Outcome:
+        del seed
+        is_met = BOUNCE in scenario.plan.faults and all(g.within is None for g in scenario.goals)
+        return attrs.evolve(goal_fails_if("" if is_met else "2 of 3"), scenario=scenario)
+
+    goals = (Eventually("web is ready", Ready("web"), within=5),)
+    found = shrink(attrs.evolve(WHOLE, goals=goals), 1, attempt=attempt)
+
+    assert found is not None
+    assert found.scenario.plan.faults == (BOUNCE,)

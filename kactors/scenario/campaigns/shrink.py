@@ -6,6 +6,7 @@ reduced. The result is always a scenario that was run and failed.
 
 A goal also fails if its subject is removed, such as the Deployment of ``Ready("web")``, or the step
 or the time that it needs. So these are removed only if the smaller scenario passes without faults.
+It may even need a fault: then faults are removed only while it fails for the same reason.
 
 Source: Zeller's delta debugging for lists; FoundationDB's and TigerBeetle's users have only seeds,
 which a schedule that shrinks is meant to better.
@@ -22,6 +23,7 @@ import attrs
 from kactors.cluster.errors import InvalidTopology
 from kactors.faults.plan import FaultPlan
 from kactors.faults.when import At, For, Until
+from kactors.scenario.assertions.goals import Eventually
 from kactors.scenario.clients import ApiClients
 from kactors.scenario.errors import InvalidScenario, ScenarioError
 from kactors.scenario.runner.outcome import Outcome
@@ -118,7 +120,7 @@ def _run_shrink_passes(
     search: Search[Scenario, Outcome], signature_of: Callable[[Scenario], str]
 ) -> None:
     guard = partial(_unless_missed, search, signature_of)
-    _drop(search, search.best.plan.faults, _field_replacer("faults", FaultPlan))
+    fault_guard = _drop_faults(search, signature_of)
     search.descend(with_ideal_timing)
     _drop(search, search.best.later_seeds, _field_replacer("later_seeds"))
     _drop(search, search.best.script, _field_replacer("script"), guard)
@@ -129,7 +131,8 @@ def _run_shrink_passes(
             for name in fields:
                 _drop_unnamed(search, name)
     _drop(search, search.best.topology.knobs, _with_knobs)
-    search.descend(_with_shorter_fault)
+    with fault_guard():
+        search.descend(_with_shorter_fault)
     for smaller in (_with_shorter_chaos, _fewer_hosts):
         with guard():
             search.descend(smaller)
@@ -150,10 +153,62 @@ def _drop(
         except (InvalidScenario, InvalidTopology):  # such as a fault at a program that was left out
             return False
         with guard():
-            search.tries(smaller)
-        return search.best is smaller
+            has_failed = search.tries(smaller)
+        return has_failed and search.best is smaller
 
     ddmin(items, fails_with_subset)
+
+
+def _drop_faults(
+    search: Search[Scenario, Outcome], signature_of: Callable[[Scenario], str]
+) -> Callable[[], AbstractContextManager[None]]:
+    """Remove the unnecessary faults; return the guard for further changes of the others."""
+    whole, with_faults = search.best, _field_replacer("faults", FaultPlan)
+    guard: Callable[[], AbstractContextManager[None]] = nullcontext
+    if search.failure.signature.startswith("goal: "):
+        guard = partial(_unless_reason_changes, search, signature_of)
+    with guard():
+        fails_without_faults = bool(whole.plan.faults) and search.tries(with_faults(whole, ()))
+    if not fails_without_faults:  # then a goal needs none of them
+        guard = nullcontext
+
+    def with_some(scenario: Scenario, faults: tuple[Any, ...]) -> Scenario:
+        return with_faults(scenario, faults) if faults else search.best  # none were just tried
+
+    _drop(search, search.best.plan.faults, with_some, guard)
+    return guard
+
+
+@contextmanager
+def _unless_reason_changes(
+    search: Search[Scenario, Outcome], signature_of: Callable[[Scenario], str]
+) -> Iterator[None]:
+    """Undo changes in the context after which a goal fails in other words, or is never met."""
+    best, failure = search.best, search.failure
+
+    def is_only_late(scenario: Scenario) -> bool:
+        goals = tuple(
+            attrs.evolve(goal, within=None)
+            if isinstance(goal, Eventually) and failure.signature == f"goal: {goal.name}"
+            else goal
+            for goal in scenario.goals
+        )
+        if goals != tuple(scenario.goals) and search.left > 0:
+            search.left -= 1
+            with suppress(ScenarioError):
+                return signature_of(attrs.evolve(scenario, goals=goals)) != failure.signature
+        return False
+
+    is_same = False
+    try:
+        yield
+        is_same = search.best is best or (
+            _wording(search.failure) == _wording(failure)
+            and (is_only_late(search.best) or not is_only_late(best))
+        )
+    finally:
+        if not is_same:
+            search.best, search.failure = best, failure
 
 
 def _drop_goals(search: Search[Scenario, Outcome]) -> None:
