@@ -105,7 +105,20 @@ CASES: list[tuple[str, list[Line], list[Line], str]] = [
         [],
         "",
     ),
-    ("kafka", done(0, "send", ["a", 9], ["a", 0, 9]), [], "lost write: 9"),
+    ("kafka", done(0, "send", ["a", 9], ["a", 0, 9]), done(1, "poll", None, {}), "lost write: 9"),
+    ("kafka", done(0, "send", ["a", 9], ["a", 0, 9]), [], "unseen write: 9"),
+    (
+        "kafka",
+        [*done(0, "send", ["a", 9], ["a", 0, 9]), *done(0, "send", ["a", 8], ["a", 1, 8])],
+        done(1, "poll", None, {"a": [[1, 8]]}),
+        "lost write: 9",
+    ),
+    (
+        "kafka",
+        [*done(0, "send", ["a", 9], ["a", 0, 9]), *done(0, "send", ["a", 8], ["a", 1, 8])],
+        done(1, "poll", None, {"a": [[0, 9]]}),
+        "unseen write: 8",
+    ),
     (
         "kafka",
         [*done(0, "send", ["a", 9], ["a", 0, 9]), *done(1, "poll", None, {"a": [[0, 9], [1, 9]]})],

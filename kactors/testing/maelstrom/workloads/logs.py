@@ -178,10 +178,16 @@ class _Logs:
             )
 
     def _check_lost(self) -> None:
+        """Check that each write was read. As in Jepsen, one that no poll has reached fails, too."""
+        highest = {key: max(offsets) for key, offsets in self._polled.items() if offsets}
+        polls = list(self._history.final("poll"))
+        ended = {key for key in self._at if any(not poll.value.get(key) for poll in polls)}
         for event in self._history.ended("send"):
             key, offset, text = event.value
-            if offset not in self._polled[key]:
-                self._note(
-                    f"lost write: {text!r} was acknowledged at offset {offset} of log {key}, and "
-                    "nobody has read it there, even after the recovery"
-                )
+            if offset in self._polled[key]:
+                continue
+            write = f"{text!r} was acknowledged at offset {offset} of log {key}, and"
+            if key in ended or offset < highest.get(key, offset):
+                self._note(f"lost write: {write} nobody has read it there, even after the recovery")
+            else:
+                self._note(f"unseen write: {write} no poll that was answered has come that far")
