@@ -149,6 +149,11 @@ class _CallRoute:
         if not spec and (end := ended(records, ("services", namespace, name), self._decided_s)):
             author, at_s = author_text(records.author(end)), records.seconds(end.at_ns)
             return f"{author} deleted Service {name} {at_text(at_s)}"
+        if not spec and not records.history("namespaces", "", namespace):
+            return (
+                f"{self._call.name} is not the name of a Service in any existing namespace, and "
+                "names outside of the cluster are not resolved"
+            )
         if not spec:
             return f"there is no Service {name} in namespace {namespace}"
         if self._call.source == ADMIN_HOST:

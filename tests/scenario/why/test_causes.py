@@ -955,8 +955,15 @@ WAITS = {
 NAMES = {
     "no Service": (lost_calls("db"), "no such name: there is no Service db in namespace default"),
     "no Service in a namespace": (
-        lost_calls("db.shop"),
-        "no such name: there is no Service db in namespace shop",
+        lost_calls("db.kube-system"),
+        "no such name: there is no Service db in namespace kube-system",
+    ),
+    "name outside of the cluster": (
+        lost_calls("api.example.com"),
+        (
+            "no such name: api.example.com is not the name of a Service in any existing namespace, "
+            "and names outside of the cluster are not resolved"
+        ),
     ),
     "Service created and deleted later": (
         lost_calls("db", Apply(DB, at_s=10), delete("db", "services", at_s=11)),
