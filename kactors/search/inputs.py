@@ -23,6 +23,7 @@ from typing import IO, Any, Final
 
 from kactors.forks.forked_process import Death
 from kactors.platforms import KERNEL_FOLDERS
+from kactors.programs.dispatchers import DISPATCHERS
 from kactors.search.dask_workers import original_path
 from kactors.search.user_code import is_foreign, is_standard
 
@@ -117,7 +118,7 @@ def _caller() -> FrameType:
     frame = sys._getframe(2)
     while frame.f_back is not None and "importlib" not in (file := frame.f_code.co_filename):
         # After the first simulated program, all calls pass its replacements of these functions.
-        if not (is_standard(file) or frame.f_code.co_name.startswith("dispatch_by_")):
+        if not (is_standard(file) or frame.f_code in DISPATCHERS):
             break
         frame = frame.f_back
     return frame

@@ -21,6 +21,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from kactors.programs.current import current
+from kactors.programs.dispatchers import dispatcher
 from kactors.programs.files.open_files import ending
 from kactors.programs.patches import file_contents, file_databases, file_names
 from kactors.programs.patches.file_calls import Call
@@ -85,6 +86,7 @@ def _for_programs(original: Any, simulated: Callable[..., Any]) -> Any:
     original = copy_of(original)
 
     @wraps(original)
+    @dispatcher
     def dispatch_by_process(*arguments: Any, **options: Any) -> Any:
         thread = current.thread
         files = ending.files if thread is None else thread.process.files

@@ -11,6 +11,7 @@ from typing import Any, Final
 
 from kactors.preloading import preload
 from kactors.programs.current import current
+from kactors.programs.dispatchers import dispatcher
 from kactors.programs.patches.in_place import IS_LAYOUT_KNOWN, can_change, change, copy_of
 from kactors.programs.plain_code import plain_code
 from kactors.runtime.mocks import without_mocks
@@ -34,6 +35,7 @@ def for_programs(original: Any, simulated: Callable[..., Any]) -> Any:
     original = copy_of(original)
 
     @wraps(original)
+    @dispatcher
     def dispatch_by_thread(*arguments: Any, **options: Any) -> Any:
         thread = current.thread
         if thread is None:
@@ -48,6 +50,7 @@ def for_all_code(original: Any, simulated: Callable[..., Any], *, programs: bool
     original = copy_of(original)
 
     @wraps(original)
+    @dispatcher
     def dispatch_by_caller(*arguments: Any, **options: Any) -> Any:
         thread = current.thread
         if thread is not None:
