@@ -41,13 +41,15 @@ class Acceptance:
 
     def applied_to(self, result: Perturbation, left_out: Sequence[str]) -> Perturbation:
         """Return a result in which the accepted findings and warnings are marked."""
-        seen = {(one.workload, one.pattern) for found in result.found for one in found.sightings}
+        seen = {
+            (one.workload, one.pattern) for finding in result.found for one in finding.sightings
+        }
         scopes, unused_scopes = accepted_scopes(seen, self.scopes)
-        found = tuple(self._marked(finding, scopes) for finding in result.found)
+        findings = tuple(self._marked(finding, scopes) for finding in result.found)
         accepted, unused = accepted_warnings(result.judgement(left_out).warnings, self.warnings)
         warnings = (*result.warnings, *(unused + unused_scopes if result.is_exhaustive else ()))
         return attrs.evolve(
-            result, found=found, warnings=warnings, accepted_warnings=tuple(accepted)
+            result, found=findings, warnings=warnings, accepted_warnings=tuple(accepted)
         )
 
     def _marked(self, finding: Found, accepted: set[Scope]) -> Found:

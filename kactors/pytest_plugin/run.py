@@ -85,7 +85,7 @@ def run_once(
     running = Running(environment, options, replay, with_report, aim)
     CURRENT[:] = [running]
     if not has_examples(item):  # each example is finished in its own copy
-        item.runtest = partial(_call_and_finish, item.runtest, running)  # type: ignore[method-assign]
+        item.runtest = partial(_call_and_finish, item.runtest, running)  # type: ignore[method-assign]  # only in this copy, and before the teardown
     item.config.pluginmanager.register(subtests := _Subtests())
     with fork_examples(item, running):
         # Without a next test, also the fixtures of module and session are torn down.

@@ -58,7 +58,8 @@ class _Loader(SourceFileLoader):
         owner = thread.process if thread is not None and is_private(module.__name__) else None
         setattr(module, _HOOK, partial(_count_iteration, owner))
         # Not in `get_code`, whose result `runpy` executes in a namespace without the hook.
-        exec(_compile(self.get_data(self.path), self.path), vars(module))  # noqa: S102
+        code = _compile(self.get_data(self.path), self.path)
+        exec(code, vars(module))  # noqa: S102 - the user's own module, as any loader runs it
 
 
 class _Finder:

@@ -155,7 +155,7 @@ _REPLACED: Final[dict[int, Any]] = {
 
 
 def find_clocks(owner: Any) -> None:
-    """Tell `CLOCK` the clocks in a class's modules, and in the user's modules that these use."""
+    """Register with `CLOCK` the clocks in a class's modules, and in the user's that these use."""
     modules = [*filter(None, map(getmodule, getattr(owner, "__mro__", (owner,))))]
     packages = {module.__name__.partition(".")[0] for module in modules}
     for module in modules:  # which grows
