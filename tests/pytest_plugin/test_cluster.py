@@ -2,8 +2,6 @@
 
 import asyncio
 import threading  # noqa: TID251 - for a program under test
-import asyncio
-import threading
 from pathlib import Path
 
 import pytest
@@ -175,41 +173,6 @@ def test_an_annotation_that_quotes_a_spec_is_no_handler_of_kopf(run):
         return error_of(AssertionError, cluster.settle, 10)
 
     assert not run(story)
-
-
-async def sleeps_in_a_generator():
-    async def watch():
-        await asyncio.sleep(20)
-        yield
-
-    async for _ in watch():
-        pass
-
-
-async def queues_for_later():
-    queue = asyncio.Queue()
-    asyncio.get_running_loop().call_later(20, queue.put_nowait, "key")
-    await queue.get()
-
-
-async def waits_for_an_event():
-    await asyncio.to_thread(threading.Event().wait, 20)
-
-
-@pytest.mark.parametrize("delay", [sleeps_in_a_generator, queues_for_later, waits_for_an_event])
-def test_settling_waits_for_each_kind_of_delay(run, delay):
-    def story(cluster):
-        done = []
-
-        async def main():
-            done.append(await delay())
-            await asyncio.Event().wait()
-
-        cluster.run_program(main)
-        cluster.settle()
-        return done
-
-    assert run(story)
 
 
 async def sleeps_in_a_generator():
