@@ -21,6 +21,7 @@ from kactors.testing.maelstrom.process import (
 )
 from kactors.testing.maelstrom.services import SERVICES, ServiceActor
 from kactors.transport.latency import Constant, Exponential, Latency, Uniform
+from kactors.transport.link import LinkRule
 
 if TYPE_CHECKING:
     from kactors.faults.injector import Injector
@@ -65,6 +66,10 @@ class Cluster:
         self._waiting = set(self.nodes)
         self._real_start = time.monotonic()
         self.world = World(settings.seed, timing=settings.timing, latency_of=self._latency_of)
+        if settings.latency_ms and settings.latency_dist != "constant":
+            # Maelstrom's network is unordered: a message does not wait for a slower, earlier one.
+            hosts = (*self.nodes, *SERVICES)
+            self.world.network.rules.set(_ACTOR, hosts, hosts, LinkRule(reorder=1.0, spread=0.0))
         self.ready = Event()
         self.processes: list[NodeProcess] = []
         process_type = RealTimeProcess if self.real_time else TracedProcess
@@ -75,8 +80,7 @@ class Cluster:
             self.processes.append(process)
             host.deploy(partial(Node, self, process), _ACTOR)
         for name, make in SERVICES.items():
-            host = self.world.add_host(name)
-            host.deploy(partial(ServiceActor, make), _ACTOR)
+            self.world.add_host(name).deploy(partial(ServiceActor, make), _ACTOR)
         self.clients = Clients(self, workload, settings)
         self.world.add_host(_CLIENTS).deploy(lambda: self.clients, _ACTOR)
         add_roles(self.world.roles, self.nodes, leader=self._leader, last_acknowledger=self._last)
@@ -139,15 +143,9 @@ class Cluster:
     def begin_faults(self) -> None:
         """Start the faults."""
         settings = self._settings
-        plan = settings.plan
+        plan, times = settings.plan, (settings.time_limit, settings.nemesis_interval)
         if plan is None:
-            plan = draw_faults(
-                settings.nemesis,
-                self.nodes,
-                settings.seed,
-                settings.time_limit,
-                settings.nemesis_interval,
-            )
+            plan = draw_faults(settings.nemesis, self.nodes, settings.seed, *times)
         self.injector = self.world.inject(plan)
 
     def end_faults(self) -> None:
@@ -168,7 +166,7 @@ class Cluster:
             return Constant(_LEAST_S)
         match self._settings.latency_dist:
             case "uniform":
-                return Uniform(_LEAST_S, 2 * mean)
+                return Uniform(_LEAST_S, 2 * mean + _LEAST_S)
             case "exponential":
                 return Exponential(mean + _LEAST_S, _LEAST_S)
             case _:

@@ -28,7 +28,7 @@ Draw = Callable[[Random, Sequence[str], At, For], list[Fault]]
 
 
 def _partition(chance: Random, nodes: Sequence[str], start: At, end: For) -> list[Fault]:
-    """Return a random partition: one isolated node, a minority, or overlapping majorities."""
+    """Return a random partition: one isolated node, two halves, or overlapping majorities."""
     mixed = list(nodes)
     chance.shuffle(mixed)
     if len(mixed) < 2:
@@ -42,7 +42,7 @@ def _partition(chance: Random, nodes: Sequence[str], start: At, end: For) -> lis
             for other in range(index)
             if min(index - other, len(mixed) - index + other) > reach
         ]
-    size = 1 if shape == 0 else max(1, (len(mixed) - 1) // 2)
+    size = 1 if shape == 0 else len(mixed) // 2
     return [Partition((tuple(mixed[:size]), tuple(mixed[size:])), start=start, end=end)]
 
 
@@ -73,10 +73,10 @@ def _packet(
 def _strike_nodes(
     kind: Callable[..., Fault], chance: Random, nodes: Sequence[str], start: At, end: For
 ) -> list[Fault]:
-    """Return a fault for each of a random selection: one node, a minority or, rarely, all."""
+    """Return a fault for each of a random selection: one node, a minority, a majority or all."""
     mixed = list(nodes)
     chance.shuffle(mixed)
-    size = (1, 1, max(1, (len(mixed) - 1) // 2), len(mixed))[chance.below(4)]
+    size = (1, len(mixed) // 2 + 1, max(1, (len(mixed) - 1) // 2), len(mixed))[chance.below(4)]
     return [kind(node, start=start, end=end) for node in sorted(mixed[:size])]
 
 
@@ -121,11 +121,7 @@ def draw_faults(
         time = 2 * interval * chance.random()
         while time < seconds:
             length = max(0.001, 2 * interval * chance.random())
-            faults += NEMESES[kind](
-                chance,
-                nodes,
-                At(round(time, 3)),
-                For(round(min(length, seconds - time + 0.001), 3)),
-            )
+            end = For(round(min(length, seconds - time + 0.001), 3))
+            faults += NEMESES[kind](chance, nodes, At(round(time, 3)), end)
             time += length + 2 * interval * chance.random()
     return FaultPlan(tuple(faults))

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import re
 import shutil
+from functools import reduce
 from typing import TYPE_CHECKING, Any
 
 import attrs
@@ -104,9 +105,8 @@ class MaelstromOutcome:
         violations: dict[str, str] = {}
         for problem in self.problems:
             cause = LAST_WORDS.search(problem)  # in the output of a node that has crashed
-            signature = refined(
-                without_details(problem), without_details(cause[0] if cause else "")
-            )
+            lines = cause[0].splitlines() if cause else ()  # Rust says why on a second line
+            signature = reduce(refined, map(without_details, lines), without_details(problem))
             violations.setdefault(self.signatures.get(problem, signature or "a problem"), problem)
         return violations
 

@@ -1,7 +1,9 @@
 """Programs as nodes: their clocks, their failures, and the bugs that are found in them."""
 
 import sys
+from contextlib import closing
 from pathlib import Path
+from statistics import mean
 
 import attrs
 import pytest
@@ -9,7 +11,7 @@ import pytest
 from kactors.faults import At, Bounce, FaultPlan, For, Partition, Pause
 from kactors.testing.maelstrom import cluster
 from kactors.testing.maelstrom.process import why_no_tracer
-from kactors.testing.maelstrom.run import ProgramSubject, run_test
+from kactors.testing.maelstrom.run import MaelstromOutcome, ProgramSubject, run_test
 from kactors.testing.maelstrom.settings import Settings
 
 EXAMPLES = Path(__file__).parents[3] / "docs" / "guides" / "maelstrom"
@@ -204,3 +206,25 @@ def test_the_named_faults_strike_nodes_by_their_roles(tmp_path: Path) -> None:
 
     assert "@leader" in outcome.plan.hosts()
     assert all(outcome.faults[kind].fired for kind in ("Stop", "Bounce", "Bridge"))
+
+
+@pytest.mark.parametrize("distribution", ["uniform", "exponential"])
+@pytest.mark.parametrize("mean_ms", [0.001, 100])
+def test_a_message_overtakes_slower_ones(tmp_path: Path, distribution: str, mean_ms: float) -> None:
+    test = settings(tmp_path, "ids", latency_ms=mean_ms, latency_dist=distribution)
+    with closing(cluster.Cluster(test, None)) as nodes:
+        link = nodes.world.network.rules.link("n0", "n1")
+        delays_ns = [link.judge(0, 0, 1)[0] for _ in range(500)]
+
+    assert delays_ns != sorted(delays_ns)
+    assert mean(delays_ns) / 1e6 == pytest.approx(mean_ms, rel=0.15, abs=0.02)
+
+
+def test_two_panics_of_rust_are_two_failures(tmp_path: Path) -> None:
+    crash = "n0 exited:\nthread 'main' panicked at src/main.rs:1:1:\n"
+    outcome = MaelstromOutcome(
+        settings=settings(tmp_path, "ids"), problems=(f"{crash}no key", f"{crash}overflow"),
+        facts={}, events=(), plan=FaultPlan(), virtual_s=0, real_time=False,
+    )  # fmt: skip
+
+    assert len(outcome.violations) == 2
