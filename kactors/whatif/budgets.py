@@ -18,6 +18,7 @@ from kactors.api.meta import (
 )
 from kactors.api.objects import Object, field, replaced
 from kactors.api.pods import is_terminal
+from kactors.controllers.deployment.revisions import HASH_LABEL
 from kactors.controllers.disruption import budget, rule_of
 
 _STATIC: Final = "kubernetes.io/config.mirror"
@@ -77,24 +78,27 @@ class Budgets:
             healthy = [_with_readiness(pod, True) for pod in selected.values()]
             if not budget(pdb, healthy, self._owner_and_replicas, 0).status["disruptionsAllowed"]:
                 self.never[key_of(pdb)] = rule_of(pdb)
+        for pod in leaving:
+            if len(names := self._covering(pod)) > 1:
+                self.never |= dict.fromkeys(names, f"{key_of(pod)} has several budgets")
+
+    def _covering(self, pod: Object) -> list[str]:
+        """Return the budgets that the eviction of a pod depends on."""
+        if is_being_deleted(pod) or field(pod, "status", "phase") == "Pending":
+            return []
+        return [name for name, (_, selected) in self._budgets.items() if uid_of(pod) in selected]
 
     def objecting(self, pod: Object) -> list[str]:
         """Return the budgets that forbid the eviction of a pod."""
-        names = []
-        for name, (pdb, selected) in self._budgets.items():
-            if uid_of(pod) not in selected:
-                continue
-            counted = [
-                _with_readiness(other, is_ready(other) and self._is_there(uid))
-                for uid, other in selected.items()
-            ]
-            status = budget(pdb, counted, self._owner_and_replicas, 0).status
-            if not status["disruptionsAllowed"] and not _may_go_unready(pdb, pod, status):
-                names.append(name)
-        return names
-
-    def _is_there(self, uid: str) -> bool:
-        return self._away.get(uid, 0.0) <= self.time_s
+        if len(names := self._covering(pod)) != 1:  # the API server refuses a pod with several
+            return names
+        pdb, selected = self._budgets[names[0]]
+        counted = [
+            _with_readiness(other, is_ready(other) and self._away.get(uid, 0.0) <= self.time_s)
+            for uid, other in selected.items()
+        ]
+        status = budget(pdb, counted, self._owner_and_replicas, 0).status
+        return [] if status["disruptionsAllowed"] or _may_go_unready(pdb, pod, status) else names
 
     def take(self, pod: Object, until_s: float) -> None:
         """Count a pod as unavailable until its replacement is ready."""
@@ -102,6 +106,10 @@ class Budgets:
 
     def _owner_and_replicas(self, pod: Object) -> tuple[str, int]:
         owner = _owner_of(pod)
+        # A Deployment counts once, although it has several ReplicaSets during a rollout.
+        if owner.endswith(suffix := f"-{labels_of(pod).get(HASH_LABEL)}"):
+            deployment = owner.removesuffix(suffix).replace("/ReplicaSet/", "/Deployment/")
+            owner = deployment if deployment in self._replicas else owner
         return owner, self._replicas.get(owner, self._counts[owner])
 
 
@@ -124,7 +132,7 @@ def _owner_of(pod: Object) -> str:
 
 def _replicas(dump: Dump) -> Iterable[tuple[str, int]]:
     """Yield the desired replicas of each controller in the dump."""
-    for kind in ("ReplicaSet", "StatefulSet", "ReplicationController"):
+    for kind in ("Deployment", "ReplicaSet", "StatefulSet", "ReplicationController"):
         for workload in dump.of(kind):
             wanted = field(workload, "spec", "replicas", default=1)
             yield f"{namespace_of(workload)}/{kind}/{workload['metadata']['name']}", int(wanted)

@@ -172,15 +172,10 @@ def place(core: SchedulerCore, pods: Mapping[str, Object]) -> Iterator[Placement
 def _placement_of(
     attempt: SchedulingAttempt, evicts: tuple[str, ...], evicted_for: str
 ) -> Placement:
-    node = reason = ""
     if attempt.binding is not None:
-        node = attempt.binding.pod.node_name
-    else:
-        reasons = [
-            effect.message for effect in attempt.effects if isinstance(effect, PatchPodStatus)
-        ]
-        reason = reasons[0] if reasons else "it is being deleted"
-    return Placement(attempt.pod.key, node, reason, evicts, evicted_for)
+        return Placement(attempt.pod.key, attempt.binding.pod.node_name, "", evicts, evicted_for)
+    reasons = (effect.message for effect in attempt.effects if isinstance(effect, PatchPodStatus))
+    return Placement(attempt.pod.key, "", next(reasons, "it is being deleted"), evicts, evicted_for)
 
 
 def unattempted(core: SchedulerCore, pod: Object) -> str:

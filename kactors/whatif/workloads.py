@@ -1,7 +1,7 @@
 """The pods of workloads, created by the same functions as in a cluster."""
 
 from collections.abc import Iterable, Iterator
-from typing import Any, Final
+from typing import Final
 
 from kactors.api.defaults import default_pod_resources
 from kactors.api.meta import name_of, namespace_of
@@ -42,7 +42,7 @@ def expand(obj: Object, nodes: Iterable[Object]) -> Iterator[Object]:
     kind = obj["kind"]
     obj = with_defaults(obj)
     obj["metadata"].setdefault("uid", f"{kind}/{namespace_of(obj)}/{name_of(obj)}")
-    for expanded in _EXPANSIONS[kind](obj, nodes):
+    for expanded in [obj] if kind == "Pod" else _EXPANSIONS[kind](obj, nodes):
         if expanded["kind"] != "Pod":
             yield expanded
             continue
@@ -51,10 +51,6 @@ def expand(obj: Object, nodes: Iterable[Object]) -> Iterator[Object]:
         pod["metadata"].setdefault("uid", f"new/{namespace_of(pod)}/{name_of(pod)}")
         yield from ephemeral_claims(pod)
         yield pod
-
-
-def _pods_of_pod(pod: Object, _nodes: Iterable[Object]) -> Iterator[Object]:
-    yield pod
 
 
 def _pods_of_deployment(deployment: Object, nodes: Iterable[Object]) -> Iterator[Object]:
@@ -118,8 +114,7 @@ def _pods_of_cron_job(cron_job: Object, nodes: Iterable[Object]) -> Iterator[Obj
 
 
 def _spec_count(obj: Object, name: str) -> int:
-    value: Any = field(obj, "spec", name, default=1)
-    return int(value)
+    return int(field(obj, "spec", name, default=1))
 
 
 def _with_name(pod: Object, name: str) -> Object:
@@ -132,7 +127,6 @@ _EXPANSIONS: Final = {
     "DaemonSet": _pods_of_daemon_set,
     "Deployment": _pods_of_deployment,
     "Job": _pods_of_job,
-    "Pod": _pods_of_pod,
     "ReplicaSet": _pods_of_replica_set,
     "ReplicationController": _pods_of_replica_set,
     "StatefulSet": _pods_of_stateful_set,

@@ -386,3 +386,34 @@ def test_an_impossible_quantity_names_its_object() -> None:
     """Dumps are edited by hand, too."""
     with pytest.raises(BadDump, match=r"pod shop/a of the dump cannot be used: .*'lots'"):
         cluster_of(node("n1"), pod("a", cpu="lots")).removable()
+
+
+def unready(obj: Object, phase: str = "Running") -> Object:
+    """Return a pod that is not ready."""
+    return obj | {"status": {"phase": phase, "conditions": [{"type": "Ready", "status": "False"}]}}
+
+
+def test_a_budget_counts_the_replicas_of_a_deployment_once_during_a_rollout() -> None:
+    pods = [pod(name, "n1" if name == "a" else "n2", "web-old", "100m") for name in "abc"]
+    pods.append(unready(pod("d", "n2", "web-new", "100m")))
+    for member, revision in zip(pods, ("old", "old", "old", "new"), strict=True):
+        member["metadata"]["labels"] = {"app": "web", "pod-template-hash": revision}
+    pdb = budget("web", 0)
+    pdb["spec"] = {"maxUnavailable": 1, "selector": pdb["spec"]["selector"]}
+
+    assert cluster_of(node("n1"), node("n2"), *pods, pdb, deployment("web", 3)).drain("n1").seconds
+
+
+def test_no_budget_keeps_a_pending_pod_from_being_evicted() -> None:
+    starting = unready(pod("web-0", "n1", "web"), "Pending")
+
+    assert cluster_of(node("n1"), node("n2"), starting, budget("web", 1)).drain("n1").left == ()
+
+
+def test_a_pod_with_two_budgets_is_never_evicted() -> None:
+    second = budget("web", 1) | {"metadata": {"name": "second", "namespace": "shop"}}
+    pods = pod("web-0", "n1", "web"), unready(pod("other", "n2")), pod("web-1", "n2", "web")
+    cluster = cluster_of(node("n1"), node("n2"), *pods, budget("web", 1), second)
+
+    assert cluster.drain("n1").never["shop/second"] == "shop/web-0 has several budgets"
+    assert cluster.removable().conclusion == "no node could be removed"
