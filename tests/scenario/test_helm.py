@@ -4,6 +4,7 @@ import shutil
 
 import pytest
 
+from kactors.api.errors import TooManyRequests
 from kactors.cluster import SimulatedCluster
 from kactors.scenario import FaultPlan, HelmUpgrade, Topology, deployment, job, manifests
 from kactors.scenario.loader import load
@@ -12,6 +13,7 @@ from kactors.scenario.manifest_rendering import ChartOptions, Deployer, in_relea
 from kactors.scenario.runner.run import Options, prepare
 from kactors.scenario.script.helm import HelmFailed
 from kactors.scenario.script.hooks import DEPLOYER, hooks_in_order
+from kactors.scenario.script.release_client import ReleaseClient, key_of
 from tests.scenario.generated_charts import Draft
 from tests.scenario.test_manifest_sources import CONFIG_MAP, write
 from tests.scenario.tiny import tiny
@@ -202,3 +204,30 @@ def test_the_namespace_of_a_cluster_scoped_object_does_not_make_it_another_one()
         cluster.call(HelmUpgrade([old], at_s=0).perform)
         cluster.call(HelmUpgrade([new], previous=[old], at_s=0).perform)
         assert cluster.observer.object("clusterroles", "a")
+
+
+def test_kinds_of_one_name_in_two_groups_are_different_objects():
+    old, moved, other = (
+        plain("Gateway", "a") | {"apiVersion": version}
+        for version in ("istio.io/v1beta1", "istio.io/v1", "gateway.networking.k8s.io/v1")
+    )
+    assert key_of(old) == key_of(moved) != key_of(other)
+    ingresses = (
+        plain("Ingress", "a") | {"apiVersion": version}
+        for version in ("extensions/v1beta1", "networking.k8s.io/v1")
+    )
+    assert len(set(map(key_of, ingresses))) == 1
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("server_side", [False, True])
+def test_an_overloaded_api_server_does_not_refuse_a_release(monkeypatch, server_side):
+    async def send(*_):
+        raise TooManyRequests("try again")
+
+    monkeypatch.setattr(ReleaseClient, "_send", send)
+    step = HelmUpgrade([plain("ConfigMap", "a")], server_side=server_side, at_s=0)
+    with SimulatedCluster(Topology(masters=1, pools=(), detail="fast")) as cluster:
+        cluster.wait_until_ready()
+        with pytest.raises(TooManyRequests):  # after which the step is repeated
+            cluster.call(step.perform)

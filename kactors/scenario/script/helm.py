@@ -65,7 +65,7 @@ class HelmUpgrade(Apply):
         previous: the objects of the installed release; without any, the release is installed.
         rollback: whether this is ``helm rollback``, which has hooks of its own.
         wait: whether to wait until the workloads are ready and the PVCs bound. Unlike Helm 4, it
-            does not wait for ``minReadySeconds``.
+            waits neither for ``minReadySeconds`` nor for a DaemonSet with ``OnDelete``.
         timeout_s: how long each hook may take, and the workloads; ``patience_s`` limits the sum.
         keep_going: whether to go on after a failed hook or a timeout, and to fail only at the end.
             Existing objects other than hooks are then taken over, whoever owns them.

@@ -62,10 +62,13 @@ class Failure:
 
 
 def key_of(obj: Object) -> tuple[str, str, str]:
-    """Return the kind, the namespace and the name of an object."""
-    resource = REGISTRY.find_kind(obj.get("apiVersion", ""), obj["kind"])
+    """Return the kind with its group, the namespace and the name of an object."""
+    resource = REGISTRY.find_kind(version := obj.get("apiVersion", ""), obj["kind"])
     namespace = "" if resource and not resource.namespaced else namespace_of(obj) or "default"
-    return obj["kind"], namespace, name_of(obj)
+    group = version.rpartition("/")[0]
+    # Built-in kinds have moved between groups, as Ingress has, and remain the same objects.
+    is_foreign = "." in group and not group.endswith(".k8s.io")
+    return obj["kind"] + f".{group}" * is_foreign, namespace, name_of(obj)
 
 
 @classes.define
@@ -138,7 +141,7 @@ class ReleaseClient:
         except AlreadyExists as problem:
             failure = Failure("exists", phase, obj, str(problem))
         except ApiError as problem:
-            if problem.code in {409, 429, 503, 504} and not self.server_side:
+            if problem.code in {429, 503, 504} or (problem.code == 409 and not self.server_side):
                 raise  # the administrator tries again
             # Each version is valid by itself, so only the change can be invalid.
             is_change = isinstance(problem, Invalid) and None not in (old, current)
