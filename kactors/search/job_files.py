@@ -7,8 +7,10 @@ from pathlib import Path
 from typing import Any, Final
 
 YAML_SUFFIXES: Final = (".yaml", ".yml", ".json")
-#: The keys of a scenario whose values can be paths of manifests.
-_PATH_KEYS: Final = ("workload", "setup", "apply", "manifests", "path", "values")
+#: The keys of a scenario whose values can be paths of manifests, without case and separators.
+_PATH_KEYS: Final = (
+    "workload", "setup", "apply", "helmupgrade", "manifests", "previous", "path", "values",
+)  # fmt: skip
 _YAML_BEGINS: Final = re.compile(r"(?:[ \t]*(?:#.*|\r)?\n)*apiVersion: kactors\.dev/")
 
 
@@ -58,5 +60,5 @@ def _paths_in(value: Any, key: str = "") -> Iterator[str]:
     # An inline object has paths of its own, such as that of a probe.
     elif isinstance(value, dict) and not (key and "apiVersion" in value):
         for inner, member in value.items():
-            if inner in _PATH_KEYS or inner == "script":
-                yield from _paths_in(member, inner)
+            if (folded := re.sub(r"[-_\s]", "", str(inner)).lower()) in (*_PATH_KEYS, "script"):
+                yield from _paths_in(member, folded)

@@ -16,7 +16,7 @@ _VALUES: Final = re.compile(r"""(?<!\w)b?('[^']*'|"[^"]*")|\[.*\]|\{.*\}|<.*>|an
 _WORD: Final = re.compile(r"[^\W\d]+(?:['-][^\W\d]+)*")
 #: The line with which Go, Rust, Java or Python say why a program ends.
 LAST_WORDS: Final = re.compile(
-    r"^ *(?:panic: |fatal error: |thread .* panicked at .*\n|Exception in |\w+Error: ).*",
+    r"^ *(?:panic: |fatal error: |thread .* panicked at .*\n|Exception in |[\w.]+Error(?:: |$)).*",
     re.MULTILINE,
 )
 

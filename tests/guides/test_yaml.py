@@ -79,3 +79,11 @@ def test_a_folder_is_listed_without_its_manifests(folder):
 
 def test_a_job_depends_on_the_scenario_and_its_manifests(folder):
     assert yaml_files_of("tests/events.yaml:dies") == [folder / "events.yaml", folder / "app.yaml"]
+
+
+@pytest.mark.parametrize("step", ["helmUpgrade", "helm-upgrade"])
+def test_a_job_depends_on_both_releases_of_an_upgrade(folder, step):
+    files = [folder / name for name in ("upgrade.yaml", "app.yaml", "old.yaml")]
+    files[0].write_text(f"{HEADER}script: [{{{step}: app.yaml, previous: old.yaml}}]")
+    files[2].touch()
+    assert yaml_files_of("tests/upgrade.yaml") == files
