@@ -231,3 +231,15 @@ def test_a_value_that_was_overwritten_is_not_linearizable():
     read(-1)
     with pytest.raises(Broken, match="linearizability"):
         read(0)
+
+
+def test_a_future_that_is_done_at_once_with_an_unclear_result_is_no_refusal():
+    class Numbering(Node):
+        def propose(self, data):
+            if not super().propose(data):
+                return False
+            future = Future()
+            future.set_result(17)
+            return future
+
+    assert run(Schedule(), adapter(Numbering)).violation is None

@@ -33,7 +33,7 @@ def _is_accepted(process: "Process", data: bytes, result: Any) -> bool:
     elif result is not CommandRefused and not isinstance(result, CommandRefused):
         return bool(result)
     process.world.clients.told(number_of(data), result, at_once=True)
-    return answer_in(result) is Answer.CONFIRMED
+    return answer_in(result) in (Answer.CONFIRMED, None)  # an unclear result is no refusal
 
 
 def propose_many(process: "Process", commands: Sequence[bytes]) -> bool:
