@@ -7,29 +7,25 @@ from typing import Final
 
 from kactors.api.meta import get_condition, is_true
 from kactors.api.objects import Object, field
-from kactors.api.placement import NO_EXECUTE, tolerates
+from kactors.controllers.taint_eviction import no_execute_taints, tolerated_for
+from kactors.faults.host import StopActor
 from kactors.faults.reasons import is_of_host
 from kactors.plain_text import listed
 from kactors.scenario.why.objects import Cause, author_text, beginning
 from kactors.scenario.why.overload import overload_causes
 from kactors.scenario.why.records import Records
 
-#: A node is called lost this long after its last sign of life, and a little more.
-_GRACE_S: Final = 60.0
+#: A node gives a sign of life within this time after its trouble has ended.
+_RECOVERY_S: Final = 20.0
 #: A fault and the crash that it causes are at one instant, but for rounding.
 _SAME_S: Final = 0.002
 
 
 def taints(records: Records, node: str, pod: Object, at_s: float) -> list[Cause]:
     """Return the causes of a node's taints that evict a pod at a time."""
-    tolerations = field(pod, "spec", "tolerations", default=())
-    lasting = [entry for entry in tolerations if entry.get("tolerationSeconds") is None]
-    evicting = [
-        taint
-        for taint in taints_of(records.state("nodes", "", node, at_s))
-        if taint.get("effect") == NO_EXECUTE
-        and not any(tolerates(toleration, taint) for toleration in lasting)
-    ]
+    present = no_execute_taints(records.state("nodes", "", node, at_s))
+    shortest_s = tolerated_for(pod, present)
+    evicting = [taint for taint in present if tolerated_for(pod, [taint]) == shortest_s < inf]
     for change in records.past("nodes", "", node, at_s):
         if new := [taint for taint in evicting if taint not in taints_of(change.before)]:
             author, since_s = records.author(change), records.seconds(change.at_ns)
@@ -59,12 +55,16 @@ def not_ready(records: Records, node: str, at_s: float) -> list[Cause]:
         if ready is None or ready.get("status") == "True":
             break
         if is_true(change.before or {}, "Ready"):
-            since_s, why = (
-                records.seconds(change.at_ns),
-                ready.get("message") or ready.get("reason"),
-            )
+            since_s = records.seconds(change.at_ns)
+            why = ready.get("message") or ready.get("reason")
             cause = Cause(since_s, f"node {node} became not ready: {why}", "condition Ready")
-            return [*silence(records, node, since_s - _GRACE_S, since_s), cause]
+            lasting = down_or_cut_off(records, node, since_s) + [
+                beginning(period)
+                for period in records.faults_between(since_s, since_s)
+                if isinstance(period.fault, StopActor) and period.fault.address == f"{node}/kubelet"
+            ]
+            lasting.sort(key=lambda trouble: trouble.at_s or 0.0)
+            return [*(lasting or silence(records, node, since_s - _RECOVERY_S, since_s)), cause]
     return []
 
 

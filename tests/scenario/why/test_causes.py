@@ -890,7 +890,10 @@ WAITS = {
     ),
     "marked with its node": (
         fate("db", pod(), StopActor("n1/kubelet", **NOW), until=70),
-        "pod db is running and not ready: it was marked so when node n1 became not ready",
+        (
+            "pod db is running and not ready: it was marked so when node n1 became not ready, "
+            "after the fault StopActor('n1/kubelet') began"
+        ),
     ),
     "marked with its node, which is back": (
         fate("db", pod(), Cut("n1", "m1", start=At(5), end=For(62)), until=68),
