@@ -63,6 +63,7 @@ class HelmUpgrade(Apply):
         manifests: the objects of the release, with its hooks.
         server_side: whether to apply the objects as Helm 4 does, instead of a three-way merge.
         previous: the objects of the installed release; without any, the release is installed.
+            Unlike Helm, an upgrade keeps a CRD whose template has left the chart.
         rollback: whether this is ``helm rollback``, which has hooks of its own.
         wait: whether to wait until the workloads are ready and the PVCs bound. Unlike Helm 4, it
             waits neither for ``minReadySeconds`` nor for a DaemonSet with ``OnDelete``.
