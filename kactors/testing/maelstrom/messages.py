@@ -97,19 +97,15 @@ def check_answer(
     expected = {"type": f"{request['type']}_ok", "in_reply_to": int, **fields}
     if "msg_id" in body:
         expected["msg_id"] = int
-    problem = next(
-        (
-            f"the field {name!r} is missing" if name not in body else f"the field {name!r} {wrong}"
-            for name, shape in expected.items()
-            if (wrong := _difference(body.get(name), shape)) or name not in body
-        ),
-        "",
-    )
-    if not problem and (unknown := [name for name in body if name not in expected]):
-        problem = f"there is no field {unknown[0]!r} in this answer"
-    if problem:
+    problems = [
+        f"the field {name!r} {wrong}"
+        for name, shape in expected.items()
+        if (wrong := _difference(body[name], shape) if name in body else "is missing")
+    ]
+    problems += [f"there is no field {key!r} in this answer" for key in body if key not in expected]
+    if problems:
         raise NodeFailed(
-            f"{node} has answered {request['type']!r} with {json_text(body):.300}: {problem}. "
+            f"{node} has answered {request['type']!r} with {json_text(body):.300}: {problems[0]}. "
             f"Maelstrom accepts only the fields {', '.join(expected)}"
         )
 

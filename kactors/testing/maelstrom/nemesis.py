@@ -7,13 +7,13 @@ from typing import Final
 
 from kactors.faults import (
     At,
-    Bounce,
     ClockDrift,
     ClockJump,
     Delay,
     Duplicate,
     FaultPlan,
     For,
+    Kill,
     Loss,
     Partition,
     Pause,
@@ -97,7 +97,7 @@ FAULTS: Final[Mapping[str, Draw]] = {
 
 NEMESES: Final[Mapping[str, Draw]] = {
     **FAULTS,
-    "kill": partial(_strike_nodes, Bounce),
+    "kill": partial(_strike_nodes, Kill),
     "clock": _draw_clock_fault,
     "packet": partial(_packet, tuple(_PACKET_FAULTS)),
 }

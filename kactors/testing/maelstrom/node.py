@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from signal import NSIG
 from typing import TYPE_CHECKING, Final
 
 from kactors.actors import Actor, handles
@@ -53,7 +54,7 @@ class Node(Actor):
             return
         if self._cluster.has_broken_disk(self._process.name):
             return
-        ending = f"signal {status - 128}" if status > 128 else f"exit status {status}"
+        ending = f"signal {status - 128}" if 0 < status - 128 < NSIG else f"exit status {status}"
         errors = self._process.last_errors()
         stderr_text = f"; it wrote to standard error:\n{errors}" if errors else ""
         self._cluster.fail(f"{self._process.name} exited unexpectedly, with {ending}{stderr_text}")

@@ -10,16 +10,15 @@ import subprocess
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from itertools import count
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.programs.native.compiler import NativeUnavailable
 from kactors.programs.native.container import ContainerOptions, ContainerProcess
-from kactors.programs.native.disk import HostFolder, Launch, Sandbox
+from kactors.programs.native.disk import HostFolder, Launch
 from kactors.programs.native.installation import Installation
 from kactors.programs.native.keeper import check_available
-from kactors.programs.native.machine_disk import HOME, machine_folder
+from kactors.programs.native.machine_disk import HOME, MachineDisk
 from kactors.runtime import sleep
 from kactors.runtime.clock import NANOSECONDS
 from kactors.testing.maelstrom.messages import CannotStart, NodeFailed
@@ -78,7 +77,6 @@ class NodeProcess(ABC):
         except OSError as problem:
             reason = f"cannot write {self.log}: {problem.strerror}"
             raise CannotStart(f"{reason}; give --store another directory") from problem
-        host.on_crash.append(self.kill)
 
     def start(self) -> None:
         """Start the program.
@@ -103,13 +101,8 @@ class NodeProcess(ABC):
     def write(self, line: str) -> None:
         """Write a line to standard input."""
 
-    @abstractmethod
-    def kill(self) -> None:
-        """Kill the program and its children."""
-
     def close(self) -> None:
-        """Kill the program permanently."""
-        self.kill()
+        """End the program's log; subclasses first kill it and its children."""
         self._log_file.close()
 
     def last_errors(self) -> str:
@@ -145,33 +138,36 @@ class TracedProcess(NodeProcess):
 
     _process: ContainerProcess | None = None
     _root: HostFolder | None = None
+    _life = 0
 
     def _start(self) -> None:
         host: Any = self._host
         if not os.access(self._command[0], os.X_OK):
             os.stat(self._command[0])  # noqa: PTH116 - raises if there is no such file
             raise PermissionError
-        if self._root is None:
-            self._root, self._launch = self._make_root()
-            self._lives = count(1)
-        life = next(self._lives)
+        disk = MachineDisk.of(host)  # it ends the program in a crash, and undoes unsynced writes
+        disk.start = self._folder
+        root = disk.boot(host, host.network.stack.network.names.address(self.name), host.disk.wipes)
+        if root is not self._root:
+            self._root, self._launch = root, self._install(root)
+        self._life += 1
         options = ContainerOptions(on_output=self._take_output, takes_input=True)
-        process = ContainerProcess(host, host.network.stack, self.name, self._root, options)
+        process = ContainerProcess(host, host.network.stack, self.name, root, options)
         process.turn_bytes_max = _BYTES_MAX
         settings = [
-            *self._root.settings(self.name, self._launch),
+            *root.settings(self.name, self._launch),
             *process.container_settings(),
             ("lazy_polling", "1"),
         ]
-        process.start(life, host.random("program", life).below(1 << 62), settings)
+        disk.note_start(process)
+        process.start(self._life, host.random("program", self._life).below(1 << 62), settings)
         self._process = process
 
-    def _make_root(self) -> tuple[HostFolder, Launch]:
-        """Return a root folder in which the program finds the user's files as usual."""
-        host: Any = self._host
-        address = host.network.stack.network.names.address(self.name)
-        root = machine_folder(host, Sandbox(host, self.name, init=True), address, self._folder)
+    def _install(self, root: HostFolder) -> Launch:
+        """Let the program find the user's files as usual in a new root; return its command."""
         variables = {name: value for name, value in os.environ.items() if name != "PATH"}
+        # Python does not sync its cache of bytecode, and cannot start if a fault has damaged it.
+        variables["PYTHONDONTWRITEBYTECODE"] = "1"
         installation = Installation(self._command, self.name, variables, self._folder)
         # Maelstrom starts programs on the machine itself, so they load packages from anywhere in
         # the user's project and home directory, by their real paths.
@@ -179,7 +175,7 @@ class TracedProcess(NodeProcess):
         for source in sorted({*folders, *installation.shown.values()}):
             root.show(str(source), source)
         search_path = f"{installation.environment['PATH']}:{os.environ.get('PATH', '')}"
-        return root, Launch(self._command, {**variables, "PATH": search_path}, HOME)
+        return Launch(self._command, {**variables, "PATH": search_path}, HOME)
 
     async def run(self) -> int:
         """See `NodeProcess.run`."""
@@ -195,13 +191,9 @@ class TracedProcess(NodeProcess):
         if self._process is not None:
             self._process.queue_input(f"{line}\n".encode())
 
-    def kill(self) -> None:
-        """See `NodeProcess.kill`."""
-        if self._process is not None:
-            self._process.end(power=False)
-
     def close(self) -> None:
         """Kill the program, and copy its working directory from the host's disk."""
+        MachineDisk.of(self._host).end_tracers()
         super().close()
         if self._root is not None:
             with suppress(OSError):  # sockets and pipes are left out
@@ -215,6 +207,8 @@ class RealTimeProcess(NodeProcess):
     _process: subprocess.Popen[bytes] | None = None
 
     def _start(self) -> None:
+        if self._kill not in self._host.on_crash:
+            self._host.on_crash.append(self._kill)
         self._unsent = bytearray()
         self._process = process = subprocess.Popen(  # noqa: S603 - the user's own command
             self._command,
@@ -250,8 +244,12 @@ class RealTimeProcess(NodeProcess):
         if self._process is not None:
             self._unsent += f"{line}\n".encode()
 
-    def kill(self) -> None:
-        """See `NodeProcess.kill`."""
+    def close(self) -> None:
+        """Kill the program permanently."""
+        self._kill()
+        super().close()
+
+    def _kill(self) -> None:
         process, self._process = self._process, None
         if process is not None:
             with process, suppress(ProcessLookupError, PermissionError):  # macOS, for a zombie

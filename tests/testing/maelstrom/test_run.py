@@ -8,7 +8,7 @@ from statistics import mean
 import attrs
 import pytest
 
-from kactors.faults import At, Bounce, FaultPlan, For, Partition, Pause
+from kactors.faults import At, FaultPlan, For, Kill, Partition, Pause
 from kactors.testing.maelstrom import cluster
 from kactors.testing.maelstrom.process import why_no_tracer
 from kactors.testing.maelstrom.run import MaelstromOutcome, ProgramSubject, run_test
@@ -94,7 +94,7 @@ def test_a_node_has_the_users_variables_and_keeps_its_files_when_it_is_killed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("NOTE", "started")
-    plan = FaultPlan((Bounce("n0", start=At(1), end=For(1)),))
+    plan = FaultPlan((Kill("n0", start=At(1), end=For(1)),))
     run_test(echo_settings(tmp_path, "sleep", plan=plan))
 
     assert (tmp_path / "n0" / "starts").read_text() == "started\nstarted\n"
@@ -148,6 +148,7 @@ def test_requests_are_answered_with_and_without_the_tracer(tmp_path: Path, real_
         ("#!/usr/bin/absent\n", 0o755, "the interpreter in its first line is not installed"),
         ("#!/bin/sh\necho I am up; read line", 0o755, "a line that is not JSON"),
         ("#!/bin/sh\necho oops >&2; exit 3", 0o755, "status 3; it wrote to standard error:\noops"),
+        ("#!/bin/sh\nexit 255", 0o755, "with exit status 255"),
     ],
 )
 def test_a_broken_program_ends_the_test_with_the_reason(

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from kactors.faults import At, Bounce, FaultPlan, For, Isolate
+from kactors.faults import At, Bounce, FaultPlan, For, Isolate, Kill, LoseDisk, Reboot
 from kactors.testing.maelstrom.process import why_no_tracer
 from kactors.testing.maelstrom.run import MaelstromOutcome, run_test, save
 from kactors.testing.maelstrom.settings import Settings
@@ -71,6 +71,18 @@ if os.path.exists('started') and kind == 'init':
     answer = None
 open('started', 'w').close()
 """
+COUNTS_IN_A_FILE = """
+import os
+if kind == 'init' and os.path.exists('sum'):
+    store[0] = os.path.getsize('sum')
+if kind == 'add':
+    with open('sum', 'ab', buffering=0) as file:
+        file.write(b'x' * body['delta'])
+        if {syncs}:
+            os.fsync(file.fileno())
+            os.fsync(os.open('.', os.O_RDONLY))
+"""
+KILL = Kill("n0", start=At(1), end=For(0.1))
 BOUNCE = Bounce("n0", start=At(1), end=For(0.1))
 
 
@@ -100,6 +112,7 @@ def outcome_of(folder: Path, workload: str, code: str, **changes: Any) -> Maelst
         pytest.param("lin-kv", "", {"time_limit": 0.5, "seed": 3}, id="a cas of a missing key"),
         pytest.param("unique-ids", "if 'id' in answer: answer['id'] += 2**100", {}, id="long ids"),
         pytest.param("txn-rw-register", "", {}, id="transactions"),
+        pytest.param("echo", "assert sys.dont_write_bytecode", {}, id="no cache to be damaged"),
         pytest.param("echo", "", {"plan": FaultPlan((BOUNCE,)), "rate": 50.0}, id="a lost request"),
         pytest.param(
             "echo",
@@ -138,7 +151,7 @@ def test_a_correct_node_passes(
         ("txn-rw-register", "if kind == 'txn': answer['txn'] = [['w', 1, [1]]]", {},
          "other operations"),
         ("kafka", ENDLESS_LOGS, {}, "inconsistent offsets"),
-        ("echo", STARTS_ONCE, {"plan": FaultPlan((BOUNCE,)), "time_limit": 15.0},
+        ("echo", STARTS_ONCE, {"plan": FaultPlan((KILL,)), "time_limit": 15.0},
          "has not answered 'init'"),
     ],
 )  # fmt: skip
@@ -146,6 +159,25 @@ def test_a_wrong_node_fails(
     tmp_path: Path, workload: str, code: str, changes: dict[str, Any], problem: str
 ) -> None:
     assert problem in "\n".join(outcome_of(tmp_path, workload, code, **changes).problems)
+
+
+@pytest.mark.parametrize(
+    ("kinds", "syncs", "loses"),
+    [
+        ((Bounce,), False, True),
+        ((Bounce,), True, False),
+        ((Kill, Reboot), False, False),
+        ((LoseDisk,), True, True),
+    ],
+)
+def test_a_node_loses_the_writes_that_its_fault_destroys(
+    tmp_path: Path, kinds: tuple[Any, ...], syncs: bool, loses: bool
+) -> None:
+    faults = (kind("n0", start=At(at), end=For(0.1)) for at, kind in enumerate(kinds, 1))
+    code = COUNTS_IN_A_FILE.format(syncs=syncs)
+    outcome = outcome_of(tmp_path, "g-counter", code, plan=FaultPlan(tuple(faults)))
+
+    assert ["after the recovery, instead of" in text for text in outcome.problems] == [True] * loses
 
 
 def test_a_node_that_cannot_be_read_in_the_end_is_named(tmp_path: Path) -> None:
