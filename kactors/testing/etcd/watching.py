@@ -6,6 +6,7 @@ from kactors.checking.watch import ChangeKind, Event, Response, check_watches
 from kactors.checking.watch import Watch as WatchRecord
 from kactors.etcd.client.session import Session
 from kactors.etcd.client.watch import ClientWatch
+from kactors.etcd.messages.kv import KeyValue
 from kactors.etcd.messages.watch import Event as MemberEvent
 from kactors.etcd.messages.watch import EventType, Watch, WatchResponse
 from kactors.testing.etcd.model import Model, within
@@ -56,24 +57,20 @@ class Watching(ClientWatch):
 
     def behind(self, model: Model) -> int | None:
         """Return a revision whose events are missing; None if there is none."""
-        last_seen = max(
-            (event.revision for response in self._responses for event in response.events), default=0
-        )
+        seen = (event.revision for response in self._responses for event in response.events)
+        last_seen = max(seen, default=0)
         start = self.request.start_revision or (self.created_revision or 0) + 1
         for happened in reversed(model.history):
             if happened.revision <= last_seen or happened.revision < start:
                 return None
-            if any(
-                self._selects_event(kv.key, deleted=not kv.version) for kv, _ in happened.changes
-            ):
+            if any(self._selects(kv) for kv, _ in happened.changes):
                 return happened.revision
         return None
 
-    def _selects_event(self, key: bytes, *, deleted: bool) -> bool:
+    def _selects(self, kv: KeyValue) -> bool:
         request = self.request
-        if request.no_delete if deleted else request.no_put:
-            return False
-        return within(key, request.key, request.range_end)
+        is_filtered = request.no_put if kv.version else request.no_delete
+        return not is_filtered and within(kv.key, request.key, request.range_end)
 
 
 def watch_violations(model: Model, watches: Iterable[Watching]) -> Iterator[Violation]:

@@ -242,11 +242,7 @@ async def _random_compaction(state: ClientState) -> None:
             await state.client.compact(edge, physical=True)
             request = Watch(RANGE_START, RANGE_END, start_revision=edge)
             watch = Watching(state.client.session, f"{state.name}-{state.step}", request)
-            state.records.watches.append(watch)
-            try:
-                await _consume_responses(state, watch, most=1)
-            finally:
-                watch.left = True
+            await _consume_responses(state, watch, most=1)
             await _send_and_record(state, Range(RANGE_START, RANGE_END, revision=edge))
 
 
@@ -283,37 +279,36 @@ async def _watch(state: ClientState) -> None:
             fragment=pick // 128 % 2 == 1,
         )
         watch = Watching(state.client.session, state.name, request)
-        state.records.watches.append(watch)
         try:
             await _consume_responses(state, watch)
         except Compacted as gone:
             start = gone.compact_revision
-            _check_compacted(state, watch, start)
         except EtcdError:
             await sleep(state.worker.pace_ms / 1000)
             start = watch.next_revision
-        watch.left = True
 
 
 async def _consume_responses(state: ClientState, watch: Watching, most: int = 1 << 60) -> None:
-    """Process a number of responses at the worker's speed."""
+    """Record a number of responses at the worker's speed, and check why the watch ends."""
     slow = state.worker.work is Work.SLOW_WATCH
-    async with watch:
-        async for response in watch:
-            watch.note(response)
-            most -= 1
-            if not most:
-                return
-            if slow and not state.records.resting:
-                await sleep(state.worker.pace_ms / 1000)
-
-
-def _check_compacted(state: ClientState, watch: Watching, revision: int) -> None:
-    truth = state.records.cluster.truth
-    if watch.next_revision >= revision or revision > truth.model.compacted:
-        truth.note(
-            Promise.WATCH,
-            f"{watch.record} was told at {watch.next_revision} that {revision} is compacted; "
-            f"true is {truth.model.compacted}",
-            "COMPACTED",
-        )
+    state.records.watches.append(watch)
+    try:
+        async with watch:
+            async for response in watch:
+                watch.note(response)
+                most -= 1
+                if not most:
+                    return
+                if slow and not state.records.resting:
+                    await sleep(state.worker.pace_ms / 1000)
+    except Compacted as gone:
+        truth = state.records.cluster.truth
+        if not watch.next_revision < gone.compact_revision <= truth.model.compacted:
+            text = (
+                f"The {watch.record} was told at revision {watch.next_revision} that the compact "
+                f"revision is {gone.compact_revision}; the log gives {truth.model.compacted}."
+            )
+            truth.note(Promise.WATCH, text, "COMPACTED")
+        raise
+    finally:
+        watch.left = True

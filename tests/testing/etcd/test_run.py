@@ -188,6 +188,16 @@ def test_a_refused_read_of_a_revision_that_exists_is_a_finding(before: str, afte
     assert violation.signature == ("ANSWER", "refused")
 
 
+@pytest.mark.slow
+def test_a_refused_watch_from_the_compact_revision_is_a_finding() -> None:
+    before, after = "start < self.mvcc.compacted", "start <= self.mvcc.compacted"
+    with planted("kactors.etcd.mvcc.watchers", "Watchers.create", before, after):
+        violation = run(attrs.evolve(PLAIN, workers=(Worker(Work.COMPACT),), seed=1)).violation
+
+    assert violation is not None
+    assert violation.signature == ("WATCH", "COMPACTED")
+
+
 def test_a_bug_of_the_harness_is_not_swallowed(monkeypatch: pytest.MonkeyPatch) -> None:
     """Every exception is reported with its name."""
 
