@@ -11,7 +11,12 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, precondition, rule
 
 from kactors.actors import Address, KilledError, Request, RequestError, System, World
-from kactors.actors.errors import UnhandledError, UnreadableAnswerError, UnreadableError
+from kactors.actors.errors import (
+    NoSuchActorError,
+    UnhandledError,
+    UnreadableAnswerError,
+    UnreadableError,
+)
 from kactors.errors import UntestedWarning
 from kactors.faults import At, Partition
 from kactors.faults.injector import Injector
@@ -87,14 +92,15 @@ class WorldMachine(RuleBasedStateMachine):
         """
 
         async def ask(system: System) -> AnswerT | None:
+            actor = system.ref(target)
             try:
-                return await system.ref(target).request(message, timeout=timeout)
-            except (UnhandledError, UnreadableError, UnreadableAnswerError) as mistake:
-                # No fault causes these, and rules accept None, so the test would pass in vain.
-                warnings.warn(f"a request tests nothing: {mistake}", UntestedWarning, stacklevel=1)
-            except RequestError:
-                pass
-            return None
+                return await actor.request(message, timeout=timeout)
+            except RequestError as error:
+                # Rules accept None, so the test would pass in vain.
+                if mistake := self._mistake_in(error, actor.target.host):
+                    text = f"a request tests nothing: {mistake}"
+                    warnings.warn(text, UntestedWarning, stacklevel=1)
+                return None
 
         answer = self.world.call(self.client, ask)
         self.no_supervisor_gives_up()
@@ -178,6 +184,14 @@ class WorldMachine(RuleBasedStateMachine):
                 self.check_healed()
             else:
                 self.world.simulation.unhandled.report(sys.exception())
+
+    def _mistake_in(self, error: RequestError, name: str) -> str:
+        """Return why a request to a host has failed; empty if a fault may be the cause."""
+        if (host := self.world.hosts.get(self.world.host_name(name))) is None:
+            return f"there is no host {name!r}: choose one of {', '.join(self.world.hosts)}"
+        is_absent = isinstance(error, NoSuchActorError) and host.machine.incarnation == 1
+        is_refused = isinstance(error, UnhandledError | UnreadableError | UnreadableAnswerError)
+        return str(error) if is_absent or is_refused else ""
 
     def _may_crash(self) -> bool:
         return bool(self.up()) and (self.max_down is None or len(self.down()) < self.max_down)

@@ -126,12 +126,27 @@ def test_a_crash_of_an_actor_is_shown_among_the_steps() -> None:
     assert 'raise ValueError("as  asked' in steps
 
 
-def test_a_request_that_the_actor_does_not_serve_gives_a_warning() -> None:
+@pytest.mark.parametrize(
+    ("target", "reason"),
+    [("a/log", "a/log has no handler"), ("a/lag", "no actor is at"), ("b/log", "no host 'b'")],
+)
+def test_a_request_that_no_actor_serves_gives_a_warning(target: str, reason: str) -> None:
     machine = Durable()
     machine.start(seed=1)
 
-    with machine.world, pytest.warns(UntestedWarning, match="a request tests nothing: .*a/log"):
-        assert machine.request("a/log", SlowAsk(1, 0.0)) is None
+    with machine.world, pytest.warns(UntestedWarning, match=f"tests nothing: .*{reason}"):
+        assert machine.request(target, SlowAsk(1, 0.0)) is None
+
+
+def test_an_actor_that_a_crash_has_ended_gives_no_warning() -> None:
+    machine = Durable()
+    machine.start(seed=1)
+    with machine.world as world:
+        world.hosts["a"].system.start(Server, "session")
+        machine.crash(host="a")
+        machine.heal()
+
+        assert machine.request("a/session", Ask(1)) is None
 
 
 def test_a_supervisor_that_gives_up_fails_the_test() -> None:
