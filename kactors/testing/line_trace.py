@@ -186,11 +186,11 @@ def describe(value: Any, depth: int, items: int | None = None) -> str:
         items: the number of items to describe in each; of a sequence the last ones.
     """
     kind = type(value)
-    if value is None or issubclass(kind, str | bytes | bytearray | float | complex | Enum):
+    if value is None or issubclass(kind, str | bytes | bytearray | float | complex):
         return repr(value)
     if issubclass(kind, int):
         return repr(value) if value.bit_length() < 2**10 else hex(value)  # long ones have no repr
-    if kind.__module__.partition(".")[0] in _VALUE_MODULES:
+    if issubclass(kind, Enum) or kind.__module__.partition(".")[0] in _VALUE_MODULES:
         return _ADDRESS.sub("", repr(value))
     if depth:
         if issubclass(kind, list | tuple | deque):

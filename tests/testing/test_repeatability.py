@@ -6,6 +6,7 @@ import subprocess
 import sys
 import time  # noqa: TID251 - as users' code has it
 import uuid  # noqa: TID251 - as users' code has it
+from enum import Enum
 from pathlib import Path
 from typing import Any
 
@@ -13,6 +14,7 @@ import pytest
 
 from kactors.actors import Actor, World, serves
 from kactors.testing import NotRepeatable, check_repeatable
+from kactors.testing.line_trace import describe
 from tests.actors.cast import Answer, Ask
 
 NAMES = {f"name {number}" for number in range(30)}
@@ -62,6 +64,12 @@ def simulate(actor: type[Actor]) -> None:
     with World(1) as world:
         world.add_host("a").deploy(actor, "it")
         world.call("a", lambda system: system.ref("a/it").request(Ask(1)))
+
+
+def test_a_member_of_an_enum_is_compared_without_the_address_of_its_value() -> None:
+    first, second = (Enum("State", {"UNSET": object()}).UNSET for _ in range(2))
+
+    assert describe(first, 1) == describe(second, 1)
 
 
 @pytest.mark.slow
