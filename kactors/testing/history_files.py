@@ -105,15 +105,10 @@ def _observes(operation: Operation, model: str) -> bool:
 
 def _check_order(history: AnyHistory, model: Model[Any] | None, budget: int, end: float) -> Check:
     """Check operations for linearizability."""
-
-    def stop() -> bool:
-        """Return whether the time limit has passed."""
-        return time.perf_counter() > end
-
-    outcome = check_history(history.operations, model, budget=budget, stop=stop)
-    if not any(_answered(history)):
-        outcome = attrs.evolve(outcome, verdict=Verdict.UNKNOWN)
-    return outcome
+    outcome = check_history(
+        history.operations, model, budget=budget, stop=lambda: time.perf_counter() > end
+    )
+    return outcome if any(_answered(history)) else attrs.evolve(outcome, verdict=Verdict.UNKNOWN)
 
 
 @attrs.frozen
