@@ -1,8 +1,6 @@
 """Clusters that are up and running, copied for each run of a test."""
 
-from typing import Any
-
-import attrs
+from typing import Final
 
 from kactors.cluster.http_front import serve_http
 from kactors.errors import KactorsError
@@ -11,16 +9,8 @@ from kactors.operators.scripted.options import Options
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.scenario import Scenario
 
-
-@attrs.define
-class _Prepared:
-    """The last cluster that was prepared, if any; only one is kept."""
-
-    key: Any = None
-    environment: RunEnvironment | None = None
-
-
-_PREPARED = _Prepared()
+#: The last cluster that was prepared, if any, after its topology and oracles.
+_PREPARED: Final[list[tuple[object, RunEnvironment]]] = []
 
 
 def environment_for(options: Options) -> RunEnvironment:
@@ -30,7 +20,7 @@ def environment_for(options: Options) -> RunEnvironment:
         KactorsError: the cluster did not start.
     """
     key = (options.cluster, options.oracles)
-    if _PREPARED.environment is None or _PREPARED.key != key:
+    if not _PREPARED or _PREPARED[0][0] != key:
         close()
         scenario = Scenario(name="test", topology=options.cluster)
         environment = RunEnvironment.simulated(scenario, 0, options.oracles, takes_images=True)
@@ -46,13 +36,13 @@ def environment_for(options: Options) -> RunEnvironment:
             )
             environment.__exit__(None, None, None)
             raise KactorsError(f"the test's cluster did not come up: {texts}")
-        _PREPARED.key, _PREPARED.environment = key, environment
-    return _PREPARED.environment
+        _PREPARED.append((key, environment))
+    return _PREPARED[0][1]
 
 
 def close() -> None:
     """Stop the prepared cluster, if there is one."""
-    environment, _PREPARED.environment = _PREPARED.environment, None
-    if environment is not None:
+    if _PREPARED:
+        _, environment = _PREPARED.pop()
         with restored_thresholds():
             environment.__exit__(None, None, None)

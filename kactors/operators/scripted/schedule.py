@@ -119,10 +119,8 @@ def drawn(
     """Return all faults of one part of a run, including those that a replay leaves out."""
     match options.storm:
         case Storm() as storm:
-            name = f"part {part}"
-            return storm.draw(
-                replay.seed, name, options.cluster, options.chaos, unlimited=False
-            ).plan
+            name, topology = f"part {part}", options.cluster
+            return storm.draw(replay.seed, name, topology, options.chaos, unlimited=False).plan
         case FaultPlan() as plan:
             return plan if part == 0 else FaultPlan()
         case str() as name:

@@ -6,13 +6,13 @@ from typing import Any, Final
 from kactors.api.meta import is_being_deleted
 from kactors.api.objects import Object
 from kactors.faults.injector import Injector
+from kactors.runtime.clock import NANOSECONDS
 from kactors.scenario.runner.ground_truth import SIGNS_OF_LIFE, Change
 from kactors.scenario.runner.run_environment import RunEnvironment
 
 #: Kinds that say nothing about a program.
 _LEFT_OUT: Final = (*SIGNS_OF_LIFE, "endpoints", "endpointslices", "controllerrevisions")
 _LINES_MAX: Final = 40
-_NS: Final = 1e9
 
 
 class TextTimeline:
@@ -90,7 +90,7 @@ class TextTimeline:
             if span.ended_ns is not None and span.ended_ns != span.began_ns:
                 entries.append((span.ended_ns, f"end of {span.fault.kind}"))
         entries.sort(key=lambda entry: entry[0])
-        lines = [f"{(at - self._began_ns) / _NS:9.3f} s  {text}" for at, text in entries]
+        lines = [f"{(at - self._began_ns) / NANOSECONDS:9.3f} s  {text}" for at, text in entries]
         if len(lines) > _LINES_MAX:
             half = _LINES_MAX // 2
             left_out = f"             ... {len(lines) - 2 * half} more ..."
