@@ -196,7 +196,7 @@ def matches_envelope(messages: Messages, envelope: Envelope) -> bool:
         matches_address(messages.source, *envelope.source)
         and matches_address(messages.target, *envelope.target)
         and (messages.tag == "*" or matches(messages.tag, tag_of(envelope.payload)))
-        and (not messages.where or has_fields(_decode_or_none(envelope.payload), messages.where))
+        and (not messages.where or has_fields(decode_or_none(envelope.payload), messages.where))
     )
 
 
@@ -211,7 +211,8 @@ def tag_of(payload: bytes) -> str:
     return tag if isinstance(tag, str) else ""
 
 
-def _decode_or_none(payload: bytes) -> object:
+def decode_or_none(payload: bytes) -> object:
+    """Return an encoded message; None if it is none, such as a segment of a connection."""
     try:
         return wire.decode(payload)
     except wire.WireError:

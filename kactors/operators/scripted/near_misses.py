@@ -4,16 +4,17 @@ It counts events only while a trigger is pending, and compares them only on requ
 """
 
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from difflib import SequenceMatcher
+from functools import partial
 from typing import Any, Final
 
-from kactors import wire
 from kactors.actors import World
-from kactors.faults.watcher import tag_of
+from kactors.faults.watcher import decode_or_none, tag_of
 from kactors.faults.when import (
     ActorDied,
     ActorStarted,
+    Delivered,
     Messages,
     Point,
     ProbeHit,
@@ -64,18 +65,11 @@ class NearMisses:
             self._earlier.setdefault(pattern, self._messages.copy())
 
     def _on_send(self, envelope: Envelope) -> Verdict:
-        payload = envelope.payload
-        source, target = envelope.source, envelope.target
-        tag = tag_of(payload)
-        self._messages[tag, "/".join(source), "/".join(target)] += 1
+        kind = (tag_of(envelope.payload), "/".join(envelope.source), "/".join(envelope.target))
+        self._messages[kind] += 1
         for pattern, values in self._fields.items():
-            if (
-                pattern.where
-                and matches(pattern.tag, tag)
-                and matches_address(pattern.source, *source)
-                and matches_address(pattern.target, *target)
-            ):
-                message = wire.decode(payload)
+            if pattern.where and _is_of_kind(pattern, kind):
+                message = decode_or_none(envelope.payload)
                 values[tuple(_value(message, name, wanted) for name, wanted in pattern.where)] += 1
         return Verdict.PASS
 
@@ -83,50 +77,34 @@ class NearMisses:
         """Return the pattern and the event that came closest to it."""
         match pattern:
             case ProbeHit(name=name):
-                return _nearest_by_name(f"probe {name!r} was hit", name, self._probes, occurrence)
-            case ActorStarted(address=address):
-                description = f"actor {address} was started"
-                return _nearest_by_name(description, address, self._started, occurrence)
-            case ActorDied(address=address):
-                return _nearest_by_name(
-                    f"actor {address} has ended", address, self._died, occurrence
-                )
+                return _explain_named(f"probe {name!r} was hit", name, self._probes, occurrence)
+            case ActorStarted(address=name):
+                return _explain_named(f"actor {name} was started", name, self._started, occurrence)
+            case ActorDied(address=name):
+                return _explain_named(f"actor {name} has ended", name, self._died, occurrence)
             case Point():
                 return f"{pattern!r} did not occur {_times_text(occurrence)}."
-        return self._explain_message_trigger(pattern, occurrence)
+        return self._explain_messages(pattern, occurrence)
 
-    def _explain_message_trigger(self, pattern: Messages, occurrence: int) -> str:
+    def _explain_messages(self, pattern: Messages, occurrence: int) -> str:
         wanted = (pattern.tag, pattern.source, pattern.target)
         earlier = self._earlier[pattern]
         since = self._messages - earlier
-        count = sum(n for kind, n in since.items() if _is_of_kind(wanted, kind))
-        before = sum(n for kind, n in earlier.items() if _is_of_kind(wanted, kind))
-        description = _describe_pattern(*wanted)
+        count = sum(n for kind, n in since.items() if _is_of_kind(pattern, kind))
+        before = sum(n for kind, n in earlier.items() if _is_of_kind(pattern, kind))
+        description = _describe_pattern(wanted)
         hint = f" Before the fault was injected there were {before}: inject it earlier?"
+        hint = hint if before else ""
         if not count:
-            near = sorted(since, key=lambda kind: _likeness(wanted, kind), reverse=True)
-            lines = [f"{_describe_pattern(*kind)} ({_times_text(since[kind])})" for kind in near]
-            text = f"No {description} was sent." + (hint if before else "")
-            return f"{text} The nearest: {_join_first_few(lines)}." if lines else text
+            return f"No {description} was sent.{hint}{_nearest(wanted, since, _describe_pattern)}"
         names = [name for name, _ in pattern.where]
         asked = tuple(value for _, value in pattern.where)
-        if not asked:
-            return _too_few(f"{description} was sent", count, occurrence)
         values = self._fields[pattern]
-        if values[asked]:
-            description = f"{description} with {_fields_text(names, asked)} was sent"
-            return _too_few(description, values[asked], occurrence)
-        near_values = sorted(
-            (other for other in values if other != asked),
-            key=lambda candidate: _likeness([str(value) for value in asked], candidate),
-            reverse=True,
-        )
-        lines = [
-            f"{_fields_text(names, candidate)} ({_times_text(values[candidate])})"
-            for candidate in near_values
-        ]
-        text = f"No {description} had {_fields_text(names, asked)}.{hint if before else ''}"
-        return f"{text} The nearest: {_join_first_few(lines)}."
+        if count := values[asked] if asked else count:
+            sent = description + f" with {_fields_text(names, asked)}" * bool(asked) + " was sent"
+            return _too_few(sent, count, occurrence, may_be_lost=isinstance(pattern, Delivered))
+        nearest = _nearest(asked, values, partial(_fields_text, names))
+        return f"No {description} had {_fields_text(names, asked)}.{hint}{nearest}"
 
 
 def _value(message: object, name: str, wanted: object) -> object:
@@ -139,19 +117,19 @@ def _value(message: object, name: str, wanted: object) -> object:
     return value.decode(errors="replace") if isinstance(value, bytes) else str(value)
 
 
-def _is_of_kind(wanted: _Kind, kind: _Kind) -> bool:
+def _is_of_kind(pattern: Messages, kind: _Kind) -> bool:
     """Return whether tag, sender and receiver match the pattern."""
-    (tag, source, target), (its, sender, receiver) = wanted, kind
+    tag, sender, receiver = kind
     return (
-        matches(tag, its)
-        and matches_address(source, *sender.split("/", 1))
-        and matches_address(target, *receiver.split("/", 1))
+        matches(pattern.tag, tag)
+        and matches_address(pattern.source, *sender.split("/", 1))
+        and matches_address(pattern.target, *receiver.split("/", 1))
     )
 
 
-def _likeness(wanted: Sequence[str], actual: Sequence[Any]) -> float:
+def _likeness(wanted: Sequence[Any], actual: Sequence[Any]) -> float:
     """Return how similar two texts are, as a number from 0; the first characters count most."""
-    pairs = list(zip(wanted, map(str, actual), strict=True))
+    pairs = zip(map(str, wanted), map(str, actual), strict=True)
     return sum(
         (1.0 if matches(expected, other) else 0.9 * SequenceMatcher(None, expected, other).ratio())
         / position
@@ -159,7 +137,8 @@ def _likeness(wanted: Sequence[str], actual: Sequence[Any]) -> float:
     )
 
 
-def _describe_pattern(tag: str, source: str, target: str) -> str:
+def _describe_pattern(kind: _Kind) -> str:
+    tag, source, target = kind
     noun = "message" if tag == "*" else f"{tag!r} message"
     origin = "" if source == "*" else f" from {source}"
     return f"{noun}{origin}" + ("" if target == "*" else f" to {target}")
@@ -169,30 +148,34 @@ def _fields_text(names: Iterable[str], values: Iterable[object]) -> str:
     return ", ".join(f"{name}={value!r}" for name, value in zip(names, values, strict=True))
 
 
-def _join_first_few(texts: Sequence[str]) -> str:
-    return "; ".join(texts[:_SHOWN])
+def _nearest(
+    wanted: Sequence[Any], counts: Mapping[Any, int], text_of: Callable[[Any], str]
+) -> str:
+    """Return a sentence on the events that are most like the wanted one; empty without any."""
+    near = sorted(counts, key=partial(_likeness, wanted), reverse=True)[:_SHOWN]
+    texts = "; ".join(f"{text_of(event)} ({_times_text(counts[event])})" for event in near)
+    return texts and f" The nearest: {texts}."
 
 
 def _times_text(count: int) -> str:
     return "once" if count == 1 else f"{count} times"
 
 
-def _too_few(description: str, count: int, occurrence: int) -> str:
+def _too_few(description: str, count: int, occurrence: int, *, may_be_lost: bool = False) -> str:
     """Return the message for an event that occurred too few times."""
-    description = description[0].upper() + description[1:]
+    text = f"{description[0].upper()}{description[1:]} {_times_text(count)}"
     if count >= occurrence:
-        return f"{description} {_times_text(count)}, but none arrived."
-    return f"{description} {_times_text(count)}, and the fault waits for number {occurrence}."
+        return f"{text}, but too early or too late for the fault{', or it was lost' * may_be_lost}."
+    return f"{text}, and the fault waits for number {occurrence}."
 
 
-def _nearest_by_name(description: str, wanted: str, counts: Counter[str], occurrence: int) -> str:
+def _explain_named(description: str, wanted: str, counts: Counter[str], occurrence: int) -> str:
     """Return which event came closest, for events that have only a name."""
     count = sum(n for name, n in counts.items() if _is_named(wanted, name))
     if count:
         return _too_few(description, count, occurrence)
-    near = sorted(counts, key=lambda name: _likeness((wanted,), (name,)), reverse=True)
-    lines = [f"{name} ({_times_text(counts[name])})" for name in near]
-    return f"No {description}." + (f" The nearest: {_join_first_few(lines)}." if lines else "")
+    events = {(name,): count for name, count in counts.items()}
+    return f"No {description}.{_nearest((wanted,), events, ''.join)}"
 
 
 def _is_named(wanted: str, name: str) -> bool:
