@@ -40,8 +40,7 @@ class Registry:
         assert kind not in self._by_kind, f"{kind} was entered twice"
         self._by_path[path] = resource
         self._by_kind[kind] = resource
-        words = (resource.plural, resource.singular, *resource.short_names, resource.qualified_name)
-        for word in (*words, resource.kind.lower()):
+        for word in resource.words:
             self._by_word.setdefault(word, resource)
 
     def __iter__(self) -> Iterator[Resource]:

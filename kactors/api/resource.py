@@ -211,6 +211,11 @@ class Resource:
         """The resource with its group, as errors and RBAC name it: ``deployments.apps``."""
         return qualified(self.plural, self.group)
 
+    @property
+    def words(self) -> tuple[str, ...]:
+        """The names by which users may call it, in lower case."""
+        return self.plural, self.singular, *self.short_names, self.qualified_name, self.kind.lower()
+
     def subresource(self, name: str) -> Subresource | None:
         """Return the subresource of this name; ``None`` if there is none."""
         return next(

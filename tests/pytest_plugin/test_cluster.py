@@ -9,11 +9,13 @@ import pytest
 from kactors.api.errors import Invalid, NotFound
 from kactors.client import Controller
 from kactors.cluster.custom_controllers import CustomController
+from kactors.faults import For, Pause, Sent, When
 from kactors.forks.forked_process import in_copy
 from kactors.operators.scripted import prepared
 from kactors.operators.scripted.cluster import Cluster, Violated
 from kactors.operators.scripted.options import Options
 from kactors.operators.scripted.schedule import Replay
+from kactors.operators.services import Redis
 from kactors.runtime.clock import NANOSECONDS
 from kactors.scenario import Always, Eventually, Gone, Logged, Ready, deployment
 from kactors.scenario.oracle import Oracle
@@ -164,6 +166,68 @@ def test_the_history_has_objects_that_are_signs_of_life_too(run):
         return len(cluster.history("leases"))
 
     assert run(story)
+
+
+def test_a_custom_resource_may_have_the_plural_of_another_kind(run):
+    names = {"plural": "jobs", "kind": "Job", "shortNames": ["vcjob"]}
+    schema = {"openAPIV3Schema": {"type": "object"}}
+    versions = [{"name": "v1", "served": True, "storage": True, "schema": schema}]
+    definition = {
+        "apiVersion": "apiextensions.k8s.io/v1",
+        "kind": "CustomResourceDefinition",
+        "metadata": {"name": "jobs.volcano.sh"},
+        "spec": {"group": "volcano.sh", "scope": "Cluster", "names": names, "versions": versions},
+    }
+
+    def story(cluster):
+        cluster.apply(definition, {**SETTINGS, "apiVersion": "volcano.sh/v1", "kind": "Job"})
+        counts = [cluster.count(word) for word in ("jobs.volcano.sh", "vcjob", "jobs")]
+        cluster.delete("vcjob", "settings")
+        return counts, cluster.count("vcjob")
+
+    assert run(story) == ([1, 1, 0], 0)
+
+
+def test_services_and_named_images_may_be_beside_the_test(run, tmp_path):
+    (tmp_path / "server.py").touch()
+    (tmp_path / "db.tar").touch()
+
+    def story(cluster):
+        cluster._folder, images = tmp_path, []
+        cluster.simulated.add_images = images.extend
+        cluster.images("db.tar", "db:1=db.tar", "db:2=other.tar")
+        cluster.run_service("python server.py", name="db")
+        return images
+
+    assert run(story) == [f"{tmp_path}/db.tar", f"db:1={tmp_path}/db.tar", "db:2=other.tar"]
+
+
+def test_a_trigger_with_fields_passes_over_the_segments_of_connections(run):
+    async def connect():
+        await asyncio.sleep(1)
+        reader, _ = await asyncio.open_connection("redis", 6379)
+        await reader.read()
+
+    def story(cluster):
+        cluster.inject(Pause("m1", start=When(Sent(where={"verb": "none"})), end=For(1)))
+        cluster.run_service(Redis(), name="redis")
+        program = cluster.run_program(connect)
+        return error_of(Violated, cluster.run_for, 3) or program.exits
+
+    assert not run(story)
+
+
+def test_an_assertion_counts_that_fails_while_the_last_goals_are_decided(run):
+    async def main():
+        await asyncio.sleep(2)
+        raise AssertionError
+
+    def story(cluster):
+        cluster.run_program(main)
+        cluster.require(Eventually("late", Gone("configmaps", "settings", "default"), after=4))
+        return error_of(AssertionError, cluster.finish)
+
+    assert "nobody has handled AssertionError" in run(story)
 
 
 def test_an_annotation_that_quotes_a_spec_is_no_handler_of_kopf(run):

@@ -5,6 +5,7 @@ from pathlib import Path
 import pytest
 
 from kactors.client import Controller
+from kactors.cluster.custom_controllers import CustomController
 from kactors.faults import (
     ActorDied,
     ActorStarted,
@@ -15,6 +16,7 @@ from kactors.faults import (
     Delivered,
     DiskReadError,
     Drop,
+    FaultPlan,
     For,
     Hold,
     Isolate,
@@ -35,9 +37,11 @@ from kactors.operators.scripted import prepared
 from kactors.operators.scripted.cluster import Cluster
 from kactors.operators.scripted.injected_faults import FaultWithoutEffect
 from kactors.operators.scripted.options import Options
+from kactors.operators.scripted.report import html
 from kactors.operators.scripted.schedule import Replay
 from kactors.programs import patches
 from kactors.scenario import Eventually, Leads
+from kactors.scenario.fault_groups import expired_certificate
 from tests.seeds import usually
 
 pytestmark = pytest.mark.slow
@@ -131,6 +135,7 @@ ENDS = {"end": For(1)}
         (VolumeLost("default/data", start=At(1), **ENDS), "it affected no call"),
         (VolumeStuck("default/data", start=At(1), **ENDS), "volumeMounts"),
         (Drop(Messages("api.requests"), start=At(0), **ENDS), "The nearest: 'api.request' message"),
+        (Drop(Messages("api.request", HOST), start=At(6), **ENDS), "too late for the fault."),
         (Bounce(HOST, start=When(CREATED), end=Until(0)), "Until(0) was over by then"),
         (Bounce(HOST, start=When(CREATED, 3), **ENDS), "sent once, and the fault waits for number"),
         (
@@ -192,3 +197,73 @@ def test_the_end_of_a_fault_that_waits_for_its_host_counts_from_the_injection():
         return [span.ended_ns - span.began_ns for span in spans]
 
     assert in_copy(durations) == [1e9]
+
+
+def told(story, **marker):
+    """Return the result of a function that is called with a fresh cluster."""
+    options = Options(**{"storm": None, "nodes": 0, **marker})
+    environment = prepared.environment_for(options)
+    return in_copy(lambda: story(Cluster(environment, options, Replay(0), Path(__file__))))
+
+
+@pytest.mark.usefixtures("outcome")
+@pytest.mark.parametrize(
+    ("kind", "seconds", "replicas"), [(Isolate, 5, 1), (Isolate, 20, 1), (Bounce, 1, 2)]
+)
+def test_settling_waits_until_a_controller_has_recovered(kind, seconds, replicas):
+    """It has to watch again, or to be elected; a replica that stands by is not waited for."""
+
+    def story(cluster):
+        hosts = cluster.run_controller(CustomController(Forgetful), replicas=replicas)
+        cluster.run_for(3)
+        cluster.inject(*(kind(host, start=At(0), end=For(seconds)) for host in hosts))
+        cluster.run_for(0.1)
+        cluster.apply(TASK)
+        cluster.settle(60)
+        return cluster.count("secrets")
+
+    assert told(story) == 1
+
+
+@pytest.mark.usefixtures("outcome")
+@pytest.mark.parametrize(("start", "quiet"), [(At(0), 3), (When(Sent("*")), 1)])
+def test_the_quiet_time_begins_after_a_fault(start, quiet):
+    def story(cluster):
+        cluster.run_controller(Forgetful)
+        injector = cluster.inject(Pause("admin", start=start, end=For(8)))
+        cluster.settle(quiet=quiet)
+        (span,) = injector.spans()
+        return cluster.simulated.world.simulation.kernel.now_ns - span.began_ns
+
+    assert told(story) >= (8 + quiet) * 1e9
+
+
+@pytest.mark.usefixtures("outcome")
+def test_the_report_counts_the_faults_of_all_injections():
+    def story(cluster):
+        for _ in range(2):
+            cluster.inject(Pause("m1", start=At(0), end=For(0.5)))
+            cluster.run_for(1)
+        return html(cluster, cluster._environment, Replay(0))
+
+    assert "2 faults, " in told(story)
+
+
+@pytest.mark.usefixtures("outcome")
+def test_a_fault_of_a_zone_in_the_marker_is_part_of_the_schedule():
+    def story(cluster):
+        cluster.settle()
+        return list(cluster.faults.begun())
+
+    assert told(story, storm=FaultPlan([Pause("zone-a", start=At(1), **ENDS)])) == [(0, 0)]
+
+
+@pytest.mark.usefixtures("outcome")
+def test_an_expired_certificate_has_an_effect_on_a_host_without_etcd():
+    def story(cluster):
+        cluster.inject(*expired_certificate(HOST, start=At(0), **ENDS))
+        cluster.run_controller(Forgetful)
+        cluster.run_for(2)
+        cluster.finish()
+
+    assert told(story) is None

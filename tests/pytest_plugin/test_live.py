@@ -7,7 +7,7 @@ import pytest
 from kactors.errors import KactorsError, UntestedWarning
 from kactors.operators.scripted.live import live_cluster
 from kactors.operators.scripted.options import Options
-from kactors.scenario import Storm
+from kactors.scenario import Storm, Topology
 from kactors.scenario.oracles import ORACLES
 
 pytestmark = pytest.mark.slow
@@ -39,6 +39,7 @@ def test_a_program_finds_a_live_cluster_and_a_refused_update_shows_no_password(c
 
     assert cluster.count("configmaps", "default", labels={"a": "b"}) == 1
     assert (running.lives, int(pipe.read_text())) == (3, running.process.pid)
+    assert cluster.count("deployments.apps", "default") == 0
     cluster.delete("configmap", "one")
     assert cluster.get("cm", "one") is None
 
@@ -48,7 +49,15 @@ def test_a_program_finds_a_live_cluster_and_a_refused_update_shows_no_password(c
 
 
 @pytest.mark.filterwarnings("error::kactors.errors.UntestedWarning")
-@pytest.mark.parametrize("marker", [{"seeds": 5}, {"oracles": ORACLES}, {"storm": Storm()}])
+@pytest.mark.parametrize(
+    "marker",
+    [
+        {"seeds": 5},
+        {"oracles": ORACLES},
+        {"storm": Storm()},
+        {"topology": Topology(scheduler=False)},
+    ],
+)
 def test_arguments_that_a_live_cluster_ignores_get_a_warning(marker, tmp_path):
     with pytest.raises(UntestedWarning, match="ignores"), live_cluster(Options(**marker), tmp_path):
         pass

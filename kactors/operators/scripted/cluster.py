@@ -173,18 +173,11 @@ class Cluster:
         Raises:
             ImageError: the images cannot be read.
         """
-        self.simulated.add_images(
-            [self._folder / path if (self._folder / path).exists() else path for path in paths]
-        )
+        self.simulated.add_images([_image_in(self._folder, str(path)) for path in paths])
 
     def delete(self, resource: str, name: str, namespace: str = "default") -> None:
         """Delete an object, as an administrator, without waiting until it is gone."""
-        plural = self._resolve_plural(resource)
-        served = next(
-            candidate
-            for candidate in self._environment.truth.resources()
-            if candidate.plural == plural
-        )
+        served = self._environment.truth.resource(self._stored_name(resource))
         objects = GroupVersionResource.of(served)
         scope = namespace if served.namespaced else ""
         self._wait_a_while()
@@ -219,13 +212,9 @@ class Cluster:
                 default it is an administrator.
             options: further arguments of `kactors.cluster.SimulatedCluster.run_program`.
         """
-        if isinstance(program, str):
-            program = shlex.join(map(self._resolve_in_test_directory, words_of(program)))
-        options = {"restart_after": 1.0, **options}
         if service_account:
             options["user"] = user_of(None, (), service_account)
-        started = self.simulated.run_program(program, **options)
-        self._programs.append(started)
+        started = self._start(program, **options)
         self._watch(Writer(started.host.name, over_http=True))
         return started
 
@@ -239,10 +228,7 @@ class Cluster:
             name: the name of its host, by which programs reach it.
             options: further arguments of `kactors.cluster.SimulatedCluster.run_program`.
         """
-        started = self.simulated.run_program(
-            service, name=name, **{"restart_after": 1.0, **options}
-        )
-        self._programs.append(started)
+        started = self._start(service, name=name, **options)
         self._environment.host_spans.follow(started.host.name)
         self.faults.arm()
         return started
@@ -260,11 +246,9 @@ class Cluster:
         They may name hosts of programs that are started later. A fault with a trigger waits for it
         until the test ends. If a fault never has an effect, the test fails with the reason.
         """
-        plan = FaultPlan()
-        for item in faults:
-            plan += item if isinstance(item, FaultPlan) else FaultPlan((item,))
-        line = self._current_test_line()
-        return self.faults.inject(plan, f"{self._file.name}:{line}" if line else "")
+        plans = (item if isinstance(item, FaultPlan) else FaultPlan((item,)) for item in faults)
+        place = f"{self._file.name}:{line}" if (line := self._current_test_line()) else ""
+        return self.faults.inject(sum(plans, FaultPlan()), place)
 
     def require(self, *goals: Goal) -> None:
         """Check goals of `kactors.scenario` from now on, once every second."""
@@ -318,11 +302,12 @@ class Cluster:
             # Time under a fault does not count against the timeout, which is for the recovery.
             if fault and faults_left_s:
                 faults_left_s -= 1
-                self._settling.second(quiet)
+                self._settling.begin()
                 continue
             left_s -= 1
             waiting = fault or self._settling.second(quiet)
             waiting = waiting or next((goal.waits for goal in self._goals if goal.waits), "")
+            waiting = waiting or self.faults.waits_for(now_ns)  # its trigger may just have occurred
             if not waiting:
                 self.timeline.add("settled")
                 self._settled_s = self._environment.clock.now_s
@@ -351,8 +336,7 @@ class Cluster:
         """
         __tracebackhide__ = True
         environment, oracles = self._environment, self._environment.oracles
-        if failed := environment.world.simulation.unhandled.assertions():
-            raise AssertionError("\n".join(map(str, failed)))
+        self._raise_assertions()
         self.check_programs()
         self.faults.check()
         if self._has_objected:  # the test has expected that
@@ -364,6 +348,7 @@ class Cluster:
                 break
             self.faults.heal_drawn()
             self._advance(1.0)
+        self._raise_assertions()
         for checker in self._goals:
             checker.finish(environment.clock.now_s)
         for oracle in oracles:
@@ -409,11 +394,10 @@ class Cluster:
             labels: labels that the objects must have.
         """
         wanted = (labels or {}).items()
+        stored = self._environment.truth.objects(self._stored_name(resource))
         return [
             deep_copy(obj)
-            for (object_namespace, _), obj in self._environment.truth.objects(
-                self._resolve_plural(resource)
-            ).items()
+            for (object_namespace, _), obj in stored.items()
             if namespace in (None, object_namespace) and wanted <= dict(labels_of(obj)).items()
         ]
 
@@ -429,7 +413,7 @@ class Cluster:
 
     def get(self, resource: str, name: str, namespace: str = "default") -> Object | None:
         """Return an object as it is stored now; ``None`` if there is none."""
-        objects = self._environment.truth.objects(self._resolve_plural(resource))
+        objects = self._environment.truth.objects(self._stored_name(resource))
         obj = objects.get((namespace, name)) or objects.get(("", name))
         return None if obj is None else deep_copy(obj)
 
@@ -445,7 +429,7 @@ class Cluster:
         """
         return [
             deep_copy(obj)
-            for obj in self._stored.get(self._resolve_plural(resource), ())
+            for obj in self._stored.get(self._stored_name(resource), ())
             if name in ("", obj["metadata"]["name"])
         ]
 
@@ -478,6 +462,18 @@ class Cluster:
         self._raise_violation()
         for program in self._programs:
             self.timeline.follow(program)
+
+    def _start(self, program: str | Callable[[], Any], **options: Any) -> Any:
+        if isinstance(program, str):
+            program = shlex.join(words_in(self._folder, program))
+        started = self.simulated.run_program(program, **{"restart_after": 1.0, **options})
+        self._programs.append(started)
+        return started
+
+    def _raise_assertions(self) -> None:
+        __tracebackhide__ = True
+        if failed := self._environment.world.simulation.unhandled.assertions():
+            raise AssertionError("\n".join(map(str, failed)))
 
     def _raise_violation(self) -> None:
         __tracebackhide__ = True
@@ -540,25 +536,15 @@ class Cluster:
         """The programs and controllers at which faults are aimed."""
         return tuple(self._writers.values())
 
-    def _resolve_in_test_directory(self, word: str) -> str:
-        """Return the path of a file in the test's directory; return any other word as it is."""
-        path = self._folder / word
-        return str(path) if path.is_file() else word
-
-    def _resolve_plural(self, word: str) -> str:
+    def _stored_name(self, word: str) -> str:
+        """Return the name by which the ground truth knows a kind."""
         try:
             return REGISTRY.by_name(word).plural
         except UnknownKind:
-            for resource in self._environment.truth.resources():
-                names = (
-                    resource.plural,
-                    resource.singular,
-                    resource.kind.lower(),
-                    resource.qualified_name,
-                    *resource.short_names,
-                )
-                if word.lower() in names:
-                    return resource.plural
+            truth = self._environment.truth
+            for name in truth.names():
+                if word.lower() in truth.resource(name).words:
+                    return name
             raise
 
     def violate(self, text: str) -> None:
@@ -566,6 +552,17 @@ class Cluster:
         now_s = self._environment.clock.now_s
         if not self._environment.violations:
             self._environment.violations.append(Violation("test", "test", text, now_s))
+
+
+def words_in(folder: Path, command: str) -> list[str]:
+    """Return the words of a command line, with the paths of those that are files in a folder."""
+    return [str(folder / word) if (folder / word).is_file() else word for word in words_of(command)]
+
+
+def _image_in(folder: Path, text: str) -> str:
+    """Return ``PATH`` or ``NAME=PATH`` with the path in a folder, if it exists there."""
+    paths = (path for path in (text, text.partition("=")[2]) if path and (folder / path).exists())
+    return next((f"{text.removesuffix(path)}{folder / path}" for path in paths), text)
 
 
 def _kind_and_name(obj: Object) -> str:

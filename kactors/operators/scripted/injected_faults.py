@@ -12,7 +12,7 @@ from kactors.faults.fault import Fault
 from kactors.faults.injector import Injector, WithoutEffect
 from kactors.faults.message import Drop, Hold
 from kactors.faults.plan import FaultPlan
-from kactors.faults.reasons import is_of_host, why_no_effect, why_not_started
+from kactors.faults.reasons import why_no_effect, why_not_started, worth_a_warning
 from kactors.faults.when import At, When
 from kactors.operators.scripted.near_misses import NearMisses
 from kactors.runtime.clock import NANOSECONDS
@@ -84,11 +84,11 @@ class InjectedFaults:
             (fault, line, _missing_host_text(fault, tuple(self._world.hosts)))
             for fault, line in unarmed
         ]
+        faults = [fault for injector in self._places for fault in injector.plan]
         ineffective += [
             (missed.fault, place, self._reason(missed))
             for injector, place in self._places.items()
-            for missed in injector.without_effect()
-            if not (missed.began and is_of_host(missed.fault))
+            for missed in worth_a_warning(injector.without_effect(), faults)
         ]
         if ineffective:
             subject = "A fault" if len(ineffective) == 1 else f"{len(ineffective)} faults"

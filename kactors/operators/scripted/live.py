@@ -1,14 +1,12 @@
 """The cluster of a test that is marked ``kactors(live=True)``: real processes in real time.
 
-Programs in any language connect to it by its kubeconfig. Faults depend on the seed and come at the
-same times in every run, but the timing of everything else depends on the machine, so such a run is
-not repeatable.
+Programs in any language connect to it by its kubeconfig. Faults come at the same times in every
+run, but the timing of everything else depends on the machine, so such a run is not repeatable.
 """
 
 import base64
 import json
 import os
-import shlex
 import signal
 import ssl
 import subprocess
@@ -16,7 +14,7 @@ import sys
 import tempfile
 import time  # noqa: TID251 - live only
 import warnings
-from collections.abc import Generator, Iterator, Mapping
+from collections.abc import Generator, Mapping
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any, Final
@@ -29,9 +27,10 @@ from kactors import platforms
 from kactors.api.meta import is_true, labels_of
 from kactors.api.objects import Object
 from kactors.api.redaction import Redactor
+from kactors.cluster.topology import Topology
 from kactors.errors import KactorsError, UntestedWarning
 from kactors.operators.manifests import read_manifests
-from kactors.operators.scripted.cluster import NotSettled
+from kactors.operators.scripted.cluster import NotSettled, words_in
 from kactors.operators.scripted.options import CONTROLLER, Options
 from kactors.runtime.random import stream
 
@@ -39,7 +38,9 @@ _START_S: Final = 60.0
 _STOP_S: Final = 20.0
 _LOOK_S: Final = 0.1
 _PAUSE_MAX_S: Final = 1.0
-_WATCHED: Final = ("deployments", "statefulsets", "daemonsets", "jobs", "services", "configmaps")
+_WATCHED: Final = (
+    "deployments", "statefulsets", "daemonsets", "jobs", "services", "configmaps", "secrets",
+)  # fmt: skip
 
 
 @attrs.define(eq=False)
@@ -51,7 +52,7 @@ class LiveProgram:
         lives: the number of lives so far.
     """
 
-    command: str
+    command: list[str]
     environment: Mapping[str, str]
     process: "subprocess.Popen[bytes]" = attrs.field(init=False)
     lives: int = attrs.field(default=0, init=False)
@@ -63,7 +64,7 @@ class LiveProgram:
         """Start the process."""
         self.lives += 1
         self.process = subprocess.Popen(  # noqa: S603 - the test's own program
-            shlex.split(self.command), env=dict(self.environment), start_new_session=True
+            self.command, env=dict(self.environment), start_new_session=True
         )
 
     def signal(self, number: int) -> None:
@@ -82,18 +83,17 @@ class LiveCluster:
     Args:
         data: the directory with the cluster's files.
         folder: the test's directory.
-        seed: the seed for the faults of its programs.
 
     Attributes:
         kubeconfig: leads any client to the cluster.
     """
 
-    def __init__(self, data: Path, options: Options, folder: Path, seed: int = 0) -> None:
+    def __init__(self, data: Path, options: Options, folder: Path) -> None:
         self.kubeconfig = data / "kubeconfig"
         self._api = LiveApi(self.kubeconfig)
         self._options = options
         self._folder = folder
-        self._chance = stream(seed, "live faults")
+        self._chance = stream(0, "live faults")
         self._programs: list[LiveProgram] = []
 
     def apply(self, *manifests: str | Path | Object) -> list[Object]:
@@ -122,11 +122,7 @@ class LiveCluster:
     def run_program(self, command: str, environment: Mapping[str, str] | None = None) -> Any:
         """Start a program in any language, with ``KUBECONFIG`` in its environment."""
         variables = {**os.environ, "KUBECONFIG": str(self.kubeconfig), **(environment or {})}
-        words = (
-            str(self._folder / word) if (self._folder / word).is_file() else word
-            for word in shlex.split(command)
-        )
-        program = LiveProgram(shlex.join(words), variables)
+        program = LiveProgram(words_in(self._folder, command), variables)
         self._programs.append(program)
         return program
 
@@ -220,9 +216,13 @@ def live_cluster(options: Options, folder: Path) -> Generator[LiveCluster]:
     if options.oracles or options.seeds not in (None, 1) or options.storm not in (None, CONTROLLER):
         text = "live=True ignores `seeds`, `oracles` and the faults of `storm`"
         warnings.warn(text, UntestedWarning, stacklevel=1)
+    topology = options.cluster
+    plain = Topology.of(topology.masters, topology.nodes, kubernetes=topology.kubernetes)
+    if options.topology not in (None, plain):
+        text = "live=True ignores all of `topology` but the numbers of hosts and the release"
+        warnings.warn(text, UntestedWarning, stacklevel=1)
     with tempfile.TemporaryDirectory(prefix="kactors-test-") as name:
         data, log = Path(name, "data"), Path(name, "log")
-        topology = options.cluster
         command = [sys.executable, "-m", "kactors.cli.main", "up", "--json", "--data", str(data),
                    "--masters", str(topology.masters), "--nodes", str(topology.nodes),
                    "--kubernetes", topology.kubernetes]  # fmt: skip
@@ -250,19 +250,13 @@ def _wait_until_ready(process: "subprocess.Popen[bytes]", log: Path) -> None:
     until = time.monotonic() + _START_S
     while process.poll() is None and time.monotonic() < until:
         lines = log.read_text(encoding="utf-8", errors="replace").splitlines()
-        if any(_event_of_line(line) == "ready" for line in lines):
-            return
+        for line in lines:
+            with suppress(ValueError):  # a line that is only half written, or no JSON
+                if json.loads(line).get("event") == "ready":
+                    return
         time.sleep(_LOOK_S)
     text = log.read_text(encoding="utf-8", errors="replace")[-2000:]
     raise KactorsError(f"the live cluster did not come up: {text}")
-
-
-def _event_of_line(line: str) -> str:
-    try:
-        event: str = json.loads(line).get("event", "")
-    except ValueError:  # a line that is only half written, or no JSON
-        return ""
-    return event
 
 
 @attrs.frozen
@@ -272,6 +266,11 @@ class _Kind:
     base: str
     plural: str
     namespaced: bool
+
+    def path(self, namespace: str | None) -> str:
+        """Return the path of its objects in a namespace, or in all."""
+        scope = f"/namespaces/{namespace}" if self.namespaced and namespace is not None else ""
+        return f"{self.base}{scope}/{self.plural}"
 
 
 @attrs.define
@@ -319,8 +318,7 @@ class LiveApi:
         __tracebackhide__ = True
         resource = self._discover_kind(manifest["apiVersion"], manifest["kind"])
         metadata = manifest["metadata"]
-        collection = self._collection_path(resource, metadata.get("namespace", "default"))
-        path = f"{collection}/{metadata['name']}"
+        path = f"{resource.path(metadata.get('namespace', 'default'))}/{metadata['name']}"
         try:
             applied: Object = self.call("PATCH", f"{path}?fieldManager=test&force=true", manifest)
         except KactorsError as problem:
@@ -332,11 +330,11 @@ class LiveApi:
 
     def delete(self, word: str, name: str, namespace: str) -> None:
         """Delete an object."""
-        self.call("DELETE", f"{self._collection_path(self.find(word), namespace)}/{name}")
+        self.call("DELETE", f"{self.find(word).path(namespace)}/{name}")
 
     def objects(self, word: str, namespace: str | None) -> list[Object]:
         """Return the objects of a kind; of all namespaces unless one is given."""
-        return list(self.call("GET", self._collection_path(self.find(word), namespace))["items"])
+        return list(self.call("GET", self.find(word).path(namespace))["items"])
 
     def find(self, word: str) -> _Kind:
         """Return the resource with this plural, singular, short name or kind.
@@ -350,24 +348,16 @@ class LiveApi:
         return self._found[word]
 
     def _search(self, word: str) -> _Kind:
-        for base in self._group_version_paths():
+        groups = self.call("GET", "/apis")["groups"]
+        versions = (group["preferredVersion"]["groupVersion"] for group in groups)
+        for base in ("/api/v1", *(f"/apis/{version}" for version in versions)):
             for resource in self.call("GET", base)["resources"]:
-                names = (
-                    resource["name"],
-                    resource.get("singularName"),
-                    *resource.get("shortNames", ()),
-                )
-                if "/" not in resource["name"] and word.lower() in (
-                    *names,
-                    resource["kind"].lower(),
-                ):
-                    return _Kind(base, resource["name"], resource["namespaced"])
+                plural, group = resource["name"], base.split("/")[2]
+                names = [plural, f"{plural}.{group}", resource["kind"].lower()]
+                names += [resource.get("singularName"), *resource.get("shortNames", ())]
+                if "/" not in plural and word.lower() in names:
+                    return _Kind(base, plural, resource["namespaced"])
         raise KactorsError(f"the cluster has nothing that is called {word!r}")
-
-    def _group_version_paths(self) -> Iterator[str]:
-        yield "/api/v1"
-        for group in self.call("GET", "/apis")["groups"]:
-            yield f"/apis/{group['preferredVersion']['groupVersion']}"
 
     def _discover_kind(self, api_version: str, kind: str) -> _Kind:
         base = f"/apis/{api_version}" if "/" in api_version else f"/api/{api_version}"
@@ -375,9 +365,3 @@ class LiveApi:
             if resource["kind"] == kind and "/" not in resource["name"]:
                 return _Kind(base, resource["name"], resource["namespaced"])
         raise KactorsError(f"the cluster has no {kind} of {api_version}")
-
-    @staticmethod
-    def _collection_path(kind: _Kind, namespace: str | None) -> str:
-        if kind.namespaced and namespace is not None:
-            return f"{kind.base}/namespaces/{namespace}/{kind.plural}"
-        return f"{kind.base}/{kind.plural}"

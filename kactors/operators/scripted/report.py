@@ -1,19 +1,15 @@
 """The HTML report of one run of a test."""
 
-from typing import TYPE_CHECKING
-
 import attrs
 
 from kactors.cluster.custom_components import CustomProgram
 from kactors.faults.plan import FaultPlan
+from kactors.operators.scripted.cluster import Cluster
 from kactors.operators.scripted.schedule import Replay
 from kactors.scenario.report import draw
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.runner.timeline import fault_spans
-
-if TYPE_CHECKING:
-    from kactors.operators.scripted.cluster import Cluster
 
 
 @attrs.frozen(kw_only=True)
@@ -32,11 +28,12 @@ class _TestOutcome(Outcome):
         return self.command
 
 
-def html(cluster: "Cluster", environment: RunEnvironment, replay: Replay) -> str:
+def html(cluster: Cluster, environment: RunEnvironment, replay: Replay) -> str:
     """Return the HTML page of a finished run."""
     world, clock, timeline = environment.world, environment.clock, environment.timeline
     own = [name for name in world.hosts if name not in (*environment.scenario.hosts, "admin")]
     faults = [span.fault for injector in environment.injectors for span in injector.spans()]
+    counts = [pair for injector in environment.injectors for pair in injector.counts().items()]
     timeline.phases["test"] = 0.0
     timeline.phases["end"] = clock.now_s
     timeline.host_spans = environment.host_spans.finish()
@@ -60,9 +57,7 @@ def html(cluster: "Cluster", environment: RunEnvironment, replay: Replay) -> str
             events=world.network.digest.events,
             virtual_s=world.time,
             wall_s=0.0,
-            faults={
-                k: v for injector in environment.injectors for k, v in injector.counts().items()
-            },
+            faults={f"{kind} {number}": count for number, (kind, count) in enumerate(counts)},
             probes={},
             replay=str(replay),
             timeline=timeline,

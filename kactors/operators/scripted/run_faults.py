@@ -81,14 +81,12 @@ class RunFaults:
         """
         part = len(self._lines)
         self._lines.append(line)
-        options, kept_positions = self._options, self._replay.kept
-        plan = drawn(options, self._replay, part, writers, self._aim)
-        places = {(part, number): fault for number, fault in enumerate(plan)}
+        options, replay = self._options, self._replay
         chosen = {
-            position: fault
-            for position, fault in places.items()
-            if (kept_positions is None or position in kept_positions)
-            and (not self._replay.only or is_wanted(fault, self._replay.only))
+            (part, number): fault
+            for number, fault in enumerate(drawn(options, replay, part, writers, self._aim))
+            if (replay.kept is None or (part, number) in replay.kept)
+            and (not replay.only or is_wanted(fault, replay.only))
         }
         self._chosen |= chosen
         self._later = [later for later in self._later if later.place is None]
@@ -178,13 +176,15 @@ class RunFaults:
     def begun(self) -> dict[Place, Fault]:
         """Return the random faults that have begun, by their position in the schedule.
 
-        Faults that name a role such as ``@leader`` are included.
+        Faults that name a role such as ``@leader`` are included, and so are those of a plan in the
+        marker: the text of a fault changes when its role, zone or host becomes known.
         """
         spans = self._spans_by_fault()
         return {
             position: fault
             for position, fault in self._chosen.items()
             if self._armed.get(position) in spans
+            or isinstance(self._options.storm, FaultPlan)
             or any(name.startswith(SYMBOL) for name in fault.hosts())
         }
 

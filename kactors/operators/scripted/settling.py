@@ -1,8 +1,8 @@
 """Decides whether a simulated cluster has settled, or something is still pending.
 
-Pending are changes of objects, lost segments of connections, and delays of programs and controllers
-that have not passed since the last change. A change that only affects times is a heartbeat, and is
-ignored.
+Pending are changes of objects, lost segments of connections, outdated caches of controllers, and
+delays of programs and controllers that have not passed since the last change. A change that only
+affects times is a heartbeat, and is ignored.
 """
 
 import asyncio
@@ -15,12 +15,14 @@ from typing import Any, Final
 
 import attrs
 
+from kactors.api.errors import Forbidden, NotFound
 from kactors.api.meta import annotations_of
 from kactors.api.objects import Object, field
 from kactors.client.controller import Controller
 from kactors.plain_text import file_and_line
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.frames import awaiting, calling, is_users_module
+from kactors.scenario.oracles.informers import Informers
 from kactors.scenario.runner.convergence import unsettled
 from kactors.scenario.runner.ground_truth import SIGNS_OF_LIFE, Change
 from kactors.scenario.runner.run_environment import RunEnvironment
@@ -141,6 +143,10 @@ def delays_of_controller(host: str, controller: Controller) -> Iterator[Delay]:
         yield Delay(key, (host, key, "now"), 0.0, f"{host} works on {key}", failing=True)
 
 
+def _works(controller: Controller) -> bool:
+    return controller._state == "working"
+
+
 def _task_of(handle: Any) -> Any:
     """Return the task that a timer will resume; ``None`` for other timers."""
     callback = handle._callback
@@ -221,6 +227,7 @@ class Settling:
         self._environment = environment
         self._programs = programs
         self._delays = Delays(_LONGEST_RETRY_S)
+        self._informers = Informers(environment.scene)
         self._change = ""
         self._quiet_s = 0
         self._alone: dict[tuple[str, str, str], int] = {}
@@ -273,19 +280,30 @@ class Settling:
     def _all_delays(self) -> Iterator[Delay]:
         for program in self._programs:
             yield from delays_of_program(program)
-        cluster = self._environment.cluster
-        for host, controller in cluster.observer.of_kind(Controller):
-            if host not in self._environment.scenario.hosts:  # a user's own
+        controllers = self._users_controllers()
+        working = {controller.name for _, controller in controllers if _works(controller)}
+        for host, controller in controllers:
+            if _works(controller) or controller.name not in working:  # else it only stands by
                 yield from delays_of_controller(host, controller)
+
+    def _users_controllers(self) -> list[tuple[str, Controller]]:
+        controllers = self._environment.cluster.observer.of_kind(Controller)
+        return [pair for pair in controllers if pair[0] not in self._environment.scenario.hosts]
 
     def _unfinished(self) -> Iterator[str]:
         """Yield descriptions of unfinished work, although nothing is active."""
         truth = self._environment.truth
         yield from (problem.text for problem in unsettled(self._environment.view()))
-        for resource in truth.resources():
-            for (_, name), obj in truth.objects(resource.plural).items():
+        for host, controller in self._users_controllers():
+            factory = getattr(controller, "informers", None)
+            for resource, selection, informer in factory.entries() if factory else ():
+                lag = self._informers.difference(resource, selection, informer)
+                if lag and not isinstance(informer.problem, Forbidden | NotFound):  # which lasts
+                    yield f"{host} works with outdated data: {lag}"
+        for plural in truth.names():
+            for (_, name), obj in truth.objects(plural).items():
                 for handler, problem in _kopf_progress(obj):
-                    description = f"kopf has not finished {handler} of {resource.plural}/{name}"
+                    description = f"kopf has not finished {handler} of {plural}/{name}"
                     yield f"{description}: {problem}" if problem else description
 
 

@@ -71,12 +71,12 @@ class Informers(Oracle):
             if host not in self.scene.core:
                 continue
             for resource, selection, informer in informers.entries():
-                problem = self._difference(resource, selection, informer)
+                problem = self.difference(resource, selection, informer)
                 if problem:
                     return f"{component} on {host} works with outdated data: {problem}"
         return ""
 
-    def _difference(
+    def difference(
         self, resource: GroupVersionResource, selection: Selection, informer: SharedInformer
     ) -> str:
         """Return the difference between one informer and the store; empty if there is none."""

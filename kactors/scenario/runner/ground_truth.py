@@ -136,6 +136,11 @@ class GroundTruth:
         """Return all resources that are known by their plural, custom ones last."""
         return tuple(kind for key, kind in self._prefixes.items() if key not in self._qualified)
 
+    def resource(self, name: str) -> Resource:
+        """Return the resource with one of the `names`."""
+        kinds = self._prefixes.items()
+        return next(kind for key, kind in kinds if self._qualified.get(key, kind.plural) == name)
+
     def names(self) -> tuple[str, ...]:
         """Return the names of all resources, as `objects` takes them."""
         return tuple(self._objects)
