@@ -337,7 +337,7 @@ def _untested_workloads(
             yield f"{label} was not tested, because it did not come up{why}"
         elif not trial.is_complete:
             continue
-        elif not workload.replicas or (not row and workload.rolls_out and "drain" in events):
+        elif not trial.installation.cluster.fewest_pods(workload):
             yield f"{label} was not tested, because it has no pods"
         elif not workload.rolls_out and workload.kind != "Pod":
             why = workload.rollout_obstacle

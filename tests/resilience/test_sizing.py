@@ -9,6 +9,7 @@ from kactors.resilience.check import Check
 from kactors.resilience.inputs.intake import take_in
 from kactors.resilience.inputs.release import HOSTNAME, REQUIRED, ZONE
 from kactors.resilience.runs.sizing import like_dump, sized_for
+from kactors.resilience.runs.volumes import storage_for
 from tests.resilience.releases import Web
 from tests.resilience.small_cluster import small_cluster
 
@@ -132,3 +133,47 @@ def test_pods_that_keep_apart_in_one_zone_have_a_spare_node_there(replicas):
     web.keep_apart(HOSTNAME)
     release = release_of(web.objects)
     assert len(sized_for(release).nodes_for(*release.workloads)) > replicas
+
+
+@pytest.mark.parametrize("replicas", [4, 8])
+def test_a_few_pods_that_keep_to_separate_nodes_fit_into_one_zone(replicas):
+    web = Web()
+    web.spec["replicas"] = replicas
+    web.keep_apart(HOSTNAME)
+    nodes = sized_for(release_of(web.objects)).nodes
+    assert sum(node.zone == "zone-a" for node in nodes) >= replicas
+
+
+def test_the_sample_of_a_large_dump_has_the_nodes_with_more_memory():
+    dump = dump_of(*[{}] * 60)
+    for node in dump.nodes[57:]:
+        node["status"] = {"allocatable": {"cpu": "4", "memory": "32Gi", "pods": "20"}}
+    nodes = like_dump(dump, release_of(Web().objects)).nodes
+    assert {"ip-57", "ip-58", "ip-59"} < {node.labels[HOSTNAME] for node in nodes}
+
+
+@pytest.mark.parametrize(("cpu", "key", "count"), [(0, ZONE, 6), (2, ZONE, 10), (0, HOSTNAME, 20)])
+def test_the_sample_of_a_large_dump_has_room_for_twice_the_replicas(cpu, key, count):
+    web = Web()
+    web.spec["replicas"], web.container["resources"] = 10, {"requests": {"cpu": str(cpu)}}
+    web.pod["topologySpreadConstraints"][0]["topologyKey"] = key
+    assert len(like_dump(dump_of(*[{}] * 60), release_of(web.objects)).nodes) == count
+
+
+@pytest.mark.slow
+@small_cluster()
+def test_a_daemon_set_that_suits_no_node_of_a_dump_is_a_warning():
+    web, agent = Web(), Web("agent")
+    agent.as_kind("DaemonSet")
+    agent.pod["nodeSelector"] = {OS: "windows"}
+    check = Check(events=("rollout",), fixes=False, dump=dump_of({ZONE: "a"}, {ZONE: "b"}))
+    judgement = check.run([*web.objects, agent.workload]).judgement
+    assert judgement.verdict == "held"
+    assert "agent was not tested, because it has no pods" in judgement.warnings
+
+
+def test_a_class_that_only_the_old_annotation_names_is_created():
+    web = Web()
+    web.mount("ReadWriteOnce")
+    web.objects[-1]["metadata"]["annotations"] = {"volume.beta.kubernetes.io/storage-class": "gp2"}
+    assert "gp2" in [obj["metadata"]["name"] for obj in storage_for(web.objects)]

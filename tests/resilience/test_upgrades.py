@@ -955,3 +955,37 @@ def test_the_fix_restores_an_immutable_map_that_the_new_release_lacks() -> None:
     fix = _kept(new, old, ["parameters"])
     assert fix is not None
     assert apply_strategic_patch(new, fix.changes[0].document, "storage.v1.StorageClass") == old
+
+
+def steps_between(old, new):
+    lifecycle = Lifecycle(is_chart=True, previous=tuple(deep_copy(old.objects)))
+    return Upgrade(installation_of(new.objects, lifecycle)).steps(0)
+
+
+def test_a_made_up_secret_keeps_the_keys_that_the_rollback_needs():
+    old, new = Web(), Web()
+    for web, key in ((old, "password"), (new, "db-password")):
+        source = {"secretKeyRef": {"name": "existing", "key": key}}
+        web.container["env"] = [{"name": "PASSWORD", "valueFrom": source}]
+    (secret,) = steps_between(old, new)[0].manifests
+    assert secret["data"].keys() == {"password", "db-password"}
+
+
+def test_an_upgrade_does_not_change_the_job_that_a_cron_job_has_run():
+    old, new = Web(), Web()
+    for web, image in ((old, "backup:1"), (new, "backup:2")):
+        pod = {"restartPolicy": "Never", "containers": [{"name": "job", "image": image}]}
+        template = {"metadata": {"labels": {"app": "web"}}, "spec": pod}
+        spec = {"schedule": "0 * * * *", "jobTemplate": {"spec": {"template": template}}}
+        web.add("batch/v1", "CronJob", spec, "backup")
+    assert [type(step).__name__ for step in steps_between(old, new)] == ["HelmUpgrade"]
+
+
+@pytest.mark.slow
+def test_a_failed_hook_is_explained_by_its_own_pod_and_not_by_one_with_a_similar_name():
+    web = Web()
+    term = {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"a": "b"}}}
+    affinity = {"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
+    add_job(web, "web", pod={"affinity": affinity}, hook="pre-install")
+    ((_, failure),) = check(web).trial.failures
+    assert "didn't match pod affinity rules" in failure.text

@@ -2,7 +2,7 @@
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from itertools import groupby
+from itertools import chain, groupby, zip_longest
 from math import ceil
 from typing import Final
 
@@ -26,7 +26,9 @@ _NO_ZONE: Final = "unknown"
 _SMALLEST: Final = {"cpu": 4000, "memory": 16 << 30, "ephemeral-storage": 100 << 30}
 _PODS_PER_NODE: Final = 110
 _NODES_PER_ZONE_MIN: Final = 2
-#: Of a dump's nodes with the same zone, size and taints, this many are simulated.
+#: Up to this number of replicas, pods that keep to separate nodes can be crowded into one zone.
+_CROWDED_MAX: Final = 8
+#: Of a dump's nodes of one kind, this many are simulated, unless the release needs more.
 _ALIKE_MAX: Final = 6
 _NODES_MAX: Final = 48
 
@@ -83,6 +85,11 @@ class Cluster:
         spec = with_node_selector(workload.spec)
         return [node for node in self.nodes if node.suits(spec)]
 
+    def fewest_pods(self, workload: Workload) -> int:
+        """Return how many pods a workload must have; a DaemonSet may suit no node of the user's."""
+        is_idle = self.is_given and workload.kind == "DaemonSet" and not self.nodes_for(workload)
+        return 0 if is_idle else workload.replicas
+
 
 def with_node_selector(spec: Object) -> Object:
     """Return a pod spec that selects its node by label: simulated nodes have other names."""
@@ -129,17 +136,21 @@ def _nodes_per_zone(workloads: Sequence[Workload], zones: int) -> int:
     """Return enough nodes for a surge and a drain, and for a small workload to fill one zone."""
     pods = sum(workload.replicas for workload in workloads)
     counts = [_NODES_PER_ZONE_MIN, ceil(3 * pods / (_PODS_PER_NODE * zones))]
-    for workload in workloads:
-        ports = [port for c in workload.containers for port in c.get("ports") or ()]
-        if workload.kind != "DaemonSet" and (
-            workload.spreads_over(HOSTNAME, required=True)
-            or workload.spreads_over(HOSTNAME, required=False)
-            or any(port.get("hostPort") for port in ports)
-            or workload.spec.get("hostNetwork")
-        ):
-            allowed = len({*_named_values([workload.spec], ZONE)}) or zones
-            counts += [min(workload.replicas, 3), ceil(1.25 * (workload.replicas + 1) / allowed)]
+    for workload in filter(_keeps_apart, workloads):
+        allowed = len({*_named_values([workload.spec], ZONE)}) or zones
+        counts.append(ceil(1.25 * (workload.replicas + 1) / allowed))
+        counts.append(workload.replicas if workload.replicas <= _CROWDED_MAX else 0)
     return max(counts)
+
+
+def _keeps_apart(workload: Workload) -> bool:
+    """Return whether each replica of a workload needs or prefers a node of its own."""
+    ports = [port for c in workload.containers for port in c.get("ports") or ()]
+    return workload.kind != "DaemonSet" and (
+        any(workload.spreads_over(HOSTNAME, required=required) for required in (True, False))
+        or any(port.get("hostPort") for port in ports)
+        or bool(workload.spec.get("hostNetwork"))
+    )
 
 
 def _capacity(workloads: Sequence[Workload], surviving_nodes: int) -> dict[str, str]:
@@ -223,23 +234,23 @@ def like_dump(dump: Dump, release: Release) -> Cluster:
     """
     others: dict[str, list[Resources]] = {}
     for pod in dump.of("Pod"):
-        is_replaced = any(
-            workload.namespace == namespace_of(pod) and _is_pod_of(workload, pod)
-            for workload in release.workloads
-        )
+        is_replaced = any(_is_pod_of(workload, pod) for workload in release.workloads)
         if not is_replaced and not is_terminal(pod):
             requests, _, _ = pod_requests(pod["spec"])
             others.setdefault(pod["spec"].get("nodeName") or "", []).append(requests)
     usable = [node for node in dump.nodes if not field(node, "spec", "unschedulable")] or dump.nodes
-    chosen = _sample(usable, release, others)
+    nodes = []
+    for node in usable:
+        name, labels = name_of(node), {HOSTNAME: name_of(node)} | labels_of(node)
+        pool = pool_for_node(node, others.get(name, ()))
+        nodes.append(Node(name, _USUAL_LABELS | labels, attrs.evolve(pool, labels=labels)))
+    sizes = {name_of(node): _room_of(node) for node in usable}
+    chosen = _sample(nodes, sizes, release) if len(nodes) > _NODES_MAX else nodes
     pools = [
-        attrs.evolve(
-            pool_for_node(node, others.get(name_of(node), ())), name=f"node-{number}",
-            labels={HOSTNAME: name_of(node)} | labels_of(node), default_labels=False,
-        )
+        attrs.evolve(node.pool, name=f"node-{number}", default_labels=False)
         for number, node in enumerate(chosen)
-    ]  # fmt: skip
-    zones = {dict(pool.labels).get(ZONE) for pool in pools}
+    ]
+    zones = {node.zone for node in chosen}
     topology = Topology(masters=1, pools=tuple(pools), zones=(_NO_ZONE,), dns_replicas=0)
     count = f"{len(chosen)} of the {len(dump.nodes)}" if len(chosen) < len(dump.nodes) else "the"
     text = f"{count} nodes of the dump, as n1 to n{len(chosen)}, in {len(zones)} zone"
@@ -250,34 +261,43 @@ def like_dump(dump: Dump, release: Release) -> Cluster:
 
 def _is_pod_of(workload: Workload, pod: Object) -> bool:
     selector = field(workload.manifest, "spec", "selector", "matchLabels")
-    return bool(selector) and selector.items() <= labels_of(pod).items()
+    is_near = workload.namespace == namespace_of(pod)
+    return is_near and bool(selector) and selector.items() <= labels_of(pod).items()
 
 
-def _sample(
-    nodes: Sequence[Object], release: Release, others: Mapping[str, Sequence[Resources]]
-) -> list[Object]:
-    """Return all nodes of a small cluster; of a large one, the emptiest ones of each kind.
+def _sample(nodes: Sequence[Node], sizes: Mapping[str, Amounts], release: Release) -> list[Node]:
+    """Return the emptiest nodes of each kind, and more until the release fits twice.
 
-    Nodes are of one kind if they have the same zone, size and taints, and suit the same workloads.
+    Nodes are of one kind if they have the same zone and size, and suit the same workloads.
     """
-    if len(nodes) <= _NODES_MAX:
-        return list(nodes)
-    specs = (with_node_selector(owner.spec) for owner in (*release.workloads, *release.jobs))
-    affinities = [RequiredNodeAffinity.of_pod({"spec": spec}) for spec in specs]
+    specs = {w: with_node_selector(w.spec) for w in (*release.workloads, *release.jobs)}
+    free = {node.name: Counter(amounts_of(dict(node.pool.capacity))) for node in nodes}
 
-    def shape(node: Object) -> str:
-        cpu = field(node, "status", "allocatable", "cpu")
-        suited = [affinity.matches(labels_of(node), name_of(node)) for affinity in affinities]
-        return repr((labels_of(node).get(ZONE), cpu, field(node, "spec", "taints"), suited))
+    def shape(node: Node) -> str:
+        # Machines of one type differ by a few pages of memory.
+        size = sorted(f"{name}={amount:.1e}" for name, amount in sizes[node.name].items())
+        return repr((node.zone, size, list(map(node.suits, specs.values()))))
 
-    def load(node: Object) -> float:
+    def load(node: Node) -> float:
         """Return the share that other pods take of the scarcest resource."""
-        room, pods = _room_of(node), others.get(name_of(node), ())
-        return max((_taken(pods, name) / room[name] for name in room if room[name]), default=0)
+        return 1 - min(
+            (free[node.name][k] / n for k, n in sizes[node.name].items() if n), default=1
+        )
 
-    groups = [sorted(g, key=load)[:_ALIKE_MAX] for _, g in groupby(sorted(nodes, key=shape), shape)]
-    per_group = max(1, _NODES_MAX // len(groups))
-    return [node for group in groups for node in group[:per_group]]
+    groups = [sorted(g, key=load) for _, g in groupby(sorted(nodes, key=shape), shape)]
+    per_group = min(_ALIKE_MAX, max(1, _NODES_MAX // len(groups)))
+    chosen = {node.name for group in groups for node in group[:per_group]}
+    for workload, spec in specs.items():
+        requests = total_requests(spec, _requests_or_limits) | {"pods": 1}
+        pods = 2 * workload.replicas
+        most = 1 if _keeps_apart(workload) else pods
+        for node in filter(None, chain(*zip_longest(*groups))):
+            count = min(pods, most, *(free[node.name][k] // n for k, n in requests.items() if n))
+            if count and node.suits(spec):
+                chosen.add(node.name)
+                free[node.name].subtract({key: count * n for key, n in requests.items()})
+                pods -= count
+    return [node for node in chain(*groups) if node.name in chosen]
 
 
 def _room_of(node: Object) -> Amounts:
@@ -285,13 +305,12 @@ def _room_of(node: Object) -> Amounts:
     return amounts_of(status.get("allocatable") or status.get("capacity") or {})
 
 
-def _taken(pods: Sequence[Resources], name: str) -> int:
-    return len(pods) if name == "pods" else sum(requests.get(name) for requests in pods)
-
-
 def pool_for_node(node: Object, static: Sequence[Resources]) -> NodePool:
     """Return a pool of one node like that of a dump, less the room of pods that do not run here."""
-    room = {name: max(0, amount - _taken(static, name)) for name, amount in _room_of(node).items()}
+    room = {
+        name: max(0, amount - sum(1 if name == "pods" else pod.get(name) for pod in static))
+        for name, amount in _room_of(node).items()
+    }
     taints: Sequence[Object] = field(node, "spec", "taints", default=())
     own = [taint for taint in taints if not str(taint.get("key")).startswith("node.kubernetes.io/")]
     return NodePool(

@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 
 import attrs
 
-from kactors.api.meta import is_being_deleted, is_true, name_of, namespace_of
+from kactors.api.meta import is_being_deleted, is_true, name_of, namespace_of, owners_of
 from kactors.api.objects import Object, field
 from kactors.api.registry import REGISTRY
 from kactors.controllers.pods import node_of
@@ -38,6 +38,7 @@ from kactors.scenario.scenario import Scenario
 from kactors.scenario.script.helm import HelmFailed
 from kactors.scenario.script.hooks import never_ends
 from kactors.scenario.script.release_client import Failure
+from kactors.scenario.why.records import Records
 from kactors.scenario.why.unready import not_created, reason_of
 from kactors.search.limits import TimeUp
 
@@ -168,7 +169,14 @@ def run_trial(
                 attempt([number for number in results if isinstance(results[number], Death)])
         before = len(trial.runs)
         for number, result in sorted(results.items()):
-            _note(trial, events[number], result)
+            event = events[number]
+            if isinstance(result, Death):
+                text = f"the run of {event.description} is missing, because its process"
+                trial.lost.append(f"{text} {result.why}")
+            else:
+                trial.runs.append((event, result.impacts))
+                trial.warnings += result.warnings
+                trial.failures += [(event.kind, failure) for failure in result.failures]
         return len(trial.runs) - before == len(events)
 
     with _installed(installation, installation.scenario, seed, progress) as environment:
@@ -216,8 +224,8 @@ def _changes(environment: RunEnvironment, upgrade: Upgrade, trial: Trial) -> Ite
         verb = "may" if is_pending else "does"
         trial.warnings.append(f"the old release {verb} not install: {HelmFailed([failure])}")
     for old, new in upgrade.pairs:
-        pods = pods_of.get(new.label, ())
-        if len(pods) < old.replicas or not all(is_true(pod, "Ready") for pod in pods):
+        pods, fewest = pods_of.get(new.label, ()), upgrade.old.cluster.fewest_pods(old)
+        if len(pods) < fewest or not all(is_true(pod, "Ready") for pod in pods):
             trial.warnings.append(
                 f"the upgrade of {new.label} was not measured: its old version did not come up"
             )
@@ -239,12 +247,9 @@ def _failures_in(environment: RunEnvironment) -> list[Failure]:
         refusal = ""
         if failure.reason == "hook":
             reasons.append(refusal := not_created(records, namespace, name))
-            pods = [pod for pod in records.names("pods") if f"{pod[1]}-".startswith(f"{name}-")]
-            for pod in pods[-1:]:
-                states = [change.after for change in records.history("pods", *pod) if change.after]
-                living = [state for state in states if not is_being_deleted(state)]
-                reasons += [reason_of(records, state)[0] for state in living[-1:]]
-                for tail in environment.logs.tails_of_pod(*pod):
+            if pod := _last_pod(records, failure.obj):
+                reasons += [reason_of(records, pod)[0]]
+                for tail in environment.logs.tails_of_pod(namespace, name_of(pod)):
                     reasons += [printable(line.text) for line in tail.lines[-_LOG_LINES:]]
         text = environment.redactor.mask(": ".join(filter(None, reasons)))
         # A name in the hook's text may be a coincidence.
@@ -260,15 +265,15 @@ def _failures_in(environment: RunEnvironment) -> list[Failure]:
     return failures
 
 
-def _note(trial: Trial, event: Event, result: "_Observed | Death") -> None:
-    if isinstance(result, Death):
-        trial.lost.append(
-            f"the run of {event.description} is missing, because its process {result.why}"
-        )
-    else:
-        trial.runs.append((event, result.impacts))
-        trial.warnings += result.warnings
-        trial.failures += [(event.kind, failure) for failure in result.failures]
+def _last_pod(records: Records, hook: Object) -> Object | None:
+    """Return the latest pod of a hook, as it was before its deletion."""
+    last = None
+    for namespace, name in records.names("pods"):
+        for pod in filter(None, (c.after for c in records.history("pods", namespace, name))):
+            owners = [(owner["kind"], namespace, owner["name"]) for owner in owners_of(pod)]
+            if identity_of(hook) in {("Pod", namespace, name), *owners}:
+                last = last if is_being_deleted(pod) else pod
+    return last
 
 
 def _placement(environment: RunEnvironment, trial: Trial) -> dict[str, list[str]]:
@@ -279,14 +284,22 @@ def _placement(environment: RunEnvironment, trial: Trial) -> dict[str, list[str]
     for workload in release.workloads:
         pods = pods_of.get(workload.label, [])
         unready = [pod for pod in pods if not is_true(pod, "Ready")]
-        program = _note_program(environment, trial, workload, [*unready, *pods])
+        program = None
+        if pods and not trial.installation.is_simulated(workload):
+            program = trial.programs[workload.label] = Program.of(environment, (unready or pods)[0])
+            trial.warnings += (
+                f"no calls were made to Service {name_of(port.service)}: declare the port "
+                f"{port.target}, at which {workload.label} listens"
+                for port in release.ports
+                if not port.is_open and workload in port.workloads and port.target in program.ports
+            )
         if unready:
             trial.down[workload.label] = reason_of(records, unready[0])[0]
             if any(trial.installation.is_real(c["image"]) for c in workload.containers):
                 for tail in environment.logs.tails_of_pod(workload.namespace, name_of(unready[0])):
                     lines = " | ".join(printable(line.text) for line in tail.lines[-_LOG_LINES:])
                     trial.warnings.append(f"the log of {tail.source} ends with: {lines}")
-        elif len(pods) < workload.replicas:
+        elif len(pods) < trial.installation.cluster.fewest_pods(workload):
             refusal = not_created(records, workload.namespace, name_of(workload.manifest))
             trial.down[workload.label] = refusal or "too few of its pods were created"
         elif program and program.missed_port(release, workload):
@@ -296,21 +309,6 @@ def _placement(environment: RunEnvironment, trial: Trial) -> dict[str, list[str]
         if workload.label in trial.down:
             trial.wait_reasons[workload.label] = wait_reason_of(environment, release, workload)
     return placement
-
-
-def _note_program(
-    environment: RunEnvironment, trial: Trial, workload: Workload, pods: list[Object]
-) -> Program | None:
-    if not pods or trial.installation.is_simulated(workload):
-        return None
-    program = trial.programs[workload.label] = Program.of(environment, pods[0])
-    for port in trial.installation.release.ports:
-        if not port.is_open and workload in port.workloads and port.target in program.ports:
-            trial.warnings.append(
-                f"no calls were made to Service {name_of(port.service)}: declare the port "
-                f"{port.target}, at which {workload.label} listens"
-            )
-    return program
 
 
 class _Observed(NamedTuple):

@@ -226,16 +226,18 @@ def _steps(
     source: Installation, target: Installation, old: Objects, new: Objects, at_s: float
 ) -> Iterator[Step]:
     """Yield the creation of the stand-ins that only the target needs, and the upgrade."""
-    own = {identity_of(obj) for obj in target.release.objects if not is_stand_in(obj)}
-    own |= {identity_of(obj) for obj in source.release.objects if not is_stand_in(obj)}
+    both = (*source.release.objects, *target.release.objects)
+    own = {identity_of(obj) for obj in both if not is_stand_in(obj)}
     present = {identity_of(obj): obj for obj in source.scenario.workload}
-    # A made-up volume stays as it is, whatever the new release asks of it.
-    own |= {key for key, obj in present.items() if obj["kind"] == "PersistentVolume"}
-    needed = [
-        obj
-        for obj in target.scenario.workload
-        if identity_of(obj) not in own and present.get(identity_of(obj)) != obj
-    ]
+    # A made-up volume and the first Job of a CronJob stay, whatever the new release asks of them.
+    own |= {key for key, obj in present.items() if obj["kind"] in {"PersistentVolume", "Job"}}
+    needed = []
+    for obj in target.scenario.workload:
+        before = present.get(identity_of(obj), {})
+        if identity_of(obj) not in own and obj != before:
+            # The keys that only the old pods need are kept for the rollback.
+            data = before.get("data", {}) | obj.get("data", {})
+            needed.append(obj | {"data": data} if data else obj)
     if needed:
         yield Apply(needed, at_s=0.0)
     yield _helm(target, old, new, at_s)

@@ -6,6 +6,7 @@ from typing import Final
 
 from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object
+from kactors.api.volume_binding import class_of
 from kactors.api.volume_binding import default_storage_class as default_class_of
 from kactors.cluster.manifests import default_storage_class, zonal_disks
 from kactors.controllers.persistentvolume.provisioner import provisioned_volume
@@ -47,16 +48,14 @@ def storage_assumptions(objects: list[Object]) -> Iterator[str]:
 
 def _known_classes(objects: list[Object]) -> set[str]:
     """Return the classes that the objects define, or for which they have volumes."""
-    volumes = _of_kind(objects, "PersistentVolume")
-    static = (volume["spec"].get("storageClassName", "") for volume in volumes)
+    static = map(class_of, _of_kind(objects, "PersistentVolume"))
     return {*map(name_of, _of_kind(objects, "StorageClass")), *static, ""}
 
 
 def _named_classes(objects: list[Object]) -> list[str]:
     """Return the unknown classes of the PVCs that only one node can use."""
     claims, known = [c for c in _claims_in(objects) if not is_shared(c)], _known_classes(objects)
-    names = dict.fromkeys(claim["spec"].get("storageClassName") for claim in claims)
-    return [name for name in names if name and name not in known]
+    return [name for name in dict.fromkeys(map(class_of, claims)) if name not in known]
 
 
 def _storage_classes(objects: list[Object]) -> Iterator[Object]:
