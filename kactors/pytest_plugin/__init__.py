@@ -5,7 +5,9 @@ without the marker only this module, `search_settings` and `verdicts` are import
 test imports the rest.
 """
 
+import gc
 import os
+import sys
 from collections.abc import Generator, Iterator
 from functools import cache
 from typing import TYPE_CHECKING, Any
@@ -101,9 +103,6 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None, object, object]:
 
 def pytest_unconfigure() -> None:
     """Stop the process of the prepared cluster."""
-    import gc
-    import sys
-
     prepared = sys.modules.get("kactors.operators.scripted.prepared")
     if prepared is not None:
         prepared.close()

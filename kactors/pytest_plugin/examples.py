@@ -1,5 +1,6 @@
 """Support for hypothesis: each example gets the same fresh cluster, in a copy of the process."""
 
+import pickle
 import traceback
 from collections.abc import Callable, Generator
 from contextlib import contextmanager
@@ -61,8 +62,6 @@ def _call(
     inner: Callable[..., object], args: Any, kwargs: Any, running: "Running"
 ) -> "tuple[BaseException | None, Facts]":
     """Run an example; return its exception, in a form that can be pickled, and its facts."""
-    import pickle
-
     running.facts = None
     problem: BaseException | None = None
     try:

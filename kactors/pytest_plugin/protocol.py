@@ -101,11 +101,7 @@ def _terminated_like_interrupted() -> Generator[None]:
     if current_thread() is not main_thread():
         yield
         return
-
-    def raise_interrupt(*_: object) -> None:
-        raise KeyboardInterrupt("SIGTERM")
-
-    before = signal.signal(signal.SIGTERM, raise_interrupt)
+    before = signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
         yield
     finally:
@@ -273,14 +269,9 @@ class _MarkedTest:
     def _in_order(self, seeds: list[int]) -> list[int]:
         """Return the seeds in order; with ``--lf`` and ``--ff`` the last failure comes first."""
         config = self._item.config
-        cache = getattr(config, "cache", None)
-        if cache is not None and (
-            config.getoption("lf", False) or config.getoption("failedfirst", False)
-        ):
-            known = cache.get(_cache_key(self._item), None)
-            if known is not None:
-                first = Replay.parse(known).seed
-                seeds = [first, *(seed for seed in seeds if seed != first)]
+        is_again = config.getoption("lf", False) or config.getoption("failedfirst", False)
+        if is_again and (known := config.cache.get(_cache_key(self._item), None)):
+            return list(dict.fromkeys([Replay.parse(known).seed, *seeds]))
         return seeds
 
     # -- reports -----------------------------------------------------------------------------
@@ -326,8 +317,7 @@ class _MarkedTest:
                 else:
                     report.longrepr = f"{report.longrepr}\n\n{text}"
             report.user_properties.append(("kactors_replay", str(run.replay)))
-        cache = getattr(self._item.config, "cache", None)
-        if cache is not None:
+        if cache := getattr(self._item.config, "cache", None):
             cache.set(_cache_key(self._item), str(run.replay))
         return reports
 

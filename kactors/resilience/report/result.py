@@ -153,9 +153,8 @@ class Result:
         for finding in self.findings:
             title = "" if finding.is_brief else finding.title.replace(finding.workload, "")
             standing = finding.severity, finding.is_known, finding.is_accepted, finding.was_hidden
-            groups.setdefault((finding.cause, title, finding.category, standing), []).append(
-                finding
-            )
+            key = finding.cause, title, finding.category, standing
+            groups.setdefault(key, []).append(finding)
         return list(groups.values())
 
     def number_of(self, finding: Finding) -> int:

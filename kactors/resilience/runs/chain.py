@@ -52,8 +52,7 @@ def chain_of(
     outage = list(_first_outage(down))
     effects = [*outage, *(() if outage else calls)]
     until_s = max((cause.at_s or 0.0 for cause in effects), default=records.now_s)
-    if len(outage) == 1:
-        until_s = records.now_s
+    until_s = records.now_s if len(outage) == 1 else until_s  # the outage has not ended
     causes = [*_nodes_marked(records, event), *_merged(_pod_causes(records, workload))]
     causes = [cause for cause in causes if BEGIN_S <= (cause.at_s or 0.0) <= until_s]
     beginning = _BEGINNINGS[event.kind].format(place=event.place)
@@ -124,12 +123,10 @@ def _turn(change: Change) -> str:
 
 def _merged(turns: Iterable[tuple[float, str, str]]) -> Iterator[Cause]:
     """Yield one cause for pods to which the same happened within a second or so."""
-    alike: dict[tuple[int, str], list[tuple[float, str, str]]] = {}
+    alike: dict[tuple[int, str], list[tuple[float, str]]] = {}
     for at_s, pod, text in sorted(turns, key=lambda turn: turn[0]):
-        alike.setdefault((int(at_s), text), []).append((at_s, pod, text))
-    for group in sorted(alike.values()):
-        at_s, _, text = group[0]
-        names = listed((name for _, name, _ in group), 2)
-        yield Cause(
-            at_s, f"pods {names} are {text}" if group[1:] else f"pod {names} is {text}", "pod"
-        )
+        alike.setdefault((int(at_s), text), []).append((at_s, pod))
+    for (_, text), group in sorted(alike.items(), key=lambda item: item[1]):
+        names = listed((pod for _, pod in group), 2)
+        subject = f"pods {names} are" if group[1:] else f"pod {names} is"
+        yield Cause(group[0][0], f"{subject} {text}", "pod")

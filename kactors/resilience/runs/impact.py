@@ -102,21 +102,17 @@ class Impact:
         Args:
             in_outage: whether the calls that were lost during an outage count.
         """
+        if not (self.calls and (in_outage or self.failures)):
+            return 0.0
         seconds = list(self.seconds)
         if self.unending:  # the run has ended early, and the outage would have gone on
-            outage = cycle(second for second in self.seconds if second.down)
-            seconds += islice(outage, 60)
+            seconds += islice(cycle(second for second in self.seconds if second.down), 60)
         lost = [second.lost * (in_outage or not second.down) for second in seconds]
-        if not in_outage:
-            lost = lost if self.failures else []
-        per_minute = 60 * self.calls / len(self.seconds) if self.seconds else 0
-        worst = 0.0
-        for begin in range(max(1, len(lost) - 59)):
-            calls = sum(second.calls for second in seconds[begin : begin + 60])
-            # A run of under a minute counts as one in which the rest of the minute was quiet.
-            calls = calls if len(lost) >= 60 else round(per_minute)
-            worst = max(worst, sum(lost[begin : begin + 60]) / calls if calls else 0.0)
-        return worst
+        if len(seconds) < 60:  # it counts as a run in which the rest of the minute was quiet
+            return sum(lost) / round(60 * self.calls / len(seconds))
+        calls = [second.calls for second in seconds]
+        minutes = (slice(begin, begin + 60) for begin in range(len(seconds) - 59))
+        return max(sum(lost[minute]) / (sum(calls[minute]) or 1) for minute in minutes)
 
     @property
     def severity(self) -> tuple[float, bool, float]:

@@ -41,7 +41,7 @@ from kactors.scenario.stand_ins import is_stand_in
 #: The annotation of a pod with the label of its workload.
 WORKLOAD: Final = "kactors.dev/workload"
 #: Fields of a pod spec that wait for software which the simulated cluster lacks.
-_NEEDS_SOFTWARE: Final = ("readinessGates", "schedulingGates", "resourceClaims")
+_NEEDS_SOFTWARE: Final = ("readinessGates", "schedulingGates", "resourceClaims", "schedulerName")
 _SLEEP: Final = re.compile(r"\bsleep +['\"]?(\d+(?:\.\d+)?[smh]?)")
 _ANNOTATION_NAME_MAX: Final = 63
 #: The longest pull of a simulated image, and more than the start of a real program usually takes.
@@ -90,7 +90,11 @@ class Installation:
     def start_s(self) -> float:
         """A time within which all workloads start."""
         in_turn = (self.patience_s(w) * _pods_in_turn(w) for w in self.release.workloads)
-        return max(in_turn, default=0) + self._pulls_s
+        specs = [owner.spec for owner in (*self.release.workloads, *self.release.jobs)]
+        images = {
+            c["image"] for s in specs for c in (*s["containers"], *s.get("initContainers", ()))
+        }
+        return max(in_turn, default=0) + _PULL_S * len(images)  # a kubelet pulls them one by one
 
     @cached_property
     def scenario(self) -> Scenario:
@@ -100,7 +104,8 @@ class Installation:
         objects = [obj for obj in objects if not (is_stand_in(obj) and identity_of(obj) in real)]
         if self.uses_helm:
             objects = [obj if is_stand_in(obj) else in_release(obj) for obj in objects]
-        objects += [_first_job(self.as_simulated(job.manifest)) for job in self._started_cron_jobs]
+        started = (job for job, is_started in self._cron_jobs.items() if is_started)
+        objects += [_first_job(self._as_simulated(job)) for job in started]
         # Applied with the rest, a webhook could refuse the objects that its own pods need.
         webhooks = [
             obj for obj in objects if SIMULATED_WEBHOOKS in annotations_of(obj) and stays(obj)
@@ -130,25 +135,16 @@ class Installation:
             + (hooks + max(self.waves - 1, 0)) * self.helm_timeout_s,
         )
 
-    @property
-    def _pulls_s(self) -> int:
-        """The time in which one node pulls all images, which a kubelet does one by one."""
-        specs = [owner.spec for owner in (*self.release.workloads, *self.release.jobs)]
-        containers = [c for s in specs for c in (*s["containers"], *s.get("initContainers", ()))]
-        return _PULL_S * len({container["image"] for container in containers})
-
-    @property
-    def _started_cron_jobs(self) -> list[Workload]:
-        """The simulated CronJobs whose pods, even finished ones, count for a disruption budget."""
-        return [
-            job
-            for job in self.release.jobs
-            if job.kind == "CronJob"
-            and self.is_simulated(job)
-            and self.release.budgets_of(job)
+    @cached_property
+    def _cron_jobs(self) -> dict[Workload, bool]:
+        """Whether each simulated CronJob is started: its finished pods count for a budget."""
+        return {
+            job: bool(self.release.budgets_of(job))
             and not job.manifest["spec"].get("suspend")
             and job.manifest["spec"].get("successfulJobsHistoryLimit") != 0
-        ]
+            for job in self.release.jobs
+            if job.kind == "CronJob" and self.is_simulated(job)
+        }
 
     def as_simulated(self, obj: Object) -> Object:
         """Return a copy of an object of the release that works with simulated containers."""
@@ -181,14 +177,7 @@ class Installation:
         """Yield a sentence for each part of the release that is installed without its effect."""
         if hooks := [h.spec["name"] for h in all_webhooks(self.release) if not self._is_called(h)]:
             yield f"webhooks that no pod of the release serves were left out: {listed(hooks)}"
-        idle = [
-            job.label
-            for job in self.release.jobs
-            if job.kind == "CronJob"
-            and self.is_simulated(job)
-            and job not in self._started_cron_jobs
-        ]
-        if idle:
+        if idle := [job.label for job, is_started in self._cron_jobs.items() if not is_started]:
             yield f"these CronJobs were not started: {listed(idle)}"
 
     def with_release(self, release: Release) -> "Installation":
@@ -273,11 +262,9 @@ class Installation:
         for key in () if self.cluster.is_given else keys:
             if key != usual_key(key):
                 yield f"The node label {key} divides the cluster as {usual_key(key)} does."
-        for key in (*_NEEDS_SOFTWARE, "schedulerName"):
-            users = [
-                w.label for w in workloads if w.spec.get(key) not in (None, "default-scheduler")
-            ]
-            if users:
+        for key in _NEEDS_SOFTWARE:
+            usual = (None, "default-scheduler")
+            if users := [w.label for w in workloads if w.spec.get(key) not in usual]:
                 yield f"The {key} of {listed(users)} make no difference."
 
     def _as_simulated(self, workload: Workload) -> Object:
@@ -286,7 +273,7 @@ class Installation:
             manifest["spec"]["replicas"] = workload.replicas
         template = template_of(manifest) or {}
         spec = template["spec"] = with_node_selector(template["spec"])
-        for key in (*_NEEDS_SOFTWARE, "schedulerName"):
+        for key in _NEEDS_SOFTWARE:
             spec.pop(key, None)
         containers = {c["name"]: c for c in (*spec["containers"], *spec.get("initContainers", ()))}
         for container in containers.values():
@@ -309,7 +296,7 @@ class Installation:
         if workload not in self.release.workloads:
             memory = {f"{PREFIX}memory-bytes": _MEMORY_BYTES}
             put(template, memory | annotations_of(template), "metadata", "annotations")
-            if workload.kind == "CronJob" and self.is_simulated(workload):
+            if workload in self._cron_jobs:
                 manifest["spec"]["suspend"] = True  # its schedule would only make runs differ
             return manifest
         annotations = self._behaviour(workload) | annotations_of(template)
