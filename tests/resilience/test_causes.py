@@ -287,6 +287,35 @@ def half_of_a_shared_budget(web):
     web.budget |= {"maxUnavailable": "50%", "selector": {}}
 
 
+def closed_budget_beside_a_job(web):
+    test_whole_release.add_cron_job(web)
+    web.budget["maxUnavailable"] = 0
+
+
+def stateful_set_replaced_by_halves(web):
+    web.as_kind("StatefulSet")
+    web.spec["replicas"] = 3
+    web.roll("updateStrategy", maxUnavailable="50%")
+    return {"assume": ["quorum=majority"]}
+
+
+def webhook_at_an_external_name(web):
+    webhook_at_another_port(web)
+    web.objects[1]["spec"] = {"type": "ExternalName", "externalName": "hooks.example.com"}
+
+
+def version_in_one_of_two_namesakes(web):
+    labels = {"app": "web", "helm.sh/chart": "web-1.0.0"}
+    web.service["selector"], web.spec["template"]["metadata"] = labels, {"labels": labels}
+    web.objects += in_namespace(Web().objects, "other")
+
+
+def within(edit, **limits):
+    return lambda web: edit(web) | limits
+
+
+LOST = Impact(event=UPGRADE, seconds=(Second(2, False, 10, 1),) * 60, failures={"stopping": 60})
+
 #: An edit, what a run has measured, and the findings.
 EVIDENCE = [
     *((unchanged, [outage(event)], ["advice unknown"]) for event in (
@@ -305,6 +334,13 @@ EVIDENCE = [
     (test_whole_release.tolerant, [outage("node-loss", struck=2, unending=True)],
      ["outage not-spread", "outage tolerates-cordon"]),
     (half_of_a_shared_budget, [outage("upgrade")], ["outage no-budget"]),
+    (closed_budget_beside_a_job, [stuck("drain", WaitReason.NONE)],
+     ["advice budget-selects-job", "broken budget-blocks"]),
+    (stateful_set_replaced_by_halves, [outage("rollout", 3)], ["advice unknown"]),
+    (webhook_at_an_external_name, [], []),
+    (version_in_one_of_two_namesakes, [Impact(event="rollout")], ["outage version-label"]),
+    (within(old_pods_without_a_delay, max_lost=["5%"]), [LOST], ["advice old-release"]),
+    (within(old_pods_without_a_delay, max_lost=["10%"]), [LOST], []),
 ]  # fmt: skip
 
 
@@ -314,6 +350,38 @@ def test_a_cause_is_named_only_with_its_evidence(edit, impacts, findings):
     check, objects = check_of(Plant(edit, " ".join(impact.event for impact in impacts)))
     result = result_with(check, objects, *({"web": impact} for impact in impacts))
     assert sorted(f"{f.severity} {f.cause}" for f in result.findings) == findings
+
+
+@pytest.mark.parametrize(("limit", "causes"), [("0s", ["no-overlap"]), ("1s", [])])
+def test_the_gap_of_a_renamed_workload_may_be_within_the_limit(limit, causes):
+    check, objects = check_of(Plant(within(renamed_workload, max_outage=[limit]), UPGRADE))
+    assert causes_in(result_with(check, objects, {"site": outage(UPGRADE)})) == causes
+
+
+@pytest.mark.parametrize(
+    ("version", "kind", "severity"),
+    [("monitoring.coreos.com/v1", "ServiceMonitor", "broken"), ("a.example/v1", "Key", "advice")],
+)
+def test_a_deleted_secret_is_not_excused_by_a_resource_that_creates_none(version, kind, severity):
+    web = Web()
+    web.container["envFrom"] = [{"secretRef": {"name": "web"}}]
+    web.add(version, kind, {"selector": {"matchLabels": {"app": "web"}}})
+    lifecycle = Lifecycle(previous=deep_copy([*web.objects, plain("Secret", "web")]))
+    result = result_with(Check(events=[UPGRADE], fixes=False, lifecycle=lifecycle), web.objects)
+    assert [f.severity for f in result.findings if f.cause == "deleted-object"] == [severity]
+
+
+def test_a_deployment_without_a_template_is_a_finding_in_a_chart():
+    del (web := Web()).spec["template"]
+    assert causes_in(Check(lifecycle=Lifecycle(is_chart=True)).run(web.objects)) == ["refused"]
+
+
+def test_the_budget_for_the_pods_of_an_operator_is_not_meant_for_another_workload():
+    rollout = Web("web-api")
+    rollout.workload |= {"apiVersion": "argoproj.io/v1alpha1", "kind": "Rollout"}
+    objects = [*rollout.objects, *Web().objects[:2]]
+    (finding,) = result_with(Check(fixes=False), objects, {"web": outage("upgrade")}).findings
+    assert finding.title.startswith("web has no PodDisruptionBudget")
 
 
 def test_a_title_says_that_the_cause_is_unknown_and_denies_no_rule_that_exists():

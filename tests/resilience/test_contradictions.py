@@ -97,6 +97,21 @@ def secret_under_another_name(web, right):
     web.container["env"] = [{"name": "A", "valueFrom": source}]
 
 
+@mistake("broken", "missing-object", "needs Secret web-secret")
+def secret_named_by_a_program_without_rights(web, right):
+    secret_name = {"name": "HOST_OR_SECRET", "value": "web-secret"}
+    MISTAKES["secret_under_another_name"][0](web, right=False)
+    web.container["env"].append(secret_name)
+    add_binding(web, "default", "edit" if right else "web")
+
+
+@mistake("broken", "missing-object", "needs Secret web-secret")
+def secret_named_in_an_annotation(web, right):
+    MISTAKES["secret_under_another_name"][0](web, right=False)
+    key = "service.beta.openshift.io/serving-cert-secret-name" if right else "hostname"
+    web.objects[1]["metadata"]["annotations"] = {key: "web-secret"}
+
+
 @mistake("advice", "missing-object", "needs Secret web-tls")
 def secret_that_nothing_creates(web, right):
     web.pod["volumes"] = [{"name": "tls", "secret": {"secretName": "web-tls"}}]
@@ -300,6 +315,30 @@ def rolling_update_with_an_existing_claim(web, right):
 def surge_with_one_pod_for_each_node(web, right):
     web.keep_apart(HOSTNAME)
     web.roll(maxUnavailable=int(right))
+
+
+@mistake("advice", "no-room-for-surge", "needs 3 nodes")
+def surge_with_an_anti_affinity_across_versions(web, right):
+    web.keep_apart(HOSTNAME)
+    ((term,),) = web.pod["affinity"]["podAntiAffinity"].values()
+    term["matchLabelKeys"] = ["pod-template-hash"] * right
+
+
+@mistake("outage", "network-policy", "admits the port 5432/TCP")
+def policy_with_only_the_port_of_another_workload(web, right):
+    (db := Web("db")).container["ports"][0]["containerPort"] = 5432
+    web.objects += db.objects
+    rule = {"ports": [{"port": 5432}, *[{"port": 8080}] * right]}
+    web.add("networking.k8s.io/v1", "NetworkPolicy", {"podSelector": {}, "ingress": [rule]})
+
+
+@mistake("advice", "autoscaler-idle", "needs a cpu request")
+def autoscaler_without_a_default_request(web, right):
+    web.autoscale(2)
+    del web.container["resources"]
+    if right:
+        limit = {"type": "Container", "defaultRequest": {"cpu": "100m"}}
+        web.add("v1", "LimitRange", {"limits": [limit]})
 
 
 @mistake("advice", "no-room-for-surge", "host port")

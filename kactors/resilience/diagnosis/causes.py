@@ -186,7 +186,8 @@ def replaced_at_once(workload: Workload, pods: int) -> int:
     spec = workload.manifest["spec"]
     if workload.kind != "Deployment":
         limit = field(spec, "updateStrategy", "rollingUpdate", "maxUnavailable", default=1)
-        return scaled_value(limit, pods, round_up=True)
+        is_set = workload.kind == "StatefulSet"  # it rounds down, but not to zero
+        return max(int(is_set), scaled_value(limit, pods, round_up=not is_set))
     if spec["strategy"]["type"] == "Recreate":
         return pods
     return limits_of({"spec": spec | {"replicas": pods}}).max_unavailable

@@ -22,7 +22,7 @@ from kactors.resilience.diagnosis.services import broken_services
 from kactors.resilience.diagnosis.upgrades import diagnose_upgrades
 from kactors.resilience.diagnosis.workloads import diagnose_workloads
 from kactors.resilience.inputs.lifecycle import ROLLBACK, UPGRADE
-from kactors.resilience.inputs.release import Workload, template_of
+from kactors.resilience.inputs.release import CONTROLLERS, Workload
 from kactors.resilience.patches import Change
 from kactors.resilience.runs.impact import Impact, WaitReason, worst_of
 from kactors.resilience.runs.trial import Trial
@@ -76,9 +76,9 @@ class Finding:
     @property
     def other_object(self) -> str:
         """The object with the mistake, such as one of several Services; empty for the workload."""
-        is_other = self.diagnosis is not None and template_of(self.subject) is None
+        is_other = self.subject["kind"] not in {*CONTROLLERS, "Pod", "Job", "CronJob"}
         name = f"{self.subject['kind']}/{name_of(self.subject)}"
-        return name if is_other and name != self.workload else ""
+        return name if self.diagnosis and is_other and name != self.workload else ""
 
     @property
     def key(self) -> Key:
@@ -124,13 +124,21 @@ def findings_of(
     """Return the findings of a trial by their keys, without fixes."""
     installation = trial.installation
     release = installation.release
-    diagnoses = [*_diagnoses(trial), *(baseline.lost_services(release) if baseline else ())]
+    measured = {w.label: list(_measured_causes(trial, w, limits)) for w in release.workloads}
+    # These two only explain an impact, so they do not count if it is within its limits.
+    diagnoses = [
+        d
+        for d in (*_diagnoses(trial), *(baseline.lost_services(release) if baseline else ()))
+        if d.cause not in {Cause.NO_OVERLAP, Cause.OLD_RELEASE}
+        or d.workload not in measured  # it is rendered only for the upgrade
+        or any(cause in d.replaces and i.event == d.event for cause, i in measured[d.workload])
+    ]
     diagnoses.sort(key=lambda diagnosis: diagnosis.severity.rank)
     findings = _reported(trial, diagnoses)
     for workload in release.workloads:
         own = [diagnosis for diagnosis in diagnoses if diagnosis.workload == workload.label]
         by_cause: dict[Cause, dict[str, list[Impact]]] = {}
-        for cause, impact in _measured_causes(trial, workload, limits):
+        for cause, impact in measured[workload.label]:
             severity = severity_of(cause, installation, workload, impact)
             if not any(_explains(d, cause, severity) for d in own if d.event == impact.event):
                 by_cause.setdefault(cause, {}).setdefault(impact.event, []).append(impact)

@@ -5,7 +5,7 @@ from typing import Final
 
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import name_of, namespace_of
-from kactors.api.objects import Object, deep_copy
+from kactors.api.objects import Object, deep_copy, field
 from kactors.plain_text import listed
 from kactors.resilience.inputs.release import Release, Workload, usual_key
 from kactors.scenario.manifest_files import leaves_of
@@ -25,7 +25,10 @@ def meant_budget(release: Release, workload: Workload) -> Object | None:
     """Return the PodDisruptionBudget that covers no pod, and resembles a workload most."""
     owners = (*release.workloads, *release.jobs)
     for budget in release.of_kind("PodDisruptionBudget"):
-        if not any(budget in release.budgets_of(owner) for owner in owners):
+        labels = field(budget, "spec", "selector", "matchLabels", default={})
+        pods = release.custom.of_kind("Pod", namespace_of(budget))
+        is_operated = any(pod.is_selected_by(labels) for pod in pods)
+        if not is_operated and not any(budget in release.budgets_of(owner) for owner in owners):
             closest = max(release.workloads, key=lambda other: _likeness(budget, other))
             if closest.label == workload.label and _likeness(budget, closest)[0] >= _ALIKE:
                 return budget

@@ -10,19 +10,19 @@ from difflib import get_close_matches
 from typing import Any, Final
 
 from kactors.api.meta import annotations_of, labels_of, name_of, namespace_of
-from kactors.api.objects import Object, deep_copy, field
+from kactors.api.objects import Object, deep_copy
 from kactors.plain_text import listed
 from kactors.resilience.inputs.application import account_of, accounts_in, roles_of
 from kactors.resilience.inputs.backends import INGRESS_PATHS, Backend, port_in
 from kactors.resilience.inputs.custom_resources import ANY, Product, title_of
 from kactors.resilience.inputs.program_settings import has_name
-from kactors.resilience.inputs.release import Release, Workload
+from kactors.resilience.inputs.release import Release, Workload, identity_of
 from kactors.resilience.inputs.resource_table import matches, values_at
 from kactors.resilience.inputs.stand_ins import has_valid_name, needs_of
 from kactors.resilience.patches import patch_of
 from kactors.resilience.terms import Cause, Diagnosis, Fix, Severity
 from kactors.scenario.manifest_files import keys_of, leaves_of
-from kactors.scenario.stand_ins import is_stand_in, references_in
+from kactors.scenario.stand_ins import is_stand_in
 
 _INSTANCE: Final = ("app.kubernetes.io/instance", "release")
 #: The paths of the fields that name an object of each kind.
@@ -40,7 +40,6 @@ def wrong_references(release: Release) -> Iterator[Diagnosis]:
         if not backend.is_guess and "webhooks" not in backend.caller:  # `workloads` has those
             yield from _wrong_backend(release, backend)
     for owner in (*release.workloads, *release.jobs):
-        yield from _invalid_names(release, owner)
         yield from _missing_objects(release, owner)
         yield from _missing_permissions(release, owner)
     for workload in release.workloads:
@@ -119,27 +118,16 @@ def _wrong_backend(release: Release, backend: Backend) -> Iterator[Diagnosis]:
     yield Diagnosis(severity, Cause.BACKEND, title, obj, effect="these calls fail", fix=fix)
 
 
-def _needs_of(owner: Workload) -> Iterator[tuple[str, str, list[str]]]:
-    """Yield the kind, the name and the keys of each object without which no pod starts."""
-    yield from references_in(owner.spec)
-    yield "ServiceAccount", account_of(owner), []
-    for volume in owner.spec.get("volumes") or ():
-        yield "PersistentVolumeClaim", field(volume, "persistentVolumeClaim", "claimName"), []
-
-
-def _invalid_names(release: Release, owner: Workload) -> Iterator[Diagnosis]:
+def _missing_objects(release: Release, owner: Workload) -> Iterator[Diagnosis]:
+    owners = (*release.workloads, *release.jobs)
     for need in needs_of(owner.manifest):
+        kind, name, keys = need["kind"], name_of(need), list(need.get("data", ()))
         if not has_valid_name(need):
             yield Diagnosis(
                 Severity.BROKEN, Cause.MISSING_OBJECT,
                 f"{owner.label} needs {title_of(need)}, but no object can have that name",
                 owner.manifest, workload=_label_of(release, owner), effect="no pod starts",
             )  # fmt: skip
-
-
-def _missing_objects(release: Release, owner: Workload) -> Iterator[Diagnosis]:
-    owners = (*release.workloads, *release.jobs)
-    for kind, name, keys in _needs_of(owner):
         if name not in map(name_of, filter(is_stand_in, release.of_kind(kind, owner.namespace))):
             continue
         guesses = release.custom.named(ANY, owner.namespace, name)
@@ -212,14 +200,28 @@ def _names_in(users: list[Any], kind: str) -> list[Any]:
 
 
 def _may_be_created(release: Release, name: str) -> bool:
-    """Return whether a program, or an issuer of certificates, is told a name."""
-    texts = [release.settings_of(owner) for owner in (*release.workloads, *release.jobs)]
+    """Return whether a program with rights, or an issuer of certificates, is told a name."""
+    owners = (*release.workloads, *release.jobs)
+    texts = [release.settings_of(owner) for owner in owners if _has_other_rights(release, owner)]
     # OpenShift makes the certificate that an annotation of a Service asks for.
-    texts += [repr(annotations_of(service)) for service in release.of_kind("Service")]
+    for service in release.of_kind("Service"):
+        texts += [text for key, text in annotations_of(service).items() if "secret" in key]
     for ingress in release.of_kind("Ingress"):
         if any(key.startswith("cert-manager.io/") for key in annotations_of(ingress)):
             texts += values_at(ingress, "spec.tls.secretName")
     return any(has_name(text, name) for text in texts)
+
+
+def _has_other_rights(release: Release, owner: Workload) -> bool:
+    """Return whether pods have an account or a role that the installed release does not define."""
+    account = owner.namespace, account_of(owner)
+    defined = {name_of(role) for kind in ("Role", "ClusterRole") for role in release.of_kind(kind)}
+    return any(
+        (is_stand_in(obj) and identity_of(obj) == ("ServiceAccount", *account))
+        or (account in accounts_in(obj) and obj["roleRef"]["name"] not in defined)
+        for obj in release.objects
+        if obj["kind"] in {"ServiceAccount", "RoleBinding", "ClusterRoleBinding"}
+    )
 
 
 def _is_alike(one: str, other: str) -> bool:

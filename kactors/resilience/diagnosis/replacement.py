@@ -60,17 +60,15 @@ def _spare_node(workload: Workload) -> Iterator[Diagnosis]:
     is_alone = any(
         term["topologyKey"] == HOSTNAME and workload.is_selected_by(term.get("labelSelector"))
         for term in terms
+        if "pod-template-hash" not in term.get("matchLabelKeys", ())
     )
     if is_alone or _host_ports(workload):
-        limits = {"maxSurge": 0, "maxUnavailable": 1}
-        change = patch_of(workload.manifest, {"spec": {"strategy": {"rollingUpdate": limits}}})
         yield Diagnosis(
             Severity.ADVICE, Cause.NO_ROOM_FOR_SURGE,
             f"a rollout of {workload.label} needs {workload.replicas + 1} nodes, because of its "
             f"{'anti-affinity' if is_alone else 'host port'}",
             workload.manifest, workload=workload.label, event="rollout",
             effect="with fewer nodes it never ends",
-            fix=Fix("stop an old pod before starting a new one", (change,)),
         )  # fmt: skip
 
 

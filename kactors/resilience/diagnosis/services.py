@@ -7,7 +7,7 @@ from difflib import SequenceMatcher
 import attrs
 
 from kactors.api.meta import name_of, namespace_of
-from kactors.api.objects import Object, field
+from kactors.api.objects import Object, deep_copy, field
 from kactors.plain_text import listed
 from kactors.resilience.diagnosis.selectors import excuse_for, wrong_selector
 from kactors.resilience.inputs.application import is_exposed
@@ -161,15 +161,10 @@ def _with_wrong_policy(
         if not is_needed and (not entries or (is_spare and not unused)):
             continue
         fix = None
-        for wrong in (unused or entries)[:1]:
-            right = {"port": number, "protocol": port.protocol}
-            kept = [right] if unused else [wrong, right]
-            fixed = [
-                rule | {"ports": [p for p in rule["ports"] if p is not wrong] + kept}
-                if any(p is wrong for p in rule.get("ports") or ())
-                else rule
-                for rule in rules
-            ]
+        for wrong in (unused or entries)[:1]:  # it stays, because other pods may need it
+            fixed = deep_copy(rules)
+            ports = next(rule["ports"] for rule in fixed if wrong in rule.get("ports", ()))
+            ports.append({"port": number, "protocol": port.protocol})
             change = patch_of(policy, {"spec": {"ingress": fixed}})
             fix = Fix(f"admit the port {number}", (change,))
         admitted = [f"{entry.get('port', 'any')}/{entry['protocol']}" for entry in entries]

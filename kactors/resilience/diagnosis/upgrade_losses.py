@@ -3,7 +3,6 @@
 Simulated containers would miss none of these, so they are read from the two releases.
 """
 
-import re
 from collections import defaultdict
 from collections.abc import Iterator
 from itertools import product
@@ -14,12 +13,12 @@ from kactors.api.objects import Object, field
 from kactors.plain_text import listed
 from kactors.resilience.diagnosis.deployers import keep_annotation
 from kactors.resilience.inputs.application import roles_of
-from kactors.resilience.inputs.program_settings import repository_of
+from kactors.resilience.inputs.custom_resources import ANY
+from kactors.resilience.inputs.program_settings import has_name, repository_of
 from kactors.resilience.inputs.release import Identity, Release, Workload, identity_of, template_of
 from kactors.resilience.inputs.stand_ins import needs_of, produced_in
 from kactors.resilience.runs.upgrades import Objects
 from kactors.resilience.terms import OF_ROLLOUTS, Cause, Diagnosis, Severity, severity_with_helm
-from kactors.scenario.manifest_files import texts_in
 from kactors.scenario.manifest_rendering import Deployer
 from kactors.scenario.script.hooks import (
     RESOURCE_POLICY,
@@ -85,16 +84,9 @@ def _needs(user: Workload) -> list[Identity]:
 
 def _still_needed(new: Release, gone: Objects, event: str) -> Iterator[Diagnosis]:
     """Yield the objects that pods of the new release need, and that the upgrade deletes."""
-    makers = {*texts_in(list(new.left_out))}
-    if new.permits("secrets", "create") or new.permits("configmaps", "create"):
-        makers |= {word for job in new.jobs for word in re.split(r"[^\w.-]", new.settings_of(job))}
     for user in _lasting(new):
         keys = [key for key in _needs(user) if key in gone]
-        sure = [
-            (kind, namespace, name)
-            for kind, namespace, name in keys
-            if kind not in {"Secret", "ConfigMap"} or name not in makers
-        ]
+        sure = [key for key in keys if not _may_come_back(new, *key)]
         if keys := sure or keys:
             names = listed(f"{kind} {name}" for kind, _, name in keys)
             lost, (lost_kind, _, lost_name) = gone[keys[0]], keys[0]
@@ -108,6 +100,16 @@ def _still_needed(new: Release, gone: Objects, event: str) -> Iterator[Diagnosis
             )  # fmt: skip
 
 
+def _may_come_back(release: Release, kind: str, namespace: str, name: str) -> bool:
+    """Return whether an operator or a Job may create a deleted Secret or ConfigMap again."""
+    jobs = release.jobs if release.permits(f"{kind.lower()}s", "create") else ()
+    return kind in {"Secret", "ConfigMap"} and (
+        bool(release.custom.named(kind, namespace, name))
+        or any(guess.kind == ANY and guess.is_told(name) for guess in release.custom.products)
+        or any(has_name(release.settings_of(job), name) for job in jobs)
+    )
+
+
 def _why_deleted(obj: Object) -> str:
     change = "has become a hook" if phases_of(obj) else "is not rendered for the upgrade"
     if "pre-upgrade" not in phases_of(obj):
@@ -117,10 +119,8 @@ def _why_deleted(obj: Object) -> str:
 
 def _lost_data(old: Release, new: Release, gone: Objects, event: str) -> Iterator[Diagnosis]:
     """Yield the PVCs that the upgrade deletes."""
-    used, needed = (
-        {identity_of(need) for user in users for need in needs_of(user.manifest)}
-        for users in ((*old.workloads, *old.jobs), _lasting(new))
-    )
+    used = {key for user in (*old.workloads, *old.jobs) for key in _needs(user)}
+    needed = {key for user in _lasting(new) for key in _needs(user)}
     for key, obj in gone.items():
         if obj["kind"] == "PersistentVolumeClaim" and key not in needed:
             # A volume that was made by hand is retained by default.
@@ -329,14 +329,9 @@ def _replaced_stores(release: Release, event: str) -> Iterator[Diagnosis]:
 def _revoked_tokens(release: Release, event: str) -> Iterator[Diagnosis]:
     """Yield the ServiceAccounts that each upgrade creates anew, though running pods have roles."""
     for account in filter(is_upgrade_hook, release.of_kind("ServiceAccount")):
-        users = [
-            user
-            for user in (*release.workloads, *release.jobs)
-            if identity_of(account) in map(identity_of, needs_of(user.manifest))
-        ]
         # The roles may be meant only for a Job with the same account.
-        is_shared = any(user in release.jobs for user in users)
-        for user in (user for user in users if user in release.workloads):
+        is_shared = any(identity_of(account) in _needs(job) for job in release.jobs)
+        for user in (user for user in release.workloads if identity_of(account) in _needs(user)):
             has_token = (account | user.spec).get("automountServiceAccountToken") is not False
             is_revoked = has_token and is_replaced(account) and not phases_of(user.manifest)
             if is_revoked and roles_of(release, user):

@@ -11,6 +11,7 @@ from kactors.resilience.diagnosis.upgrade_losses import losses_between, why_recr
 from kactors.resilience.inputs.application import why_not_application
 from kactors.resilience.inputs.lifecycle import ROLLBACK, ROLLOUT, UPGRADE
 from kactors.resilience.inputs.release import Release, Workload, identity_of, template_of
+from kactors.resilience.inputs.stand_ins import needs_of
 from kactors.resilience.patches import patch_of
 from kactors.resilience.runs.trial import Trial
 from kactors.resilience.runs.upgrades import Upgrade, upgraded
@@ -25,7 +26,7 @@ from kactors.scenario.script.hooks import (
     phases_of,
 )
 from kactors.scenario.script.release_client import Failure
-from kactors.scenario.stand_ins import is_stand_in, references_in
+from kactors.scenario.stand_ins import is_stand_in
 
 #: The labels that charts conventionally give the version of the chart or of the application.
 _VERSIONS: Final = ("helm.sh/chart", "app.kubernetes.io/version", "chart")
@@ -187,7 +188,7 @@ def _version_labels(release: Release) -> Iterator[Diagnosis]:
                 job.manifest, event=ROLLOUT,
                 effect="the upgrade to another version fails, unless the Job gets another name",
             )  # fmt: skip
-    for service in {name_of(port.service): port.service for port in release.ports}.values():
+    for service in {port.host: port.service for port in release.ports}.values():
         is_sure, key = _version_in(service["spec"]["selector"])
         if is_sure:
             selector = service["spec"]["selector"]
@@ -222,7 +223,7 @@ def _new_secrets(release: Release, target: Release) -> Iterator[Diagnosis]:
         users = [
             w.label
             for w in release.workloads
-            if any(ref[:2] == ("Secret", name_of(secret)) for ref in references_in(w.spec))
+            if identity_of(secret) in map(identity_of, needs_of(w.manifest))
             and template_of(after.get(identity_of(w.manifest), secret)) == template_of(w.manifest)
         ]
         if users:
@@ -352,20 +353,14 @@ def _is_replaced_by_force(old: Workload, new: Workload) -> bool:
 
 def _leftover_strategy(trial: Trial, new: Workload) -> Iterator[Diagnosis]:
     """Yield the change to Recreate, for which server-side apply keeps defaults that nobody owns."""
-    strategies = [
-        field(old, "spec", "strategy", default={})
+    had_defaults = any(
+        field(old, "spec", "strategy", "type") != "Recreate"
+        and not field(old, "spec", "strategy", "rollingUpdate")
         for old in trial.installation.lifecycle.previous_given
         if identity_of(old) == identity_of(new.manifest)
-    ]
+    )
     has_recreate = field(new.manifest, "spec", "strategy", "type") == "Recreate"
-    if (
-        has_recreate
-        and applier_of(new.manifest) is Deployer.HELM
-        and any(
-            strategy.get("type") != "Recreate" and not strategy.get("rollingUpdate")
-            for strategy in strategies
-        )
-    ):
+    if had_defaults and has_recreate and applier_of(new.manifest) is Deployer.HELM:
         yield Diagnosis(
             Severity.ADVICE, Cause.REFUSED,
             f"the upgrade changes the strategy of {new.label} to Recreate",

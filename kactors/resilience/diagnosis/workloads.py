@@ -11,6 +11,7 @@ from typing import Final
 from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import field
 from kactors.api.placement import tolerates
+from kactors.resilience.diagnosis.causes import evicted_at_once
 from kactors.resilience.diagnosis.connections import failing_connections
 from kactors.resilience.diagnosis.containers import wrong_containers
 from kactors.resilience.diagnosis.probes import wrong_probes
@@ -72,8 +73,11 @@ def _tolerated_cordon(trial: Trial, workload: Workload) -> Iterator[Diagnosis]:
 def _jobs_in_budgets(trial: Trial, workload: Workload) -> Iterator[Diagnosis]:
     """Yield the PodDisruptionBudgets that need the scale of a Job, which has none."""
     release, row = trial.installation.release, trial.row(workload.label)
-    stuck: list[str] = [event for event in DRAINS if event in row and row[event].stuck]
-    for budget in release.budgets_of(workload):
+    budgets = release.budgets_of(workload)
+    # The Job is to blame only for a drain that the budgets would otherwise let through.
+    is_open = not budgets[1:] and evicted_at_once(release, workload, workload.replicas) > 0
+    stuck: list[str] = [event for event in DRAINS if is_open and event in row and row[event].stuck]
+    for budget in budgets:
         spec = budget["spec"]
         jobs = [j for j in release.jobs if j.kind != "Pod" and budget in release.budgets_of(j)]
         if not jobs or (
@@ -99,7 +103,7 @@ def _jobs_in_budgets(trial: Trial, workload: Workload) -> Iterator[Diagnosis]:
 
 def _unreachable_webhook(release: Release, webhook: Webhook) -> Iterator[Diagnosis]:
     named = webhook.spec["clientConfig"].get("service")
-    if named is None or webhook.has_port:
+    if named is None or webhook.has_port or field(webhook.service or {}, "spec", "externalName"):
         return
     names = [f"{namespace_of(s)}/{name_of(s)}" for s in release.of_kind("Service")]
     wanted = f"{named['namespace']}/{named['name']}"
@@ -162,7 +166,8 @@ def _idle_autoscalers(release: Release) -> Iterator[Diagnosis]:
         ):
             near = get_close_matches(wanted, names, n=1)
             why = f"scales {wanted}, but the release has only {near[0]}" if near else ""
-        for metric in autoscaler["spec"].get("metrics", ()) if scaled else ():
+        has_defaults = release.of_kind("LimitRange", namespace_of(autoscaler))
+        for metric in () if has_defaults else autoscaler["spec"].get("metrics", ()):
             resource = field(metric, "resource", "name")
             if scaled and field(metric, "resource", "target", "type") == "Utilization":
                 for container in scaled.containers:

@@ -115,7 +115,4 @@ def _dependencies(files: Mapping[Key, bytes]) -> Iterator[tuple[str, Mapping[Key
         if path[:1] == ("charts",) and len(path) == 2 and path[1].endswith(".tgz"):
             yield "", _unpacked(data)
         elif path[:1] == ("charts",) and path[2:] == ("Chart.yaml",):
-            yield (
-                path[1],
-                {key[2:]: content for key, content in files.items() if key[:2] == path[:2]},
-            )
+            yield path[1], {key[2:]: files[key] for key in files if key[:2] == path[:2]}

@@ -168,8 +168,8 @@ class FixSearch:
         return batch
 
     def _fix_for(self, finding: Finding) -> Fix | None:
-        # A volume that the release lacks needs the same fix as one that has blocked a rollout.
-        if finding.diagnosis is not None and finding.cause is not Cause.DISK_IN_ROLLOUT:
+        # A rollout that may get stuck in another cluster needs the same fix as one that did here.
+        if finding.diagnosis is not None and finding.cause not in _NEED_A_GAP:
             return finding.diagnosis.fix
         earlier = [other.cause for other in self.fixed if other.workload == finding.workload]
         if finding.cause is Cause.STRATEGY and any(cause in _NEED_A_GAP for cause in earlier):
