@@ -14,7 +14,7 @@ from kactors.api.dumps.kinds import is_known, modernised
 from kactors.api.errors import ApiError
 from kactors.api.features import MINOR
 from kactors.api.meta import annotations_of, name_of
-from kactors.api.objects import Object, field
+from kactors.api.objects import Object, deep_copy, field
 from kactors.api.patch.apply.merge import find_fault
 from kactors.api.patch.apply.shapes import shape_of
 from kactors.api.pod_counts import initial_pods
@@ -30,7 +30,7 @@ from kactors.api.releases import (
 from kactors.api.resource import Resource
 from kactors.api.schema.conform import conform
 from kactors.plain_text import listed
-from kactors.resilience.inputs.custom_resources import CustomResources, is_custom
+from kactors.resilience.inputs.custom_resources import CustomResources, is_custom, title_of
 from kactors.resilience.inputs.release import (
     Identity,
     Release,
@@ -61,12 +61,6 @@ _SERVER_FIELDS: Final = (
     "uid", "resourceVersion", "generation", "creationTimestamp", "managedFields", "selfLink",
     "ownerReferences", "finalizers",
 )  # fmt: skip
-#: Fields that the API server fills in before it validates an object.
-_COMPLETED: Final = {
-    "Job": ("spec.selector", "spec.template.metadata.labels"),
-    "Service": ("spec.clusterIP", "spec.ipFamil", "spec.healthCheckNodePort"),
-    "CustomResourceDefinition": ("status.",),
-}
 #: The versions of workloads that were removed before the oldest release that can be simulated.
 _BEFORE_OLDEST: Final = re.compile(r"(apps|extensions)/v1beta[12]")
 #: Kinds without which the rest of a chart can be tested, as their absence causes no finding.
@@ -181,8 +175,8 @@ class _Reader:
     groups: set[str] = attrs.field(factory=set)
 
     def add(self, original: Object) -> None:
-        name = f"{original['kind']} {name_of(original)}"
-        if (obj := self._converted(original, name)) is None:
+        name = title_of(original)
+        if (obj := self._converted(original)) is None:
             self.note("objects in old API versions were left out", name)
             return
         resource = _resource_of(obj)
@@ -202,9 +196,8 @@ class _Reader:
         given = obj
         if resource is not None:
             obj, unknown = validated(obj, resource, self.minor)
-            self._note_unknown(unknown, name)
+            self._check_fields(given, resource, unknown)
             self._note_later_fields(obj, name, resource)
-            self._check_apply(given, resource, unknown)
         self.given[identity] = given
         for warning in sync_warnings(obj, self.deployer):
             self.note(warning, name)
@@ -226,18 +219,16 @@ class _Reader:
             title = f"{obj['kind']}/{name_of(obj)} {text}"
             self.refusals.append(Refusal(INSTALL, obj, title, helm=helm))
 
-    def _check_apply(self, obj: Object, resource: Resource, unknown: Sequence[str]) -> None:
-        """Object to what server-side apply refuses, although it could be created."""
+    def _check_fields(self, obj: Object, resource: Resource, unknown: Sequence[str]) -> None:
+        """Report the fields that are dropped, and those that only server-side apply refuses."""
+        for path in unknown:
+            self.note("unknown fields were dropped", f"{path} of {title_of(obj)}")
         if obj["kind"] == "CustomResourceDefinition":  # most of it is a schema of any content
             return
         if unknown:
             self._refuse(obj, f"has the unknown field {listed(unknown)}", helm=4)
         elif self.is_chart and (fault := find_fault(shape_of(resource.schema), obj)):
             self._refuse(obj, f"cannot be applied: {' '.join(fault.split())}", helm=4)
-
-    def _note_unknown(self, paths: Iterable[str], name: str) -> None:
-        for path in paths:
-            self.note("unknown fields were dropped", f"{path} of {name}")
 
     def _note_later_fields(self, obj: Object, name: str, resource: Resource) -> None:
         warning = f"these fields worked, although Kubernetes 1.{self.minor} lacks them"
@@ -246,7 +237,7 @@ class _Reader:
                 for path, _ in later_fields(plural, part, self.minor):
                     self.note(warning, f"{path} of {name}")
 
-    def _converted(self, obj: Object, name: str) -> Object | None:
+    def _converted(self, obj: Object) -> Object | None:
         """Return an object in today's API version; None if it cannot be tested in that."""
         version, kind = obj["apiVersion"], obj["kind"]
         if is_known(version, kind) and (
@@ -263,9 +254,7 @@ class _Reader:
             conformed = conform(resource.schema, obj, self.minor)
         except ApiError as problem:
             raise _invalid(obj, [str(problem)]) from None
-        unknown = list(map(Redactor(obj).mask, conformed.unknown))
-        self._note_unknown(unknown, name)
-        self._check_apply(obj, resource, unknown)
+        self._check_fields(obj, resource, list(map(Redactor(obj).mask, conformed.unknown)))
         converted = resource.conversion.to_stored(conformed.obj)
         for webhook in converted.get("webhooks") or ():
             webhook["sideEffects"] = "None"  # which v1 requires, and only dry runs depend on
@@ -320,7 +309,7 @@ def _check_count(count: int, most: int, noun: str) -> None:
 def _check_pods(release: Release) -> None:
     pods = {workload.label: workload.replicas for workload in release.workloads}
     jobs = (*release.of_kind("Job"), *release.of_kind("CronJob"))
-    pods |= {f"{job['kind']} {name_of(job)}": initial_pods(job) for job in jobs}
+    pods |= {title_of(job): initial_pods(job) for job in jobs}
     if (total := sum(pods.values())) > _PODS_MAX:
         label = max(pods, key=pods.__getitem__)
         raise InvalidScenario(
@@ -340,8 +329,11 @@ def validated(obj: Object, resource: Resource, minor: int) -> tuple[Object, Sequ
     try:
         conformed = conform(resource.schema, plain, minor)
         resource.strategy.default(conformed.obj)
-        errors = map(str, resource.strategy.validate(conformed.obj))
-        faults = [text for text in errors if not text.startswith(_COMPLETED.get(obj["kind"], ()))]
+        # The API server fills in further fields, such as a Job's selector, before it validates.
+        created = deep_copy(conformed.obj)
+        created["metadata"] |= {"uid": "generated", "creationTimestamp": "2000-01-01T00:00:00Z"}
+        resource.strategy.prepare_for_create(created)
+        faults = list(map(str, resource.strategy.validate(created)))
     except ApiError as problem:
         faults = [str(problem)]
     if faults:
@@ -355,7 +347,7 @@ def validated(obj: Object, resource: Resource, minor: int) -> tuple[Object, Sequ
 
 def _invalid(obj: Object, faults: Sequence[str]) -> InvalidScenario:
     text = Redactor(obj).mask("; ".join(faults[:5]))
-    return InvalidScenario(f"{obj['kind']} {name_of(obj)} is invalid: {text}")
+    return InvalidScenario(f"{title_of(obj)} is invalid: {text}")
 
 
 def _forget_addresses(spec: Object) -> None:
