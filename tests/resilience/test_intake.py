@@ -135,3 +135,38 @@ def test_only_an_init_container_that_always_restarts_keeps_running(policy, count
     web = Web()
     web.pod["initContainers"] = [{"name": "first", "image": "first:1", "restartPolicy": policy}]
     assert len(Workload("web", web.workload).containers) == count
+
+
+@pytest.mark.parametrize(
+    ("fields", "fault"),
+    [
+        ({"clusterIP": "none"}, "spec.clusterIPs"),
+        ({"clusterIP": "None", "type": "LoadBalancer"}, "spec.clusterIPs"),
+        ({"ipFamilyPolicy": "DualStack"}, "spec.ipFamilyPolicy"),
+        ({"healthCheckNodePort": 30000}, "spec.healthCheckNodePort"),
+    ],
+)
+def test_the_addresses_of_a_service_are_validated_before_they_are_dropped(fields, fault):
+    web = Web()
+    web.service |= fields
+    with pytest.raises(InvalidScenario, match=f"Service web is invalid: {fault}"):
+        take_in(deep_copy(web.objects), namespace="default", minor=37)
+
+
+@pytest.mark.parametrize(
+    ("name", "fields"), [("a" * 64, {}), ("a", {"selector": {"matchLabels": {"app": "a"}}})]
+)
+def test_a_job_is_validated_with_its_generated_selector_and_labels(name, fields):
+    web = Web()
+    pod = {"restartPolicy": "Never", "containers": [{"name": "a", "image": "a:1"}]}
+    template = {"metadata": {"labels": {"app": "a"}}, "spec": pod}
+    web.add("batch/v1", "Job", {"template": template} | fields, name)
+    with pytest.raises(InvalidScenario, match=f"Job {name} is invalid"):
+        take_in(deep_copy(web.objects), namespace="default", minor=37)
+
+
+def test_zero_replicas_turn_an_autoscaler_off():
+    web = Web()
+    web.autoscale(2)
+    web.spec["replicas"] = 0
+    assert take_in(web.objects, namespace="default", minor=37).release.workload("web").replicas == 0

@@ -152,6 +152,34 @@ def test_a_controller_that_elects_a_leader_is_the_application_only_if_it_is_call
     assert "elects a leader" in why_not_application(alone, alone.workloads[0])
 
 
+@pytest.mark.parametrize(
+    ("arguments", "elects"),
+    [
+        (["--leader-elect", "--leader-elect-lease-duration=0.5m"], True),
+        (["--disable-leader-election=false", "--leader-election-id=web"], True),
+        (["--leader-elect=false", "--leader-election-id=web"], False),
+        (["--disable-leader-election"], False),
+        (["leaderElection:\n  enabled: false"], False),
+        (["leaderElection:\n  leaderElect: false"], False),
+        (["ENABLE_LEADER_ELECTION=0"], False),
+    ],
+)
+def test_a_leader_election_that_is_switched_off_excuses_no_outage(arguments, elects):
+    web = Web()
+    web.container["args"] = arguments
+    release = release_of(web.objects)
+    assert bool(why_not_application(release, release.workloads[0])) == elects
+
+
+@pytest.mark.parametrize(("name", "is_excused"), [("http", False), ("health", True)])
+def test_a_port_on_the_host_has_clients_without_a_service(name, is_excused):
+    web = Web()
+    web.container["ports"] = [{"name": name, "containerPort": 8080, "hostPort": 80}]
+    web.service["ports"] = [{"name": "metrics", "port": 9090}]
+    release = release_of(web.objects)
+    assert bool(why_not_application(release, release.workloads[0])) == is_excused
+
+
 @pytest.mark.parametrize("kind", ["Role", "ClusterRole"])
 @pytest.mark.parametrize(
     ("resource", "account", "elects"),

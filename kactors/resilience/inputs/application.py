@@ -8,6 +8,10 @@ from kactors.resilience.inputs.release import Release, Workload, identity_of
 
 def why_not_application(release: Release, workload: Workload) -> str:
     """Return why no client notices that a workload is away; empty if one may."""
+    declared = [port for c in workload.containers for port in c.get("ports") or ()]
+    is_on_host = workload.spec.get("hostNetwork")
+    if any((is_on_host or port.get("hostPort")) and not is_auxiliary(port) for port in declared):
+        return ""  # its clients need no Service
     ports = [
         release.service_port(service, port)
         for service in release.of_kind("Service", workload.namespace)
@@ -21,7 +25,6 @@ def why_not_application(release: Release, workload: Workload) -> str:
     has_clients = called and (workload.kind != "Deployment" or has_users)
     if is_elected and not has_clients:
         return "it is a controller that elects a leader, whose work only waits"
-    declared = [port for c in workload.containers for port in c.get("ports") or ()]
     is_watched = ports or (declared and all(map(is_auxiliary, declared)))
     return "it only serves metrics" if is_watched and not called else ""
 

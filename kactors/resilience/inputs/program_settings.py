@@ -10,6 +10,12 @@ from kactors.scenario.manifest_files import leaves_of
 
 MONITORING: Final = re.compile("metrics|servicemonitor|telemetry|pprof|exporter")
 _LEADER_ELECTION: Final = re.compile(r"(?im)leader[-_.]?elect(?!.*[=:] ?\"?false)")
+#: Its switch in the position "off", beside which further settings of the election mean nothing.
+_NO_ELECTION: Final = re.compile(
+    r"""(?i)(disable|(?<![a-z])no)[-_]?leader[-_.]?elect(ion)?+(?!"?[=:] *["']?(false|0)\b)"""
+    r"""|(?<!disable)(?<!disable[-_])leader[-_.]?elect(ion)?(\W*_?enabled?)?"""
+    r""""?[=:] *["']?(false|0|no|off)\b"""
+)
 #: What comes before a number that is no port of the pod: a quantity's name, or a public host.
 _NO_PORT: Final = re.compile(
     r"(?i)(?<![a-z])(percent(age)?|ratio|limit|size|timeout|interval|seconds|threshold|count|max)"
@@ -74,8 +80,8 @@ def program_of(container: Object) -> list[str]:
 
 
 def elects_leader(settings: str) -> bool:
-    """Return whether settings switch on leader election, or configure it."""
-    return bool(_LEADER_ELECTION.search(settings))
+    """Return whether settings mention leader election, and do not switch it off."""
+    return bool(_LEADER_ELECTION.search(settings)) and not _NO_ELECTION.search(settings)
 
 
 def is_auxiliary(port: Object) -> bool:

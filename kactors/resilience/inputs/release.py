@@ -29,6 +29,7 @@ from kactors.resilience.inputs.program_settings import (
 from kactors.resilience.inputs.resource_table import Table
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.script.hooks import phases_of, stays
+from kactors.scenario.stand_ins import is_stand_in
 
 HOSTNAME: Final = "kubernetes.io/hostname"
 ZONE: Final = "topology.kubernetes.io/zone"
@@ -102,9 +103,11 @@ class Workload:
     @property
     def replicas(self) -> int:
         """The number of its pods, which an autoscaler may raise; 1 for a DaemonSet."""
-        if self.autoscaler is not None:
+        given = int(self.manifest["spec"].get("replicas", 1))
+        # Zero replicas turn a HorizontalPodAutoscaler off, but not an operator such as KEDA.
+        if self.autoscaler and (given or is_stand_in(self.autoscaler)):
             return int(self.autoscaler["spec"].get("minReplicas", 1))
-        return int(self.manifest["spec"].get("replicas", 1))
+        return given
 
     @property
     def containers(self) -> list[Object]:
@@ -228,15 +231,9 @@ class ServicePort:
     @property
     def is_declared(self) -> bool:
         """Whether a container behind it declares its target port, or is probed there."""
-        return any(
-            workload.container_at(self.target, self.protocol)
-            or any(
-                port["containerPort"] == self.target
-                for c in workload.containers
-                for port in ports_of(c)
-            )
-            for workload in self.workloads
-        )
+        ports = (port for w in self.workloads for c in w.containers for port in ports_of(c))
+        is_named = any(w.container_at(self.target, self.protocol) for w in self.workloads)
+        return is_named or any(port["containerPort"] == self.target for port in ports)
 
     @property
     def called_port(self) -> int:
@@ -276,6 +273,11 @@ class Release:
             for obj in self.objects
             if obj["kind"] == kind and namespace in {None, namespace_of(obj)} and stays(obj)
         ]
+
+    def namespace_labels(self, name: str) -> dict[str, str]:
+        """Return the labels that a namespace is known to have."""
+        own = next((labels_of(o) for o in self.of_kind("Namespace") if name_of(o) == name), {})
+        return own | {"kubernetes.io/metadata.name": name}
 
     @cached_property
     def workloads(self) -> tuple[Workload, ...]:
@@ -365,15 +367,9 @@ class Release:
         if isinstance(port.target, int):  # a pod that lacks a named port is no endpoint
             others = [w for w in port.workloads if w not in owners]
             programs = [program_of(owner.containers[0]) for owner in owners]
-            owners += [
-                w
-                for w in others
-                if (
-                    program_of(w.containers[0]) in programs
-                    if programs
-                    else not w.containers[0].get("ports") or self.mentions(w, port.target)
-                )
-            ]
+            owners += [w for w in others if program_of(w.containers[0]) in programs]
+            silent = [w for w in others if not w.containers[0].get("ports")]
+            owners = owners or [w for w in others if w in silent or self.mentions(w, port.target)]
             strays = [w for w in others if owners and w not in owners]
         policies = self.of_kind("NetworkPolicy", namespace_of(port.service))
         is_blocked = not all(

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import attrs
 
 from kactors.api.labels import LabelSelector
-from kactors.api.meta import labels_of, name_of
+from kactors.api.meta import name_of
 from kactors.api.objects import Object
 from kactors.resilience.inputs.release import Release, Workload
 
@@ -36,9 +36,7 @@ class Webhook:
     def must_admit(self, release: Release, workload: Workload) -> bool:
         """Return whether no pod of a workload can be created while this webhook is down."""
         wanted = {"apiGroups": "", "resources": "pods", "operations": "CREATE"}
-        labels = {"kubernetes.io/metadata.name": workload.namespace}
-        for namespace in release.of_kind("Namespace"):
-            labels |= labels_of(namespace) if name_of(namespace) == workload.namespace else {}
+        labels = release.namespace_labels(workload.namespace)
         return (
             self.spec.get("failurePolicy") != "Ignore"
             and any(
