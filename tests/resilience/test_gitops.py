@@ -18,9 +18,10 @@ from hypothesis import strategies as st
 from kactors.resilience.inputs.gitops.repository import plain_url
 from kactors.resilience.inputs.gitops.variables import Variables
 from kactors.resilience.inputs.lifecycle import read_lifecycle
+from kactors.resilience.inputs.reading import read_release
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import read_source
-from kactors.scenario.manifest_rendering import Deployer
+from kactors.scenario.manifest_rendering import ChartOptions, Deployer
 from tests.resilience.checkouts import (
     CIPHERTEXT,
     THREE,
@@ -508,6 +509,52 @@ def test_an_application_set_generates_as_argo_cd_does(read, generator):
         "a/all.yaml": resource("ConfigMap", "a"),
     })  # fmt: skip
     assert named(read("set.yaml"), "ConfigMap", "a")
+
+
+def test_no_pattern_of_directories_leads_through_several_folders(read):
+    generators = [{"git": {"directories": [{"path": "apps/**"}]}}]
+    template = application("{{path.basename}}", path="{{path}}")
+    write({"set.yaml": resource("ApplicationSet", generators=generators, template=template)})
+    write({f"apps/{name}/all.yaml": resource("ConfigMap") for name in ("web", "web/old")})
+    assert named(read("set.yaml"), "ConfigMap")
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("read")
+@pytest.mark.parametrize(
+    "document",
+    [
+        application(chart="web", helm={"parameters": [{"name": "db.url", "value": "old"}]}),
+        helm_release(valuesFrom=[{"kind": "Secret", "name": "absent", "targetPath": "db.url"}]),
+    ],
+)
+def test_the_values_of_the_command_win_over_those_of_the_application(document, tmp_path):
+    write({"app.yaml": document, "better.yaml": {"db": {"url": "new"}}})
+    options = ChartOptions(values=["better.yaml"])
+    reading = read_release(Path("app.yaml"), options, "", Path("../charts"), lambda: tmp_path)
+    assert values_of(reading)["db"] == {"url": "new"}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("version", "is_stale"), [("1.x", False), ("2.0.0", True)])
+def test_a_locked_version_that_the_chart_does_not_allow_is_a_warning(read, version, is_stale):
+    index = {"apiVersion": "v2", "name": "shop", "version": "1.0.0"}
+    write({
+        "shop/Chart.yaml": index | {"dependencies": [{"name": "web", "version": version}]},
+        "shop/Chart.lock": {"dependencies": [{"name": "web", "version": "1.0.0"}]},
+    })  # fmt: skip
+    assert ("version 1.0.0 of the chart web was used" in warnings_of(read("shop"))) == is_stale
+
+
+@pytest.mark.slow
+def test_each_transformer_in_a_file_finds_its_patch(read):
+    head = {"apiVersion": "builtin", "kind": "PatchTransformer", "target": THREE["target"]}
+    write({
+        "web/both.yaml": [head | {"metadata": {"name": n}, "path": f"{n}.yaml"} for n in "ab"],
+        "web/a.yaml": THREE["patch"], "web/b.yaml": THREE["patch"], "web/all.yaml": Web().objects,
+        "web/kustomization.yaml": {"resources": ["all.yaml"], "transformers": ["both.yaml"]},
+    })  # fmt: skip
+    assert named(read("web"), "Deployment")["spec"]["replicas"] == 3
 
 
 def test_a_generator_without_applications_is_a_warning(read):

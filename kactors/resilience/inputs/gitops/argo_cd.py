@@ -23,7 +23,7 @@ from kactors.resilience.inputs.gitops.chart_sources import (
     remote_chart,
     values_files,
 )
-from kactors.resilience.inputs.gitops.fields import Fields, Manifest, parse_map, parse_value
+from kactors.resilience.inputs.gitops.fields import Fields, Manifest, parse_map, parse_values
 from kactors.resilience.inputs.gitops.variables import map_strings, placeholder
 from kactors.resilience.inputs.gitops.workspace import Rendering, Workspace, combined, manifests_of
 from kactors.scenario.errors import InvalidScenario
@@ -236,9 +236,7 @@ def generated_applications(space: Workspace, application_set: Manifest) -> Itera
             if isinstance(name, str) and not any("{{" in text for text in texts_in(needed)):
                 yield Manifest(obj, application_set.origin)
             else:
-                folder = (
-                    f", or check the folder {parameters['path']}" if "path" in parameters else ""
-                )
+                folder = f", or check the folder {parameters.get('path')}" * ("path" in parameters)
                 space.warnings.append(
                     f"the template of {application_set} needs Argo CD: save the output of "
                     f"`argocd appset generate -o yaml` in the repository and check that{folder}"
@@ -283,7 +281,8 @@ def _parameters(space: Workspace, generator: Fields, earlier: Object) -> Iterato
         root = space.repository.root_with(next(iter(patterns), "").partition("*")[0])
         matches: dict[bool, set[str]] = {False: set(), True: set()}
         for pattern, is_excluded in patterns.items():
-            matches[is_excluded] |= {*glob(pattern.lstrip("/"), root_dir=root, recursive=True)}  # noqa: PTH207 - Path's refuses some patterns
+            names = glob(pattern.lstrip("/"), root_dir=root, recursive=key == "files")  # noqa: PTH207 - Path's refuses some patterns
+            matches[is_excluded].update(names)
         for path in map(Path, sorted(matches[False] - matches[True])):
             if is_wanted(file := inside(root, root / path)):
                 folder = path.parent if key == "files" else path
@@ -295,7 +294,7 @@ def _parameters(space: Workspace, generator: Fields, earlier: Object) -> Iterato
                     "path.basenameNormalized": re.sub(r"[^a-z0-9.-]", "-", folder.name.lower()),
                     "path.filename": path.name,
                 }
-                content = parse_value(values_in(file), file) if key == "files" else {}
+                content = next(parse_values(values_in(file), file), {}) if key == "files" else {}
                 holder = {"parameters": content if isinstance(content, list) else [content]}
                 for entry in Fields(holder, str(file)).maps("parameters"):
                     yield entry.data | place | values

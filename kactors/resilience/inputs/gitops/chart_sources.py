@@ -147,7 +147,8 @@ def _with_dependencies(space: Workspace, chart: Path, dependents: tuple[Path, ..
             yield from Fields(parse_map(values_in(file), file), str(file)).maps("dependencies")
 
     present = {name for name, *_ in _charts_in(chart / "charts")}
-    wanted = {entry.text("name"): entry for entry in declared("Chart.yaml", "requirements.yaml")}
+    entries = list(declared("Chart.yaml", "requirements.yaml"))
+    wanted = {entry.text("name"): entry for entry in entries}
     if wanted.keys() <= present:
         return chart
     if chart in dependents:
@@ -164,6 +165,12 @@ def _with_dependencies(space: Workspace, chart: Path, dependents: tuple[Path, ..
                 raise InvalidScenario(f"{chart} depends on {part}, which is not a chart")
         else:
             part = remote_chart(space, url, name, version, Origin(chart / "Chart.yaml"))
+            ranges = [entry.text("version") for entry in entries if entry.text("name") == name]
+            if others := [r for r in ranges if r and r != version and not is_in_range(version, r)]:
+                space.warnings.append(
+                    f"version {version} of the chart {name} was used in place of {others[0]}, as "
+                    f"the lock file of {chart} or another alias has it"
+                )
         target = copy / "charts" / f"dependency-{number}"
         _write(_files(_with_dependencies(space, part, (*dependents, chart))), target)
         # Helm ignores the alias and the condition of a dependency that has another version.

@@ -107,16 +107,16 @@ class Manifest:
         return Manifest(self.obj | {"metadata": metadata}, self.origin)
 
 
-def parse_value(text: str | bytes, subject: object) -> Any:
-    """Return the first document of a YAML text; an empty map if it has none."""
+def parse_values(text: str | bytes, subject: object) -> Iterator[Any]:
+    """Yield the documents of a YAML text that are not empty."""
     try:
-        return next((d.value for d in read_documents(text, []) if d.value is not None), {})
+        yield from (d.value for d in read_documents(text, []) if d.value is not None)
     except MalformedDocument as problem:
         raise InvalidScenario(f"{subject}:{problem.line}: {problem.problem}") from None
 
 
 def parse_map(text: str | bytes, subject: object) -> Object:
     """Return the first document of a YAML text, which must be a map or empty."""
-    if not isinstance(value := parse_value(text, subject), dict):
+    if not isinstance(value := next(parse_values(text, subject), {}), dict):
         raise InvalidScenario(f"{subject} must contain a map")
     return value

@@ -14,7 +14,7 @@ from typing import Final
 import attrs
 
 from kactors.api.manifest_folders import folder_contents
-from kactors.api.objects import Object, field
+from kactors.api.objects import Object
 from kactors.plain_text import listed
 from kactors.resilience.inputs.gitops import kustomize
 from kactors.resilience.inputs.gitops.chart_sources import (
@@ -28,7 +28,7 @@ from kactors.resilience.inputs.gitops.fields import Fields, Manifest, parse_map
 from kactors.resilience.inputs.gitops.overlays import Overlays
 from kactors.resilience.inputs.gitops.repository import shortened
 from kactors.resilience.inputs.gitops.variables import Variables, is_encrypted, placeholder
-from kactors.resilience.inputs.gitops.workspace import Rendering, Workspace
+from kactors.resilience.inputs.gitops.workspace import Rendering, Workspace, has_value
 from kactors.resilience.inputs.reading import is_application
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.kustomizations import is_kustomization
@@ -275,13 +275,9 @@ class Flux:
             if files := listed(file for file in others if file.suffix != ".json"):
                 self.space.warnings.append(f"Flux may fail on files that are no manifests: {files}")
         manifests = kustomize.build(self.space, folder, overrides, scope).manifests
-        manifests = _with_metadata(manifests, spec)
-        if spec.get("force", bool):
-            manifests = [m.with_metadata("annotations", {FLUX_FORCE: "enabled"}) for m in manifests]
-        if not spec.get("prune", bool):
-            manifests = [
-                m.with_metadata("annotations", {FLUX_PRUNE: "disabled"}) for m in manifests
-            ]
+        policies = {FLUX_FORCE: "enabled"} if spec.get("force", bool) else {}
+        policies |= {} if spec.get("prune", bool) else {FLUX_PRUNE: "disabled"}
+        manifests = _with_metadata(manifests, spec, annotations=policies)
         self.space.deployer, self.built[:0] = Deployer.FLUX, manifests
         self._check_source(spec.map("sourceRef"), kustomization)
         if scope is not None:  # remote resources have the folder as their origin
@@ -335,9 +331,8 @@ class Flux:
         for renderer in spec.maps("postRenderers"):
             patches = Fields(_patches(renderer.map("kustomize")), f"postRenderers of {release}")
             rendering = kustomize.post_rendered(space, rendering, patches)
-        rendering = rendering.then(lambda manifests: _with_metadata(manifests, spec))
         origin = {HELM_RELEASE: release.name}
-        rendering = rendering.then(lambda ms: [m.with_metadata("labels", origin) for m in ms])
+        rendering = rendering.then(lambda manifests: _with_metadata(manifests, spec, labels=origin))
         for action in ("install", "rollback"):
             spec.map(action)  # so that the warning names the fields inside
         space.warn_unread(spec, _HARMLESS)
@@ -408,7 +403,7 @@ class Flux:
                 targets |= {target: (placeholder(target), False)} if target else {}
             elif not target:
                 values.append(later := parse_map(text, subject))
-                targets = {t: v for t, v in targets.items() if field(later, *t.split(".")) is None}
+                targets = {t: v for t, v in targets.items() if not has_value(later, t)}
             elif not is_literal and text[:1] == text[-1:] in {"'", '"'}:
                 targets[target] = text[1:-1], True
             else:
@@ -445,9 +440,9 @@ def _patches(spec: Fields) -> Object:
     return {"patches": patches, "images": images}
 
 
-def _with_metadata(manifests: list[Manifest], spec: Fields) -> list[Manifest]:
-    """Add ``commonMetadata`` to objects, but not to their templates or selectors."""
+def _with_metadata(manifests: list[Manifest], spec: Fields, **more: Object) -> list[Manifest]:
+    """Add ``commonMetadata`` and more to objects, but not to their templates or selectors."""
     for part in ("labels", "annotations"):
-        if common := spec.map("commonMetadata").get(part, dict):
-            manifests = [manifest.with_metadata(part, common) for manifest in manifests]
+        if pairs := spec.map("commonMetadata").get(part, dict) | more.get(part, {}):
+            manifests = [manifest.with_metadata(part, pairs) for manifest in manifests]
     return manifests

@@ -19,7 +19,7 @@ import attrs
 from kactors.api.manifest_folders import folder_contents
 from kactors.api.objects import Object, field
 from kactors.resilience.inputs.gitops.chart_sources import prepared, remote_chart
-from kactors.resilience.inputs.gitops.fields import Fields, Manifest, parse_map
+from kactors.resilience.inputs.gitops.fields import Fields, Manifest, parse_map, parse_values
 from kactors.resilience.inputs.gitops.repository import plain_url, shortened
 from kactors.resilience.inputs.gitops.workspace import Rendering, Workspace, combined
 from kactors.resilience.inputs.reading import APPLICATION_GROUPS
@@ -186,10 +186,11 @@ class _Copy:
                 yield os.path.relpath(path.resolve(), folder)
                 continue
             elif key in _PLUGINS and not _REMOTE.match(name):
-                plugin = parse_map(name if "\n" in name else values_in(path), settings.owner)
-                self._add_files(folder, plugin)
-                if plugin.get("apiVersion") != "builtin":
-                    warning = f"a plugin of kustomize was not run: {plugin.get('kind')}"
+                text = name if "\n" in name else values_in(path)
+                for plugin in parse_values(text, settings.owner):
+                    self._add_files(folder, plugin)
+                    if field(plugin, "apiVersion") != "builtin":
+                        warning = f"a plugin of kustomize was not run: {field(plugin, 'kind')}"
             if not warning:
                 yield name
             elif is_needed:

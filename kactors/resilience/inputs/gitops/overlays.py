@@ -10,10 +10,9 @@ from typing import NamedTuple
 import attrs
 
 from kactors.api.objects import field
-from kactors.resilience.inputs.gitops.fields import Fields, Manifest, parse_map
+from kactors.resilience.inputs.gitops.fields import Fields, Manifest, parse_map, parse_values
 from kactors.resilience.inputs.gitops.repository import Repository, shortened
 from kactors.scenario.errors import InvalidScenario
-from kactors.wire.documents import MalformedDocument, read_documents
 
 
 class _Patch(NamedTuple):
@@ -27,12 +26,12 @@ class _Patch(NamedTuple):
     def may_change(self, manifest: Manifest) -> bool:
         """Return whether an object has the kind and the name; selectors are assumed to match."""
         pairs = ("kind", manifest.obj["kind"]), ("name", manifest.name)
-        with suppress(re.error, InvalidScenario, MalformedDocument):
+        with suppress(re.error, InvalidScenario):
             if not self.target.data:
                 return manifest.name in self.text and any(
-                    field(document.value, "kind") == manifest.obj["kind"]
-                    and field(document.value, "metadata", "name") == manifest.name
-                    for document in read_documents(self.text, [])
+                    field(patch, "kind") == manifest.obj["kind"]
+                    and field(patch, "metadata", "name") == manifest.name
+                    for patch in parse_values(self.text, self.file)
                 )
             return all(re.fullmatch(self.target.text(k) or ".*", v) for k, v in pairs)
         return not self.target.data  # kustomize may accept a patch that we cannot parse

@@ -2,9 +2,8 @@
 
 import os
 import re
-from collections.abc import Iterator
 from contextlib import suppress
-from functools import cached_property
+from functools import cache, cached_property
 from pathlib import Path
 from typing import Final
 
@@ -42,7 +41,7 @@ class Repository:
         path = path.resolve()
         self._folders = [*[path] * path.is_dir(), *path.parents]
         top = next((folder for folder in self._folders if (folder / ".git").exists()), None)
-        self._matches: dict[tuple[str, str], list[Manifest]] = {}
+        self.manifests = cache(self._search)
         self.has_git = top is not None
         self.root = top or (Path.cwd() if Path.cwd() in self._folders[:-1] else self._folders[0])
 
@@ -74,25 +73,21 @@ class Repository:
                         texts[file] = decoded(file.read_bytes(), lenient=True)
         return texts
 
-    def manifests(self, kind: str, word: str) -> list[Manifest]:
-        """Return the objects of a kind in the well-formed files that contain a word."""
-        if (kind, word) not in self._matches:
-            self._matches[kind, word] = list(self._search(kind, word))
-        return self._matches[kind, word]
-
     def applications(self, *kinds: str) -> list[Manifest]:
         """Return the objects of some kinds of Argo CD and Flux."""
         manifests = (m for kind in kinds for m in self.manifests(kind, APPLICATION_GROUPS[kind]))
         return [manifest for manifest in manifests if is_application(manifest.obj)]
 
-    def _search(self, kind: str, word: str) -> Iterator[Manifest]:
-        line = re.compile(rf"kind\W+{re.escape(kind)}\b")
+    def _search(self, kind: str, word: str) -> list[Manifest]:
+        """Return the objects of a kind in the well-formed files that contain a word."""
+        line, manifests = re.compile(rf"kind\W+{re.escape(kind)}\b"), []
         for file, text in self.texts.items():
             if word in text and line.search(text) and "openAPIV3Schema" not in text:
                 with suppress(MalformedManifest):
                     for obj, number in manifest_entries(text, str(file), strict=False):
                         if obj["kind"] == kind and obj["metadata"].get("name"):
-                            yield Manifest(obj, Origin(shortened(file), number))
+                            manifests.append(Manifest(obj, Origin(shortened(file), number)))
+        return manifests
 
     def count(self, name: str) -> int:
         """Return the number of fields that have a name as their value."""

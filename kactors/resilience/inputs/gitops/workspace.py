@@ -10,7 +10,7 @@ from typing import Any, Final, NamedTuple
 
 import attrs
 
-from kactors.api.objects import Object
+from kactors.api.objects import Object, field
 from kactors.api.redaction import Redactor
 from kactors.plain_text import listed
 from kactors.resilience.inputs.gitops.fields import Fields, Manifest, parse_map
@@ -39,6 +39,15 @@ def source_of(manifests: Iterable[Manifest]) -> Source:
     manifests = list(manifests)
     origins = {(m.obj["kind"], m.namespace, m.name): m.origin for m in manifests}
     return Source(tuple(m.obj for m in manifests), origins=origins)
+
+
+def has_value(values: Object, key: str) -> bool:
+    """Return whether values have the key of a ``--set``, or the list into which that leads."""
+    return field(values, *_names_in(key.partition("[")[0])) is not None
+
+
+def _names_in(key: str) -> list[str]:
+    return [name.replace("\\.", ".") for name in re.split(r"(?<!\\)\.", key)]
 
 
 class RenderedChart(NamedTuple):
@@ -140,10 +149,14 @@ class Workspace:
         """Render a chart with an application's values, and then those of the command line."""
         types = sorted({*_MONITORS, *self.repository.custom_types()})
         versions = [*options.definitions, *(name.rpartition("/")[0] for name in types), *types]
+        settings = options.settings  # in helm, they would win over the files of --values
+        for file in self.options.values if settings else ():
+            given = parse_map(values_in(Path(file)), file)
+            settings = [text for text in settings if not has_value(given, text.partition("=")[0])]
         options = attrs.evolve(
             options,
             values=[*map(self._values_file, filter(None, values)), *self.options.values],
-            settings=[*options.settings, *self.options.settings],
+            settings=[*settings, *self.options.settings],
             namespace=options.namespace or self.namespace or self.options.namespace,
             kubernetes=self.options.kubernetes,
             definitions=list(dict.fromkeys(versions)),
@@ -179,6 +192,5 @@ class Workspace:
             if re.fullmatch(r"(?i)-?\d+|true|false|null", text):
                 self.warnings.append(f"the value {key} was not forced to be a string")
         else:
-            names = [name.replace("\\.", ".") for name in re.split(r"(?<!\\)\.", key)]
             leaf: Any = text
-            values.append(reduce(lambda inner, name: {name: inner}, reversed(names), leaf))
+            values.append(reduce(lambda inner, name: {name: inner}, reversed(_names_in(key)), leaf))
