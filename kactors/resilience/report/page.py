@@ -185,10 +185,11 @@ def _lanes(result: Result, impacts: Mapping[str, Impact]) -> str:
 def _lane(impact: Impact, length: int) -> str:
     scale = WIDTH / length
     most = max(1, *(second.serving for second in impact.seconds))
-    shapes, texts = [], []
-    for begin, end, (serving, down) in _spans((s.serving, s.down) for s in impact.seconds):
+    shapes, texts, end = [], [], 0
+    for serving, span in groupby(None if s.down else s.serving for s in impact.seconds):
+        begin, end = end, end + len(list(span))
         when = f"from {begin - BEGIN_S:g} to {end - BEGIN_S:g} s"
-        if down:
+        if serving is None:
             shapes.append(rect(begin * scale, end * scale, 0, _LANE, "outage", f"outage {when}"))
             if (end - begin) * scale > 110:
                 stays = impact.unending and end == length
@@ -201,17 +202,6 @@ def _lane(impact: Impact, length: int) -> str:
             )
     shapes += _lost_calls(impact.seconds, scale)
     return plot(_LANE, shapes, texts)
-
-
-def _spans(states: Iterable[tuple[int, bool]]) -> Iterator[tuple[int, int, tuple[int, bool]]]:
-    """Yield the first second, the end and the state of each span with one state."""
-    begin = 0
-    for state, group in groupby(
-        (0, True) if down else (serving, False) for serving, down in states
-    ):
-        end = begin + len(list(group))
-        yield begin, end, state
-        begin = end
 
 
 def _lost_calls(seconds: Sequence[Second], scale: float) -> Iterator[str]:
