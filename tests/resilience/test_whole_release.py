@@ -4,6 +4,7 @@ import pytest
 
 from kactors.api.objects import deep_copy
 from kactors.resilience.check import Check
+from kactors.resilience.diagnosis.connections import failing_connections
 from kactors.resilience.diagnosis.services import broken_services, untested_services
 from kactors.resilience.diagnosis.workloads import diagnose_workloads
 from kactors.resilience.fixes.search import changed
@@ -197,6 +198,16 @@ def test_only_its_own_role_for_leases_shows_that_a_workload_elects(kind, resourc
     }
     release = release_of([web.workload, head | {"kind": kind, "rules": [rule]}, head | binding])
     assert bool(why_not_application(release, release.workloads[0])) == elects
+
+
+@pytest.mark.parametrize(("team", "count"), [("shop", 0), ("other", 1)])
+def test_a_policy_admits_a_caller_by_the_labels_of_its_namespace(team, count):
+    web, caller = Web(), Web("caller")
+    caller.container["args"] = ["--url=http://web:80"]
+    rule = {"from": [{"namespaceSelector": {"matchLabels": {"team": "shop"}}}]}
+    web.add("networking.k8s.io/v1", "NetworkPolicy", {"podSelector": {}, "ingress": [rule]})
+    web.add("v1", "Namespace", {}, "default")["metadata"]["labels"] = {"team": team}
+    assert len(list(failing_connections(release_of([*web.objects, *caller.objects])))) == count
 
 
 def test_the_time_to_come_up_allows_one_node_to_pull_every_image():

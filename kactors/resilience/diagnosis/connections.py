@@ -79,8 +79,8 @@ def _of_address(
                     f"passed on to the port {target[0]}"
                 )
                 yield _advice(Cause.ADDRESS, title, caller.manifest, caller)
-            policies = release.of_kind("NetworkPolicy")
-            policy = blocker_of(policies, _pod_of(caller), _pod_of(callee), target)
+            policies, labels = release.of_kind("NetworkPolicy"), release.namespace_labels
+            policy = blocker_of(policies, _pod_of(caller), _pod_of(callee), target, labels)
             has_peers = port.is_headless and caller.replicas > 1
             if policy and (callee is not caller or has_peers):
                 title = (

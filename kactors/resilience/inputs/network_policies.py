@@ -1,6 +1,6 @@
 """The NetworkPolicies of a release, whose real clients are unknown."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
 from kactors.api.meta import namespace_of
@@ -10,6 +10,9 @@ from kactors.node.proxy.network_policy import EGRESS, INGRESS, PolicyPeer, allow
 #: The addresses of the simulated nodes and masters.
 _HOSTS: Final = {"ipBlock": {"cidr": "172.16.0.0/12"}}
 _DNS: Final = {"namespaceSelector": {}, "podSelector": {"matchLabels": {"k8s-app": "kube-dns"}}}
+_Port = tuple[int, str]
+#: Returns the labels of a namespace.
+_Labels = Callable[[str], dict[str, str]]
 
 
 def with_test_clients(policy: Object) -> Object:
@@ -37,11 +40,11 @@ def admits_anyone(policies: Iterable[Object], pod: Object, port: int, protocol: 
 
 
 def blocker_of(
-    policies: Sequence[Object], caller: Object, callee: Object, port: tuple[int, str]
+    policies: Sequence[Object], caller: Object, callee: Object, port: _Port, labels: _Labels
 ) -> Object | None:
     """Return a policy that keeps one pod from calling a port of another; None if it may."""
-    return _blocker(policies, EGRESS, caller, callee, port) or _blocker(
-        policies, INGRESS, callee, caller, port
+    return _blocker(policies, EGRESS, caller, callee, port, labels) or _blocker(
+        policies, INGRESS, callee, caller, port, labels
     )
 
 
@@ -51,20 +54,20 @@ def blocker_of_dns(policies: Sequence[Object], pod: Object) -> Object | None:
     metadata = {"namespace": "kube-system", "labels": {"k8s-app": "kube-dns"}}
     ports = [{"name": "dns", "containerPort": 53, "protocol": "UDP"}]
     server = {"metadata": metadata, "spec": {"containers": [{"ports": ports}]}}
-    return _blocker(rules, EGRESS, pod, server, (53, "UDP"))
+    return _blocker(rules, EGRESS, pod, server, (53, "UDP"), lambda _: {})
 
 
 def _blocker(
-    policies: Sequence[Object], direction: str, pod: Object, other: Object, port: tuple[int, str]
+    rules: Sequence[Object], direction: str, pod: Object, peer: Object, port: _Port, labels: _Labels
 ) -> Object | None:
     def is_allowed(some: Sequence[Object]) -> bool:
         return allows(
-            some, direction, pod, PolicyPeer("10.244.0.2", other), port,
-            target=pod if direction == INGRESS else other,
-            namespace_labels=lambda name: {"kubernetes.io/metadata.name": name, "name": name},
+            some, direction, pod, PolicyPeer("10.244.0.2", peer), port,
+            target=pod if direction == INGRESS else peer,
+            namespace_labels=lambda name: {"name": name} | labels(name),
         )  # fmt: skip
 
-    own = [policy for policy in policies if namespace_of(policy) == namespace_of(pod)]
+    own = [policy for policy in rules if namespace_of(policy) == namespace_of(pod)]
     if pod["spec"].get("hostNetwork") or is_allowed(own):
         return None
     return next(policy for policy in own if not is_allowed([policy]))
