@@ -206,7 +206,8 @@ class _Campaign:
         untested |= {title: f"{title} was not tested: {why}" for title, why in faults.idle.items()}
         perturbed = [prepared for prepared in faults.prepared if prepared.workload.since_s < inf]
         names = {prepared.workload.scenario.name for prepared in perturbed}
-        has_changed = ledger.planned[PATTERN] and coverage.runs
+        # A change of a spec counts among the runs only if it has had an effect.
+        has_changed = coverage.runs > sum(tried.pattern != PATTERN for tried in ledger.tried)
         if self.specs.samples and not faults.prepared:
             idle = "no sample comes up even without faults, so no fault was run"
         elif faults.idle and faults.idle.keys() == names and not has_changed:

@@ -256,8 +256,8 @@ class FaultCampaign:
             ledger.skip(f"{problem}\n  so it gets no faults, but its spec is changed")
             return None
         # These would be the same for each workload.
-        is_general = not self.prepared and (not reference.is_up or _CANNOT_START in str(problem))
-        if is_general or not (self.prepared or self.waiting or ledger.skipped):
+        is_general = not reference.is_up or _CANNOT_START in str(problem)
+        if not (self.prepared or ledger.skipped) and (is_general or not self.waiting):
             raise problem
         ledger.skip(str(problem))
         return None
@@ -375,9 +375,8 @@ class FaultCampaign:
     def shrink(self) -> None:
         """Leave out the faults that findings do not need."""
         for index, finding in enumerate(self.ledger.findings):
-            origins = (origin for first, origin in self._origins if first.is_same_bug(finding))
             if len(finding.perturbed.plan) > 1 and not self.ledger.runner.is_late():
-                prepared = next(origins)
+                prepared = next(one for first, one in self._origins if first.is_same_bug(finding))
                 self.stages.of(prepared.workload.scenario)
                 ddmin(finding.perturbed.plan.faults, partial(self._fails_with, index, prepared))
                 self.stages.trim()

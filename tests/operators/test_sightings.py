@@ -1,11 +1,13 @@
 """The sightings in a baseline do not depend on the order or on the details of the runs."""
 
+import sys
 from functools import partial
 from types import SimpleNamespace
 
+import attrs
 import pytest
 
-from kactors.operators import perturb, stage
+from kactors.operators import Workload, perturb, stage
 from kactors.runtime.clock import NANOSECONDS
 from kactors.scenario import CustomProgram, Scenario, Topology
 from kactors.scenario.oracles.busy_loops import Streak
@@ -50,3 +52,22 @@ def test_a_loop_without_calls_is_known_by_what_it_does(monkeypatch):
     (finding,) = perturb(scenario, "operator", processes=1).found
 
     assert [one.damage for one in finding.sightings] == ["program: busy loop: printed"]
+
+
+def exits():
+    sys.exit(1)
+
+
+@pytest.mark.slow
+def test_a_finding_is_kept_if_the_program_cannot_start_in_the_next_workload(monkeypatch):
+    monkeypatch.setattr("kactors.scenario.oracles.busy_loops._LINES_MAX", 100)
+    loop = Scenario(
+        name="loop",
+        topology=Topology.of(masters=1, nodes=0, dns_replicas=0),
+        programs=(CustomProgram(partial(prints, None), name="operator", must_pause=True),),
+        chaos_s=1,
+    )
+    broken = attrs.evolve(loop, name="broken", programs=(CustomProgram(exits, name="operator"),))
+    result = perturb([Workload(loop), Workload(broken)], "operator")
+
+    assert (len(result.found), "ends at every start" in result.skipped[1]) == (1, True)

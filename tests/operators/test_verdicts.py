@@ -93,6 +93,21 @@ def test_changes_that_are_refused_or_have_no_effect_test_nothing(perturbed):
     assert ineffective.endswith("had no effect on any object: spec.period")
 
 
+@pytest.mark.slow
+@pytest.mark.usefixtures("prompt_operator", "perturbed")
+def test_faults_in_a_workload_without_effect_do_not_make_up_for_changes_without_effect():
+    definition = DEFINITION.partition("        properties:")[0]
+    definition += "        x-kubernetes-preserve-unknown-fields: true\n"
+    Path("timers.yaml").write_text(definition + (SAMPLE % ("t", 1)).replace("period", "size"))
+    options = ("--fault=spec", "--fault=crash", "--workload=size-up", "--workload=size-set", "-j1")
+    done = kactors(
+        "perturb", "--program=python timer.py records", "--samples=timers.yaml", *options
+    )
+
+    assert "(spec 1, crash 2)" in done.stdout
+    assert "INCONCLUSIVE: the change of no workload has had an effect" in done.stdout
+
+
 @pytest.mark.nightly
 def test_an_operator_without_pods_is_blamed_for_an_ignored_change_once_for_twins(perturbed):
     result = perturbed("", "labels", periods=(5, 6))

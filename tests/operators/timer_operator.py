@@ -3,6 +3,7 @@
 * ``spins``: a bug; with a period of 0 it calls a closed port without a pause.
 * ``polls``: no bug; it then calls that port ten times a second.
 * ``jobs``: no bug; it starts a Job for each new period, and the Job is gone a moment later.
+* ``records``: no bug; it copies each new spec into the status.
 * ``updates``: no bug; without it, the labels of the ConfigMap are only set at its creation.
 """
 
@@ -21,6 +22,7 @@ from pathlib import Path
 CONFIG = json.loads(Path(os.environ.get("KUBECONFIG", os.devnull)).read_text() or "null")
 CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"
 JOBS = "/apis/batch/v1/namespaces/default/jobs"
+TIMERS = "/apis/example.test/v1/namespaces/default/timers"
 SEEN = {}
 
 
@@ -39,6 +41,8 @@ def reconcile(name, spec):
     config_map = {"metadata": {"name": name, "labels": spec.get("labels", {})}}
     if not call("POST", CONFIG_MAPS, config_map) and "updates" in sys.argv:
         call("PUT", f"{CONFIG_MAPS}/{name}", config_map)
+    if "records" in sys.argv:
+        call("PUT", f"{TIMERS}/{name}", {**call("GET", f"{TIMERS}/{name}"), "status": spec})
     if "jobs" in sys.argv:
         container = {"name": "tick", "image": "tick:1", "args": [str(spec.get("period"))]}
         pod = {"restartPolicy": "Never", "containers": [container]}
