@@ -1,10 +1,10 @@
 """Failed connections and refused requests of programs, for the report of a failed test."""
 
+import re
 from collections import Counter
 from collections.abc import Callable, Collection
 from typing import Final
 
-from kactors.api.meta import name_of, namespace_of
 from kactors.api.requests import ApiRequest
 from kactors.apiserver.authentication.user import User
 from kactors.scenario.runner.run_environment import RunEnvironment
@@ -64,9 +64,7 @@ class FailedCalls:
         first = dict(self.refusals)
         counts: Counter[str] = Counter()
         for at_s, caller, call in self._calls:
-            records = self._environment.records
-            explanation = self._no_such_name(call) if isinstance(call, str) else call.text(records)
-            text = f"{caller} called {explanation}"
+            text = f"{caller} called {self._explained(call)}"
             first.setdefault(text, at_s)
             counts[text] += 1
         lines = [
@@ -76,11 +74,14 @@ class FailedCalls:
         more = len(lines) - _LINES_MAX
         return lines if more <= 0 else [*lines[:_LINES_MAX], f"             ... {more} more"]
 
-    def _no_such_name(self, name: str) -> str:
-        """Return why a name was not found."""
+    def _explained(self, call: FailedConnection | str) -> str:
+        if not isinstance(call, str):
+            return call.text(self._environment.records)
         reason = "no host has it, run a server for it with cluster.run_service"
-        for service in self._environment.truth.objects("services").values():
-            labels = [name_of(service), namespace_of(service)]
-            if name.split(".")[:2] in (labels, labels[:1]):
-                reason = f"the cluster's DNS had no address for Service {'.'.join(labels)}"
-        return f"{name}: no such name; {reason}"
+        if "svc" in call.split(".")[2:]:
+            reason = "there is no such Service"
+        for namespace, service in self._environment.truth.objects("services"):
+            # The name of a pod may come first, as in db-0.db.
+            if re.fullmatch(rf"([^.]+\.)?{service}(\.{namespace}(\.svc.*)?)?", call):
+                reason = f"the cluster's DNS had no such record of Service {service}.{namespace}"
+        return f"{call}: no such name; {reason}"

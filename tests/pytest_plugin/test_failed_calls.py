@@ -101,5 +101,16 @@ def test_a_service_without_pods_is_named_as_the_reason(failures):
     assert "operator called Service web: refused; the Service has no ready endpoints" in told
 
 
+@pytest.mark.parametrize(
+    ("host", "reason"),
+    [
+        ("web-0.web.default.svc", "the cluster's DNS had no such record of Service web.default"),
+        ("db.default.svc.cluster.local", "there is no such Service"),
+    ],
+)
+def test_a_name_of_the_cluster_is_not_taken_for_an_outside_server(failures, host, reason):
+    assert f"no such name; {reason}" in failures(host, 80, objects=WEB[1:])
+
+
 def test_a_call_to_a_simulated_pod_does_not_fail(failures):
     assert not failures("web.default.svc", 80, objects=WEB)
