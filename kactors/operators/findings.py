@@ -244,10 +244,10 @@ def evidence_of(
 def _step_summary(step: AnyStep) -> str:
     if not isinstance(step, Patch):
         return step.summary
+    patch = shown_json(step.patch, "Secret" if "secret" in step.kind.lower() else "")
     if isinstance(step.patch, dict):
-        return f"{step.summary}: {shown_json(step.patch)}"
-    operations = json.loads(shown_json(step.patch))
-    changes = (f"{change.get('path')} = {json.dumps(change.get('value'))}" for change in operations)
+        return f"{step.summary}: {patch}"
+    changes = (f"{one.get('path')} = {json.dumps(one.get('value'))}" for one in json.loads(patch))
     return f"{step.summary}: {', '.join(changes)}"
 
 

@@ -4,10 +4,10 @@ import json
 from types import SimpleNamespace
 
 from kactors.operators import command
-from kactors.operators.findings import Evidence, Found, _history
+from kactors.operators.findings import Evidence, Found, _history, _step_summary
 from kactors.operators.logs import last_panic, lines_around, panic_place, readable
 from kactors.operators.observation import ObjectEvent, Observed
-from kactors.scenario import Scenario
+from kactors.scenario import Patch, Scenario
 from kactors.search.failure_files import FailureFiles
 
 
@@ -65,6 +65,12 @@ def test_the_history_of_a_varying_name_has_all_objects_that_fit_it() -> None:
     history = _history(Observed(events, (), (), 0, False, ()), "Secret token-*")
 
     assert [text for _, text in history] == ["Secret token-k3 created", "Secret token-p0 created"]
+
+
+def test_the_steps_of_a_finding_do_not_show_the_data_of_a_secret() -> None:
+    step = Patch("db", kind="secrets", patch={"data": {"key": "aHVudGVyMg=="}}, at_s=1)
+
+    assert _step_summary(step).endswith('{"data": {"key": "<redacted>"}}')
 
 
 def crash_that_loses(*titles):
