@@ -279,7 +279,7 @@ def other_texts(path: FieldPath, schema: Object, present: Any, marker: str) -> I
     elif size := QUANTITY.fullmatch(text):
         yield f"{2 * int(size[1])}{size[2]}"
     elif name.endswith(("image", "imagename")):
-        repository, _, tag = text.rpartition("/")[2].partition(":")
+        repository, _, tag = text.partition("@")[0].rpartition("/")[2].partition(":")
         yield f"{marker}.example.com/{repository or 'image'}:{tag or '1.2.3'}"
         yield f"{marker}.example.com/{repository or 'image'}"
     elif "version" in name and (version := _VERSION.fullmatch(text)):

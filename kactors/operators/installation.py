@@ -3,14 +3,15 @@
 import json
 import re
 import shlex
+from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path
 from typing import Final
 
 from kactors.api.meta import annotations_of, kind_of, labels_of, name_of, namespace_of
 from kactors.api.objects import Object, field
-from kactors.api.registry import REGISTRY
-from kactors.api.releases import DEFAULT_RELEASE
+from kactors.api.releases import DEFAULT_RELEASE, internal_registry, minor_of
+from kactors.api.resource import Resource
 from kactors.api.volume_binding import default_storage_class as default_class_of
 from kactors.cluster.cert_manager import GROUP, CertManager, cert_manager_definitions
 from kactors.cluster.custom_components import CustomProgram
@@ -29,6 +30,7 @@ from kactors.operators.manifests import (
     pruned,
 )
 from kactors.operators.operator_pod import (
+    account_of,
     administrator_binding,
     arguments_of,
     command_in,
@@ -68,7 +70,7 @@ class Installation:
         cert_manager: whether to run a stand-in for cert-manager even if no manifest needs one.
         values: files with values for the charts.
         images: the paths of images, among which is the operator's if there is no command.
-        kubernetes: the release for which charts are rendered.
+        kubernetes: the release for which charts are rendered, and whose kinds are known.
         added: further manifests, which replace given ones of the same name.
         omitted: the kinds and names of manifests to leave out.
         namespace: a namespace into which all custom resources are moved.
@@ -105,7 +107,8 @@ class Installation:
         self.left_out: list[str] = []
         self._command, self._moved_to = command, namespace
         self._root = self._directory = ""
-        self._unused: dict[str, list[str]] = {}
+        self._unused: dict[str, list[str]] = defaultdict(list)
+        self._registry = internal_registry(minor_of(kubernetes))
         repository = Repository(ChartOptions(values=values, kubernetes=kubernetes))
         given = [obj for path in paths for obj in repository.objects_at(Path(path))]
         own, workload = self._read_deployment(repository, deployment) if deployment else ((), None)
@@ -191,15 +194,14 @@ class Installation:
     def _note_unused(self, manifests: Sequence[Object]) -> None:
         """Name the manifests that are neither applied nor samples, with the reasons."""
         used = {identity_of(obj): obj for obj in (*self.samples, *self.objects)}
-        unused = {reason: list(titles) for reason, titles in self._unused.items()}
-        explained = {title for titles in unused.values() for title in titles}
+        explained = {title for titles in self._unused.values() for title in titles}
         for obj in manifests:
             title, applied = f"{kind_of(obj)} {name_of(obj)}", used.get(identity_of(obj))
             if applied is None and title not in explained:
-                unused.setdefault("nothing here would serve them", []).append(title)
+                self._unused["nothing here would serve them"].append(title)
             elif kind_of(obj) in _WITH_DATA and applied not in (None, obj):
-                unused.setdefault("an earlier one has the same name", []).append(title)
-        for reason, titles in unused.items():
+                self._unused["an earlier one has the same name"].append(title)
+        for reason, titles in self._unused.items():
             names = list(dict.fromkeys(titles))
             more = f" and {len(names) - _NAMED_MAX} more" if names[_NAMED_MAX:] else ""
             listed = ", ".join(names[:_NAMED_MAX]) + more
@@ -224,15 +226,12 @@ class Installation:
 
     def program(self, earlier: str = "", upgrade_at_s: float = 0.0) -> CustomProgram:
         """Return the program; for the arguments see `CustomProgram`."""
-        if self._pod is None:
-            return CustomProgram(
-                self._command, earlier=earlier, upgrade_at_s=upgrade_at_s, must_pause=True
-            )
-        words = arguments_of(self._pod["spec"]["containers"][0], skips_shell=not self._root)
+        containers = self._pod["spec"]["containers"] if self._pod else [{}]
+        words = arguments_of(containers[0], skips_shell=not self._root)
         arguments = "".join(f" {shlex.quote(word)}" for word in words)
         return CustomProgram(
             self._command if self._root else self._command + arguments,
-            pod=f"{self._namespace}/{name_of(self._pod)}",
+            pod=f"{self._namespace}/{name_of(self._pod)}" if self._pod else "",
             aliases=self._aliases,
             earlier=earlier and earlier + arguments,
             upgrade_at_s=upgrade_at_s,
@@ -245,31 +244,28 @@ class Installation:
         """Return the definition of an object's kind; None if the operator has none."""
         return self.definitions.get((_api_group_of(obj), kind_of(obj)))
 
+    def _built_in(self, obj: Object) -> Resource | None:
+        return self._registry.find_kind(obj["apiVersion"], kind_of(obj))
+
     def resource_of(self, sample: Object) -> str:
         """Return the name of a sample's resource, as steps take it."""
         if (definition := self.definition_of(sample)) is not None:
             return name_of(definition)
-        built_in = REGISTRY.find_kind(sample["apiVersion"], kind_of(sample))
+        built_in = self._built_in(sample)
         return built_in.plural if built_in else f"{kind_of(sample).lower()}.{_api_group_of(sample)}"
 
     def with_named(self, sample: Object) -> tuple[Object, ...]:
         """Return a sample, after its parts and those that it names or that define its kind."""
         chosen = [sample]
         for obj in chosen:
-            named = set(
-                texts_in([obj.get("spec"), dict(labels_of(obj)), dict(annotations_of(obj))])
+            taken = {(kind_of(one), name_of(one)) for one in chosen}
+            named = (
+                other
+                for other in self.samples
+                if (kind_of(other), name_of(other)) not in taken
+                if _refers_to(obj, other) or self._defines(other, obj) or self._is_part(other, obj)
             )
-            names = set(map(name_of, chosen))
-            others = (other for other in self.samples if name_of(other) not in names)
-            chosen += first_of_each_name(
-                *(
-                    other
-                    for other in others
-                    if name_of(other) in named
-                    or self._defines(other, obj)
-                    or self._is_part(other, obj)
-                )
-            )
+            chosen += first_of_each_name(*named)
         return tuple(reversed(chosen))
 
     def _is_part(self, sample: Object, obj: Object) -> bool:
@@ -283,11 +279,7 @@ class Installation:
     def _defines(self, sample: Object, obj: Object) -> bool:
         """Return whether the operator makes a definition for an object's kind from a sample."""
         group = _api_group_of(obj)
-        if (
-            self.definition_of(obj)
-            or group == GROUP
-            or REGISTRY.find_kind(obj["apiVersion"], kind_of(obj))
-        ):
+        if self.definition_of(obj) or group == GROUP or self._built_in(obj):
             return False
         return {kind_of(obj), group} <= {*texts_in(sample.get("spec")), _api_group_of(sample)}
 
@@ -362,9 +354,8 @@ class Installation:
 
     def _placed(self, obj: Object) -> Object:
         """Return an object in the operator's namespace, unless it names one or cannot have one."""
-        kind, definition = kind_of(obj), self.definition_of(obj)
-        built_in = REGISTRY.find_kind(obj["apiVersion"], kind)
-        is_global = not built_in.namespaced if built_in else kind.startswith("Cluster")
+        built_in, definition = self._built_in(obj), self.definition_of(obj)
+        is_global = not built_in.namespaced if built_in else kind_of(obj).startswith("Cluster")
         if definition is not None:
             is_global = definition["spec"].get("scope") == "Cluster"
         namespace = (definition and self._moved_to) or namespace_of(obj) or self._namespace
@@ -381,40 +372,33 @@ class Installation:
             is_own = kind_of(obj) in _WORKLOADS and f"{name_of(obj)}-pod" == own_pod
             if not is_own and obj not in self.samples and _api_group_of(obj) != GROUP:
                 if reason := self._reason_against(obj, words):
-                    self._unused.setdefault(reason, []).append(f"{kind_of(obj)} {name_of(obj)}")
+                    self._unused[reason].append(f"{kind_of(obj)} {name_of(obj)}")
                 else:
                     yield obj
 
     def _reason_against(self, obj: Object, named: Collection[str]) -> str:
-        kind = kind_of(obj)
+        kind, resource = kind_of(obj), self._built_in(obj)
         if kind in _ALWAYS:
             return ""
-        resource = REGISTRY.find_kind(obj["apiVersion"], kind)
         if resource is None and kind not in _WEBHOOKS:
             return _UNKNOWN_KINDS
         if kind in _NEED_POD or (kind in _WEBHOOKS and self._pod is None):
             return "they need the operator's pod"
         if kind in _HANDED_OVER and name_of(obj) not in named:
             return "no sample refers to them"
-        if _is_incomplete(obj) or (
-            kind not in _WEBHOOKS and resource and not is_valid(resource, obj)
-        ):
-            return "they are patches or have invalid values"
-        return ""
+        fits = obj.get("webhooks") if kind in _WEBHOOKS else resource and is_valid(resource, obj)
+        return "" if fits else "they are patches or have invalid values"
 
     def _storage_classes(self, default: Object) -> Iterator[Object]:
         """Yield a class like the default one for each that the samples name."""
         for path, value in leaves_of(list(self.samples)):
-            if (
-                str(path[-1]).lower().endswith(("storageclass", "storageclassname"))
-                and value
-                and isinstance(value, str)
-            ):
+            is_class = str(path[-1]).lower().endswith(("storageclass", "storageclassname"))
+            if is_class and value and isinstance(value, str):
                 yield {**default, "metadata": {"name": value}}
 
     def _account(self, pod: Object, installed: Sequence[Object]) -> Iterator[Object]:
         """Yield the pod's service account; with all rights, if no manifest gives it any."""
-        name = pod["spec"].get("serviceAccountName") or "default"
+        name = pod["spec"]["serviceAccountName"]
         yield _new_object("v1", "ServiceAccount", name, namespace=self._namespace)
         bindings = (obj for obj in installed if kind_of(obj) in _BINDINGS)
         if any(
@@ -459,9 +443,11 @@ def _api_group_of(obj: Object) -> str:
     return str(obj["apiVersion"]).rpartition("/")[0]
 
 
-def _is_incomplete(obj: Object) -> bool:
-    """Return whether a webhook configuration is only a patch for kustomize."""
-    return kind_of(obj) in _WEBHOOKS and not obj.get("webhooks")
+def _refers_to(obj: Object, other: Object) -> bool:
+    """Return whether an object names another. Its own name counts only in a field for that kind."""
+    parts = [obj.get("spec"), dict(labels_of(obj)), dict(annotations_of(obj))]
+    paths = (str(path).lower() for path, value in leaves_of(parts) if value == name_of(other))
+    return any(name_of(other) != name_of(obj) or kind_of(other).lower() in path for path in paths)
 
 
 def _new_object(version: str, kind: str, name: str, **metadata: str) -> Object:
@@ -470,12 +456,11 @@ def _new_object(version: str, kind: str, name: str, **metadata: str) -> Object:
 
 def _home_of(workload: Object, manifests: Sequence[Object]) -> str:
     """Return the namespace of a Deployment; ``helm template`` may write it only into bindings."""
-    account = field(workload, "spec", "template", "spec", "serviceAccountName")
     bound = (
         subject["namespace"]
         for binding in manifests
         if kind_of(binding) in _BINDINGS
         for subject in binding.get("subjects") or ()
-        if subject.get("name") == account and subject.get("namespace")
+        if subject.get("name") == account_of(workload) and subject.get("namespace")
     )
     return namespace_of(workload) or next(bound, "default")

@@ -18,7 +18,7 @@ from kactors.api.schema.conform import conform
 from kactors.errors import KactorsError
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.kustomizations import is_kustomization
-from kactors.scenario.manifest_files import files_in, objects_in, read_source
+from kactors.scenario.manifest_files import chart_at, files_in, objects_in, read_source
 from kactors.scenario.manifest_rendering import ChartOptions, is_chart
 
 _SAMPLES: Final = ("samples", "examples")
@@ -42,7 +42,7 @@ def read_manifests(source: str | Path | Object, folder: Path) -> Iterator[Object
     path = folder / source if (folder / source).exists() else Path(source)
     if not path.exists():
         raise KactorsError(f"there is no file {source} in {folder} or {Path.cwd()}")
-    if is_chart(path) or (path.is_file() and is_kustomization(path)):
+    if chart_at(path) or (path.is_file() and is_kustomization(path)):
         yield from read_source(path).objects
         return
     for file in files_in(path):
@@ -68,10 +68,9 @@ class Repository:
     def left_out(self) -> list[str]:
         """A sentence for each part that was not read as it is meant."""
         files = self._unreadable
-        unreadable = (
-            [f"files without manifests were left out ({len(files)}): {files[0]}"] if files else []
-        )
-        return [*unreadable, *self._ignored]
+        if not files:
+            return self._ignored
+        return [f"files without manifests were left out ({len(files)}): {files[0]}", *self._ignored]
 
     def objects_at(self, path: Path) -> tuple[Object, ...]:
         """Return the objects of a file, a chart, a kustomization or a folder.
@@ -80,8 +79,7 @@ class Repository:
             InvalidScenario: the path is missing, or it is a file or chart that cannot be read.
         """
         if path not in self._read:
-            is_package = path.name == "Chart.yaml" or is_chart(path)
-            if is_package or (path.is_file() and is_kustomization(path)):
+            if chart_at(path) or (path.is_file() and is_kustomization(path)):
                 objects = read_source(path, self._options).objects
             elif path.is_dir():
                 objects = tuple(self._folder(path, renders=True))
@@ -102,13 +100,12 @@ class Repository:
             others = [entry for entry in entries if entry != main and is_kustomization(entry)]
             others = [entry for entry in others if entry.name not in _SAMPLES]
             entries = [entry for entry in entries if entry != main and entry not in others]
-            names = ", ".join(entry.name for entry in others)
-            self._ignored += [f"of {names} in {folder}, only what {main} includes was read"] * bool(
-                names
-            )
+            if names := ", ".join(entry.name for entry in others):
+                self._ignored.append(f"of {names} in {folder}, only what {main} includes was read")
         for entry in entries:
+            has_suffix = entry.suffix in MANIFEST_SUFFIXES
             if is_hidden(entry):
-                if entry.suffix in MANIFEST_SUFFIXES or entry.is_dir():
+                if has_suffix or entry.is_dir():
                     self._unreadable.append(f"{entry}: it is hidden")
             elif is_chart(entry):
                 yield from self._try_rendering(entry) or self._files(
@@ -116,11 +113,7 @@ class Repository:
                 )
             elif entry.is_dir() and not entry.is_symlink():
                 yield from self._folder(entry, renders=False)
-            elif (
-                entry.is_file()
-                and entry.suffix in MANIFEST_SUFFIXES
-                and not is_kustomization(entry)
-            ):
+            elif has_suffix and entry.is_file() and not is_kustomization(entry):
                 yield from self._files([entry])
 
     def _try_rendering(self, package: Path) -> tuple[Object, ...]:
@@ -161,6 +154,8 @@ def is_valid(resource: Resource, obj: Object) -> bool:
     """Return whether the API server would accept an object; examples often have placeholders."""
     try:
         candidate = conform(resource.schema, obj).obj
+        if conversion := resource.conversion:  # an older version has the rules of the stored one
+            resource, candidate = conversion.stored, conversion.to_stored(candidate)
         resource.strategy.default(candidate)
         before_create(resource, candidate)
     except ApiError:

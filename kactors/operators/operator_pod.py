@@ -2,7 +2,7 @@
 
 import re
 import shlex
-from itertools import dropwhile
+from itertools import dropwhile, pairwise
 from pathlib import Path, PurePosixPath
 from typing import Final
 
@@ -50,10 +50,11 @@ def arguments_of(container: Object, *, skips_shell: bool) -> list[str]:
     """
     command = container.get("command") or ()
     words = [str(word) for word in (*command[1:], *(container.get("args") or ()))]
-    is_script = command and PurePosixPath(command[0]).name in _SHELLS and words[1:]
-    if not (skips_shell and is_script and words[0].startswith("-") and "c" in words[0]):
+    is_shell = command and PurePosixPath(command[0]).name in _SHELLS
+    scripts = [word for flag, word in pairwise(words) if re.fullmatch(r"-\w*c\w*", flag)]
+    if not (skips_shell and is_shell and scripts and words[0].startswith("-")):
         return words
-    last = re.split(r"&&|[;\n]", words[1].replace("\\\n", " ").strip().rstrip(";"))[-1]
+    last = re.split(r"&&|[;\n]", scripts[0].replace("\\\n", " ").strip().rstrip(";"))[-1]
     try:
         words = shlex.split(re.sub(r"\$\{(\w+)\}|\$(\w+)", r"$(\1\2)", last))
     except ValueError:
@@ -67,11 +68,23 @@ def pod_spec(workload: Object) -> Object | None:
     return spec if spec and spec.get("containers") else None
 
 
+def _containers_of(workload: Object) -> list[Object]:
+    """Return the containers of a Deployment, with the operator's before its proxies."""
+    containers = workload["spec"]["template"]["spec"]["containers"]
+    return sorted(containers, key=lambda container: "proxy" in container.get("name", ""))
+
+
 def runs(workload: Object, executable: str) -> bool:
     """Return whether a Deployment's command or image is named after an executable."""
-    container = workload["spec"]["template"]["spec"]["containers"][0]
+    container = _containers_of(workload)[0]
     image = without_tag(str(container.get("image", ""))).rpartition("/")[2]
     return any(name.endswith(executable) for name in (*(container.get("command") or ())[:1], image))
+
+
+def account_of(workload: Object) -> str:
+    """Return the service account of a Deployment, which older manifests name in another field."""
+    spec = workload["spec"]["template"]["spec"]
+    return str(spec.get("serviceAccountName") or spec.get("serviceAccount") or "default")
 
 
 def pod_of(workload: Object) -> Object:
@@ -79,15 +92,13 @@ def pod_of(workload: Object) -> Object:
     template = workload["spec"]["template"]
     spec = {key: value for key, value in template["spec"].items() if key not in _PLACEMENT}
     # Manifests in a source tree have placeholders, such as ko://PACKAGE or NAME:${VERSION}.
-    containers = (
+    spec["containers"] = [
         {**container, "image": "operator"}
         if invalid_reference(container.get("image") or "")
         else container
-        for container in spec["containers"]
-    )
-    spec["containers"] = sorted(
-        containers, key=lambda container: "proxy" in container.get("name", "")
-    )
+        for container in _containers_of(workload)
+    ]
+    spec["serviceAccountName"] = account_of(workload)
     metadata = {**(template.get("metadata") or {}), "labels": dict(labels_of(template))}
     metadata |= {"name": f"{name_of(workload)}-pod", "namespace": namespace_of(workload)}
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
@@ -95,7 +106,7 @@ def pod_of(workload: Object) -> Object:
 
 def administrator_binding(pod: Object) -> Object:
     """Return a ClusterRoleBinding that gives a pod's service account all permissions."""
-    name, group = pod["spec"].get("serviceAccountName") or "default", "rbac.authorization.k8s.io"
+    name, group = pod["spec"]["serviceAccountName"], "rbac.authorization.k8s.io"
     return {
         "apiVersion": f"{group}/v1",
         "kind": "ClusterRoleBinding",

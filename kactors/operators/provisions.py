@@ -98,10 +98,8 @@ class Needs:
             is_needed = obj == self.installation.definition_of(self.sample) or kind_of(obj) == "Pod"
             if {kind_of(obj), name_of(obj)} <= words and not is_needed:
                 title = f"{kind_of(obj)} {name_of(obj)}"
-                provisions = attrs.evolve(
-                    self.provisions, omitted=(*self.provisions.omitted, title)
-                )
-                yield f"{title} was not applied: {reason.rpartition(': ')[0][:300]}", provisions
+                text = f"{title} was not applied: {reason.rpartition(': ')[0][:300]}"
+                yield text, attrs.evolve(self.provisions, omitted=(*self.provisions.omitted, title))
 
     def _definitions(self, observed: Observed) -> Iterator[tuple[str, Provisions]]:
         lines = [text for _, text in observed.log] if self.failure else lasting_errors(observed)
@@ -162,13 +160,13 @@ class Needs:
 
     def _namespaces(self, observed: Observed) -> Iterator[tuple[str, Provisions]]:
         """Yield the namespaces that an operator may be watching, if it has ignored the sample."""
-        old, program = namespace_of(self.sample), self.installation.program()
-        if observed.writes or not observed.custom or not (old and program.pod):
+        old, own_pod = namespace_of(self.sample), self.installation.program().pod
+        if observed.writes or not (observed.custom and old and own_pod):
             return
-        pods = [obj for obj in self.installation.objects if kind_of(obj) == "Pod"]
         variables = (
-            variable.get("value", "").partition(",")[0]
-            for pod in pods
+            (variable.get("value") or "").partition(",")[0]
+            for pod in self.installation.objects
+            if kind_of(pod) == "Pod"
             for variable in pod["spec"]["containers"][0].get("env") or ()
             if "NAMESPACE" in variable["name"]
         )
@@ -177,7 +175,7 @@ class Needs:
             for obj in self.installation.objects
             if namespace_of(obj) == old and name_of(obj) in texts_in(self.sample.get("spec"))
         ]
-        for new in dict.fromkeys((*filter(None, variables), program.pod.partition("/")[0])):
+        for new in dict.fromkeys((*filter(None, variables), own_pod.partition("/")[0])):
             if new != old and not self.provisions.namespace:
                 moved = (
                     {**obj, "metadata": {**obj["metadata"], "namespace": new}} for obj in needed

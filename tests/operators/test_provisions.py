@@ -56,6 +56,8 @@ def test_a_pending_pod_shows_which_nodes_and_secrets_are_missing():
 def test_an_ignored_sample_may_be_moved_and_a_failing_webhook_skipped(deploy):
     text = (deploy / "sample.yaml").read_text()
     (deploy / "sample.yaml").write_text(text.replace("{name: db}", "{name: db, namespace: other}"))
+    file = deploy / "operator.yaml"  # a chart renders an empty value as null
+    file.write_text(file.read_text().replace("env:", "env:\n        - {name: NAMESPACES, value: }"))
     installation = Installation("python manager.py", ["deploy"], "deploy/operator.yaml")
 
     found = remedies(installation, 'failed calling webhook "absent.example.test"')
@@ -155,8 +157,9 @@ def test_the_parts_of_a_sample_that_its_crd_refuses_are_left_out_and_named():
         ("A=b /manager", []),
     ],
 )
-def test_the_program_gets_the_arguments_of_the_last_command_of_a_script(script, arguments):
-    container = {"command": ["/bin/sh", "-ec"], "args": [script]}
+@pytest.mark.parametrize("flags", [["-ec"], ["-eo", "pipefail", "-c"]])
+def test_the_program_gets_the_arguments_of_the_last_command_of_a_script(script, arguments, flags):
+    container = {"command": ["/bin/sh", *flags], "args": [script]}
 
     assert arguments_of(container, skips_shell=True) == arguments
-    assert arguments_of(container, skips_shell=False) == ["-ec", script]
+    assert arguments_of(container, skips_shell=False) == [*flags, script]

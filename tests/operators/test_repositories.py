@@ -55,6 +55,23 @@ def test_every_manifest_is_applied_as_it_is_or_named_with_a_reason(deploy):
     ]
 
 
+@pytest.mark.parametrize(
+    ("version", "kind", "fields"),
+    [
+        ("policy/v1beta1", "PodDisruptionBudget", "spec: {minAvailable: 1}"),
+        ("scheduling.k8s.io/v1beta1", "PriorityClass", "value: 1"),
+        ("extensions/v1beta1", "Ingress", "spec: {backend: {serviceName: a, servicePort: 1}}"),
+    ],
+)
+def test_the_kinds_of_an_older_release_are_applied_in_it(deploy, version, kind, fields):
+    metadata = "metadata: {name: db-admins}"  # which the sample names
+    (deploy / "z.yaml").write_text(f"{{apiVersion: {version}, kind: {kind}, {metadata}, {fields}}}")
+    old, new = (Installation("./a", [str(deploy)], kubernetes=one) for one in ("1.21", "1.25"))
+
+    assert kind in [obj["kind"] for obj in old.objects]
+    assert any(text.endswith(f"know their kinds: {kind} db-admins") for text in new.left_out)
+
+
 def write(folder, files):
     for name, text in files.items():
         Path(folder, name).parent.mkdir(parents=True, exist_ok=True)

@@ -10,6 +10,7 @@ import pytest
 from kactors.api.meta import name_of
 from kactors.client.resources import JSON_PATCH
 from kactors.cluster.cert_manager import cert_manager_definitions
+from kactors.operators.field_values import other_texts
 from kactors.operators.installation import Installation
 from kactors.operators.named_fields import changes_of
 from kactors.operators.samples import Samples
@@ -64,7 +65,10 @@ def test_changes_follow_from_the_names_of_fields() -> None:
     ]
 
 
-def test_a_deployment_without_a_namespace_goes_where_it_has_its_rights(deploy: Path) -> None:
+@pytest.mark.parametrize("key", ["serviceAccountName", "serviceAccount"])
+def test_a_deployment_without_a_namespace_goes_where_it_has_its_rights(
+    deploy: Path, key: str
+) -> None:
     file = deploy / "operator.yaml"
     binding = """---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -72,7 +76,8 @@ kind: ClusterRoleBinding
 metadata: {name: operator}
 subjects: [{kind: ServiceAccount, name: operator, namespace: charts}]
 """
-    file.write_text(file.read_text().replace(", namespace: system", "") + binding)
+    text = file.read_text().replace("serviceAccountName", key)
+    file.write_text(text.replace(", namespace: system", "") + binding)
     installation = Installation("./manager", [str(deploy)], str(file))
 
     assert installation.program().pod == "charts/operator-pod"
@@ -227,6 +232,41 @@ def test_one_of_several_deployments_is_chosen_with_its_webhooks(
     assert any("the others do not run" in note for note in operator.notes) == (not suffix)
     with pytest.raises(InvalidScenario, match="no Deployment other, only injector, operator"):
         Installation(command, [str(deploy)], f"{file}:other")
+
+
+def test_a_deployment_is_recognized_by_the_container_behind_its_proxy(deploy: Path) -> None:
+    file, proxy = deploy / "operator.yaml", "containers:\n      - {name: rbac-proxy, image: proxy}"
+    file.write_text(OTHER_DEPLOYMENT + file.read_text().replace("containers:", proxy))
+
+    assert (
+        Installation("./manager", [str(deploy)], str(file)).program().pod.endswith("operator-pod")
+    )
+
+
+@pytest.mark.parametrize(
+    ("spec", "kinds"),
+    [
+        ("{databaseRef: {name: db}}", ["Database", "Backup"]),
+        ("{podLabels: {app: db}}", ["Backup"]),
+    ],
+)
+def test_a_sample_may_refer_to_one_of_its_own_name(
+    deploy: Path, spec: str, kinds: list[str]
+) -> None:
+    definition = (deploy / "crd.yaml").read_text()
+    (deploy / "z.yaml").write_text(
+        definition.replace("databases", "backups").replace("Database", "Backup")
+        + f"---\n{{apiVersion: example.com/v1, kind: Backup, metadata: {{name: db}}, spec: {spec}}}"
+    )
+    operator = Installation("./manager", [str(deploy)])
+
+    assert [obj["kind"] for obj in operator.with_named(operator.samples[-1])] == kinds
+
+
+def test_an_image_with_a_digest_is_changed_into_valid_references() -> None:
+    images = other_texts(("image",), {}, f"quay.io/db@sha256:{'a' * 64}", "probe0001")
+
+    assert list(images) == ["probe0001.example.com/db:1.2.3", "probe0001.example.com/db"]
 
 
 def test_a_sample_comes_with_the_parts_that_name_it_in_a_label(deploy: Path) -> None:
