@@ -16,7 +16,14 @@ from kactors import classes
 from kactors.api.errors import MalformedSelector
 from kactors.api.fields import FieldSelector
 from kactors.api.labels import LabelSelector
-from kactors.api.meta import annotations_of, labels_of, name_of, namespace_of, owner_of_controller
+from kactors.api.meta import (
+    annotations_of,
+    is_being_deleted,
+    labels_of,
+    name_of,
+    namespace_of,
+    owner_of_controller,
+)
 from kactors.api.objects import Object, field
 from kactors.api.pods import is_terminal
 
@@ -121,7 +128,7 @@ class PodQuery:
         return f"{','.join(self.namespaces)}/{pods}{'?' * bool(parts)}{conditions}"
 
     def pods_of(self, objects: Callable[[str], Iterable[Object]]) -> list[Object]:
-        """Return the selected pods that have a node, the finished ones last.
+        """Return the selected pods that have a node, the terminating and finished ones last.
 
         Args:
             objects: returns all objects of a resource, such as ``pods``.
@@ -146,8 +153,8 @@ class PodQuery:
             and self.matches(pod)
             and (not self.services or _is_selected(pod, selectors))
         ]
-        # Otherwise an evicted or completed pod could take the fault in every run.
-        matching.sort(key=is_terminal)
+        # Otherwise a pod that was evicted, or deleted by an earlier fault, could take every fault.
+        matching.sort(key=lambda pod: (is_terminal(pod), is_being_deleted(pod)))
         return matching[: self._count(len(matching))]
 
     def nodes_of(self, objects: Callable[[str], Iterable[Object]]) -> list[str]:

@@ -91,6 +91,11 @@ def test_a_scenario_refuses_a_malformed_condition(condition: str, said: str) -> 
             Scenario(name="typo", faults=FaultPlan((fault,)))
 
 
+def test_a_terminating_pod_does_not_take_the_next_fault() -> None:
+    pods = [pod("a", "n1", deletionTimestamp="2025-01-01T00:00:30Z"), pod("b", "n2")]
+    assert PodQuery.parse("shop/?count=1").nodes_of(lambda _: pods) == ["n2"]
+
+
 @pytest.mark.parametrize("phase", ["Succeeded", "Failed"])
 def test_finished_pods_are_chosen_last(phase: str) -> None:
     pods = [pod("a", "n1", phase), pod("b", "n2")]
