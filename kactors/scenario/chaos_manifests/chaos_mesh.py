@@ -304,11 +304,6 @@ def block_chaos(
         yield slow_disk(name, latency, span)
 
 
-def is_one_shot(kind: str, spec: Spec) -> bool:
-    """Return whether an experiment has no duration."""
-    return kind == "PodChaos" and spec.get("action") in {"pod-kill", "container-kill"}
-
-
 Translator: TypeAlias = Callable[[Spec, ChaosTargets, ChaosTargets | None, Span], Iterator[Result]]
 KINDS: Final[Mapping[str, Translator]] = {
     "BlockChaos": block_chaos,

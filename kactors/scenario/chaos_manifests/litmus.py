@@ -6,6 +6,7 @@ the defaults of these in faults/kubernetes of litmuschaos/chaos-charts.
 
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from math import ceil
 from typing import Any, Final, TypeAlias
 
 import attrs
@@ -124,13 +125,13 @@ def _in_rounds(
     experiment: Experiment, span: Span, make_fault: Callable[[str, At], Result]
 ) -> Iterator[Result]:
     """Yield the faults of a repeated action."""
-    if not experiment.selection.pods:
-        yield from pod_chaos({"action": "pod-kill"}, experiment.selection, None, span)
-        return
+    selection = experiment.selection
     interval = whole(experiment.values["CHAOS_INTERVAL"], "CHAOS_INTERVAL", 1)
-    for number in range(int(-(-span.length_s // interval))):
-        for pods in map(str, experiment.selection.pods):
-            yield make_fault(pods, At(round(span.start_s + number * interval, 6)))
+    for offset_s in range(0, ceil(span.length_s), interval):
+        start_s = round(span.start_s + offset_s, 6)
+        yield from (make_fault(str(pods), At(start_s)) for pods in selection.pods)
+        if not selection.pods:
+            yield from pod_chaos({"action": "pod-kill"}, selection, None, Span(start_s, interval))
     if span.length_s > interval:
         yield (
             "the wait for the pods to recover after each round: here a round begins every "
@@ -311,11 +312,9 @@ def _pods(
 
 def _named_pods(hosts: Hosts, namespace: str, text: object) -> ChaosTargets:
     """Return the pods in a list of names; masters represent those of the control plane."""
-    names = _split_at_commas(text)
-    masters = [name.rpartition("-")[2] for name in names]
-    if namespace == "kube-system" and set(masters) <= set(hosts.masters):
-        return ChaosTargets(tuple(dict.fromkeys(masters)))
-    return hosts.with_pods(PodQuery(namespaces=(namespace,), names=names))
+    query = PodQuery(namespaces=(namespace,), names=_split_at_commas(text))
+    masters = hosts.masters_of(query)
+    return ChaosTargets(tuple(masters)) if masters else hosts.with_pods(query)
 
 
 def _union_of(selections: Sequence[ChaosTargets]) -> ChaosTargets:

@@ -1,7 +1,7 @@
 """Reads manifests, and combines their faults to one plan."""
 
 import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from math import inf
 from typing import Any, Final
 
@@ -13,7 +13,7 @@ from kactors.api.other_tools import other_tool_advice
 from kactors.faults import FaultPlan, from_yaml
 from kactors.faults.errors import InvalidFaultError
 from kactors.faults.fault import Fault
-from kactors.scenario.chaos_manifests.chaos_mesh import KINDS, Result, Span, is_one_shot
+from kactors.scenario.chaos_manifests.chaos_mesh import KINDS, Result, Span
 from kactors.scenario.chaos_manifests.fields import CHAOS_MESH, LITMUS, LITMUS_VARIABLES, notes
 from kactors.scenario.chaos_manifests.litmus import experiment
 from kactors.scenario.chaos_manifests.selection import Hosts
@@ -106,7 +106,7 @@ class _Reader:
 
     def __init__(self, hosts: Hosts, until_s: float) -> None:
         self.faults: list[Fault] = []
-        self.ignored: list[str] = []
+        self.ignored: dict[str, None] = {}
         self._hosts = hosts
         self._until_s = until_s
         self._name = ""
@@ -154,17 +154,11 @@ class _Reader:
             raise InvalidManifest(text) from problem
 
     def _record_ignored(self, *texts: str) -> None:
-        for remark in texts:
-            text = f"{self._name}: {remark}"
-            if text not in self.ignored:
-                self.ignored.append(text)
+        self.ignored |= dict.fromkeys(f"{self._name}: {text}" for text in texts)
 
-    def _add_results(self, results: Iterable[Result]) -> None:
-        for result in results:
-            if isinstance(result, str):
-                self._record_ignored(result)
-            else:
-                self.faults.append(result)
+    def _add_results(self, results: Sequence[Result]) -> None:
+        self._record_ignored(*(result for result in results if isinstance(result, str)))
+        self.faults += [result for result in results if not isinstance(result, str)]
 
     def _span(self, subject: str, start_s: float, end_s: float) -> Span | None:
         """Return the part of a period that the run has, if any, and name the rest."""
@@ -186,7 +180,7 @@ class _Reader:
             self._record_ignored(f"kind {kind}: {_NO_EQUIVALENT}")
             return start_s
         left_out = [*notes(CHAOS_MESH[kind], spec, kind)]
-        once = is_one_shot(kind, spec)
+        once = kind == "PodChaos" and spec.get("action") in {"pod-kill", "container-kill"}
         if once:
             end_s = min(end_s, self._until_s)
         elif spec.get("duration"):
@@ -240,13 +234,13 @@ class _Reader:
                 begin_s = free_s
             if begin_s >= last_s:
                 break
-            noted = len(self.ignored)
+            noted = self.ignored.copy()
             if kind == "Workflow":
                 free_s = self._add_workflow(inner, begin_s, end_s)
             else:
                 free_s = self._add_experiment(kind, inner, begin_s, end_s)
             if number:  # nothing is missed if the end of the run cuts off a repetition
-                del self.ignored[noted:]
+                self.ignored = noted
 
     def _add_workflow(self, spec: Spec, start_s: float, end_s: float) -> float:
         """Add the experiments of a workflow; return its end time."""

@@ -16,6 +16,7 @@ import attrs
 
 from kactors.api.errors import MalformedSelector
 from kactors.api.labels import LabelSelector
+from kactors.api.objects import Object
 from kactors.cluster.pod_query import PodQuery
 from kactors.faults.fault import SYMBOL
 from kactors.scenario.chaos_manifests.values import InvalidManifest, whole
@@ -24,9 +25,7 @@ Spec = Mapping[str, Any]
 
 _MASTER: Final = re.compile(r"m\d+")
 _SYSTEM: Final = "kube-system"
-_CONTROL_PLANE: Final = frozenset(
-    {"etcd", "kube-apiserver", "kube-scheduler", "kube-controller-manager", "control-plane"}
-)
+_COMPONENTS: Final = ("etcd", "kube-apiserver", "kube-scheduler", "kube-controller-manager")
 _ROLES: Final = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
 _HOSTNAME: Final = "kubernetes.io/hostname"
 #: The parts of a selector that only apply to pods.
@@ -74,7 +73,9 @@ class Hosts:
         """
         selector = spec.get("selector") or {}
         mode, value = _mode(spec)
-        hosts = self._static_pods(selector, namespace) or self._named_nodes(selector)
+        # A manifest without any namespace is applied to one that nobody knows.
+        of_system = _query(selector, namespace or _SYSTEM)
+        hosts = self._named_nodes(selector) or self.masters_of(of_system)
         if hosts:
             count = ceil(len(hosts) * value / 100) if mode == "percent" else value or len(hosts)
             return ChaosTargets(tuple(hosts[skip:][:count]))
@@ -82,10 +83,10 @@ class Hosts:
         if mode and value:
             condition: dict[str, Any] = {mode: str(value)}
             query = attrs.evolve(query, **condition)
-        return self.with_pods(query, skip)
+        return self.with_pods(query)
 
-    def with_pods(self, query: PodQuery, skip: int = 0) -> ChaosTargets:
-        """Return the pods that a query selects, except for those on the first ``skip`` nodes.
+    def with_pods(self, query: PodQuery) -> ChaosTargets:
+        """Return the pods that a query selects.
 
         Raises:
             InvalidManifest: the world has no pods.
@@ -95,9 +96,9 @@ class Hosts:
                 f"there are no pods here to select: name hosts with selector.nodes, such as "
                 f"{', '.join(self.names[:2])}"
             )
-        end = min(int(query.count or len(self.nodes)) + skip, len(self.nodes))
+        end = min(int(query.count or len(self.nodes)), len(self.nodes))
         short = attrs.evolve(query, count="") if query.count == "1" else query  # "#0" says it
-        hosts = tuple(f"{SYMBOL}pod:{short}#{index}" for index in range(skip, end))
+        hosts = tuple(f"{SYMBOL}pod:{short}#{index}" for index in range(end))
         return ChaosTargets(hosts, (query,))
 
     def whole_hosts_note(self, targets: ChaosTargets) -> list[str]:
@@ -117,20 +118,16 @@ class Hosts:
             raise InvalidManifest(f"there is no node {name!r}: use {', '.join(self.names)}")
         return name
 
-    def _static_pods(self, selector: Spec, namespace: str) -> list[str]:
-        """Return the masters whose control plane pods are selected."""
-        pods = (selector.get("pods") or {}).get(_SYSTEM) or ()
-        hosts = [host for pod in pods if (host := str(pod).rpartition("-")[2]) in self.masters]
-        labels = selector.get("labelSelectors") or {}
-        parts = {str(labels.get(key)) for key in ("component", "k8s-app", "tier") if key in labels}
-        # A manifest without any namespace is applied to one that nobody knows.
-        namespaces = selector.get("namespaces") or [namespace or _SYSTEM]
-        if parts & _CONTROL_PLANE and _SYSTEM in namespaces and not selector.get("pods"):
-            allowed = selector.get("nodes") or self.masters
-            hosts = [name for name in self.masters if name in allowed]
-            if not hosts:
-                raise InvalidManifest("there is no control plane to select")
-        return list(dict.fromkeys(hosts))
+    def masters_of(self, query: PodQuery) -> list[str]:
+        """Return the masters whose control plane pods a query singles out by names or labels."""
+        roles = dict.fromkeys(_ROLES, "")
+        hosts = []
+        for name in self.masters:
+            node: Object = {"metadata": {"name": name, "labels": {_HOSTNAME: name, **roles}}}
+            static = {"nodes": [node], "pods": [_pod_on(name, part) for part in _COMPONENTS]}
+            if query.pods_of(static.__getitem__) and not query.matches(_pod_on(name)):
+                hosts.append(name)
+        return hosts
 
     def _named_nodes(self, selector: Spec) -> list[str]:
         """Return the nodes that a selector names without any condition for pods."""
@@ -146,6 +143,13 @@ class Hosts:
         if labels or (self.masters and any(selector.get(part) for part in _OF_PODS)):
             return []
         return list(dict.fromkeys(hosts))
+
+
+def _pod_on(master: str, component: str = "") -> Object:
+    """Return a static pod of the control plane; without a component, any other system pod."""
+    labels = {"component": component, "k8s-app": component, "tier": component and "control-plane"}
+    metadata = {"name": f"{component}-{master}", "namespace": _SYSTEM, "labels": labels}
+    return {"metadata": metadata, "spec": {"nodeName": master}, "status": {"phase": "Running"}}
 
 
 def _mode(spec: Spec) -> tuple[str, int]:

@@ -55,6 +55,37 @@ def test_each_part_of_a_selector_counts(selector: dict[str, Any], pods: str) -> 
     assert left_out == ""
 
 
+ETCD = {"labelSelectors": {"component": "etcd"}}
+
+
+@pytest.mark.parametrize(
+    ("selector", "targets"),
+    [
+        (ETCD, ["m1", "m2", "m3"]),
+        ({**ETCD, "nodes": ["m2"]}, ["m2"]),
+        ({**ETCD, "nodeSelectors": {"kubernetes.io/hostname": "m2"}}, ["m2"]),
+        ({**ETCD, "fieldSelectors": {"spec.nodeName": "m2"}}, ["m2"]),
+        ({"fieldSelectors": {"metadata.name": "etcd-m3"}}, ["m3"]),
+        ({"pods": {"kube-system": ["kube-scheduler-m2"]}}, ["m2"]),
+        (
+            {"expressionSelectors": [{"key": "component", "operator": "In", "values": ["etcd"]}]},
+            ["m1", "m2", "m3"],
+        ),
+        (
+            {"expressionSelectors": [{"key": "k8s-app", "operator": "Exists"}]},
+            ["kube-system/?labels=k8s-app"],
+        ),
+        ({}, ["kube-system/"]),
+    ],
+)
+def test_each_part_of_a_selector_counts_for_the_control_plane(selector, targets):
+    spec = loss(selector={"namespaces": ["kube-system"], **selector}, mode="all")
+
+    faults, _ = read("NetworkChaos", spec)
+
+    assert [fault.split("'")[1] for fault in faults] == targets
+
+
 @pytest.mark.parametrize(
     ("mode", "value", "pods"),
     [
@@ -207,6 +238,11 @@ def engine(name: str, *, info: dict[str, str] | None = None, **values: str) -> d
             engine("pod-delete", TOTAL_CHAOS_DURATION="25", CHAOS_INTERVAL="10", FORCE="false"),
             ["DeletePods('shop/app=shop?owners=deployment&count=1', start=At("] * 3,
             "the wait for the pods to recover after each round: here a round begins every 10 s",
+        ),
+        (
+            engine("pod-delete", info={"appns": "kube-system"}, TARGET_PODS="etcd-m2"),
+            ["Bounce('m2', start=At(0)", "Bounce('m2', start=At(5)", "Bounce('m2', start=At(10)"],
+            "all of m2 is affected",
         ),
         (engine("pod-delete", TARGET_PODS="a,b"), ["DeletePods('shop/a,b', grace=0"] * 3, "5 s"),
         (
