@@ -5,7 +5,7 @@ from typing import Any
 
 import attrs
 
-from kactors.search.campaign import Campaign, Run
+from kactors.search.campaign import Campaign
 from kactors.search.replay_file import Explanation, SavedFailure, SubjectSource, source_text
 from kactors.search.runner import Runner
 from kactors.search.subject_hunt import run_alone, shrink_in_time
@@ -34,10 +34,6 @@ class Smaller:
     runs: int
     complete: bool = True
     has_secrets: bool = False
-
-    def of(self, run: Run) -> Run:
-        """Return a campaign's run with the simplified scenario."""
-        return attrs.evolve(run, text=self.text, source=self.source, replay=self.replay)
 
 
 @attrs.frozen

@@ -1,6 +1,7 @@
 """``kactors hunt``: many seeds in processes of their own."""
 
 import json
+import re
 import subprocess
 import sys
 from functools import partial
@@ -187,8 +188,31 @@ def test_a_directory_that_cannot_be_written_costs_the_files_alone(
 
     assert done.exit_code == 1
     assert "1 runs: 0 held, 1 violated" in done.stdout
-    assert "kactors replay kactors-1:" in done.stdout
+    token = re.search(r"kactors replay (kactors-1:\S+)", done.stdout)
+    assert token is not None
+    assert token[1] in done.stderr  # that of the run which was found, and not of the smaller one
     assert f"Warning: cannot write '{nowhere}': " in done.stderr
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("jobs_here")
+def test_a_scenario_that_cannot_be_shrunk_keeps_the_results_of_its_hunt(tmp_path: Path) -> None:
+    local = """
+from kactors.scenario import Clients
+def make():
+    def shopper(history):
+        pass
+    return shopper
+"""
+    text = FAILING.replace("chaos_s=", "clients=(Clients(make()),), chaos_s=")
+    (tmp_path / "failing.py").write_text(local + text)
+
+    done = call("hunt", tmp_path / "failing.py", "--seeds", 1, "--jobs", 1, "--replays",
+                tmp_path / "replays", "--shrink")  # fmt: skip
+
+    assert done.exit_code == 1
+    assert "1 runs: 0 held, 1 violated" in done.stdout
+    assert "not all failures were shrunk" in done.stderr
 
 
 @pytest.mark.slow

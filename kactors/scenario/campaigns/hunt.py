@@ -16,6 +16,7 @@ from kactors.safe_output import shell_command
 from kactors.scenario.campaigns.seed_runs import further_signature, run_group, spread_seeds
 from kactors.scenario.campaigns.shrink_file import shrink_failure
 from kactors.scenario.detail import is_exact_seed
+from kactors.scenario.errors import BrokenFile
 from kactors.scenario.loader import find_files, load
 from kactors.scenario.runner.run_environment import SHARED, beginning_of
 from kactors.scenario.shipped import replay_command
@@ -105,7 +106,10 @@ class ScenarioHunt:
         )
         if self.shrinks and not runner.interrupted:
             runner.until = until
-            self._shrink(names)
+            try:
+                self._shrink(names)
+            except BrokenFile as problem:  # the results of the search are still valid
+                runner.display.say(f"Warning: not all failures were shrunk: {problem}")
         campaign.complete = runner.complete
         unrun = [name for name in names if name not in campaign.coverage] if campaign.runs else []
         return campaign, runner.judge(campaign, [f"{name} was not run at all" for name in unrun])
@@ -160,7 +164,8 @@ class ScenarioHunt:
 
         def replace_with_smaller(group: Group, smaller: Smaller) -> None:
             failure = groups[group]
-            failure.run = smaller.of(failure.run)
+            # The token stays, because the scenario's own file cannot repeat the smaller run.
+            failure.run = attrs.evolve(failure.run, text=smaller.text, source=smaller.source)
             failure.shrunk_faults = smaller.faults
             failure.file = self.files.write(failure.run)
 

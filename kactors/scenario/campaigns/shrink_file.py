@@ -97,7 +97,10 @@ def shrink_file(
             # Until the failure has happened again, there is nothing to return.
             end = monotonic() + until - time() if smallest_yet else inf
             with Limits(until=end, grace_s=_GRACE_S).enforced():
-                return _attempt(branches, further, scenario, seed)
+                outcome = branches.run(scenario, seed, lambda whole: whole)
+            if isinstance(outcome, Death):
+                raise ScenarioError(f"the process of the run {outcome.why}")
+            return outcome.beginning_with(further)
 
         scenario = loaded.scenario
         check_importable(scenario)
@@ -145,11 +148,3 @@ def _has_secrets(scenario: Scenario) -> bool:
     return redacted(objects) != objects or any(
         step_text(step) != repr(step) for step in scenario.script
     )
-
-
-def _attempt(branches: Branches, further: str, scenario: Scenario, seed: int) -> Outcome:
-    """Run a scenario, reusing the started cluster if possible."""
-    outcome = branches.run(scenario, seed, lambda whole: whole)
-    if isinstance(outcome, Death):
-        raise ScenarioError(f"the process of the run {outcome.why}")
-    return outcome.beginning_with(further)
