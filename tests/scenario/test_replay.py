@@ -376,7 +376,11 @@ def test_replay_files_keep_goals_whose_repr_is_no_source_code(tmp_path: Path) ->
 
 
 @pytest.mark.slow
-def test_a_scenario_that_prints_can_be_verified(tmp_path: Path) -> None:
+def test_a_scenario_that_prints_can_be_verified_beside_a_module_with_a_standard_name(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "random.py").write_text("")
+    monkeypatch.chdir(tmp_path)
     path = tmp_path / "tiny.py"
     path.write_text(QUICK_LINES + 'print("hello")\n')
 

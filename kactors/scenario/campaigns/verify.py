@@ -10,6 +10,7 @@ import os
 import subprocess
 import sys
 from collections.abc import Callable, Sequence
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Any, Final
 
@@ -19,13 +20,15 @@ from kactors.evidence.compare import Difference, differing_window, first_differe
 from kactors.evidence.digest import Checkpoint, Digest, DigestEvent
 from kactors.forks.forked_process import end_with_parent, leave_signals_to_parent
 from kactors.scenario.detail import with_detail
-from kactors.scenario.errors import BrokenFile, ScenarioError
+from kactors.scenario.errors import BrokenFile
 from kactors.scenario.loader import load, located
 from kactors.scenario.runner.run import Options, run
 
 #: Not ``-m``: garbage collection and generated code would double the time of the imports and exit.
+#: It takes the parent's import path, since ``-c`` lets the user's files hide standard modules.
 _PROGRAM: Final = """
-import gc
+import gc, sys
+sys.path[:], sys.argv[1:] = sys.argv[1:], []
 gc.disable()
 from kactors.scenario.campaigns.verify import _answer_request
 gc.freeze()
@@ -90,33 +93,24 @@ def fingerprints(
     Raises:
         BrokenFile: a goal raised; or an interpreter ended for another reason.
     """
-    children, inputs = [], []
-    for way in ways:
-        child = subprocess.Popen(  # noqa: S603 - no text of a user is in it
-            [sys.executable, "-c", _PROGRAM],
-            env={**os.environ, "PYTHONHASHSEED": str(way.hash_seed)},
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            text=True,
-        )
-        children.append(child)
     common = {"path": str(path), "seed": seed, "keep": keep, "program": program, "images": images}
-    asked = [json.dumps({**common, "detail": detail, **attrs.asdict(way)}) for way in ways]
-    try:
-        for child, request in zip(children, asked, strict=True):
-            assert child.stdin is not None, "the child was given a pipe"
-            child.stdin.write(request + "\n")
-            child.stdin.flush()
-            inputs.append(child.stdin)  # stays open: its end would end the child
-            child.stdin = None
-        return [_parse_fingerprint(child.communicate()[0], path) for child in children]
-    finally:
-        for child in children:
-            child.kill()
-            with child:  # closes its pipes, and waits
-                pass
-        for pipe in inputs:
-            pipe.close()
+    with ExitStack() as cleanup:
+        outputs = []
+        for way in ways:
+            child = subprocess.Popen(  # noqa: S603 - the arguments are only directories
+                [sys.executable, "-c", _PROGRAM, *sys.path],
+                env={**os.environ, "PYTHONHASHSEED": str(way.hash_seed)},
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                text=True,
+            )
+            cleanup.enter_context(child)  # its input stays open until then, or it would end
+            cleanup.callback(child.kill)
+            assert child.stdout is not None, "the child was given a pipe"
+            request = {**common, "detail": detail, **attrs.asdict(way)}
+            print(json.dumps(request), file=child.stdin, flush=True)
+            outputs.append(child.stdout)
+        return [_parse_fingerprint(output.read(), path) for output in outputs]
 
 
 def _parse_fingerprint(text: str, path: Path) -> Fingerprint:
@@ -142,18 +136,16 @@ def _fingerprint_report(asked: dict[str, Any]) -> dict[str, Any]:
     keep = None if asked["keep"] is None else (asked["keep"][0], asked["keep"][1])
     try:
         loaded = load(Path(asked["path"]), asked.get("images", ()))
-        scenario = with_detail(loaded.scenario, *asked.get("detail", (None,)))
-        if asked["program"]:
-            scenario = attrs.evolve(scenario, programs=(*scenario.programs, asked["program"]))
         with located(loaded.path, loaded.source):
+            scenario = with_detail(loaded.scenario, *asked.get("detail", (None,)))
+            if asked["program"]:
+                scenario = attrs.evolve(scenario, programs=(*scenario.programs, asked["program"]))
             for _ in range(asked["times"]):
                 digest = Digest(keep=keep)
                 options = Options(paranoid=asked["paranoid"], digest=digest)
                 outcome, _ = run(scenario, asked["seed"], options)
     except BrokenFile as problem:
         return {"problem": problem.problem, "line": problem.line}
-    except ScenarioError as problem:
-        return {"problem": str(problem), "line": 0}
     return {
         "events": digest.events,
         "digest": digest.hexdigest(),
