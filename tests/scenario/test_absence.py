@@ -7,7 +7,8 @@ import attrs
 import pytest
 
 from kactors.controllers.controller_manager import ControllerManager
-from kactors.scenario import Gone, NoTwoLead, View
+from kactors.scenario import Gone, NoTwoLead, Ready, View
+from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.oracles.store import StoreAgreement
 from kactors.scheduler.scheduler import Scheduler
 from tests.scenario.oracles.stage import Stage, pod
@@ -38,6 +39,14 @@ def test_what_is_stored_is_not_gone_and_what_is_deleted_is() -> None:
     stage.delete(web)
     stage.delete(going)
     assert not Gone("pods", namespace="default").missing(view)
+
+
+@pytest.mark.parametrize("predicate", [Gone("StatefulSet"), Ready("db", kind="StatefulSet")])
+def test_a_kind_in_place_of_its_resource_is_refused_with_a_hint(predicate: Gone | Ready) -> None:
+    view = cast("View", Stored(Stage(StoreAgreement).truth))
+
+    with pytest.raises(InvalidScenario, match="did you mean `statefulsets`"):
+        predicate.missing(view)
 
 
 @attrs.frozen

@@ -21,6 +21,12 @@ class Truth:
         found = self.in_namespace(resource, namespace)
         return next((obj for obj in found if obj["metadata"]["name"] == name), None)
 
+    def objects(self, resource: str) -> dict[tuple[str, str], Object]:
+        """Return the objects of a resource by namespace and name."""
+        return {
+            ("default", obj["metadata"]["name"]): obj for obj in self._objects.get(resource, [])
+        }
+
     def in_namespace(self, resource: str, namespace: str) -> list[Object]:
         """Return all objects of a resource."""
         return self._objects.get(resource, []) if namespace == "default" else []

@@ -7,11 +7,8 @@ import attrs
 
 from kactors import classes
 from kactors.api.meta import is_being_deleted
-from kactors.api.registry import REGISTRY
 from kactors.controllers.controller_manager import ControllerManager
-from kactors.scenario.assertions.predicates import Predicate
-from kactors.scenario.errors import InvalidScenario
-from kactors.scenario.runner.known_objects import did_you_mean
+from kactors.scenario.assertions.predicates import Predicate, stored
 from kactors.scenario.runner.view import View
 from kactors.scenario.why.objects import thing
 from kactors.scheduler.scheduler import Scheduler
@@ -36,14 +33,7 @@ class Gone(Predicate):
 
     def missing(self, view: View) -> str:
         """Describe an object that still exists."""
-        try:
-            objects = view.truth.objects(self.kind)
-        except KeyError:
-            hint = did_you_mean(self.kind.lower(), (resource.plural for resource in REGISTRY))
-            raise InvalidScenario(
-                f"there is no resource {self.kind!r}: give the plural in lower case{hint}"
-            ) from None
-        for (namespace, name), obj in objects.items():
+        for (namespace, name), obj in stored(view, self.kind).items():
             if namespace in ("", self.namespace or "default") and self.name in ("", name):
                 going = ", though it is being deleted" if is_being_deleted(obj) else ""
                 return f"{thing(self.kind, namespace, name, obj)} still exists{going}"

@@ -24,6 +24,8 @@ from kactors.api.meta import (
 )
 from kactors.api.objects import Object, field
 from kactors.faults.checks import as_call
+from kactors.scenario.errors import InvalidScenario
+from kactors.scenario.runner.ground_truth import Name
 from kactors.scenario.runner.known_objects import WORKLOADS, did_you_mean
 from kactors.scenario.runner.view import View
 from kactors.scenario.why.objects import thing
@@ -77,6 +79,16 @@ class Undecided(str):
     """The result of a predicate that is neither true nor false yet, with the reason."""
 
     __slots__ = ()
+
+
+def stored(view: View, resource: str) -> dict[Name, Object]:
+    """Return the objects of a resource. Raises: `InvalidScenario`, if there is no such resource."""
+    try:
+        return view.truth.objects(resource)
+    except KeyError:
+        hint = did_you_mean(resource.lower(), view.truth.names())
+        text = f"there is no resource {resource!r}: give the plural in lower case{hint}"
+        raise InvalidScenario(text) from None
 
 
 def _joined(separator: str, texts: Iterable[str]) -> str:
@@ -162,11 +174,11 @@ class Ready(Predicate):
                 if_enough = Undecided(f"the status of {self.name} is older than its spec")
         elif wanted is None:
             wanted = int(field(workload, "spec", "replicas", default=1))
-        ready = (
-            self._ready_count_of_image(view, workload)
-            if self.image
-            else self._ready_count(kind, workload)
-        )
+        if self.image:
+            ready = self._ready_count_of_image(view, workload)
+        else:
+            counter = "numberReady" if kind == "daemonsets" else "readyReplicas"
+            ready = int(field(workload, "status", counter, default=0))
         if ready >= wanted:
             return if_enough
         image = f" with image {self.image}" if self.image else ""
@@ -194,7 +206,7 @@ class Ready(Predicate):
     def _workload(self, view: View) -> tuple[str, Object | None]:
         """Return a workload with this name and its kind, preferably a Deployment."""
         for kind in self._kinds:
-            if (workload := view.truth.get(kind, self.namespace, self.name)) is not None:
+            if (workload := stored(view, kind).get((self.namespace, self.name))) is not None:
                 return kind, workload
         return self.kind, None
 
@@ -204,11 +216,6 @@ class Ready(Predicate):
         if workload.get("kind") == "ReplicationController":
             return LabelSelector.from_labels(selector)
         return LabelSelector.from_object(selector)
-
-    @staticmethod
-    def _ready_count(kind: str, workload: Object) -> int:
-        name = "numberReady" if kind == "daemonsets" else "readyReplicas"
-        return int(field(workload, "status", name, default=0))
 
     def _ready_count_of_image(self, view: View, workload: Object) -> int:
         selector = self._selector(workload)
