@@ -10,6 +10,7 @@ from kactors.api.registry import REGISTRY
 from kactors.api.requests import ApiRequest, ApiResponse
 from kactors.apiserver.authentication.user import User, service_account_user
 from kactors.apiserver.server import ApiServer
+from kactors.controllers.garbage_collector.controller import IGNORED
 from kactors.scenario.oracle import Oracle, Scene
 from kactors.scenario.runner.ground_truth import Change
 from kactors.scenario.why.objects import thing
@@ -56,7 +57,9 @@ class GarbageCollection(Oracle):
     def _check_delete_request(self, user: User, request: ApiRequest, response: ApiResponse) -> None:
         if request.verb != "delete" or response.code >= 300 or user.name != _COLLECTOR:
             return
-        key = (request.resource, request.namespace, request.name)
+        qualified = f"{request.resource}.{request.group}"  # if two groups have that plural
+        resource = qualified if qualified in self.scene.truth.names() else request.resource
+        key = (resource, request.namespace, request.name)
         gone = self.scene.truth.get(*key) or self._deleted.get(key)
         for reference in owners_of(gone) if gone is not None else ():
             owner = self._living.get(reference["uid"])
@@ -71,12 +74,18 @@ class GarbageCollection(Oracle):
                 )
                 return
 
+    def waits(self) -> bool:
+        """Return whether an orphan is left: the collector needs time for many dependents."""
+        return bool(self._orphan_text())
+
     def finish(self, *, converged: bool) -> None:
         """Check for objects whose owners are gone, and whose deletion has not begun."""
-        if not converged:
-            return
-        for resource in REGISTRY:
-            for (namespace, name), obj in self.scene.truth.objects(resource.plural).items():
+        if converged and (text := self._orphan_text()):
+            self.object_to("an orphan is left", text[0].upper() + text[1:])
+
+    def _orphan_text(self) -> str:
+        for resource in (name for name in self.scene.truth.names() if name not in IGNORED):
+            for (namespace, name), obj in self.scene.truth.objects(resource).items():
                 owners = owners_of(obj)
                 if not owners or any(owner["uid"] in self._living for owner in owners):
                     continue
@@ -86,20 +95,18 @@ class GarbageCollection(Oracle):
                 rule = "the garbage collector should have deleted it"
                 if any(scopes) and not namespace:
                     rule = "a cluster-scoped object with a namespaced owner is never collected"
-                text = (
-                    f"{thing(resource.plural, namespace, name)} still exists, though its owner "
+                return (
+                    f"{thing(resource, namespace, name, obj)} still exists, though its owner "
                     f"{owners[0]['kind']} {owners[0]['name']} is gone; {rule}"
                 )
-                self.object_to("an orphan is left", text[0].upper() + text[1:])
-                return
+        return ""
 
     def _is_namespaced(self, owner: Object) -> bool | None:
         """Return None for a kind that is not served: no collector can tell that it is gone."""
+        group = owner["apiVersion"].rpartition("/")[0]
         for definition in self.scene.truth.objects("customresourcedefinitions").values():
             spec = definition["spec"]
-            if spec["names"]["kind"] == owner["kind"] and owner["apiVersion"].startswith(
-                f"{spec['group']}/"
-            ):
+            if (spec["group"], spec["names"]["kind"]) == (group, owner["kind"]):
                 return bool(spec["scope"] == "Namespaced")
         resource = REGISTRY.find_kind(owner["apiVersion"], owner["kind"])
         return None if resource is None else resource.namespaced

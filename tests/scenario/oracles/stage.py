@@ -60,7 +60,8 @@ class Stage:
 
     def _key(self, obj: Object) -> bytes:
         metadata = obj["metadata"]
-        custom = (kind for kind in self.truth.resources() if kind.kind == obj["kind"])
+        kinds = map(self.truth.resource, self.truth.names())
+        custom = (kind for kind in kinds if kind.kind == obj["kind"])
         prefix = prefix_of(REGISTRY.find_kind(obj["apiVersion"], obj["kind"]) or next(custom))
         return key_of(prefix, metadata.get("namespace", ""), metadata["name"])
 

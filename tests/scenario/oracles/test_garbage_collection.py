@@ -29,9 +29,9 @@ class Deleting(Stage):
         self.cluster.world.run_for(0.001)
         ((_, self.server),) = self.cluster.observer.of_kind(ApiServer)
 
-    def deleted_by(self, user: User, code: int = 200) -> None:
+    def deleted_by(self, user: User, code: int = 200, group: str = "") -> None:
         """Let a user have asked for the deletion of the pod."""
-        request = ApiRequest("delete", "", "v1", "pods", "default", "a")
+        request = ApiRequest("delete", group, "v1", "pods", "default", "a")
         for listener in self.server.audit:
             listener(user, request, ApiResponse(code))
 
@@ -115,3 +115,48 @@ def test_a_namespaced_owner_of_a_cluster_scoped_object_is_named_as_the_cause(
     stage.oracle.finish(converged=True)
 
     assert "cluster-scoped" in stage.findings[0].text
+
+
+def test_a_run_goes_on_while_the_collector_has_work_left(stage: Deleting) -> None:
+    assert not stage.oracle.waits()
+    stage.delete(owner())
+    assert stage.oracle.waits()
+    stage.delete(POD)
+    assert not stage.oracle.waits()
+
+
+def custom_orphan(stage: Stage) -> Object:
+    """Define a kind with the plural ``pods``, and return an object of it with the pod's name."""
+    version = {"name": "v1", "served": True, "storage": True}
+    spec = {
+        "group": "example.com",
+        "scope": "Namespaced",
+        "names": {"kind": "Peapod", "plural": "pods"},
+        "versions": [version | {"schema": {"openAPIV3Schema": {"type": "object"}}}],
+    }
+    metadata = {"name": "pods.example.com", "uid": "uid-of-definition"}
+    kind = {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition"}
+    stage.write(kind | {"metadata": metadata, "spec": spec})
+    metadata = pod("a", owner=("ReplicaSet", "gone"), uid="uid-of-peapod")["metadata"]
+    return {"apiVersion": "example.com/v1", "kind": "Peapod", "metadata": metadata}
+
+
+def test_a_custom_object_can_be_an_orphan(stage: Deleting) -> None:
+    stage.write(custom_orphan(stage))
+    stage.oracle.finish(converged=True)
+
+    assert stage.findings[0].text.startswith("Peapod a still exists")
+
+
+def test_a_deletion_is_not_taken_for_that_of_a_namesake_in_another_group(stage: Deleting) -> None:
+    stage.write(custom_orphan(stage))
+    stage.deleted_by(COLLECTOR, group="example.com")
+
+    assert stage.findings == []
+
+
+def test_an_event_is_no_orphan_because_the_collector_ignores_events(stage: Deleting) -> None:
+    stage.write(pod("b", owner=("ReplicaSet", "gone")) | {"kind": "Event"})
+    stage.oracle.finish(converged=True)
+
+    assert stage.findings == []
