@@ -1,5 +1,6 @@
 """A client that overloads the API."""
 
+import re
 from collections.abc import Callable
 from functools import partial
 from typing import Final
@@ -53,8 +54,9 @@ class NoisyClient(Controller):
 
     def setup(self) -> None:
         """Start the writers."""
+        prefix = re.sub("[^a-z0-9-]", "-", self.name.lower())  # the keys name ConfigMaps
         for number in range(self.workers):
-            self.queue.add(f"{self.name}-{number}")
+            self.queue.add(f"{prefix}-{number}".lstrip("-"))
 
     async def reconcile(self, key: str) -> float | None:
         """Write once if it is time; return the pause.
@@ -122,7 +124,7 @@ def noisy_client(
             f"{name} cannot write: give at least one writer, pause_s and start_s of at least 0, "
             "and until_s after start_s"
         )
-    factory: Callable[[ControllerContext], Controller] = partial(
+    factory = partial(
         NoisyClient, writers=writers, pause_s=pause_s, start_s=start_s, until_s=until_s
     )
     return CustomController(factory, name=name, service_account=service_account)

@@ -212,8 +212,8 @@ def test_an_impossible_load_is_refused(make, message) -> None:
 
 
 @pytest.mark.slow
-def test_a_noisy_client_writes_only_in_its_time() -> None:
-    client = noisy_client(writers=2, pause_s=0.1, start_s=3, until_s=5)
+def test_a_noisy_client_of_any_name_writes_only_in_its_time() -> None:
+    client = noisy_client("Noisy_one", writers=2, pause_s=0.1, start_s=3, until_s=5)
 
     samples = calm(controllers=(client,)).run().timeline.samples
 
