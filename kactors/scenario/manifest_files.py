@@ -81,7 +81,7 @@ def manifests(
         if again.objects != source.objects:
             text = (
                 f"{path} renders differently each time, as with random passwords, so only a replay "
-                "file repeats a run exactly: set those values"
+                "file in YAML repeats a run exactly: set those values"
             )
             warnings.warn(text, UnrepeatableChart, stacklevel=2)
     # A further field would change the digests in replay tokens.

@@ -69,7 +69,10 @@ def replay_source(
         or f"\n    {field.name}=" in earlier_end  # that end is replaced
     }
     known = vars(kactors.scenario)  # other names are the file's own
-    defined = {*known, *symtable(original, str(loaded.path), "exec").get_identifiers()}
+    symbols = symtable(original, str(loaded.path), "exec")
+    # The end must not import a name that the file has given to a class or a function of its own.
+    shadowed = known.keys() & {child.get_name() for child in symbols.get_children()}
+    defined = {*known, *symbols.get_identifiers()} - shadowed
     shown = {name: _field_source(name, value, before, defined) for name, value in changes.items()}
     known_objects = len(before.workload)
     if (
@@ -86,12 +89,9 @@ def replay_source(
         label = "\n\n\n# An earlier run. The end of this file replaces its seed and faults.\n"
         original += label + re.sub(r"\A(#.*\n)+", "", MARK + earlier_end).rstrip()
     names = sorted({name for text in shown.values() for name in names_in(text) if name in known})
-    comment = [f"# {line}".rstrip() for line in why.splitlines()]
-    fields = [f"    {name}={text}," for name, text in shown.items()]
     end = [
-        MARK + "-" * (79 - len(MARK)),
-        *comment,
-        "import attrs  # noqa: E402 - this end is appended to a file",
+        MARK.ljust(79, "-"),
+        _comment(why) + "import attrs  # noqa: E402 - this end is appended to a file",
         "",
         "from kactors.scenario import (  # noqa: E402",
         *(f"    {name}," for name in names),
@@ -103,7 +103,7 @@ def replay_source(
         *(["REFERENCE = True"] if reference or loaded.reference else []),
         "SCENARIO = attrs.evolve(",
         "    SCENARIO,",
-        *fields,
+        *(f"    {name}={text}," for name, text in shown.items()),
         ")",
     ]
     return "\n".join([original, "", "", *end, ""])
@@ -132,11 +132,14 @@ def _yaml_replay(
 
     digest = images_digest(scenario) if scenario.images else ""
     replay = Replay(seed, build_id(), digest, reference or loaded.reference)
-    comment = "".join(f"# {printable(line)}".rstrip() + "\n" for line in why.splitlines())
     try:
-        return comment + document_text(ScenarioDocument(scenario, loaded.about, replay))
+        return _comment(why) + document_text(ScenarioDocument(scenario, loaded.about, replay))
     except NoYamlForm:
         return ""
+
+
+def _comment(text: str) -> str:
+    return "".join(f"# {printable(line)}".rstrip() + "\n" for line in text.splitlines())
 
 
 def images_digest(scenario: Scenario) -> str:
@@ -248,6 +251,5 @@ def _without_defaults(value: Any) -> str:
 
 def names_in(source: str) -> Iterator[str]:
     """Yield the names in an expression, possibly repeated."""
-    for node in ast.walk(ast.parse(source, mode="eval")):
-        if isinstance(node, ast.Name):
-            yield node.id
+    nodes = ast.walk(ast.parse(source, mode="eval"))
+    return (node.id for node in nodes if isinstance(node, ast.Name))

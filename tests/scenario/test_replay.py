@@ -375,6 +375,22 @@ def test_replay_files_keep_goals_whose_repr_is_no_source_code(tmp_path: Path) ->
         assert "Always('plain', Check(function=1))" in text
 
 
+def test_a_replay_file_keeps_a_class_that_has_the_name_of_one_of_ours(tmp_path: Path) -> None:
+    (tmp_path / "own.py").write_text(LINES + OWN_GOALS.replace("Check", "Running"))
+    loaded = load(tmp_path / "own.py")
+    changed = attrs.evolve(loaded.scenario, goals=loaded.scenario.goals[:1])
+
+    again = load(tmp_path / "replay.py", text=replay_source(loaded, changed, 1))
+
+    assert repr(again.scenario.goals) == repr(changed.goals)
+
+
+def test_a_failure_with_control_characters_is_a_valid_comment(stormy: Path) -> None:
+    loaded = load(stormy)
+
+    assert load(stormy, text=replay_source(loaded, loaded.scenario, 1, "a\0b")).seed == 1
+
+
 @pytest.mark.slow
 def test_a_scenario_that_prints_can_be_verified_beside_a_module_with_a_standard_name(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
