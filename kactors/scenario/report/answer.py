@@ -226,7 +226,7 @@ class WorkloadResult:
 
     Attributes:
         name: the kind and the name, such as ``Deployment web``.
-        ready, desired: the pods at the end.
+        ready, desired: the pods at the end; zeros if the workload was deleted.
         fewest: the lowest number of ready pods since it first had all of them.
         down_s: the seconds in which it had no ready pod since then; all, if it never had one.
     """
@@ -249,5 +249,6 @@ def workloads_of(samples: Sequence[Sample]) -> list[WorkloadResult]:
         # The first start of a workload is no outage.
         up = next((n for n, (ready, desired) in enumerate(pairs) if ready >= desired > 0), 0)
         down_s = sum(not ready and desired > 0 for ready, desired in pairs[up:])
-        results.append(WorkloadResult(name, *pairs[-1], min(pairs[up:])[0], down_s))
+        end = samples[-1].workloads.get(name, (0, 0))
+        results.append(WorkloadResult(name, *end, min(pairs[up:])[0], down_s))
     return sorted(results, key=lambda row: (-row.down_s, row.ready >= row.desired, row.name))

@@ -2,14 +2,14 @@
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from html import escape
-from itertools import pairwise
+from itertools import groupby, pairwise
 
 from kactors import classes
 from kactors.scenario.assertions.goals import Always, Goal
 from kactors.scenario.report.axis import Axis
-from kactors.scenario.report.markup import WIDTH, plot, rect, row, tag, text_at
+from kactors.scenario.report.markup import WIDTH, period_text, plot, rect, row, tag, text_at
 from kactors.scenario.runner.outcome import Outcome, Violation
-from kactors.scenario.runner.timeline import FaultSpan, GoalOutcome, HostSpan, Sample, Timeline
+from kactors.scenario.runner.timeline import FaultSpan, GoalOutcome, Sample, Timeline
 from kactors.scenario.script.administrator import Performed
 
 #: Maximum faults, and lanes of nodes, that are drawn; more would slow down a browser.
@@ -84,8 +84,8 @@ def fault_rows(axis: Axis, faults: Sequence[FaultSpan]) -> Iterator[str]:
 def _fault_label(fault: FaultSpan) -> Label:
     hosts = " ".join(fault.targets[:4]) + (" …" if len(fault.targets) > 4 else "")
     mark = "" if fault.felt else "○ no effect"
-    until = "permanent" if fault.end_s is None else f"to {fault.end_s:.6g} s"
-    title = f"{fault.fault}\n{fault.begin_s:.6g} s {until}; {mark[2:] or 'it had an effect'}"
+    period = period_text(fault.begin_s, fault.end_s)
+    title = f"{fault.fault}\n{period}; {mark[2:] or 'it had an effect'}"
     look = "felt" if fault.felt else "unfelt"
     return Label(fault.begin_s, fault.end_s, f"{hosts} {mark}".strip(), title, look)
 
@@ -101,7 +101,7 @@ def _step_label(step: Performed) -> Label:
     failed = "" if step.done else " ✗"
     tries = "once" if step.tries == 1 else f"in {step.tries} tries"
     result = f"done {tries}" if step.done else f"not done {tries}: {step.problem}"
-    title = f"{step.step}\n{step.begun_s:.6g} s to {step.ended_s:.6g} s, {result}"
+    title = f"{step.step}\n{period_text(step.begun_s, step.ended_s)}, {result}"
     text = (step.summary or f"{kind} {target}")[:48] + failed
     return Label(step.begun_s, step.ended_s, text, title, "step" if step.done else "undone")
 
@@ -153,12 +153,12 @@ def _goal_result(
 
     A goal that is not met is no failure if the run ended early, or if only safety is judged.
     """
+    if not outcome.judged and (outcome.met or goal.after > axis.end_s):
+        return "○ not judged", "soft", None
     if outcome.at_s is not None:
         at_s = outcome.at_s if outcome.false_since_s is None else outcome.became_true_s
         verb = "✓ met" if outcome.met else "✗ broken"
         return f"{verb}, {at_s:.6g} s", "good" if outcome.met else "bad", at_s
-    if not outcome.judged and (outcome.met or goal.after > axis.end_s):
-        return "○ not judged", "soft", None
     if outcome.met:
         return "✓ held", "good", None
     mark, look = ("✗", "bad") if objected else ("○", "soft")
@@ -206,32 +206,13 @@ def _host_lane(axis: Axis, timeline: Timeline, host: str) -> str:
     for span in timeline.host_spans:
         if span.host == host:
             left, right = axis.x(span.begin_s), axis.x(span.end_s)
-            shapes.append(rect(left, right, 3, _HEIGHT - 3, span.what, _span_tooltip(span)))
+            title = f"{host} {span.what}, {period_text(span.begin_s, span.end_s)}"
+            shapes.append(rect(left, right, 3, _HEIGHT - 3, span.what, title))
             if right - left > _NAMED:
                 texts.append(text_at(left + 5, 2, span.what, f"in-{span.what}"))
     zone = timeline.zones.get(host, "")
     details = tag("small", escape(zone)) if zone else ""
     return row(host, plot(_HEIGHT, shapes, texts), details=details, look="host")
-
-
-def _span_tooltip(span: HostSpan) -> str:
-    until = "permanent" if span.end_s is None else f"to {span.end_s:.6g} s"
-    return f"{span.host} {span.what}, {span.begin_s:.6g} s {until}"
-
-
-@classes.frozen
-class _Stretch:
-    """A period with the same leader; ``leader`` is empty if there is none."""
-
-    begin_s: float
-    end_s: float
-    leader: str
-    term: int
-
-    @property
-    def text(self) -> str:
-        term = f" · term {self.term}" if self.term else ""
-        return f"{self.leader or 'nobody'}{term}"
 
 
 def leader_rows(axis: Axis, timeline: Timeline) -> Iterator[str]:
@@ -242,33 +223,18 @@ def leader_rows(axis: Axis, timeline: Timeline) -> Iterator[str]:
         ("controller manager", lambda sample: (sample.controllers, 0)),
     ]
     for name, leader_of in lanes:
-        stretches = list(_stretches(axis, timeline.samples, leader_of))
+        changes = [next(group) for _, group in groupby(timeline.samples, leader_of)]
+        times = [axis.begin_s, *(sample.at_s for sample in changes[1:]), axis.end_s]
         shapes, texts = [], []
-        for stretch in stretches:
-            left, right = axis.x(stretch.begin_s), axis.x(stretch.end_s)
-            title = f"{stretch.text}, {stretch.begin_s:.6g} s to {stretch.end_s:.6g} s"
-            look = (
-                f"h{timeline.hosts.index(stretch.leader) % _COLOURS}"
-                if stretch.leader
-                else "nobody"
-            )
+        for sample, (begin_s, end_s) in zip(changes, pairwise(times), strict=False):
+            leader, term = leader_of(sample)
+            left, right = axis.x(begin_s), axis.x(end_s)
+            text = (leader or "nobody") + (f" · term {term}" if term else "")
+            title = f"{text}, {period_text(begin_s, end_s)}"
+            look = f"h{timeline.hosts.index(leader) % _COLOURS}" if leader else "nobody"
             shapes.append(rect(left, right, 3, _HEIGHT - 3, look, title))
-            labels = (stretch.text, stretch.leader)
-            fitting = [label for label in labels if len(label) * _LETTER + 8 <= right - left]
+            fitting = [one for one in (text, leader) if len(one) * _LETTER + 8 <= right - left]
             if any(fitting):
-                look = "on" if stretch.leader else "soft"
+                look = "on" if leader else "soft"
                 texts.append(text_at(left + 5, 3, fitting[0], look, title=title))
         yield row(name, plot(_HEIGHT, shapes, texts))
-
-
-def _stretches(
-    axis: Axis, samples: Sequence[Sample], leader_of: Callable[[Sample], tuple[str, int]]
-) -> Iterator[_Stretch]:
-    """Yield the periods with the same leader; each sample applies until the next one."""
-    changes: list[tuple[float, tuple[str, int]]] = []
-    for sample in samples:
-        now = leader_of(sample)
-        if not changes or changes[-1][1] != now:
-            changes.append((sample.at_s if changes else axis.begin_s, now))
-    for (begin_s, (leader, term)), (end_s, _) in pairwise([*changes, (axis.end_s, ("", 0))]):
-        yield _Stretch(begin_s, end_s, leader, term)

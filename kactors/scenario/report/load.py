@@ -8,7 +8,7 @@ from kactors.scenario.report.axis import Axis
 from kactors.scenario.report.charts import areas
 from kactors.scenario.report.markup import heading, key, plot, rect, row, tag, text_at
 from kactors.scenario.report.series import Stretch, latency_row, requests_row
-from kactors.scenario.runner.timeline import Overload, Timeline
+from kactors.scenario.runner.timeline import Timeline
 
 _HEIGHT: Final = 48
 #: Share of a master's cores or memory from which a run without a load gets these charts.
@@ -41,9 +41,9 @@ def load_rows(
         sizes = [usage.memory_gib for usage in usages]
         memory = areas(ends, [("area running", sizes)], machine.memory_gib, _HEIGHT)
         kills = [
-            _kill_mark(axis, overload)
-            for overload in timeline.overloads
-            if overload.host == master and overload.kind == "memory"
+            rect(axis.x(kill.begin_s), axis.x(kill.begin_s), 0, _HEIGHT, "finding", kill.text)
+            for kill in timeline.overloads
+            if kill.host == master and kill.kind == "memory"
         ]
         limit = text_at(0, 0, f"{machine.memory_gib:g} GiB", "tick")
         legend = tag("div", key("finding", "killed"), class_="keys") if kills else ""
@@ -52,8 +52,3 @@ def load_rows(
         samples = [stretch.load.get(name) for stretch in stretches]
         yield latency_row(f"latency of {name}", ends, samples)
         yield requests_row(f"requests of {name}", ends, stretches, samples)
-
-
-def _kill_mark(axis: Axis, kill: Overload) -> str:
-    x = axis.x(kill.begin_s)
-    return rect(x, x, 0, _HEIGHT, "finding", kill.text)

@@ -100,6 +100,11 @@ def text_at(
     )
 
 
+def period_text(begin_s: float, end_s: float | None) -> str:
+    """Return a period for a tooltip; None stands for the end of the run."""
+    return f"{begin_s:.6g} s to " + ("the end of the run" if end_s is None else f"{end_s:.6g} s")
+
+
 def key(look: str, text: str) -> str:
     """Return a legend entry."""
     return tag("span", tag("i", class_=look) + escape(text), class_="key")

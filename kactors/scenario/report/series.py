@@ -209,15 +209,13 @@ def _nodes_row(ends: Sequence[float], stretches: Sequence[Stretch]) -> str:
 
 
 def _pods_row(ends: Sequence[float], stretches: Sequence[Stretch]) -> str:
-    pods = [stretch.pods for stretch in stretches]
+    pods = [Counter(stretch.pods) for stretch in stretches]
     values = {
-        "ready": [float(counts.get("Ready", 0)) for counts in pods],
-        "running": [
-            float(max(0, counts.get("Running", 0) - counts.get("Ready", 0))) for counts in pods
-        ],
-        "pending": [float(counts.get("Pending", 0)) for counts in pods],
-        "succeeded": [float(counts.get("Succeeded", 0)) for counts in pods],
-        "lost": [float(counts.get("Failed", 0) + counts.get("Unknown", 0)) for counts in pods],
+        "ready": [counts["Ready"] for counts in pods],
+        "running": [max(0, counts["Running"] - counts["Ready"]) for counts in pods],
+        "pending": [counts["Pending"] for counts in pods],
+        "succeeded": [counts["Succeeded"] for counts in pods],
+        "lost": [counts["Failed"] + counts["Unknown"] for counts in pods],
     }
     most = top_of(sum(layer) for layer in zip(*values.values(), strict=True))
     shapes = areas(ends, [(f"area {look}", values[look]) for look, _ in _PHASES], most, 110)

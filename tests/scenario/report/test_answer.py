@@ -28,6 +28,7 @@ from kactors.scenario.report.answer import (
 )
 from kactors.scenario.runner.outcome import Violation
 from kactors.scenario.script.administrator import Performed
+from tests.scenario.report.outcomes import sample
 from tests.scenario.shared_starts import branched
 from tests.scenario.tiny import quick, tiny
 
@@ -100,6 +101,11 @@ def test_pods_on_a_host_that_is_down_are_not_ready(violated):
     (web,) = workloads_of(violated.timeline.samples)
     assert (web.name, web.ready, web.fewest) == ("Deployment web", 2, 0)
     assert web.down_s >= 3
+
+
+def test_a_deleted_workload_has_no_pods_at_the_end():
+    (web,) = workloads_of([sample(0, workloads={"Deployment web": (2, 2)}), sample(1)])
+    assert (web.ready, web.desired, web.down_s) == (0, 0, 0)
 
 
 def test_the_page_and_the_terminal_have_the_same_order(violated, capsys):

@@ -25,7 +25,7 @@ def test_each_fault_has_a_span_with_its_hosts() -> None:
     assert 'class="felt"' in bounce
     assert "Bounce(&#x27;n1&#x27;, start=At(2), end=For(3))" in bounce
     assert "○ no effect" in loss
-    assert "permanent" in loss
+    assert "4 s to the end of the run" in loss
 
 
 def test_a_fault_of_many_hosts_names_some() -> None:
@@ -65,6 +65,11 @@ def test_what_became_of_a_goal_is_said(
     outcome = made(goals=(GoalOutcome(goal.name, met, at_s),))
     (row,) = goal_rows(_AXIS, [goal], outcome)
     assert f">{said}<" in row
+
+
+def test_a_goal_that_matched_nothing_is_not_drawn_as_met() -> None:
+    (row,) = goal_rows(_AXIS, [_LIVE], made(goals=(GoalOutcome("up", True, 20.0, judged=False),)))
+    assert ">○ not judged<" in row
 
 
 def test_a_goal_that_is_not_met_is_bad_if_somebody_objects() -> None:
