@@ -89,16 +89,12 @@ _UNITS: Final = (("_seconds", "seconds"), ("_s", "seconds"), ("_ns", "nanosecond
                  ("ppm", "millionths"))  # fmt: skip
 
 
-def _public(test: Callable[[Any], bool]) -> Iterator[tuple[str, Any]]:
-    """Yield the names that scenarios can import, apart from faults, that satisfy a condition."""
-    for name, value in sorted(loaded_names(names).items(), key=lambda item: item[0].lower()):
-        if not name.startswith("_") and not inspect.isabstract(value) and test(value):
-            yield name, value
-
-
 def public_subclasses(*bases: type) -> Iterator[tuple[str, Any]]:
     """Yield the concrete subclasses that scenarios can import, with their names."""
-    return _public(lambda value: isinstance(value, type) and issubclass(value, bases))
+    for name, value in sorted(loaded_names(names).items(), key=lambda item: item[0].lower()):
+        is_subclass = isinstance(value, type) and issubclass(value, bases)
+        if is_subclass and not name.startswith("_") and not inspect.isabstract(value):
+            yield name, value
 
 
 def _public_by_name(*wanted: str) -> Iterator[tuple[str, Any]]:
@@ -273,9 +269,7 @@ def own(topic: str, entry: ReferenceEntry) -> tuple[Parameter, ...]:
 def phrase(parameter: Parameter) -> str:
     """Return the description of a parameter, with unit and default."""
     unit = f" [{parameter.unit}]" if parameter.unit and parameter.unit != parameter.name else ""
-    default = ""
-    if parameter.default not in _SILENT:
-        default = f" [default: {parameter.default}]"
+    default = "" if parameter.default in _SILENT else f" [default: {parameter.default}]"
     return f"{parameter.name}{unit}: {parameter.text}{default}"
 
 
