@@ -64,19 +64,17 @@ def _scan(db: Database, cursor: bytes, *options: bytes) -> list[Any]:
     integer(cursor)
     settings = _options(options, {b"MATCH": 1, b"COUNT": 1, b"TYPE": 1})
     keys = _matching_keys(db, settings.get(b"MATCH", b"*"))
-    if b"TYPE" in settings:
-        keys = [
-            key for key in keys if _type_of_key(db, key).text.encode() == settings[b"TYPE"].lower()
-        ]
+    if kind := settings.get(b"TYPE"):
+        keys = [key for key in keys if _type_of_key(db, key).text.encode() == kind.lower()]
     return [b"0", keys]
 
 
 def _expire_command(unit: float) -> Command:
     def set_expiry(db: Database, key: bytes, time: bytes) -> int:
-        if db.has(key):
-            db.expire(key, integer(time) * unit)
-            return 1
-        return 0
+        seconds = integer(time) * unit
+        if exists := db.has(key):
+            db.expire(key, seconds)
+        return int(exists)
 
     return set_expiry
 
@@ -152,7 +150,8 @@ def _get_many(db: Database, key: bytes, *keys: bytes) -> list[bytes | None]:
 
 
 def _increment(db: Database, key: bytes, by: int) -> int:
-    value = integer(db.get(key, bytes) or b"0") + by
+    text = db.get(key, bytes)
+    value = by if text is None else integer(text) + by
     db.put(key, b"%d" % value, db.left(key))
     return value
 
@@ -183,14 +182,13 @@ def _hash_get_all(db: Database, key: bytes) -> dict[bytes, bytes]:
     return dict(db.get(key, dict) or {})
 
 
-def _hash_get_many(db: Database, key: bytes, *fields: bytes) -> list[bytes | None]:
-    stored = _hash_get_all(db, key)
-    return [stored.get(field) for field in fields]
+def _hash_get_many(db: Database, key: bytes, field: bytes, *fields: bytes) -> list[bytes | None]:
+    return list(map(_hash_get_all(db, key).get, (field, *fields)))
 
 
-def _hash_delete(db: Database, key: bytes, *fields: bytes) -> int:
+def _hash_delete(db: Database, key: bytes, field: bytes, *fields: bytes) -> int:
     stored = db.change(key, dict)
-    count = sum(stored.pop(field, None) is not None for field in fields)
+    count = sum(stored.pop(name, None) is not None for name in (field, *fields))
     db.drop_empty(key)
     return count
 
@@ -216,10 +214,10 @@ def _push_command(*, left: bool) -> Command:
 
 def _pop_command(*, left: bool) -> Command:
     def pop_values(db: Database, key: bytes, count: bytes | None = None) -> Any:
+        wanted = 1 if count is None else integer(count)
         if not db.get(key, list):
             return None
         items = db.change(key, list)
-        wanted = 1 if count is None else integer(count)
         taken = [items.pop(0 if left else -1) for _ in range(min(wanted, len(items)))]
         db.drop_empty(key)
         return taken[0] if count is None else taken

@@ -1,5 +1,6 @@
 """A Redis database: keys with typed values and expiry times."""
 
+from collections import Counter
 from collections.abc import Callable
 from typing import Any, Final, TypeVar
 
@@ -23,7 +24,7 @@ class Database:
 
     def __init__(self, now: Callable[[], float]) -> None:
         self.values: dict[bytes, Any] = {}
-        self.versions: dict[bytes, int] = {}
+        self.versions: Counter[bytes] = Counter()
         self._now = now
         self._ends: dict[bytes, float] = {}
 
@@ -45,7 +46,7 @@ class Database:
         value = self.get(key, kind)
         if value is None:
             value = self.values[key] = kind()
-        self._increment_version(key)
+        self.versions[key] += 1
         return value
 
     def put(self, key: bytes, value: Any, seconds: float | None = None) -> None:
@@ -61,7 +62,7 @@ class Database:
     def delete(self, key: bytes) -> bool:
         """Delete a key; return whether it existed."""
         self._ends.pop(key, None)
-        self._increment_version(key)
+        self.versions[key] += 1
         return self.values.pop(key, None) is not None
 
     def has(self, key: bytes) -> bool:
@@ -77,11 +78,8 @@ class Database:
         self._ends.pop(key, None)
         if seconds is not None:
             self._ends[key] = self._now() + seconds
-        self._increment_version(key)
+        self.versions[key] += 1
 
     def left(self, key: bytes) -> float | None:
         """Return the seconds until a key expires; None if it does not."""
         return self._ends[key] - self._now() if key in self._ends else None
-
-    def _increment_version(self, key: bytes) -> None:
-        self.versions[key] = self.versions.get(key, 0) + 1

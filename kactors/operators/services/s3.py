@@ -81,15 +81,14 @@ class S3:
         try:
             _refuse_subresources(request.query)
             if not bucket:
-                return _xml_response("ListAllMyBucketsResult", _buckets_xml(self.buckets))
+                buckets = [{"Name": name, "CreationDate": _iso_time(0.0)} for name in self.buckets]
+                return _xml_response("ListAllMyBucketsResult", {"Buckets": {"Bucket": buckets}})
             if not key:
                 return self._handle_bucket(request, bucket)
             return self._handle_object(request, bucket, key)
         except S3Error as problem:
-            text = _xml_elements(
-                {"Code": problem.code, "Message": problem.code, "Resource": request.path}
-            )
-            return _xml_response("Error", text, status=problem.status)
+            error = {"Code": problem.code, "Message": problem.code, "Resource": request.path}
+            return _xml_response("Error", error, status=problem.status)
 
     def _bucket_objects(self, bucket: str) -> dict[str, Stored]:
         if bucket not in self.buckets:
@@ -114,15 +113,14 @@ class S3:
                 del self.buckets[name]
                 return ServiceResponse(204)
             case "GET" if "location" in request.query:
-                return _xml_response("LocationConstraint", "")
+                return _xml_response("LocationConstraint", {})
             case "GET" if "uploads" not in request.query:
                 return _list_objects(name, objects, request.query)
             case "POST" if "delete" in request.query:
-                keys = re.findall(r"<Key>(.*?)</Key>", request.body.decode())
+                keys = list(map(unescape, re.findall(r"<Key>(.*?)</Key>", request.body.decode())))
                 for key in keys:
-                    objects.pop(unescape(key), None)
-                gone = "".join(f"<Deleted><Key>{key}</Key></Deleted>" for key in keys)
-                return _xml_response("DeleteResult", gone)
+                    objects.pop(key, None)
+                return _xml_response("DeleteResult", {"Deleted": [{"Key": key} for key in keys]})
         raise S3Error(501, "NotImplemented")
 
     # -- objects -------------------------------------------------------------------------------
@@ -137,8 +135,10 @@ class S3:
                 source = unquote(request.headers["x-amz-copy-source"]).lstrip("/")
                 other, _, original = source.partition("/")
                 copied = _require_object(self._bucket_objects(other), original)
-                stored = _store_object(objects, key, copied.body, copied.headers)
-                return _xml_response("CopyObjectResult", _xml_elements({"ETag": stored.tag}))
+                replaces = request.headers.get("x-amz-metadata-directive") == "REPLACE"
+                headers = request.headers if replaces else copied.headers
+                stored = _store_object(objects, key, copied.body, headers)
+                return _xml_response("CopyObjectResult", {"ETag": stored.tag})
             case "PUT":
                 stored = _store_object(objects, key, _body(request), request.headers)
                 return ServiceResponse(headers={"ETag": stored.tag})
@@ -153,13 +153,12 @@ class S3:
         """Handle a request of a multipart upload: start, part, completion or abortion."""
         if request.method in {"GET", "HEAD"} or "x-amz-copy-source" in request.headers:
             raise S3Error(501, "NotImplemented")
-        place = _xml_elements({"Bucket": bucket, "Key": key})
+        place = {"Bucket": bucket, "Key": key}
         if request.method == "POST" and "uploads" in request.query:
             self._begun += 1
             name = f"upload-{self._begun}"
             self._uploads[name] = (request.headers, {})
-            content = place + _xml_elements({"UploadId": name})
-            return _xml_response("InitiateMultipartUploadResult", content)
+            return _xml_response("InitiateMultipartUploadResult", {**place, "UploadId": name})
         name = request.query.get("uploadId", "")
         if name not in self._uploads:
             raise S3Error(404, "NoSuchUpload")
@@ -176,7 +175,7 @@ class S3:
         del self._uploads[name]
         body = b"".join(parts[number] for number in wanted)
         tag = _store_object(self.buckets[bucket], key, body, headers).tag
-        return _xml_response("CompleteMultipartUploadResult", place + _xml_elements({"ETag": tag}))
+        return _xml_response("CompleteMultipartUploadResult", {**place, "ETag": tag})
 
 
 def _refuse_subresources(query: Mapping[str, str]) -> None:
@@ -254,26 +253,25 @@ def _get_object(stored: Stored, wanted: str) -> ServiceResponse:
 # -- XML -----------------------------------------------------------------------------------------
 
 
-def _xml_response(name: str, content: str, *, status: int = 200) -> ServiceResponse:
+def _xml_response(name: str, content: Mapping[str, Any], *, status: int = 200) -> ServiceResponse:
     space = "" if name == "Error" else f" {_SPACE}"
-    text = f'<?xml version="1.0" encoding="UTF-8"?><{name}{space}>{content}</{name}>'
+    text = f'<?xml version="1.0" encoding="UTF-8"?><{name}{space}>{_xml(content)}</{name}>'
     return ServiceResponse(status, text.encode(), {"Content-Type": "application/xml"})
 
 
-def _xml_elements(values: Mapping[str, Any]) -> str:
-    return "".join(f"<{name}>{escape(str(value))}</{name}>" for name, value in values.items())
+def _xml(content: Any) -> str:
+    """Return a text, or an element for each key of a mapping; a list repeats its element."""
+    if not isinstance(content, Mapping):
+        return escape(str(content))
+    return "".join(
+        f"<{name}>{_xml(member)}</{name}>"
+        for name, value in content.items()
+        for member in (value if isinstance(value, list) else [value])
+    )
 
 
 def _iso_time(at: float) -> str:
     return time.strftime("%Y-%m-%dT%H:%M:%S.000Z", time.gmtime(at))
-
-
-def _buckets_xml(names: Mapping[str, Any]) -> str:
-    date = _iso_time(0.0)
-    buckets = (
-        f"<Bucket>{_xml_elements({'Name': n, 'CreationDate': date})}</Bucket>" for n in names
-    )
-    return f"<Buckets>{''.join(buckets)}</Buckets>"
 
 
 def _list_objects(
@@ -283,34 +281,25 @@ def _list_objects(
     prefix, delimiter = query.get("prefix", ""), query.get("delimiter", "")
     after = query.get("continuation-token") or query.get("start-after") or query.get("marker", "")
     limit = min(_LISTED_MAX, int(query.get("max-keys", _LISTED_MAX)))
-    entries: dict[str, str] = {}
-    last = ""
-    more = False
-    for key in sorted(objects):
-        if not key.startswith(prefix) or key <= after:
-            continue
-        rest = key[len(prefix) :]
-        common = delimiter and delimiter in rest
-        name = prefix + rest.partition(delimiter)[0] + delimiter if common else key
-        if name not in entries and len(entries) >= limit:
-            more = True
-            break
-        last = key
-        if common:
-            entries[name] = f"<CommonPrefixes>{_xml_elements({'Prefix': name})}</CommonPrefixes>"
-            continue
-        stored = objects[key]
-        about = {
-            "Key": key,
-            "LastModified": _iso_time(stored.at),
-            "ETag": stored.tag,
-            "Size": len(stored.body),
-        }
-        entries[name] = (
-            f"<Contents>{_xml_elements({**about, 'StorageClass': 'STANDARD'})}</Contents>"
-        )
-    facts = {"Name": bucket, "Prefix": prefix, "KeyCount": len(entries), "MaxKeys": limit}
-    facts |= {"IsTruncated": str(more).lower()}
+    last_keys: dict[str, str] = {}  # of each entry, which is a key or a common prefix
+    folders: set[str] = set()
+    for key in sorted(key for key in objects if key.startswith(prefix) and key > after):
+        end = key.find(delimiter, len(prefix)) if delimiter else -1
+        name = key if end < 0 else key[: end + len(delimiter)]
+        last_keys[name] = key
+        if end >= 0:
+            folders.add(name)
+    names = list(last_keys)[:limit]
+    more = 0 < len(names) < len(last_keys)
+    result: dict[str, Any] = {"Name": bucket, "Prefix": prefix, "KeyCount": len(names)}
+    result |= {"MaxKeys": limit, "IsTruncated": str(more).lower()}
     if more:
-        facts |= {"NextContinuationToken": last, "NextMarker": last}
-    return _xml_response("ListBucketResult", _xml_elements(facts) + "".join(entries.values()))
+        result["NextContinuationToken"] = result["NextMarker"] = last_keys[names[-1]]
+    result["Contents"] = [_entry(name, objects[name]) for name in names if name not in folders]
+    result["CommonPrefixes"] = [{"Prefix": name} for name in names if name in folders]
+    return _xml_response("ListBucketResult", result)
+
+
+def _entry(key: str, stored: Stored) -> dict[str, Any]:
+    entry = {"Key": key, "LastModified": _iso_time(stored.at), "ETag": stored.tag}
+    return {**entry, "Size": len(stored.body), "StorageClass": "STANDARD"}

@@ -75,6 +75,11 @@ DIALOGUES: dict[str, list[tuple[str, str]]] = {
     "errors": [
         ("SET a x", OK),
         ("INCR a", "-ERR value is not an integer or out of range"),
+        (several(text("SET"), text("empty"), text("")), OK),
+        ("INCR empty", "-ERR value is not an integer or out of range"),
+        ("EXPIRE none x", "-ERR value is not an integer or out of range"),
+        ("HDEL h", "-ERR wrong number of arguments for 'hdel' command"),
+        ("HMGET h", "-ERR wrong number of arguments for 'hmget' command"),
         ("HGET a x", "-WRONGTYPE Operation against a key holding the wrong kind of value"),
         ("GET", "-ERR wrong number of arguments for 'get' command"),
         ("SET a x y", "-ERR syntax error"),

@@ -92,6 +92,25 @@ def test_an_upload_in_parts_is_an_object_at_its_end(ask: Any) -> None:
     assert "<Bucket>backups</Bucket>" in answers[4][1]  # minio-go takes it for an error otherwise
 
 
+def test_a_list_of_no_keys_has_no_next_page(ask: Any) -> None:
+    answers = ask(S3("b"), lambda: send(("PUT", "/b/a", "", {}), ("GET", "/b?max-keys=0", "", {})))
+    assert "<IsTruncated>false<" in answers[1][1]
+
+
+def test_a_copy_gets_new_metadata_only_on_request(ask: Any) -> None:
+    server, copy = S3("b"), {"x-amz-copy-source": "/b/a", "x-amz-meta-by": "you"}
+    ask(
+        server,
+        lambda: send(
+            ("PUT", "/b/a", "", {"x-amz-meta-by": "me"}),
+            ("PUT", "/b/kept", "", copy),
+            ("PUT", "/b/new", "", {**copy, "x-amz-metadata-directive": "REPLACE"}),
+        ),
+    )
+    authors = {key: stored.headers["x-amz-meta-by"] for key, stored in server.buckets["b"].items()}
+    assert authors == {"a": "me", "kept": "me", "new": "you"}
+
+
 def test_a_missing_object_is_missing_for_a_conditional_request_too(ask: Any) -> None:
     answers = ask(S3("b"), lambda: send(("GET", "/b/none", "", {"If-Match": '"0"'})))
     assert codes(answers) == [(404, "NoSuchKey")]
