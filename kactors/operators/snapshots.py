@@ -121,7 +121,7 @@ class Snapshots:
     def _all_facts(self) -> Iterator[Fact]:
         for plural in self._truth.names():
             for key, obj in () if plural in _DERIVED else self._truth.objects(plural).items():
-                if key[0] == "kube-system" or key[1].startswith("system:"):
+                if key[1].startswith("system:"):
                     continue
                 known = self._facts.get((plural, *key))
                 if known is None or known[0] is not obj:
@@ -132,13 +132,14 @@ class Snapshots:
         # The templates of workloads are compared instead of their pods, which may rightly lag.
         is_derived = plural == "pods" and (owner_of_controller(obj) or {}).get("kind") in _WORKLOADS
         is_foreign = LEADER_RECORD in annotations_of(obj) or is_stand_in(obj)
-        if is_derived or is_foreign or is_being_deleted(obj):
+        # CoreDNS has some of the values by which changes are traced, such as a priority class.
+        is_dns = key[0] == "kube-system" and labels_of(obj).get("k8s-app") == "kube-dns"
+        if is_derived or is_foreign or is_dns or is_being_deleted(obj):
             return
         prefix = field(obj, "metadata", "generateName")
         title = thing(plural, key[0], f"{prefix}*" if prefix else key[1], obj)
         content: Object = {key: value for key, value in obj.items() if key not in _NOT_CONTENT}
-        content["metadata"] = {"labels": dict(labels_of(obj))}
-        content["metadata"]["annotations"] = dict(annotations_of(obj))
+        content["metadata"] = {"labels": {**labels_of(obj)}, "annotations": {**annotations_of(obj)}}
         if title == self._subject:
             conditions = dict.fromkeys(true_conditions(obj.get("status")), True)
             content = {"status": {**stable_status(obj.get("status")), "conditions": conditions}}

@@ -46,12 +46,12 @@ class _Batch:
     """The results of one copy; the first one of a sample also has what it does without a change.
 
     Attributes:
-        loop: the busy loop that the operator has entered without any change.
+        violation: the signature of a violation that has come without any change.
     """
 
     reactions: list[list[Reaction]]
     watched: tuple[Baseline, Snapshot, Sequence[SimulatedCall]] | None = None
-    loop: str = ""
+    violation: str = ""
 
 
 @attrs.define
@@ -86,11 +86,10 @@ class SpecCampaign:
         reaction_s = ceil(first_write_s - min(step.at_s for step in workload.scenario.script))
         times = [event.at_s for event in observed.events if event.at_s <= observed.quiet_s]
         baseline = Baseline(
-            sample,
+            subject.stored,
             thing("", namespace_of(sample), name_of(sample), sample),
             quiet_s=min(_QUIET_S[0] + max(0, reaction_s - 1) * 2, _QUIET_S[1]),
             start_s=ceil(max((later - at_s for at_s, later in pairwise(times)), default=0)) + 15,
-            status=subject.stored.get("status"),
             settles=settles,
             log_shapes=frozenset(shape_of(text) for _, text in readable(observed.log)),
         )
@@ -184,6 +183,8 @@ class SpecCampaign:
         batch = in_copy(partial(_run_experiments, stage, checks.baseline, [experiment]))
         if isinstance(batch, Death):
             return self._give_up(sample, f"the process that created it {batch.why}")
+        if batch.violation:
+            return self._give_up(sample, f"another cluster did not start ({batch.violation})")
         checks.usual = batch.reactions[0][0]
         return checks.usual.seconds
 
@@ -217,10 +218,10 @@ class SpecCampaign:
                 ledger.note_calls(checks.baseline.title, self.stages.name, calls)
                 checks.asks |= bool(calls)
                 sample.is_watched = True
-            if batch.loop:
+            if signature := batch.violation:
                 unchanged = Probe("there and back", (), 0)
-                checks.suspicions.append(Suspicion("busy loop", "", unchanged, (), batch.loop))
-                return self._give_up(sample, "the operator enters a busy loop without any change")
+                checks.suspicions.append(Suspicion("violation", signature, unchanged, (), ""))
+                return self._give_up(sample, f"its run fails without any change ({signature})")
             for probe, reactions in zip(probes, batch.reactions, strict=False):
                 ledger.checkpoint.save(
                     self._key(sample, probe), [one.as_json() for one in reactions]
@@ -319,6 +320,6 @@ def _run_experiments(
 ) -> _Batch:
     experimenter = Experimenter(stage, baseline)
     watched = (*experimenter.watch(), stage.observation.result().calls) if watches else None
-    if experimenter.loop:
-        return _Batch([], watched, experimenter.loop)
+    if experimenter.violation:
+        return _Batch([], watched, experimenter.violation)
     return _Batch(experimenter.run(experiments, deadline), watched)

@@ -6,7 +6,6 @@ becomes a finding only if an ordinary scenario with long timeouts shows it again
 """
 
 import json
-import re
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Final
@@ -25,6 +24,7 @@ from kactors.operators.spec_rules import (
     arrived,
     by_area,
     controls,
+    crash_at,
     has_control,
     is_effect,
     left_over,
@@ -114,7 +114,9 @@ class SpecChecks:
         elif probe.changes[1:]:
             self._learn_shared_creation(probe, first)
         elif last.is_fatal:
-            self._learn_failure(probe, reactions)
+            self.effects.fleeting.update(probe.change.edits)
+            key, text = crash_at(last.crash) if last.crash else (last.violation, "")
+            self._suspect("crashes" if last.crash else "violation", key, probe, reactions, text)
         elif first.refused:
             return
         elif probe.mode == "there and back":
@@ -132,18 +134,6 @@ class SpecChecks:
         elif not (first.objection or first.waiting):
             self._learn_hurried_change(probe, first)
         self._suspect_ignored_fields()
-
-    def _learn_failure(self, probe: Probe, reactions: Sequence[Reaction]) -> None:
-        last = reactions[-1]
-        self.effects.fleeting.update(probe.change.edits)
-        if last.loop:
-            # Different fields that lead to the same calls are probably one bug.
-            key = re.sub(r"[\d.]+", "", last.loop)
-            self._suspect("busy loop", key, probe, reactions, last.loop)
-        else:
-            text = f"The operator crashes ({last.crash})"
-            # Several lines of one function usually lack the same check.
-            self._suspect("crashes", re.sub(r":\d+ ", " ", last.crash), probe, reactions, text)
 
     def _split(self, probe: Probe, *, are_planned: bool = False) -> None:
         """Queue the edits of a change one by one, because one may have spoiled the others."""

@@ -1,5 +1,6 @@
 """Confirms the suspicions about a sample with ordinary scenarios, and makes findings of them."""
 
+import re
 from functools import partial
 from math import ceil
 from typing import Final
@@ -13,10 +14,11 @@ from kactors.forks.forked_process import Death
 from kactors.operators.component import component_of
 from kactors.operators.findings import Found, Sighting, evidence_of
 from kactors.operators.ledger import Ledger
-from kactors.operators.logs import PANIC
+from kactors.operators.logs import PANIC, panic_place
 from kactors.operators.plans import Perturbed
 from kactors.operators.snapshots import Has
 from kactors.operators.spec_probes import Suspicion
+from kactors.operators.spec_rules import crash_at
 from kactors.operators.spec_sample import Sample
 from kactors.operators.stage import Stages, Trial
 from kactors.scenario.assertions.container_predicates import Logged
@@ -33,6 +35,7 @@ _ALSO_MAX: Final = 40
 _HEADLINES: Final = {
     "crashes": "the operator crashes",
     "busy loop": "the operator enters a busy loop",
+    "violation": "an invariant is violated",
     "stays": "a value stays after it was removed",
     "not applied": "a change is not applied",
     "no effect": "a field has no effect",
@@ -109,7 +112,8 @@ class Confirmations:
             if isinstance(trial, Death):
                 self.ledger.lost.append(f"{probe}: its process {trial.why}")
                 return 0.0
-            if trial.outcome.violations and trial.outcome.violations[0].by in {"goal", "program"}:
+            # The run of a correct operator need not settle, for example after a bad value.
+            if trial.outcome.violations and trial.outcome.violations[0].by != "liveness":
                 self._note_finding(sample, suspicion, trial)
             return trial.outcome.timeline.phases["end"]
 
@@ -118,7 +122,7 @@ class Confirmations:
 
     def _goals(self, suspicion: Suspicion, after_s: int, within_s: int) -> list[Goal]:
         """Return the goals that a correct operator meets."""
-        if suspicion.rule == "busy loop":  # an oracle reports it, so the run only has to last
+        if suspicion.rule == "violation":  # an oracle reports it, so the run only has to last
             return [
                 Eventually("the cluster settles", suspicion.expected, after=after_s + _CONFIRM_S)
             ]
@@ -134,25 +138,29 @@ class Confirmations:
         return [Eventually("the state follows the spec", predicate, within_s, after=after_s)]
 
     def _note_finding(self, sample: Sample, suspicion: Suspicion, trial: Trial) -> None:
-        violation = trial.outcome.violations[0]
-        if violation.signature == BUSY_LOOP:  # also if it has begun too late for the experiment
-            suspicion = attrs.evolve(suspicion, rule="busy loop", text=violation.text, wrongs=())
-        elif suspicion.rule == "busy loop" or (violation.by == "program") > (
-            suspicion.rule == "crashes"
-        ):
-            return  # its experiment has shown something else, so this run is another matter
+        violation, probe, steps = trial.outcome.violations[0], suspicion.probe, suspicion.steps
+        # The run is longer than the experiment, and may have a restart, so it may fail otherwise.
+        if violation.signature == BUSY_LOOP:
+            key = re.sub(r"[\d.]+", "", violation.text)  # the same calls are probably one bug
+            suspicion = Suspicion("busy loop", key, probe, steps, violation.text)
+        elif violation.by == "program":
+            key, text = crash_at(panic_place(trial.observed.log) or "it ends")
+            suspicion = Suspicion("crashes", key, probe, steps, text)
+        elif violation.by != "goal":
+            suspicion = Suspicion("violation", violation.signature, probe, steps, violation.text)
+        elif suspicion.rule == "violation":
+            return  # it has not come again
         self._confirmed.add(_subject_of(suspicion))
         if suspicion.cause in self._findings:
             self._add_to_finding(sample, suspicion)
             return
-        perturbed = Perturbed(PATTERN, suspicion.description, trial.outcome.scenario.plan)
-        perturbed = attrs.evolve(
-            perturbed, at_s=max((step.at_s for step in trial.outcome.scenario.script), default=0)
-        )
+        scenario = trial.outcome.scenario
+        last_s = max((step.at_s for step in scenario.script), default=0)
+        perturbed = Perturbed(PATTERN, suspicion.description, scenario.plan, at_s=last_s)
         about = suspicion.wrongs[0].fact.title if suspicion.wrongs else ""
         evidence = attrs.evolve(evidence_of(perturbed, trial, sample.observed, about), usual=())
         text = _INTRODUCTIONS.get(suspicion.rule, "") + suspicion.text
-        if (suspicion.rule, suspicion.probe.mode) == ("not applied", "in new part"):
+        if (suspicion.rule, probe.mode) == ("not applied", "in new part"):
             text = f"The change only has an effect if it comes with its part: {suspicion.text}"
         if suspicion.rule == "crashes":
             panics = (line for _, line in evidence.log if PANIC.search(line))

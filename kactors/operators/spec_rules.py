@@ -22,7 +22,7 @@ from kactors.operators.spec_runs import Reaction
 
 Rule = Literal[
     "crashes", "busy loop", "stays", "not applied", "no effect", "no recovery", "not recreated",
-    "never up",
+    "never up", "violation",
 ]  # fmt: skip
 
 #: Objects that go on doing something if they are left behind. Secrets, ConfigMaps and PVCs are
@@ -68,6 +68,11 @@ class Wrong:
         if fact.path == EXISTS:
             return f"{fact.title} {'is missing' if self.is_wanted else 'still exists'}"
         return f"{fact.title} {'lacks' if self.is_wanted else 'still has'} {fact.text}"
+
+
+def crash_at(place: str) -> tuple[str, str]:
+    """Return the key and the text of a crash; lines of one function usually lack the same check."""
+    return re.sub(r":\d+ ", " ", place), f"The operator crashes ({place})"
 
 
 def markers_of(change: SpecChange) -> list[str]:
@@ -266,6 +271,6 @@ def has_control(rule: Rule, fact: Fact, changed: set[str] | None) -> bool:
     """Return whether the operator has done work like that which a wrong fact lacks."""
     if changed is None or fact.part in changed:
         return True
-    if fact.kind == "PersistentVolumeClaim":  # nothing else changes one
+    if fact.kind == _CLAIM:  # nothing else changes one
         return any(part.endswith(" template") for part in changed)
     return fact.path == EXISTS and rule != "not recreated" and bool(changed)

@@ -82,7 +82,7 @@ class Reaction:
         seconds: the time until the cluster was quiet.
         refused: the error with which the API server or a webhook has refused a step.
         crash: the place or the text of the operator's crash.
-        loop: the description of the busy loop that the operator has entered.
+        violation: the signature of the violation that has ended the run, such as a busy loop.
         waiting: what has not settled, such as a pod that is pending.
         objection: the log line, Event or status with which the operator has declined the change.
         asked: whether the operator has called something that cannot answer here.
@@ -111,7 +111,7 @@ class Reaction:
     delay_s: int = 0
     written_s: int = 0
     was_brief: bool = False
-    loop: str = ""
+    violation: str = ""
     passing: Snapshot = attrs.field(default=frozenset(), converter=_as_snapshot)
 
     @property
@@ -126,8 +126,8 @@ class Reaction:
 
     @property
     def is_fatal(self) -> bool:
-        """True if the operator has crashed, or is in a busy loop."""
-        return bool(self.crash or self.loop)
+        """True if the operator has crashed, or a violation has ended the run."""
+        return bool(self.crash or self.violation)
 
     @property
     def is_refused(self) -> bool:
@@ -150,8 +150,10 @@ class Reaction:
     @property
     def summary(self) -> str:
         """The reaction in a few words."""
+        if self.violation == BUSY_LOOP:
+            return "the operator enters a busy loop"
         if self.is_fatal:
-            return "the operator enters a busy loop" if self.loop else "the operator crashes"
+            return "the operator crashes" if self.crash else self.violation
         if self.refused:
             return "refused"
         kinds = sorted({fact.kind for fact in self.effects if not fact.path.startswith("status.")})
@@ -177,13 +179,13 @@ class Baseline:
     """What an operator does without any change.
 
     Attributes:
-        title: the kind and name of the resource that is changed.
+        sample: the resource that is changed, as it is stored after its creation.
+        title: its kind and name.
         quiet_s: the time without changes after which the operator counts as done.
         start_s: the longest time in which nothing changes while a pod starts.
         log_shapes: the lines that it prints and the Events that it records anyway; see `shape_of`.
         drifting: the objects and paths whose values change by themselves.
         rewritten: those that the operator writes anyway, even if only for a moment.
-        status: the resource's status after its creation.
         settles: whether the sample's pods become ready. If not, they are ignored: the operator
             may replace them again and again.
         delays: the times that its first reactions to changes have taken so far.
@@ -196,7 +198,6 @@ class Baseline:
     start_s: int
     log_shapes: frozenset[str] = frozenset()
     drifting: frozenset[tuple[str, str]] = frozenset()
-    status: Any = None
     settles: bool = True
     delays: tuple[int, ...] = ()
     late_rolls: tuple[bool, ...] = ()
@@ -229,11 +230,6 @@ class Baseline:
         is_late = reaction.written_s > learned.patience_s(has_reacted=True)
         return attrs.evolve(learned, late_rolls=(*self.late_rolls, is_late))
 
-    @property
-    def always_declines(self) -> bool:
-        """True if the usual status already has words with which changes are declined."""
-        return bool(_DECLINES.search(json.dumps(self.status)))
-
 
 class Experimenter:
     """Runs experiments; this uses up the cluster, so create it in a copy of the process."""
@@ -244,7 +240,7 @@ class Experimenter:
         self._baseline = baseline
         self._snapshots = Snapshots(environment.truth, baseline.title)
         self._pod_changes = self._pod_moves = self._pod_starts = 0
-        self._resource: Object = {}
+        self._resource = baseline.sample  # a patch that changes nothing is not stored
         self._original: Object = {}  # the resource before its first change in this copy
         self._warning = ""
         self._written: set[Fact] = set()  # in the present step
@@ -270,10 +266,9 @@ class Experimenter:
             self._resource, self._original = after, self._original or change.before or {}
 
     @property
-    def loop(self) -> str:
-        """The description of the busy loop that the operator is in; empty if there is none."""
-        violations = self._environment.violations
-        return next((one.text for one in violations if one.signature == BUSY_LOOP), "")
+    def violation(self) -> str:
+        """The signature of the violation that has ended the run; empty if there is none."""
+        return next((one.signature for one in self._environment.violations), "")
 
     def snapshot(self) -> Snapshot:
         """Return the present facts, without those that change by themselves."""
@@ -290,7 +285,7 @@ class Experimenter:
             for _ in range(IDLE_S):
                 view = environment.second()
                 drifting.update(fact[:2] for fact in self._snapshots.take() ^ base)
-                if self.loop:
+                if self.violation:
                     break
         texts = [text for _, text in readable(self._stage.observation.lines_since(-inf))]
         texts += (str(event.get("message")) for event in view.truth.objects("events").values())
@@ -318,7 +313,8 @@ class Experimenter:
                     break  # the operator ignores the next changes until it retries
                 last = reactions[-1]
                 is_spoiled = last.is_fatal or last.waiting or (last.refused and reactions[1:])
-                is_amended = self._resource.get("spec") != self._original.get("spec")
+                spec = self._resource.get("spec")
+                is_amended = self._original and self._original.get("spec") != spec
                 is_late = self._environment.clock.now_s > until_s or monotonic() > deadline
                 if is_spoiled or is_amended or is_late or not all(map(_is_inert, last.changed)):
                     break
@@ -357,7 +353,7 @@ class Experimenter:
             reaction,
             refused=next(problems, ""),
             crash=crash,
-            loop=self.loop,
+            violation=self.violation,
             passing=frozenset(
                 fact
                 for fact in self._written - reaction.changed
@@ -432,10 +428,12 @@ class Experimenter:
             if _DECLINES.search(text) or (is_error(text) and not only_explicit)
             if shape_of(text) not in usual and not _ACCIDENTS.search(text)
         ]
-        status = json.dumps(self._resource.get("status"))
+        before, status = (
+            json.dumps(obj.get("status")) for obj in (self._baseline.sample, self._resource)
+        )
         is_meant = not only_explicit or bool(_DECLINES.search(self._warning))
         texts += [self._warning] * (is_meant and shape_of(self._warning) not in usual)
-        texts += [status] * bool(_DECLINES.search(status) and not self._baseline.always_declines)
+        texts += [status] * bool(_DECLINES.search(status) and not _DECLINES.search(before))
         return self._environment.redactor.mask(next(filter(None, texts), ""))[-300:]
 
 

@@ -116,6 +116,49 @@ def test_a_change_after_which_the_operator_adds_to_the_spec_is_named_and_spoils_
     assert warning.endswith(": service.fields-set and service.labels-set")
 
 
+@pytest.mark.slow
+@pytest.mark.usefixtures("widgets", "one_node")
+@pytest.mark.parametrize(
+    ("bugs", "workload", "headline", "cause", "words"),
+    [
+        ("remembers expects", "deleted", "the operator crashes", "Service w is deleted", "start"),
+        ("expires", "port-set", "the operator crashes", "nothing is changed", "expired"),
+        ("forces", "port-set", "an invariant is violated", "spec.service.port = 31002", "twice"),
+    ],
+)
+def test_a_violation_is_a_finding_in_whichever_run_it_comes(bugs, workload, headline, cause, words):
+    _, result = perturbed(bugs, "--pattern=spec", f"--workload={workload}")
+    (failure,) = result["failures"]
+
+    assert (failure["signature"], failure["what"]) == (f"spec: {headline}", cause)
+    assert words in failure["text"]
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("widgets", "prompt_operator")
+def test_the_objects_of_an_operator_in_kube_system_are_judged():
+    manifests, program = Path("widgets.yaml"), Path("widget.py")
+    manifests.write_text(
+        manifests.read_text().replace("name: w}", "name: w, namespace: kube-system}")
+    )
+    program.write_text(program.read_text().replace("namespaces/default", "namespaces/kube-system"))
+    _, result = perturbed("merges", "--pattern=spec", "--workload=service.fields", "--runs=1")
+    (failure,) = result["failures"]
+
+    assert "Service kube-system/w still has metadata.annotations." in failure["text"]
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("widgets", "prompt_operator")
+def test_a_field_that_gets_its_default_back_is_not_taken_for_an_addition_to_the_spec():
+    manifests = Path("widgets.yaml")
+    manifests.write_text(manifests.read_text().replace("minimum: 1", "default: 80"))
+    _, result = perturbed("", "--pattern=spec", "--workload=port-removed", "--runs=1")
+
+    assert result["runs"] == 1
+    assert "has added to the spec" not in str(result["warnings"])
+
+
 def part(required=(), **properties):
     return {"type": "object", "properties": properties, "required": list(required)}
 

@@ -5,6 +5,9 @@
 * ``ignores``: it does not read ``spec.service.labels``.
 * ``crashes``: it needs ``spec.service``, which is optional.
 * ``remembers``: it does not create a Service a second time.
+* ``expects``: it does not start if a Service that it has created is missing.
+* ``expires``: it no longer runs 50 seconds after it has created the Service.
+* ``forces``: it keeps a StatefulSet, and deletes its pod by force when the port changes.
 * ``declines``: no bug; it refuses to change the port, and says so.
 * ``defaults``: no bug; it works only if the ConfigMap ``widget-defaults`` exists.
 * ``greeted``: no bug; it first reads the greeting of its database.
@@ -23,6 +26,7 @@ import sys
 import time
 import urllib.error
 import urllib.request
+from datetime import datetime
 from pathlib import Path
 
 CONFIG = json.loads(Path(os.environ.get("KUBECONFIG", os.devnull)).read_text() or "null")
@@ -52,6 +56,18 @@ def has_greeted(metadata):
     return False
 
 
+def restart_by_force(metadata, *, is_changed):
+    """Keep a StatefulSet whose pod is slow to stop, and do not wait for that."""
+    labels, slow = {"app": "db"}, {"behaviour.kactors.dev/stop-seconds": "20"}
+    pod = {"containers": [{"name": "db", "image": "db:1"}]}
+    template = {"metadata": {"labels": labels, "annotations": slow}, "spec": pod}
+    spec = {"selector": {"matchLabels": labels}, "template": template}
+    path = "/apis/apps/v1/namespaces/default/statefulsets"
+    call("POST", path, {"metadata": metadata, "spec": spec})
+    if is_changed:
+        call("DELETE", f"{CORE}/pods/{metadata['name']}-0?gracePeriodSeconds=0")
+
+
 def reconcile(widget):
     """Make the Service what the Widget asks for."""
     name, uid = widget["metadata"]["name"], widget["metadata"]["uid"]
@@ -71,6 +87,11 @@ def reconcile(widget):
         call("PUT", f"/apis/example.test/v1/namespaces/default/widgets/{name}", noted)
     old = call("GET", f"{CORE}/services/{name}")
     annotations, port = wish.get("annotations", {}), wish.get("port", 80)
+    if old and "forces" in sys.argv:
+        restart_by_force(metadata, is_changed=port != old["spec"]["ports"][0]["port"])
+    if old and "expires" in sys.argv:
+        created = datetime.fromisoformat(old["metadata"]["creationTimestamp"])
+        assert time.time() < created.timestamp() + 50, "expired"
     if old and "merges" in sys.argv:
         annotations = old["metadata"].get("annotations", {}) | annotations
     if old and {"once", "declines"} & {*sys.argv} and port != old["spec"]["ports"][0]["port"]:
@@ -94,6 +115,8 @@ if __name__ == "__main__":
         time.sleep(1)
     if "monitors" in sys.argv and not call("GET", "/apis/monitoring.coreos.com/v1/servicemonitors"):
         sys.exit('no matches for kind "ServiceMonitor" in version "monitoring.coreos.com/v1"')
+    if "expects" in sys.argv and call("GET", f"{CORE}/configmaps/w"):
+        assert call("GET", f"{CORE}/services/w"), "no Service"
     while True:
         for item in (call("GET", "/apis/example.test/v1/widgets") or {}).get("items", ()):
             reconcile(item)
