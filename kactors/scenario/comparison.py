@@ -159,9 +159,8 @@ class EndObserver(Oracle):
         self.end: End | None = None
         #: The label under which each object is compared, by uid.
         self._places: dict[str, str] = {}
-        #: The same by kind and name, as some Events have no uid.
+        #: The same by kind and name, as some Events and references have no uid.
         self._named: dict[str, str] = {}
-        self._volumes: dict[str, str] = {}
         scene.truth.on_change.append(self._on_change)
 
     def _on_change(self, change: Change) -> None:
@@ -173,18 +172,17 @@ class EndObserver(Oracle):
 
     def _comparison_label(self, plural: str, obj: Object) -> str:
         """Return the label under which an object is compared: its own, or its controller's."""
-        namespace, name = field(obj, "metadata", "namespace", default=""), name_of(obj)
+        namespace, name = namespace_of(obj), name_of(obj)
         owner = owner_of_controller(obj)
         if plural == "persistentvolumes":
             claim = field(obj, "spec", "claimRef", "uid", default="")
-            label = thing(plural, "", name)
             if claim and claim in name:
-                label = f"PersistentVolume of {self._places.get(claim, 'a claim')}"
-            self._volumes[name] = label
-            return label
+                return f"PersistentVolume of {self._places.get(claim, 'a claim')}"
+            return thing(plural, "", name)
         if plural == "volumeattachments":
             volume = field(obj, "spec", "source", "persistentVolumeName", default="")
-            return f"VolumeAttachment of {self._volumes.get(volume, volume)}"
+            label = self._named.get(thing("persistentvolumes", "", volume), volume)
+            return f"VolumeAttachment of {label}"
         if plural == "ipaddresses":
             parent = field(obj, "spec", "parentRef", default={})
             return f"IPAddress of {parent.get('namespace')}/{parent.get('name')}"
@@ -254,6 +252,8 @@ def _facts(plural: str, obj: Object) -> Iterator[tuple[str, str]]:
             value = {name: value.get(name) for name in ("annotations", "finalizers", "labels")}
         elif plural == "nodes" and name == "status":
             value = {"conditions": value.get("conditions")}
+        elif plural == "persistentvolumes" and name == "spec":
+            value = value | {"nodeAffinity": None}  # it follows the node of the first pod
         yield from _leaf_values(name, value)
 
 

@@ -88,23 +88,34 @@ def test_a_kind_that_would_compare_nothing_is_refused(kind: str) -> None:
         list(differences(End({"pod web": _group()}), End(), [kind]))
 
 
-def test_images_are_compared() -> None:
-    def end_with(image: str) -> End:
-        pod = {"metadata": {"name": "a", "uid": "1"}, "spec": {"containers": [{"image": image}]}}
-        truth = SimpleNamespace(
-            on_change=[],
-            resources=lambda: [SimpleNamespace(plural="pods")],
-            objects=lambda plural: {"a": pod} if plural == "pods" else {},
-        )
-        observer = EndObserver(cast("Scene", SimpleNamespace(truth=truth)))
-        truth.on_change[0](SimpleNamespace(resource="pods", before=None, after=pod))
-        observer.finish(converged=True)
-        assert observer.end is not None
-        return observer.end
+def _end_with(resource: str, **spec: Any) -> End:
+    obj = {"metadata": {"name": "a", "uid": "1"}, "spec": spec}
+    truth = SimpleNamespace(
+        on_change=[],
+        resources=lambda: [SimpleNamespace(plural=resource)],
+        objects=lambda plural: {"a": obj} if plural == resource else {},
+    )
+    observer = EndObserver(cast("Scene", SimpleNamespace(truth=truth)))
+    truth.on_change[0](SimpleNamespace(resource=resource, before=None, after=obj))
+    observer.finish(converged=True)
+    assert observer.end is not None
+    return observer.end
 
-    assert list(differences(end_with("web:1"), end_with("web:2"))) == [
+
+def test_images_are_compared() -> None:
+    ours, theirs = (_end_with("pods", containers=[{"image": name}]) for name in ("web:1", "web:2"))
+    assert list(differences(ours, theirs)) == [
         Difference("pod a", "spec.containers[].image", "web:1", "web:2")
     ]
+
+
+def test_the_zone_of_a_volume_is_chance_like_the_node_of_its_pod() -> None:
+    def end_in(zone: str) -> End:
+        term = {"matchExpressions": [{"key": "topology.kubernetes.io/zone", "values": [zone]}]}
+        affinity = {"required": {"nodeSelectorTerms": [term]}}
+        return _end_with("persistentvolumes", nodeAffinity=affinity)
+
+    assert not list(differences(end_in("zone-a"), end_in("zone-b")))
 
 
 def test_events_about_pods_of_lost_nodes_are_those_of_all_pods() -> None:
