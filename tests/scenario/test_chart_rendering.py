@@ -1,5 +1,6 @@
 """The real helm renders charts against our API, on a port that only it can use."""
 
+import errno
 import os
 import shutil
 import socket
@@ -88,6 +89,25 @@ def test_an_installation_always_finds_the_same_objects_of_any_cluster(tmp_path):
     assert "looks up all objects of the kind Node" in source.ignored[0]
     storage._through_api_server.cache_clear()
     assert read_source(tmp_path) == source
+
+
+@pytest.mark.slow
+@needs_helm
+def test_the_upgrade_of_a_scenario_finds_the_objects_of_an_installation(tmp_path):
+    demand = '(lookup "v1" "Secret" "shop" "pw").data | required "give the current password"'
+    key = f"{{{{ if .Release.IsUpgrade }}}}{answers(f'({demand}).key')}{{{{ end }}}}"
+    chart_of(tmp_path, SECRET % 'b64enc "a"', key)
+    assert answers_in(manifests(tmp_path, namespace="shop", upgrade=True)) == ["YQ=="]
+
+
+@needs_helm
+def test_a_full_disk_is_not_blamed_on_the_chart(tmp_path, monkeypatch):
+    def refuse():
+        raise OSError(errno.ENOSPC, "No space left on device")
+
+    monkeypatch.setattr("kactors.scenario.charts.commands.TemporaryDirectory", refuse)
+    with pytest.raises(RenderingLost, match="No space left"):
+        read_source(chart_of(tmp_path, SERVICE))
 
 
 @needs_helm

@@ -121,7 +121,7 @@ def _private_folder(chart: Path) -> Iterator[Path]:
         with TemporaryDirectory() as folder:
             yield Path(folder)
     except OSError as problem:
-        raise InvalidScenario(f"{problem.filename or chart}: {problem.strerror}") from problem
+        raise RenderingLost(f"{problem.filename or chart}: {problem.strerror}") from problem
 
 
 def _run(

@@ -10,6 +10,7 @@ import attrs
 
 from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object, field
+from kactors.api.registry import REGISTRY
 from kactors.scenario.charts.api import Lookup, RenderingApi, type_of
 from kactors.scenario.charts.commands import has_lookup, helm_template, helm_upgrade
 from kactors.scenario.errors import InvalidScenario
@@ -20,7 +21,8 @@ from kactors.scenario.manifest_files import (
     parse_rendering,
     versions_defined_by,
 )
-from kactors.scenario.manifest_rendering import ChartOptions, Deployer, RenderingRefused
+from kactors.scenario.manifest_rendering import ChartOptions, Deployer, RenderingRefused, in_release
+from kactors.scenario.script.hooks import stays
 
 _WITHOUT_LOOKUP: Final = (
     "with a helm older than 3.13, `lookup` finds nothing, so the passwords that a chart keeps "
@@ -44,9 +46,17 @@ def render_chart(chart: Path, options: ChartOptions) -> Source:
     elif earlier:
         source = _upgrade(chart, options, earlier)
     else:
-        earlier = _installation(chart, options, None)
-        source = _upgrade(chart, _with_definitions(options, earlier.objects), earlier)
+        earlier = _installation(chart, attrs.evolve(options, is_upgrade=False), None)
+        own = [_as_installed(obj, options) for obj in earlier.objects if stays(obj)]
+        options = attrs.evolve(options, installed=[*options.installed, *own])
+        source = _upgrade(chart, _with_definitions(options, own), earlier)
     return source if has_lookup(chart) else _with_warning(source, _WITHOUT_LOOKUP)
+
+
+def _as_installed(obj: Object, options: ChartOptions) -> Object:
+    resource = REGISTRY.find_kind(obj["apiVersion"], obj["kind"])
+    is_namespaced = resource is None or resource.namespaced
+    return in_release(obj, (options.namespace or "default") if is_namespaced else "")
 
 
 def _installation(chart: Path, options: ChartOptions, earlier: Source | None) -> Source:
