@@ -7,7 +7,7 @@ oracle of linearizability judges the responses of the API.
 import itertools
 import re
 from collections.abc import Awaitable, Iterable, Iterator
-from typing import Final
+from typing import Any, Final
 
 import attrs
 
@@ -149,6 +149,7 @@ class ApiClients:
         return as_call(self)
 
 
+@attrs.define(eq=False)
 class ApiLoad:
     """The load of API clients in one run.
 
@@ -159,21 +160,14 @@ class ApiLoad:
         operations: a list to which finished operations are added.
     """
 
-    def __init__(
-        self,
-        cluster: SimulatedCluster,
-        clients: ApiClients,
-        seed: int,
-        operations: list[Operation],
-    ) -> None:
-        self._operations = operations
-        self._cluster = cluster
-        self._clients = clients
-        self._seed = seed
-        self._stopped = False
-        self._sequence = itertools.count(1)
-        self._under_way: dict[str, Operation] = {}
-        self._cut_off = 0
+    _cluster: SimulatedCluster
+    _clients: ApiClients
+    _seed: int
+    _operations: list[Operation]
+    _stopped: bool = False
+    _sequence: Iterator[int] = attrs.field(factory=lambda: itertools.count(1))
+    _under_way: dict[str, Operation] = attrs.field(factory=dict)
+    _cut_off: int = 0
 
     @property
     def finished(self) -> list[Operation]:
@@ -228,8 +222,10 @@ class _Client:
         read = self._read.get(key)
         if draw < _READS or read is None:
             await self._read_key(key)
-        elif draw < _READS + _PUTS and read[1]:
-            await self._put(key)
+        elif draw < _READS + _PUTS and read[1]:  # an update needs an object that exists
+            value = self._next_value()
+            work = self._maps.update(config_map(key, value=value))
+            await self._write_and_record(Put(key, value), work)
         else:
             await self._compare_and_swap(key, *read)
 
@@ -245,12 +241,6 @@ class _Client:
             return
         self._read[key] = read
         self._record_operation(begun, result=read[0])
-
-    async def _put(self, key: str) -> None:
-        """Update the object, which always exists."""
-        value = self._next_value()
-        work = self._maps.update(config_map(key, value=value))
-        await self._write_and_record(Put(key, value), work)
 
     async def _compare_and_swap(self, key: str, value: str | None, version: str) -> None:
         new = self._next_value()
@@ -287,17 +277,10 @@ class _Client:
             call_sequence=next(self._sequence),
         )
 
-    def _record_operation(
-        self, begun: Operation, *, result: object = None, error: str | None = None
-    ) -> None:
-        done = attrs.evolve(
-            begun,
-            result=result,
-            error=error,
-            return_ns=current_time_ns(),
-            return_sequence=next(self._sequence),
-        )
-        self._end(done)
+    def _record_operation(self, begun: Operation, **answer: Any) -> None:
+        """Record an operation that returns now, with its ``result`` or its ``error``."""
+        now_ns, sequence = current_time_ns(), next(self._sequence)
+        self._end(attrs.evolve(begun, return_ns=now_ns, return_sequence=sequence, **answer))
 
     def _end(self, done: Operation) -> None:
         """Record a finished operation, unless `stop` has recorded it as unfinished."""

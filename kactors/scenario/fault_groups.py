@@ -27,17 +27,16 @@ def cut_zone(topology: Topology, zone: str, *, start: Start, end: End) -> "Parti
     from kactors.faults.network import Partition
 
     inside = topology.hosts_in(zone)
-    outside = tuple(host for other in topology.zones for host in topology.hosts_in(other))
-    outside = tuple(host for host in outside if host not in inside)
-    if not inside or not outside:
+    others = tuple(name for name in topology.zones if name != zone and topology.hosts_in(name))
+    if not inside or not others:
         zones = ", ".join(map(repr, topology.zones))
         raise InvalidScenario(
             f"zone {zone!r} cannot be cut off: use one of several zones with hosts; zones: {zones}",
             literal=zone,
         )
     if can_grow(topology):
-        inside = (zone,)
-        outside = tuple(name for name in topology.zones if name != zone and topology.hosts_in(name))
+        return Partition(((zone,), others), start=start, end=end)
+    outside = tuple(host for other in others for host in topology.hosts_in(other))
     return Partition((inside, outside), start=start, end=end)
 
 

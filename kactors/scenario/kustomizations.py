@@ -10,9 +10,7 @@ _KUSTOMIZATIONS: Final = ("kustomization.yaml", "kustomization.yml", "Kustomizat
 
 def is_kustomization(path: Path) -> bool:
     """Return whether a path is the file of a kustomization, or its folder."""
-    if path.is_file():
-        return path.name in _KUSTOMIZATIONS
-    return index_of(path) is not None
+    return path.name in _KUSTOMIZATIONS if path.is_file() else index_of(path) is not None
 
 
 def index_of(folder: Path) -> Path | None:

@@ -296,13 +296,9 @@ def _line_in(problem: BaseException, path: Path) -> int:
 
 def _line_of(source: str, literal: str, *, after: int = 0) -> int:
     """Return the line of a text in a source file, beginning at a given line; 0 if there is none."""
-    lines = [
-        line
-        for node in ast.walk(ast.parse(source))
-        for line, text in [(getattr(node, "lineno", 0), _text_of(node))]
-        if text == literal and line >= after
-    ]
-    return min(lines, default=0)
+    nodes = (node for node in ast.walk(ast.parse(source)) if _text_of(node) == literal)
+    lines = (getattr(node, "lineno", 0) for node in nodes)
+    return min((line for line in lines if line >= after), default=0)
 
 
 def _line_of_step(source: str, index: int) -> int:

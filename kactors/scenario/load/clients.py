@@ -32,7 +32,7 @@ from kactors.api.requests import DISCARD, ApiRequest, ApiResponse, ApiWatch
 from kactors.apiserver.authentication.user import admin_user, service_account_user
 from kactors.client.errors import ClientError
 from kactors.client.rate_limiter import Backoff
-from kactors.client.resources import MERGE_PATCH, GroupVersionResource, find_resource
+from kactors.client.resources import MERGE_PATCH, find_resource
 from kactors.cluster.addresses import APISERVER
 from kactors.cluster.manifests import custom_resource, ensure_exists, resource_of
 from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
@@ -54,15 +54,10 @@ _DEFINED_WITHIN_S: Final = 30
 
 
 class _LoadResource(NamedTuple):
-    """The resource that the clients of a load use, and whether its objects are in namespaces."""
+    """The group, the version and the plural name of a load's resource, and its scope."""
 
-    resource: GroupVersionResource
+    names: tuple[str, str, str]
     namespaced: bool
-
-    @property
-    def names(self) -> tuple[str, str, str]:
-        """The group, the version and the plural name, as requests have them."""
-        return self.resource.group, self.resource.version, self.resource.resource
 
 
 class _Running(NamedTuple):
@@ -128,10 +123,12 @@ class LoadRunner:
             try:
                 await ensure_exists(client, _binding(load.name))
                 if isinstance(load, Writers):
-                    return _LoadResource(*await resource_of(client, load.manifest))
-                assert isinstance(load, Readers), f"{load!r} neither reads nor writes"
-                custom = await custom_resource(client, load.resource)
-                return _LoadResource(*(custom or (find_resource(load.resource), True)))
+                    kind, namespaced = await resource_of(client, load.manifest)
+                else:
+                    assert isinstance(load, Readers), f"{load!r} neither reads nor writes"
+                    custom = await custom_resource(client, load.resource)
+                    kind, namespaced = custom or (find_resource(load.resource), True)
+                return _LoadResource((kind.group, kind.version, kind.resource), namespaced)
             except UnknownKind as problem:
                 undefined_s += 1
                 if undefined_s > _DEFINED_WITHIN_S:
