@@ -21,7 +21,7 @@ from kactors.cluster.live.containers.services import loopback_of, port_of
 from kactors.cluster.live.control import HostControl
 from kactors.cluster.simulated import ADMIN_HOST
 from kactors.cluster.topology import Topology
-from kactors.cluster.traffic import Call, CallOutcome, Traffic, TrafficTarget
+from kactors.cluster.traffic import Call, CallOutcome, Traffic, TrafficTarget, service_named
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.live import LiveHost
 from kactors.runtime.probes import Probes
@@ -191,6 +191,7 @@ async def call_service(traffic: Traffic, source: str, truth: LiveTruth) -> None:
 
     Args:
         traffic: the record, with the Service to call.
+        source: only labels the calls, which all reach the Service through the first node.
         truth: provides the Service's address.
     """
     async with trio.open_nursery() as nursery:
@@ -203,16 +204,13 @@ async def _call(traffic: Traffic, source: str, truth: LiveTruth) -> None:
     """Call the traffic's target once, and record the outcome."""
     target, began_s = traffic.target, traffic.now()
     outcome, ticket = CallOutcome.TIMED_OUT, traffic.begin()
-    name, _, namespace = target.name.partition(".")
-    namespace = namespace.partition(".")[0] or target.namespace
-    service = truth.get("services", namespace, name)
-    ip = field(service or {}, "spec", "clusterIP")
+    key = service_named(target.name, target.namespace)
+    ip = field(truth.get("services", *key.partition("/")[::2]) or {}, "spec", "clusterIP")
     try:
         with trio.move_on_after(target.timeout_seconds):
             outcome = await _ask(ip, target.port, target.page) if ip else CallOutcome.NO_SUCH_HOST
     finally:
         traffic.end(ticket)
-    key = f"{namespace}/{name}"
     traffic.record(Call(began_s, traffic.now() - began_s, source, target.name, outcome, key))
 
 

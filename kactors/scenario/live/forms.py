@@ -1,14 +1,17 @@
 """The parts of a scenario that are possible on a live cluster."""
 
-from collections.abc import Iterator
-from typing import Any, Final
+from collections.abc import Collection, Iterator
+from typing import Final
 
 import attrs
 
+from kactors.api.meta import name_of, namespace_of
+from kactors.api.objects import Object
 from kactors.api.registry import REGISTRY
 from kactors.cluster.live.machines.link_faults import has_live_form
 from kactors.cluster.simulated import ADMIN_HOST
 from kactors.cluster.topology import Topology
+from kactors.cluster.traffic import service_named
 from kactors.faults import disk, host, network
 from kactors.faults.fault import PEER, Fault
 from kactors.faults.network_fault import NetworkFault
@@ -19,8 +22,10 @@ from kactors.scenario.assertions.client_predicates import FasterThan, Served
 from kactors.scenario.assertions.container_predicates import Logged
 from kactors.scenario.assertions.load_predicates import LoadServed, NoOutOfMemory
 from kactors.scenario.assertions.predicates import Predicate, parts_of
+from kactors.scenario.clients import Calls
 from kactors.scenario.scenario import ROLES, Scenario
 from kactors.scenario.script.etcd_steps import EtcdStep
+from kactors.scenario.script.steps import Apply
 from kactors.scenario.zones import initial_plan
 
 #: The predicates that read the state of simulated components.
@@ -67,9 +72,30 @@ def named_resources(scenario: Scenario) -> list[str]:
     return [kind.plural for kind in REGISTRY if kind.plural in named and "watch" in kind.verbs]
 
 
-def _can_be_checked(predicate: Predicate, scenario: Scenario, *, containers: bool) -> bool:
+def manifests_of(scenario: Scenario) -> list[Object]:
+    """Return the objects that a scenario creates, before time 0 or in a step."""
+    applied = (obj for step in scenario.script if isinstance(step, Apply) for obj in step.manifests)
+    return [*scenario.workload, *scenario.setup, *applied]
+
+
+def _can_be_made(calls: Calls, scenario: Scenario) -> bool:
+    """Return whether calls are for a TCP port at the cluster IP of a Service."""
+    key = service_named(calls.service)
+    of_pod = service_named(calls.service.partition(".")[2])  # as in web-0.web
+    for obj in manifests_of(scenario):
+        if obj.get("kind") == "Service":
+            own, spec = f"{namespace_of(obj) or 'default'}/{name_of(obj)}", obj.get("spec") or {}
+            if own in (key, of_pod) and spec.get("clusterIP") == "None":
+                return False
+            protocols = [port.get("protocol", "TCP") for port in spec.get("ports") or ()]
+            if own == key and (spec.get("type") == "ExternalName" or "TCP" not in protocols):
+                return False
+    return bool(key) and calls.protocol == "TCP"
+
+
+def _can_be_checked(predicate: Predicate, called: Collection[str]) -> bool:
     if isinstance(predicate, Served | FasterThan):
-        return containers and any(calls.service == predicate.service for calls in scenario.calls)
+        return predicate.service in called
     if isinstance(predicate, Gone):  # the run refuses a built-in kind that is not a plural
         return any(predicate.kind.lower() in {kind.plural, kind.singular} for kind in REGISTRY)
     return not isinstance(predicate, _SIMULATED_ONLY)
@@ -91,39 +117,49 @@ def live_scenario(scenario: Scenario, *, containers: bool) -> tuple[Scenario, li
             why = _what_is_missing(fault, containers=containers)
         if why:
             left_out.append(f"{fault!r}: {why}")
-    goals = []
+    made = [calls for calls in scenario.calls if containers and _can_be_made(calls, scenario)]
+    goals, called = [], [calls.service for calls in made]
     for goal in scenario.goals:
-        parts = parts_of(goal.predicate)
-        if all(_can_be_checked(part, scenario, containers=containers) for part in parts):
+        if all(_can_be_checked(part, called) for part in parts_of(goal.predicate)):
             goals.append(goal)
         else:
             left_out.append(f"goal {goal.name!r}: it can be checked only in a simulation")
     script = [step for step in scenario.script if not isinstance(step, EtcdStep)]
     left_out += [f"{step!r}: etcd is changed through its own interface" for step in scenario.script
                  if isinstance(step, EtcdStep)]  # fmt: skip
-    left_out += list(_unsupported_parts(scenario))
-    changes: dict[str, Any] = {
-        "faults": FaultPlan(tuple(faults)), "goals": tuple(goals), "script": tuple(script),
-        "controllers": (), "plugins": (), "programs": (), "clients": (), "load": (),
-        "workload": (*scenario.workload, *scenario.setup), "setup": (),
-        "topology": attrs.evolve(scenario.topology, controller_manager="", scheduler=""),
-    }  # fmt: skip
-    if not containers:
-        for name in ("calls", "images"):
-            if getattr(scenario, name):
-                changes[name] = ()
-                left_out.append(f"{name}: they need --runtime containerd")
-    return attrs.evolve(scenario, **changes), left_out
+    possible = attrs.evolve(
+        scenario, faults=FaultPlan(tuple(faults)), goals=goals, script=script, calls=made,
+        controllers=(), plugins=(), programs=(), clients=(), load=(),
+        workload=(*scenario.workload, *scenario.setup), setup=(),
+        topology=attrs.evolve(scenario.topology, controller_manager="", scheduler=""),
+        images=scenario.images if containers else (),
+    )  # fmt: skip
+    left_out += _unsupported_parts(scenario)
+    if containers:
+        left_out += _unsupported_calls(scenario, possible)
+    else:
+        given = (name for name in ("calls", "images") if getattr(scenario, name))
+        left_out += (f"{name}: they need --runtime containerd" for name in given)
+    return possible, left_out
+
+
+def _unsupported_calls(scenario: Scenario, possible: Scenario) -> Iterator[str]:
+    for calls in scenario.calls:
+        if calls not in possible.calls:
+            yield f"{calls!r}: live clients call only TCP ports at the cluster IP of a Service"
+    if any(calls.keep_alive for calls in possible.calls):
+        yield "keep_alive: live clients open a new connection for each call"
+    if any(ADMIN_HOST in calls.hosts for calls in possible.calls):
+        yield "calls through a load balancer: live clients call the cluster IP"
+    strikes_nodes = not set(possible.plan.hosts()).isdisjoint(scenario.topology.node_names)
+    if any(calls.hosts or strikes_nodes for calls in possible.calls):
+        yield "the hosts of calls: all live calls come from n1, and share its faults"
 
 
 def _unsupported_parts(scenario: Scenario) -> Iterator[str]:
     for name in ("controllers", "plugins", "programs", "clients", "load"):
         if getattr(scenario, name):
             yield f"{name}: they run on simulated hosts"
-    if any(calls.keep_alive for calls in scenario.calls):
-        yield "keep_alive: live clients open a new connection for each call"
-    if any(ADMIN_HOST in calls.hosts for calls in scenario.calls):
-        yield "calls through a load balancer: live clients call the cluster IP"
     for name, line in scenario.topology.replaced.items():
         yield f"{line!r} as {name}: it runs on simulated hosts; the built-in one runs"
     plain = Topology.of(nodes=scenario.topology.nodes)

@@ -6,6 +6,7 @@ apiservers update it; other threads may read it.
 
 from collections.abc import Callable, Collection, Iterator
 from functools import partial
+from math import inf
 from typing import Any, Final
 
 import attrs
@@ -26,6 +27,8 @@ from kactors.scenario.runner.ground_truth import SIGNS_OF_LIFE, Change, Contradi
 from kactors.transport.envelope import Address
 
 _SYSTEM: Final = "kube-system"
+_SCHEDULER: Final = "kube-scheduler"
+_CONTROLLERS: Final = "kube-controller-manager"
 _ASK_SECONDS: Final = 1.0
 
 #: The resources that goals and oracles read, whatever the scenario names.
@@ -65,10 +68,8 @@ class LiveTruth:
         return self._changed[resource]
 
     def in_namespace(self, resource: str, namespace: str) -> Iterator[Object]:
-        """Yield the objects of a namespace."""
-        for (its_namespace, _), obj in self.objects(resource).items():
-            if its_namespace == namespace:
-                yield obj
+        """Return the objects of a namespace."""
+        return (obj for name, obj in self.objects(resource).items() if name[0] == namespace)
 
     def resources(self) -> tuple[Resource, ...]:
         """Return all watched resources."""
@@ -123,7 +124,7 @@ class LiveObserver:
     seen: Seen = attrs.field(factory=Seen)
     on_made: list[Any] = attrs.field(factory=list)
     _running: dict[str, list[RunningContainer]] = attrs.field(factory=dict)
-    _renewed: dict[str, tuple[str, int]] = attrs.field(factory=dict)
+    _renewed: dict[str, tuple[str, float]] = attrs.field(factory=dict)
 
     def of_kind(self, kind: type) -> list[Any]:
         """Return an empty list, because actors in other processes are not accessible."""
@@ -144,18 +145,19 @@ class LiveObserver:
 
     def etcd_leader(self) -> str | None:
         """Return the master with the etcd leader."""
-        return self.seen.etcd_leader or None
+        leader = self.seen.etcd_leader
+        return leader if leader and self.is_up(leader) else None
 
     def scheduler_leader(self) -> str | None:
         """Return the host of the active scheduler, according to its Lease."""
-        return self._holder("kube-scheduler")
+        return self._holder(_SCHEDULER)
 
     def controller_manager_leader(self) -> str | None:
         """Return the host of the active controller manager, according to its Lease."""
-        return self._holder("kube-controller-manager")
+        return self._holder(_CONTROLLERS)
 
     def _holder(self, name: str) -> str | None:
-        """Return the holder of a Lease, unless it has expired.
+        """Return the holder of a Lease, unless the Lease has expired or its holder was killed.
 
         The time is measured by this process's own clock, because the holder's clock may differ.
         """
@@ -167,13 +169,15 @@ class LiveObserver:
         if self._renewed.get(name, ("", 0))[0] != renewed:
             self._renewed[name] = (renewed, now_ns)
         lasts = field(lease, "spec", "leaseDurationSeconds", default=15) * NANOSECONDS
-        if self._renewed[name][1] + lasts < now_ns:
-            return None
-        return str(holder).partition("/")[0].partition("_")[0]
+        host = str(holder).partition("/")[0].partition("_")[0]
+        return host if now_ns <= self._renewed[name][1] + lasts else None
 
-    def forget(self, node: str) -> None:
-        """Record that a node was killed, so that it runs no containers."""
-        self._running.pop(node, None)
+    def forget(self, host: str) -> None:
+        """Record that a host was killed: it runs no containers, and leads only after a renewal."""
+        self._running.pop(host, None)
+        for name in (_SCHEDULER, _CONTROLLERS):
+            if self._holder(name) == host:
+                self._renewed[name] = (self._renewed[name][0], -inf)
 
     def running(self) -> list[RunningContainer]:
         """Return the containers that were running at the last update."""
@@ -187,7 +191,6 @@ class LiveObserver:
         pods |= {uid_of(pod): name for name, pod in self.truth.objects("pods").items()}
 
         async def ask(node: str) -> None:
-            """Query the running containers of one node."""
             kubelet = Address(node, "kubelet")
             try:
                 usage = await requester.request(kubelet, GetUsage(), timeout=_ASK_SECONDS)

@@ -3,8 +3,9 @@
 Source: as `kactors.scenario.runner.run`, whose phases, goals and oracles these are.
 """
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable
 from functools import partial
+from math import inf
 from pathlib import Path
 from typing import Any, Final
 
@@ -12,9 +13,9 @@ import attrs
 import trio  # noqa: TID251 - live-only module
 
 from kactors.actors.live_world import LiveWorld
-from kactors.api.behaviour_annotations import PREFIX
-from kactors.api.meta import annotations_of
 from kactors.api.objects import Object, deep_copy, field
+from kactors.api.pods import all_containers
+from kactors.api.registry import REGISTRY
 from kactors.client.config import ClientConfig
 from kactors.client.informer import SharedInformerFactory
 from kactors.cluster.addresses import apiservers
@@ -28,9 +29,9 @@ from kactors.cluster.live.supervisor import Supervisor, Wanted, supervisor
 from kactors.cluster.live.transports import transport_of
 from kactors.images import Images, load_images
 from kactors.images.names import full_reference
-from kactors.plain_text import parse_seconds
+from kactors.node.runtime.behaviour import behaviour_of
 from kactors.scenario.live.cluster import LiveCluster
-from kactors.scenario.live.forms import live_scenario, named_resources
+from kactors.scenario.live.forms import live_scenario, manifests_of, named_resources
 from kactors.scenario.live.target import ClusterTarget
 from kactors.scenario.oracle import Oracle
 from kactors.scenario.oracles.endpoints import EndpointsMatch
@@ -145,19 +146,17 @@ def run_live(scenario: Scenario, seed: int, options: LiveOptions) -> Outcome:
     return attrs.evolve(outcome, coverage=coverage).with_warnings(warnings)
 
 
+@attrs.define(eq=False)
 class _Run:
     """One run."""
 
-    def __init__(
-        self, scenario: Scenario, seed: int, options: LiveOptions, data: DataDirectory
-    ) -> None:
-        self._scenario = scenario
-        self._seed = seed
-        self._options = options
-        self._data = data
-        self._seen = Seen()
-        self._ready: trio.Event | None = None
-        self._cluster: LiveCluster | None = None
+    _scenario: Scenario
+    _seed: int
+    _options: LiveOptions
+    _data: DataDirectory
+    _seen: Seen = attrs.field(factory=Seen)
+    _ready: trio.Event = attrs.field(factory=trio.Event)
+    _cluster: LiveCluster | None = None
 
     def note(self, event: ClusterEvent) -> None:
         """Process an event of the supervisor."""
@@ -165,7 +164,7 @@ class _Run:
             self._seen = event
             if self._cluster is not None:
                 self._cluster.observer.seen = event
-        elif isinstance(event, Ready) and self._ready is not None:
+        elif isinstance(event, Ready):
             self._ready.set()
         elif isinstance(event, ProcessEnded):
             self._options.progress(f"{event.process}: {event.why}")
@@ -186,34 +185,29 @@ class _Run:
         Raises:
             LiveClusterError: the cluster does not come up in time.
         """
-        self._ready, over = trio.Event(), trio.Event()
-        outcomes: list[Outcome] = []
+        over, outcome = trio.Event(), None
 
         async def until() -> str:
             await over.wait()
             return "the scenario is over"
 
-        async def work() -> None:
-            assert self._ready is not None, "it was made above"
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(cluster.run, until)
             try:
                 with trio.move_on_after(self._scenario.come_up_s):
                     await self._ready.wait()
                 if self._ready.is_set():
-                    outcomes.append(await self._work(cluster))
+                    outcome = await self._work(cluster)
             finally:
                 over.set()
-
-        async with trio.open_nursery() as nursery:
-            nursery.start_soon(cluster.run, until)
-            nursery.start_soon(work)
-        if not outcomes:
+        if outcome is None:
             seen = self._seen
             raise LiveClusterError(
                 f"the cluster did not come up in {self._scenario.come_up_s:g} s: "
                 f"{len(seen.apiservers)} apiservers serve, {len(seen.nodes)} nodes are ready; "
                 "give the scenario more come_up_s, or run it on a less busy machine"
             )
-        return outcomes[0]
+        return outcome
 
     async def _work(self, supervisor: Supervisor) -> Outcome:
         """Run the scenario against the live cluster, and return its outcome."""
@@ -278,44 +272,29 @@ mkdir -p /tmp/page; hostname > /tmp/page/index.html
 httpd -p 80 -h /tmp/page; httpd -p 8080 -h /tmp/page
 while :; do sleep 1000 & wait $!; done
 """
-_RUN_SECONDS: Final = "5"
 _EXECUTABLE: Final = 0o755
 
 
-def _templates(obj: Object) -> Iterator[tuple[Object, Object]]:
-    """Yield the metadata and spec of each pod or pod template in an object."""
-    if obj.get("kind") == "Pod":
-        yield obj["metadata"], obj["spec"]
-    for path in (("spec", "template"), ("spec", "jobTemplate", "spec", "template")):
-        template = field(obj, *path)
-        if template and "spec" in template:
-            yield template.get("metadata") or {}, template["spec"]
+def _pod_of(obj: Object) -> Object:
+    """Return a pod, or the pod template of a built-in workload; otherwise an empty object."""
+    if REGISTRY.find_kind(obj.get("apiVersion", ""), obj.get("kind", "")) is None:
+        return {}
+    holder = field(obj, "spec", "jobTemplate", default=obj)
+    return obj if obj["kind"] == "Pod" else field(holder, "spec", "template", default={})
 
 
 def as_real(obj: Object, given: Images | None = None) -> Object:
     """Return an object whose containers end like simulated ones, unless their image is given."""
     converted: Object = deep_copy(obj)
-    for metadata, spec in _templates(converted):
-        annotations = annotations_of({"metadata": metadata})
-        if spec.get("restartPolicy", "Always") != "Always" or f"{PREFIX}run-seconds" in annotations:
-            seconds = parse_seconds(annotations.get(f"{PREFIX}run-seconds", _RUN_SECONDS))
-            code = annotations.get(f"{PREFIX}exit-code", "0")
-            for container in spec["containers"]:
-                if given is not None and given.find(container["image"]) is not None:
-                    continue
-                if seconds is not None and code.isdecimal():
-                    container.setdefault("command", ["sh", "-c", f"sleep {seconds}; exit {code}"])
+    pod = _pod_of(converted)
+    for container in all_containers(pod):
+        is_init = container not in pod["spec"]["containers"] and "restartPolicy" not in container
+        behaviour = behaviour_of(pod, container["name"], init=is_init)
+        # All pods of a template get the same command, so nothing can be drawn for each.
+        seconds, code = behaviour.run_seconds.values[0], min(behaviour.exit_code.values)
+        if seconds < inf and (given is None or given.find(container["image"]) is None):
+            container.setdefault("command", ["sh", "-c", f"sleep {seconds:g}; exit {code:.0f}"])
     return converted
-
-
-def _image_names(scenario: Scenario) -> Iterator[str]:
-    applied = [manifest for step in scenario.script if isinstance(step, Apply)
-               for manifest in step.manifests]  # fmt: skip
-    for obj in (*scenario.workload, *applied):
-        for _, spec in _templates(obj):
-            for name in ("containers", "initContainers"):
-                yield from (container["image"] for container in spec.get(name) or ())
-    yield from (step.image for step in scenario.script if isinstance(step, SetImage))
 
 
 def write_images(directory: Path, scenario: Scenario) -> None:
@@ -324,11 +303,12 @@ def write_images(directory: Path, scenario: Scenario) -> None:
         raise LiveClusterError("a live cluster takes no Image objects: give archives with --images")
     add_archives(directory, scenario.image_paths)
     supplied = load_images(scenario.images)
-    others = (name for name in _image_names(scenario) if supplied.find(name) is None)
-    names: Iterable[str] = dict.fromkeys(map(full_reference, others))
-    if not names:
-        return
-    script = directory / "serve"
-    script.write_text(_SERVE, "ascii")
-    script.chmod(_EXECUTABLE)
-    busybox_image(directory / "scenario.tar", [*names], ["/bin/serve"], {"bin/serve": script})
+    pods = map(_pod_of, manifests_of(scenario))
+    used = [container["image"] for pod in pods for container in all_containers(pod)]
+    used += [step.image for step in scenario.script if isinstance(step, SetImage)]
+    others = (name for name in used if supplied.find(name) is None)
+    if names := list(dict.fromkeys(map(full_reference, others))):
+        script = directory / "serve"
+        script.write_text(_SERVE, "ascii")
+        script.chmod(_EXECUTABLE)
+        busybox_image(directory / "scenario.tar", names, ["/bin/serve"], {"bin/serve": script})

@@ -74,7 +74,6 @@ class ClusterTarget(RealSockets):
         """Call ``callback(argument)`` at a time of the run."""
 
         async def later() -> None:
-            """Sleep until the time, then call the callback."""
             await trio.sleep(max(0, true_ns - self.now_ns()) / NANOSECONDS)
             callback(argument)
 
@@ -136,15 +135,14 @@ class ClusterTarget(RealSockets):
 
     def clock(self, host: str) -> Clock:
         """Return the clock of a host's processes; containers use the machine's."""
-        return _OrderedClock(host, self)
+        return _OrderedClock(self.now_ns, partial(self._jump, host))
 
     def set_drift(self, host: str, drift_ppm: int) -> None:
         """Change the clock rate of a host's processes."""
         self._control.desired.drifts[host] = drift_ppm
         self._call(self._control.desired.changed)
 
-    def set_ahead(self, host: str, by_ns: int) -> None:
-        """Change the wall clock of a host's processes."""
+    def _jump(self, host: str, by_ns: int) -> None:
         jumps = self._control.desired.jumps
         jumps[host] = jumps.get(host, 0) + by_ns
         self._call(self._control.desired.changed)
@@ -175,16 +173,15 @@ class _OrderedDisk:
 class _OrderedClock(Clock):
     """The clock of a host in another process."""
 
-    __slots__ = ("_host", "_target")
+    __slots__ = ("_order_jump",)
 
-    def __init__(self, host: str, target: ClusterTarget) -> None:
-        super().__init__(target.now_ns)
-        self._host = host
-        self._target = target
+    def __init__(self, now_ns: Callable[[], int], order_jump: Callable[[int], None]) -> None:
+        super().__init__(now_ns)
+        self._order_jump = order_jump
 
     def jump(self, by_ns: int) -> None:
         """Change the wall clock by ``by_ns``, which may be negative."""
-        self._target.set_ahead(self._host, by_ns)
+        self._order_jump(by_ns)
 
 
 @attrs.define

@@ -5,6 +5,7 @@ from types import SimpleNamespace
 from typing import Any
 
 from kactors.api.objects import Object
+from kactors.cluster.live.events import Seen
 from kactors.runtime import sim
 from kactors.scenario.live.observer import LiveObserver
 
@@ -35,6 +36,18 @@ def test_a_leader_is_who_renews_whatever_its_clock_says() -> None:
     assert observer.scheduler_leader() == "m2"
 
 
+def test_a_leader_ends_with_its_host_although_its_lease_lasts() -> None:
+    truth: Any = Truth()
+    down = {"m2"}
+    observer = LiveObserver(truth, lambda: 0, lambda host: host not in down, Seen("m2"))
+    observer.forget("m2")
+    assert (observer.scheduler_leader(), observer.etcd_leader()) == (None, None)
+    down.clear()
+    assert observer.scheduler_leader() is None
+    truth.renewed = "2026-01-01T00:00:20.000000Z"
+    assert observer.scheduler_leader() == "m2"
+
+
 class Cluster:
     """One pod, whose container runs on the node n1."""
 
@@ -48,6 +61,9 @@ class Cluster:
     def objects(self, _: str) -> dict[tuple[str, str], Object]:
         """Return the pods."""
         return self.pods
+
+    def get(self, *_: str) -> None:
+        """Find no Lease."""
 
     async def request(self, *_: object, timeout: float) -> Any:
         """Answer as the kubelet."""

@@ -15,6 +15,7 @@ from kactors.actors.handlers import serves
 from kactors.actors.live_world import LiveWorld
 from kactors.actors.requester import HostRequester
 from kactors.api.kubelet_requests import GetUsage, Usage
+from kactors.api.pods import all_containers
 from kactors.apiserver.authentication.user import admin_user
 from kactors.cli.scenarios import show
 from kactors.cluster.live import identities
@@ -293,3 +294,54 @@ def test_containers_end_as_their_simulated_ones_would() -> None:
     assert made["spec"]["template"]["spec"]["containers"][0]["command"][2] == "sleep 120; exit 0"
     web = deployment("web", replicas=1)
     assert as_real(web) == web
+
+
+@pytest.mark.parametrize(
+    ("behaviour", "extra", "scripts"),
+    [
+        ({}, {}, ["sleep 1; exit 0", None]),
+        ({}, {"restartPolicy": "Always"}, [None, None]),
+        ({"run-seconds.web": "uniform(3,4)"}, {}, ["sleep 1; exit 0", "sleep 3; exit 0"]),
+        ({"exit-code.setup": "2"}, {}, ["sleep 1; exit 2", None]),
+    ],
+)
+def test_each_container_ends_by_its_own_behaviour(
+    behaviour: dict[str, Any], extra: dict[str, str], scripts: list[str | None]
+) -> None:
+    setup = {"name": "setup", "image": "setup:1", **extra}
+    web = deployment("web", replicas=1, behaviour=behaviour)
+    web["spec"]["template"]["spec"]["initContainers"] = [setup]
+    containers = all_containers(as_real(web)["spec"]["template"])
+    assert [container.get("command", [None])[-1] for container in containers] == scripts
+
+
+@pytest.mark.parametrize(
+    ("calls", "spec"),
+    [
+        (Calls("web"), {"clusterIP": "None"}),
+        (Calls("web-0.web"), {"clusterIP": "None"}),
+        (Calls("web"), {"type": "ExternalName"}),
+        (Calls("web"), {"ports": [{"port": 53, "protocol": "UDP"}]}),
+        (Calls("web", protocol="UDP"), {}),
+        (Calls("10.96.0.7"), {}),
+    ],
+)
+def test_calls_that_live_clients_cannot_make_are_left_out_with_their_goals(
+    calls: Calls, spec: dict[str, Any]
+) -> None:
+    web = service("web")
+    web["spec"] |= spec
+    goals = (Always("served", Served(calls.service)),)
+    scenario = Scenario(name="x", workload=(web,), calls=(calls,), goals=goals)
+    possible, left_out = live_scenario(scenario, containers=True)
+    assert not possible.calls
+    assert not possible.goals
+    assert any(repr(calls) in text for text in left_out)
+
+
+@pytest.mark.parametrize(("host", "is_named"), [("n2", True), ("m1", False)])
+def test_a_fault_of_a_node_cannot_strike_only_its_own_calls(host: str, is_named: bool) -> None:
+    faults = FaultPlan((Isolate(host, start=At(1), end=For(1)),))
+    scenario = Scenario(name="x", calls=(Calls("web"),), faults=faults)
+    left_out = live_scenario(scenario, containers=True)[1]
+    assert any("from n1" in text for text in left_out) is is_named
