@@ -77,7 +77,7 @@ class GapMeter:
         """Add a call; the calls of one client must be added in the order of their start."""
         if begin_s - self._latest.get(source, begin_s) > self._pause_s:
             self._open.pop(source, None)
-        self._latest[source] = begin_s
+        self._latest[source] = end_s
         if answered:
             since_s = self._open.pop(source, begin_s)
         else:

@@ -67,6 +67,21 @@ def test_failed_operations_are_counted_and_explained(run):
     assert any("Service web" in problem for problem in row.problems)
 
 
+def patient(history):
+    for _ in range(2):
+        with history.operation(Get("nothing")):
+            time.sleep(16)
+            raise TimeoutError
+    with history.operation(Get("nothing")):
+        pass
+
+
+@pytest.mark.slow
+def test_a_gap_includes_the_waits_for_long_timeouts(run):
+    _, (row,) = run(Clients(patient))
+    assert (row.calls, row.served, round(row.longest_gap_s)) == (3, 1, 32)
+
+
 def forgetful(history):
     with history.operation(Put("order", 1)):
         time.sleep(1)

@@ -54,12 +54,8 @@ def row_of_operations(
     meter = GapMeter(pause_s)
     for operation in sorted(operations, key=lambda operation: operation.call_ns):
         end_ns = operation.call_ns if operation.return_ns is None else operation.return_ns
-        meter.add(
-            operation.client,
-            operation.call_ns / 1e9,
-            end_ns / 1e9,
-            answered=_was_answered(operation),
-        )
+        answered = _was_answered(operation)
+        meter.add(operation.client, operation.call_ns / 1e9, end_ns / 1e9, answered=answered)
     return _availability_row(
         name, len(operations), sum(map(_was_answered, operations)), meter, clock, problems
     )

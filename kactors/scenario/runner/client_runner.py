@@ -6,6 +6,8 @@ from collections.abc import Iterator, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
+import attrs
+
 from kactors.checking.availability import Availability, most_frequent
 from kactors.checking.operation import Operation
 from kactors.plain_text import file_and_line
@@ -23,7 +25,7 @@ if TYPE_CHECKING:
 
 #: Time for which the cluster must be settled, and all proxies must know the ready pods.
 _SETTLED_S: Final = 3
-#: A client without a new operation for this time is not waiting for an answer.
+#: A client that rests for this time after an operation is not waiting for an answer.
 _PAUSE_S: Final = 15.0
 #: The number of faults that a violation names.
 _FAULTS_MAX: Final = 3
@@ -175,9 +177,15 @@ class ClientRunner:
     def availability(self) -> Iterator[Availability]:
         """Yield a row for each function whose clients have recorded operations."""
         for clients, histories in self._histories.items():
-            if operations := [done for history in histories for done in history.operations]:
+            if operations := [done for history in histories for done in self._ended(history)]:
                 clock, problems = self._environment.clock, self._problems(histories)
                 yield row_of_operations(clients.name, operations, clock, problems, _PAUSE_S)
+
+    def _ended(self, history: History) -> Iterator[Operation]:
+        """Yield a client's operations; one without an answer ends with its exception, or now."""
+        for index, done in enumerate(history.operations):
+            error, end_ns = history.failures.get(index, ("hangs", self._environment.scene.now_ns))
+            yield attrs.evolve(done, error=error, return_ns=end_ns) if done.unknown else done
 
     def _problems(self, histories: Sequence[History]) -> dict[str, int]:
         """Return why operations failed: a failed connection if there was one, or the exception."""
