@@ -22,6 +22,7 @@ import attrs
 from kactors import classes
 from kactors.api.meta import (
     annotations_of,
+    finalizers_of,
     generation_of,
     is_being_deleted,
     is_true,
@@ -29,6 +30,7 @@ from kactors.api.meta import (
     name_of,
     namespace_of,
     owner_of_controller,
+    owners_of,
     uid_of,
 )
 from kactors.api.objects import Object, field
@@ -49,7 +51,7 @@ LEADER_RECORD: Final = "control-plane.alpha.kubernetes.io/leader"
 _LEFT_OUT: Final = ("controllerrevisions", "events", "ipaddresses", "leases", "nodes")
 #: Kinds of which only names and labels count: the rest is very large, or follows from pods.
 _NAMES_ONLY: Final = ("customresourcedefinitions", "endpoints")
-#: Fields and labels that the cluster chooses, wherever they are.
+#: Fields and labels that the cluster chooses, except as keys of a ConfigMap or Secret.
 _CHOSEN: Final = frozenset((
     "batch.kubernetes.io/controller-uid", "clusterIP", "clusterIPs", "controller-revision-hash",
     "controller-uid", "creationTimestamp", "healthCheckNodePort", "hostname", "nodeName",
@@ -181,7 +183,7 @@ class History:
         one, and else any living custom resource may be theirs.
         """
         for holder in (obj, self._truth.get("namespaces", "", namespace_of(obj)) or {}):
-            if owners := field(holder, "metadata", "ownerReferences"):
+            if owners := owners_of(holder):
                 return any(owner.get("uid") in self._living for owner in owners)
         custom = [plural for plural in self._truth.names() if plural not in _BUILT_IN]
         return not any(map(self._truth.changed, custom)) or any(
@@ -198,7 +200,7 @@ class History:
         milestones: set[str] = set()
         for plural in truth.names():
             for obj in truth.objects(plural).values():
-                if _is_left_out(plural, obj) or _is_retired(plural, obj):
+                if _is_left_out(plural, obj) or _is_record(truth, plural, obj):
                     continue
                 # Names of provisioned volumes contain uids, which differ from run to run.
                 title = _UID.sub("<uid>", _title(truth, plural, obj))
@@ -246,10 +248,8 @@ class History:
             "deleted": is_being_deleted(obj),
             "labels": dict(labels_of(obj)),
             # Without these, the object would stay behind, or go too early, in a later deletion.
-            "owners": [
-                owner.get("kind") for owner in field(obj, "metadata", "ownerReferences") or ()
-            ],
-            "finalizers": list(field(obj, "metadata", "finalizers") or ()),
+            "owners": [owner.get("kind") for owner in owners_of(obj)],
+            "finalizers": list(finalizers_of(obj)),
         }
         content["status"] = stable_status(status)
         met = true_conditions(status)
@@ -274,7 +274,7 @@ class History:
         if isinstance(value, dict):
             for key, member in value.items():
                 # Many operators rightly copy the annotations of a resource into its pod templates.
-                if key not in chosen and key != RIVAL_ANNOTATION:
+                if (key not in chosen or path == "data") and key != RIVAL_ANNOTATION:
                     yield from self._facts(f"{path}.{key}" if path else key, member, chosen)
         elif isinstance(value, list):
             for item in value:
@@ -323,13 +323,15 @@ def _is_left_out(plural: str, obj: Object) -> bool:
     )
 
 
-def _is_retired(plural: str, obj: Object) -> bool:
-    """Return whether an object is a Deployment's record of an earlier template."""
-    return (
-        plural == "replicasets"
-        and owner_of_controller(obj) is not None
-        and not field(obj, "spec", "replicas")
-    )
+def _is_record(truth: GroundTruth, plural: str, obj: Object) -> bool:
+    """Return whether an object records an earlier template, a failed attempt or a scheduled run."""
+    owner = owner_of_controller(obj) or {}
+    if plural == "pods" and owner.get("kind") in {"Job", "ReplicaSet"}:
+        job = truth.get("jobs", namespace_of(obj), owner["name"]) or {}
+        return field(obj, "status", "phase") == "Failed" or _is_record(truth, "jobs", job)
+    if plural == "replicasets":
+        return bool(owner) and not field(obj, "spec", "replicas")
+    return plural == "jobs" and owner.get("kind") == "CronJob"
 
 
 def _claims_of(pod: Object) -> Iterator[str]:
@@ -367,7 +369,7 @@ def _title(truth: GroundTruth, plural: str, obj: Object) -> str:
             f"{plural} named {prefix}*" if prefix else thing(plural, namespace, name_of(obj), obj)
         )
     kind = owner.get("kind")
-    if kind == "StatefulSet" or not (prefix or kind in {"Deployment", "ReplicaSet", "CronJob"}):
+    if kind == "StatefulSet" or not (prefix or kind in {"Deployment", "ReplicaSet"}):
         return thing(plural, namespace, name_of(obj), obj)
     if kind == "ReplicaSet":  # its name has a hash of the template
         replica_set = truth.get("replicasets", namespace, owner["name"])

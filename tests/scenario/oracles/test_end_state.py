@@ -135,6 +135,23 @@ def made(kind: str, name: str, **content: Any) -> Object:
     return {"apiVersion": version, "kind": kind, "metadata": metadata, **content}
 
 
+@pytest.mark.parametrize(("kind", "count"), [("Job", 0), ("ReplicaSet", 0), ("Database", 1)])
+def test_a_failed_pod_may_remain_if_kubernetes_replaces_it(kind: str, count: int) -> None:
+    assert len(compared(reference(), pod("a", owner=(kind, "web"), phase="Failed"))) == count
+
+
+def test_a_cron_job_may_have_run_more_often() -> None:
+    its_pod = pod("a", owner=("Job", "report-1"), phase="Succeeded")
+    job = pod("report-1", owner=("CronJob", "report")) | {"apiVersion": "batch/v1", "kind": "Job"}
+
+    assert compared(reference(), job, its_pod) == []
+
+
+def test_data_is_compared_whatever_its_key() -> None:
+    old, new = (made("ConfigMap", "db", data={"hostname": name}) for name in ("db-0", "db-1"))
+    assert "has data.hostname 'db-0'" in compared(reference(new), old)[0]
+
+
 def database(text: str, replicas: int = 1) -> list[Object]:
     """Return objects with a random text in values, names, keys and lists."""
     template = {
