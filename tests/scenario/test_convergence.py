@@ -5,18 +5,23 @@ import pytest
 from kactors.api.objects import Object
 from kactors.checking import Get
 from kactors.cluster.topology import NodePool
+from kactors.runtime import sleep
 from kactors.scenario import (
     Always,
     At,
     Bounce,
     Calls,
     Clients,
+    Eventually,
     FaultPlan,
     For,
+    Not,
     Pending,
+    Running,
     Scale,
     Served,
     SetImage,
+    Step,
     Topology,
     deployment,
     stateful_set,
@@ -177,6 +182,30 @@ def test_a_run_does_not_begin_without_its_setup():
     outcome = calm(workload=(configuration,), setup=(secret,), come_up_s=140).run()
 
     assert "never came up: Apply Secret key fails" in outcome.violations[0].text
+
+
+class Lengthy(Step):
+    """A step that outlasts the time for which a cluster must stay settled."""
+
+    async def perform(self, client):
+        """Wait."""
+        await sleep(11.5)
+
+
+@pytest.mark.slow
+def test_the_effects_of_a_late_step_are_watched_for_ten_seconds():
+    outcome = calm(script=(Lengthy(at_s=1),), converge_s=30).run()
+
+    assert (outcome.verdict, outcome.timeline.phases["end"]) == ("held", 22)
+
+
+@pytest.mark.slow
+def test_a_run_with_a_goal_that_needs_its_fault_is_compared_with_its_reference():
+    outcome = quick(goals=(Eventually("down", Not(Running("web", 1)), within=9),)).run(
+        reference=True
+    )
+
+    assert (outcome.verdict, outcome.warnings) == ("held", ())
 
 
 @pytest.mark.slow

@@ -9,7 +9,7 @@ import pytest
 
 from kactors.programs import Exit
 from kactors.programs.endings import ends_at_every_start, last_output, panic_of
-from kactors.scenario import Apply, CustomProgram, Scenario, Topology
+from kactors.scenario import Apply, At, Bounce, CustomProgram, FaultPlan, For, Scenario, Topology
 
 pytestmark = pytest.mark.slow
 
@@ -47,6 +47,19 @@ def test_a_program_may_end_until_the_last_step_has_given_it_what_it_needs() -> N
     step = Apply({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a"}}, at_s=20)
     scenario = with_program(CustomProgram(waiting), script=(step,), chaos_s=25)
     assert scenario.run().violations == ()
+
+
+def test_a_slow_crash_loop_after_the_last_fault_is_awaited() -> None:
+    starts = []
+
+    def damaged() -> None:
+        starts.append(None)
+        time.sleep(5 if starts[1:] else 1000)
+        sys.exit("corrupt state")
+
+    faults = FaultPlan((Bounce("damaged", start=At(0), end=For(1)),))
+    (violation,) = with_program(CustomProgram(damaged), faults=faults).run().violations
+    assert violation.text == "damaged ends at every start: corrupt state"
 
 
 def test_a_program_whose_pod_is_missing_is_named() -> None:

@@ -23,6 +23,8 @@ from kactors.scenario.runner.ground_truth import GroundTruth
 
 #: Time in which a program may exit while it waits for another one, or for a new definition.
 _PATIENCE_S: Final = 10.0
+#: Time in which a restarted program may fail again; an operator first waits 15 s for its lease.
+_RELAPSE_S: Final = 30.0
 #: The cluster's own mount, whose files every program gets anyway.
 _ACCOUNT: Final = "/var/run/secrets/kubernetes.io/serviceaccount"
 
@@ -47,6 +49,15 @@ class _Member:
     files: dict[str, bytes] = attrs.Factory(dict)
     excused: int = 0
     judged: int = 0
+
+    @property
+    def has_just_failed(self) -> bool:
+        """True if it has failed in a calm cluster, and has not run for long since."""
+        exits = self.program.exits[self.excused :] if self.program else ()
+        if not exits or not exits[-1].status:
+            return False
+        ago_s = self.program.host.machine.clock.monotonic_ns() / 1e9 - exits[-1].at
+        return bool(ago_s < (self.custom.restart_after or 0) + _RELAPSE_S)
 
 
 class Programs:
@@ -93,6 +104,11 @@ class Programs:
     def ends(self) -> int:
         """The number of times that the programs have ended by themselves."""
         return sum(len(member.program.exits) for member in self._members if member.program)
+
+    @property
+    def may_be_looping(self) -> bool:
+        """True while it is too early to say whether a program fails at every start."""
+        return any(member.has_just_failed for member in self._members)
 
     def process_of(self, name: str) -> Any:
         """Return the latest process of a program; None if it has not started."""

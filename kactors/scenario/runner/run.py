@@ -191,7 +191,7 @@ def without_faults(
     """Return the end state of a run without faults; None if it is not comparable.
 
     There is none if the run fails without faults, too, if only a part of the cluster is healed, or
-    if other steps fail: then the ends of two runs differ.
+    if other steps fail. Goals are awaited, but may fail: some expect the effect of a fault.
 
     Args:
         variant: 0 for the same run; 1 for another seed, from the start of the cluster on; 2 for a
@@ -220,7 +220,8 @@ def without_faults(
         options = Options(oracles=(partial(EndRecorder, variant=variant),), each_second=each_second)
         with prepare(faultless, seed + SHARED * variant, options) as environment:
             environment.come_up()
-            resume(environment, faultless, environment.seed)
+            environment.part(faultless, environment.seed)
+            Course(environment, judges_goals=False).run()
         recorder = environment.oracles[-1]
         assert isinstance(recorder, EndRecorder), recorder
         return recorder.state if failed_steps(environment) == list(failed) else None
@@ -263,12 +264,15 @@ class Course:
     Args:
         environment: of the run; its cluster has come up.
         at_second: called at the beginning of each second of the chaos phase, with its number.
+        judges_goals: whether a goal that fails is a violation.
     """
 
     def __init__(
         self,
         environment: RunEnvironment,
         at_second: Callable[["Course", int], None] | None = None,
+        *,
+        judges_goals: bool = True,
     ) -> None:
         self.environment = environment
         self._at_second = at_second
@@ -276,11 +280,9 @@ class Course:
         self.held_s = _HELD_S
         self.scenario = scenario = environment.scenario
         self.clock = environment.clock
-        self.violations = environment.violations
         self.liveness = scenario.budget == "recoverable"
-        self.goal_checker = GoalChecker(
-            scenario.goals, environment.object_to, liveness=self.liveness
-        )
+        report = environment.object_to if judges_goals else lambda _: None
+        self.goal_checker = GoalChecker(scenario.goals, report, liveness=self.liveness)
         self.api_load = ApiLoad(
             environment.cluster,
             scenario.api_clients,
@@ -328,7 +330,10 @@ class Course:
     def _begin_chaos(self) -> None:
         environment = self.environment
         environment.timeline.phases["chaos"] = self.clock.now_s
-        self._start_clients()
+        environment.start_calls()
+        self.api_load.start()
+        self.clients.start()
+        environment.start_load()
         self.injector.start(until_s=0.0)
         environment.admin.has_faults = bool(self.scenario.plan)
         # A program's webhook holds steps up while it is down; their retries would race afterwards.
@@ -357,12 +362,6 @@ class Course:
                 self.environment.world.reseed(seed)
         self.injector.arm(until_s=now_s + 1)
 
-    def _start_clients(self) -> None:
-        self.environment.start_calls()
-        self.api_load.start()
-        self.clients.start()
-        self.environment.start_load()
-
     def _converge(self) -> None:
         """Heal the core, and run until it has settled, or for ``converge_s``."""
         environment, scene = self.environment, self.environment.scene
@@ -370,7 +369,7 @@ class Course:
         # The administrator and the clients have to reach the core, too.
         outside = [name for name in environment.world.hosts if name not in self.scenario.hosts]
         self.injector.heal(None if self.scenario.core == "everything" else (*scene.core, *outside))
-        held, waiting = 0, list[Awaited]()
+        held, since_step, waiting = 0, 0, list[Awaited]()
         while self._has_time() or (held >= self.held_s and self._may_catch_up()):
             view = environment.second(healed=scene.core)
             self.goal_checker.look(view)
@@ -380,8 +379,9 @@ class Course:
             waiting = list(unsettled(view, environment.scenario.goals))
             # One settled second proves little: controllers act on timers and retries.
             held = 0 if waiting else held + 1
-            may_finish = held >= self.held_s and not (
-                self.goal_checker.waits or self.clients.waits or environment.admin.pending
+            since_step = 0 if environment.admin.pending else since_step + 1
+            may_finish = min(held, since_step) >= self.held_s and not (
+                self.goal_checker.waits or self.clients.waits or environment.programs.may_be_looping
             )
             if may_finish and not any(oracle.waits() for oracle in environment.oracles):
                 break
@@ -453,7 +453,7 @@ class Course:
         return Outcome(
             scenario=self.scenario.as_saved(environment.seed),
             seed=environment.seed,
-            violations=tuple(self.violations),
+            violations=tuple(environment.violations),
             goals=self.goal_checker.outcomes(),
             digest=digest.hexdigest(),
             events=digest.events,
