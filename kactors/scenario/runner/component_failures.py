@@ -36,12 +36,10 @@ def bug_of(problem: Exception) -> Bug | None:
     """
     for cause in leaves(problem):
         for error in _chain(cause):
-            frames = [
-                frame
-                for frame in traceback.extract_tb(error.__traceback__)
-                if _is_kactors_frame(frame)
-            ]
-            if frames and _in_world(error):
+            stack = traceback.extract_tb(error.__traceback__)
+            frames = [frame for frame in stack if Path(frame.filename).is_relative_to(_ROOT)]
+            in_world = any(Path(frame.filename).match("sim/kernel.py") for frame in frames)
+            if frames and (in_world or isinstance(error, (AssertionError, HandlerError))):
                 last = frames[-1]
                 location = f"{Path(last.filename).relative_to(_ROOT).as_posix()}:{last.name}"
                 kind = type(error).__name__
@@ -60,10 +58,6 @@ def _chain(error: BaseException) -> Iterator[BaseException]:
     yield error
 
 
-def _is_kactors_frame(frame: traceback.FrameSummary) -> bool:
-    return Path(frame.filename).is_relative_to(_ROOT)
-
-
 def _is_user_file(name: str) -> bool:
     return not name.startswith(("<", *_LIBRARIES)) and not Path(name).is_relative_to(_ROOT)
 
@@ -73,23 +67,8 @@ def _is_component_file(name: str) -> bool:
     return path.is_relative_to(_ROOT) and path.relative_to(_ROOT).parts[0] not in _SHARED_PACKAGES
 
 
-def _in_world(error: BaseException) -> bool:
-    """Return whether an error was raised within the simulation."""
-    names = [frame.filename for frame in traceback.extract_tb(error.__traceback__)]
-    return any(Path(name).parts[-2:] == ("sim", "kernel.py") for name in names) or isinstance(
-        error, (AssertionError, HandlerError)
-    )
-
-
 #: The usual restart delay of kubelets and init systems.
 _PAUSE_NS = 5 * 10**9
-
-
-@classes.frozen
-class _Due:
-    host: str
-    incarnation: int
-    at_ns: int
 
 
 class ProcessRestarter:
@@ -102,7 +81,7 @@ class ProcessRestarter:
     def __init__(self, world: World) -> None:
         self._world = world
         self._seen = 0
-        self._due: list[_Due] = []
+        self._due: dict[str, tuple[int, int]] = {}  # each host's failed incarnation and due time
 
     def look(self, among: Collection[str] | None = None) -> None:
         """Restart the hosts that were down for long enough.
@@ -113,16 +92,12 @@ class ProcessRestarter:
         now_ns = self._world.simulation.kernel.now_ns
         given_up = self._world.given_up
         for host, _ in given_up[self._seen :]:
-            incarnation = self._world.hosts[host].machine.incarnation
-            self._due.append(_Due(host, incarnation, now_ns + _PAUSE_NS))
+            self._due[host] = self._world.hosts[host].machine.incarnation, now_ns + _PAUSE_NS
         self._seen = len(given_up)
-        later = []
-        for due in self._due:
-            machine = self._world.hosts[due.host].machine
-            if machine.up or machine.incarnation != due.incarnation:
-                continue  # it was restarted already
-            if due.at_ns > now_ns:
-                later.append(due)
-            elif among is None or due.host in among:
-                machine.restart()
-        self._due = later
+        for host, (incarnation, at_ns) in list(self._due.items()):
+            machine = self._world.hosts[host].machine
+            was_restarted = machine.up or machine.incarnation != incarnation
+            if was_restarted or at_ns <= now_ns:
+                del self._due[host]
+                if not was_restarted and (among is None or host in among):
+                    machine.restart()

@@ -130,9 +130,9 @@ def _why_never_started(environment: RunEnvironment, missed: WithoutEffect) -> st
     from kactors.faults.pod_network import PodNetworkFault
 
     fault, known = missed.fault, environment.known
-    if not missed.due and not isinstance(fault.start, At):
-        return f"its trigger {fault.start!r} never occurred"
-    if not missed.due and isinstance(fault.start, At):
+    if not missed.due:
+        if not isinstance(fault.start, At):
+            return f"its trigger {fault.start!r} never occurred"
         end_s = environment.timeline.phases.get("converge", environment.clock.now_s)
         return (
             f"it begins at {fault.start.seconds:g} s, but the faults end at {end_s:g} s; start it "
@@ -242,9 +242,7 @@ def _untested_routes(environment: RunEnvironment) -> Untested:
     outside = {calls.service_key for calls in scenario.calls if ADMIN_HOST in calls.hosts}
     for calls in scenario.calls:
         name = calls.service
-        spec = field(
-            environment.truth.get("services", *calls.service_key) or {}, "spec", default={}
-        )
+        spec = (environment.truth.get("services", *calls.service_key) or {}).get("spec", {})
         if spec.get("externalTrafficPolicy") == "Local" and calls.service_key not in outside:
             needs = [f"the calls `hosts: [{ADMIN_HOST}]`"]
             if scenario.topology.cloud is None:
@@ -261,9 +259,8 @@ def _untested_routes(environment: RunEnvironment) -> Untested:
 def _unused_images(environment: RunEnvironment) -> Untested:
     if not environment.images.are_given:
         return
-    images, named = environment.images.given, environment.known.images
-    used = [images.find(name) for name in named]
-    simulated = environment.images.simulated
+    images, simulated = environment.images.given, environment.images.simulated
+    used = [images.find(name) for name in environment.known.images]
     for image in images:
         if any(image is other for other in used):
             continue
@@ -323,10 +320,7 @@ def _fields_of_later_releases(environment: RunEnvironment) -> Iterator[str]:
 
 def _blind_autoscalers(environment: RunEnvironment) -> Iterator[str]:
     """Yield a warning for each autoscaler that scales real containers by their use of CPU."""
-    real = environment.images.real
-    if not real:
-        return
-    truth = environment.truth
+    real, truth = environment.images.real, environment.truth
     for (namespace, name), autoscaler in truth.objects("horizontalpodautoscalers").items():
         spec = autoscaler["spec"]
         resource = f"{spec['scaleTargetRef']['kind'].lower()}s"

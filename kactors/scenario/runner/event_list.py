@@ -1,6 +1,6 @@
 """The events of a run in chronological order."""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from itertools import pairwise
 from typing import Final, Literal, get_args
 
@@ -115,14 +115,10 @@ def _overloads(overloads: Sequence[Overload]) -> Iterator[RunEvent]:
 
 
 def _leader_events(timeline: Timeline) -> Iterator[RunEvent]:
-    parts: dict[str, Callable[[Sample], str]] = {
-        "etcd": lambda sample: sample.etcd,
-        "scheduler": lambda sample: sample.scheduler,
-        "controller manager": lambda sample: sample.controllers,
-    }
-    for part, leader_of in parts.items():
+    parts = {"etcd": "etcd", "scheduler": "scheduler", "controller manager": "controllers"}
+    for part, attribute in parts.items():
         for before, sample in pairwise(timeline.samples):
-            if (leader := leader_of(sample)) != leader_of(before):
+            if (leader := getattr(sample, attribute)) != getattr(before, attribute):
                 text = f"{leader} leads" if leader else "no leader"
                 yield RunEvent(sample.at_s, "leader", f"{part}: {text}")
 

@@ -180,15 +180,11 @@ class GroundTruth:
         elif identity not in self._written:
             oldest = next(iter(self._written))[0]
             if kv.mod_revision > oldest:
-                text = (
-                    f"it changed {_key_and_revision_text(kv)}, which no other member has changed "
-                    "there"
-                )
+                text = f"it changed {_key_text(kv)}, which no other member has changed there"
                 self._record_contradiction(host, text)
         elif self._written[identity] != value:
             verb = "deleted" if value is None else "wrote something else to"
-            text = f"it {verb} {_key_and_revision_text(kv)}"
-            self._record_contradiction(host, text)
+            self._record_contradiction(host, f"it {verb} {_key_text(kv)}")
 
     def _record_contradiction(self, host: str, text: str) -> None:
         whole = (
@@ -246,5 +242,5 @@ class GroundTruth:
         return None
 
 
-def _key_and_revision_text(kv: KeyValue) -> str:
+def _key_text(kv: KeyValue) -> str:
     return f"{kv.key.decode(errors='replace')} at revision {kv.mod_revision}"
