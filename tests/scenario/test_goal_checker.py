@@ -1,15 +1,17 @@
 """Goals: judged in their span, and told once."""
 
 from collections.abc import Callable
+from types import SimpleNamespace
 from typing import Any, cast
 
 import attrs
 import pytest
 
-from kactors.scenario import AllOf, Always, AnyOf, Eventually, Not, Predicate, Undecided, View
+from kactors.scenario import AllOf, Always, AnyOf, Eventually, Gone, Not, Predicate, Undecided, View
 from kactors.scenario.assertions.goals import Goal
 from kactors.scenario.errors import GoalRaised, InvalidScenario
 from kactors.scenario.runner.goal_checker import GoalChecker
+from kactors.scenario.runner.known_objects import KnownObjects
 from kactors.scenario.runner.outcome import Violation
 
 
@@ -66,6 +68,19 @@ def test_what_must_always_hold_is_judged_in_its_span_and_objected_to_once() -> N
         (True, None),
         (False, 8.0),
     ]
+
+
+def test_a_goal_may_name_a_custom_resource_that_is_defined_before_it_begins() -> None:
+    reported: list[Violation] = []
+    judge = GoalChecker(
+        [Eventually("gone", Gone("widgets"), after=1)], reported.append, liveness=True
+    )
+    known = KnownObjects()
+    for second, stored in enumerate(({}, {"widgets": {}})):
+        truth = SimpleNamespace(objects=stored.__getitem__, names=stored.keys)
+        judge.look(cast("View", SimpleNamespace(now_s=second, truth=truth, known=known)))
+
+    assert [outcome.met for outcome in judge.outcomes()] == [True]
 
 
 def test_what_must_come_about_is_met_once_or_late() -> None:

@@ -1,6 +1,7 @@
 """Evaluates the goals of a run in each second."""
 
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
 from math import inf
 from typing import Final
 
@@ -153,7 +154,8 @@ class GoalChecker:
                     if not standing.is_over and goal.after <= now_s:
                         self._check_eventually(standing, goal, view)
                     elif now_s < goal.after and _can_be_asked_early(goal):
-                        standing.note(_evaluate_goal(goal, view, since_s=0.0), now_s)
+                        with suppress(GoalRaised):  # its custom resource may be defined later
+                            standing.note(_evaluate_goal(goal, view, since_s=0.0), now_s)
             # An object that is created after a goal is over was not watched by it.
             until_s = getattr(standing.goal, "until", None)
             is_over = standing.is_over or (until_s is not None and now_s >= until_s)
