@@ -73,18 +73,6 @@ POD: Final = "@pod:"
 IDEAL_SEEDS: Final = range(10)
 
 
-def _step_tuple(steps: Iterable[AnyStep]) -> tuple[AnyStep, ...]:
-    return tuple(steps)
-
-
-def _goal_tuple(goals: Iterable[Goal]) -> tuple[Goal, ...]:
-    return tuple(goals)
-
-
-def _calls_tuple(calls: Iterable[Calls]) -> tuple[Calls, ...]:
-    return tuple(calls)
-
-
 def _clients_tuple(clients: Iterable[Clients]) -> tuple[Clients, ...]:
     return (clients,) if isinstance(clients, Clients) else tuple(clients)
 
@@ -201,10 +189,10 @@ class Scenario:
     workload: tuple[Object, ...] = attrs.field(default=(), converter=object_tuple)
     setup: tuple[Object, ...] = attrs.field(default=(), converter=object_tuple)
     setup_s: float = attrs.field(default=1.0, validator=_require_positive)
-    script: tuple[AnyStep, ...] = attrs.field(default=(), converter=_step_tuple)
+    script: tuple[AnyStep, ...] = attrs.field(default=(), converter=tuple[AnyStep, ...])
     faults: FaultPlan | Storm = attrs.field(factory=FaultPlan)
-    goals: tuple[Goal, ...] = attrs.field(default=(), converter=_goal_tuple)
-    calls: tuple[Calls, ...] = attrs.field(default=(), converter=_calls_tuple)
+    goals: tuple[Goal, ...] = attrs.field(default=(), converter=tuple[Goal, ...])
+    calls: tuple[Calls, ...] = attrs.field(default=(), converter=tuple[Calls, ...])
     clients: tuple[Clients, ...] = attrs.field(default=(), converter=_clients_tuple)
     api_clients: ApiClients = attrs.field(factory=lambda: ApiClients(0))
     load: tuple[Load, ...] = attrs.field(default=(), converter=_load_tuple)

@@ -13,17 +13,15 @@ from kactors.checking.operation import Operation
 from kactors.cluster.observer import RunningContainer
 from kactors.cluster.simulated import SimulatedCluster
 from kactors.cluster.traffic import Traffic
+from kactors.runtime.clock import NANOSECONDS
 from kactors.scenario.application_clients import History
-from kactors.scenario.runner.ground_truth import GroundTruth, Name
+from kactors.scenario.runner.ground_truth import Change, GroundTruth, Name
 from kactors.scenario.runner.known_objects import KnownObjects
 from kactors.scenario.runner.logs import Logs
 from kactors.scenario.why.records import Records
 
 if TYPE_CHECKING:
     from kactors.scenario.load.log import LoadLog
-
-
-_NS = 1e9
 
 
 class ScenarioClock:
@@ -39,10 +37,10 @@ class ScenarioClock:
         self._zero_ns = 0
         self._last_write_ns = 0
         self.first_pods: Mapping[str, Name] = {}
-        truth.on_change.append(lambda change: self._record_write_time(change.at_ns))
+        truth.on_change.append(self._record_write_time)
 
-    def _record_write_time(self, at_ns: int) -> None:
-        self._last_write_ns = at_ns
+    def _record_write_time(self, change: Change) -> None:
+        self._last_write_ns = change.at_ns
 
     def begin(self) -> None:
         """Start scenario time now."""
@@ -62,7 +60,7 @@ class ScenarioClock:
 
     def seconds(self, true_ns: int) -> float:
         """Convert a true time to scenario time, or to seconds before that has started."""
-        return (true_ns - self._zero_ns) / _NS
+        return (true_ns - self._zero_ns) / NANOSECONDS
 
 
 @classes.define(slots=False, eq=False)

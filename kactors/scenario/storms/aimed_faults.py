@@ -111,8 +111,7 @@ def aimed_cases(
         replicas: whether another replica of the program may take over.
     """
     orders = [_of_part(number, steps, target_of, replicas) for number, steps in enumerate(parts)]
-    rounds = zip_longest(*orders)
-    return [case for cases in rounds for case in cases if case is not None]
+    return [case for cases in zip_longest(*orders) for case in cases if case is not None]
 
 
 def _of_part(

@@ -27,24 +27,22 @@ def stalled_disk(draw: Draw) -> tuple[Fault, ...]:
     return (disks.StalledDisk(draw.named_master(), start=begin, end=end),)
 
 
-def _failing_disk(draw: Draw, kind: Callable[..., Fault]) -> tuple[Fault, ...]:
+def _failing_disk(draw: Draw, kind: Callable[..., Fault], amount: float) -> tuple[Fault, ...]:
     """Return a failing disk of a master, whose etcd member then stops and counts as down."""
     host, (begin, end) = draw.named_master(), draw.span()
     if not draw.budget.permits(host, begin.seconds, end.seconds + 5.0):
         return ()
-    return (kind(host, start=begin, end=end),)
+    return (kind(host, amount, start=begin, end=end),)
 
 
 def full_disk(draw: Draw) -> tuple[Fault, ...]:
     """Return a disk that is full, or nearly full."""
-    free = draw.pick((0, 4096, 65536))
-    return _failing_disk(draw, lambda host, **when: disks.DiskFull(host, free, **when))
+    return _failing_disk(draw, disks.DiskFull, draw.pick((0, 4096, 65536)))
 
 
 def disk_error(kind: Callable[..., Fault], draw: Draw) -> tuple[Fault, ...]:
     """Return a disk on which a share of the writes, or of the syncs, fails."""
-    share = draw.probability()
-    return _failing_disk(draw, lambda host, **when: kind(host, share, **when))
+    return _failing_disk(draw, kind, draw.probability())
 
 
 def read_error(draw: Draw) -> tuple[Fault, ...]:
