@@ -12,6 +12,7 @@ from kactors.scenario import (
     Always,
     Apply,
     At,
+    Bounce,
     Completed,
     Cordon,
     Cut,
@@ -23,6 +24,7 @@ from kactors.scenario import (
     FaultPlan,
     For,
     Gone,
+    HelmUpgrade,
     Isolate,
     NodesReady,
     NoPodsDeleted,
@@ -51,6 +53,7 @@ from kactors.scenario.errors import InvalidScenario, StepFailed
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.run import run
 from tests.scenario.shared_starts import branched
+from tests.scenario.test_helm import DEFINITION, plain
 from tests.scenario.tiny import quick, tiny
 
 pytestmark = pytest.mark.slow
@@ -159,6 +162,42 @@ def test_drains_in_turn_go_on_at_the_node_where_a_request_has_failed(monkeypatch
     script = (DrainInTurn(("n1", "n2"), at_s=0),)
     run(quick(topology=TWO, workload=(), goals=(), script=script, faults=FaultPlan()), 0)
     assert drained == ["n1", "n2", "n2"]
+
+
+def after_outage(*script: Step, fault: Any) -> Outcome:
+    """Run a script, all steps of which must be carried out in spite of a fault."""
+    outcome = branched(quick(script=script, goals=(), faults=FaultPlan((fault,)), chaos_s=45))
+    assert outcome.violations == ()
+    assert [step.done for step in outcome.timeline.steps] == [True] * len(script)
+    return outcome
+
+
+def test_a_step_does_not_overtake_one_that_a_fault_holds_up() -> None:
+    script = (Uncordon("n1", at_s=5), Cordon("n1", at_s=1))
+    outcome = after_outage(*script, fault=Isolate("admin", start=At(0.5), end=For(9)))
+    assert [step.summary for step in outcome.timeline.steps] == ["Cordon n1", "Uncordon n1"]
+
+
+def test_a_step_is_not_refused_for_lack_of_an_object_that_a_fault_has_delayed() -> None:
+    pod = plain("Pod", "probe") | {"spec": {"containers": [{"name": "probe", "image": "probe:1"}]}}
+    pod["metadata"]["namespace"] = "shop"
+    after_outage(
+        Apply((plain("Namespace", "shop"), pod), at_s=1),
+        Apply(DEFINITION, at_s=1),
+        Delete("old", kind="things.example.com", at_s=7),
+        fault=Bounce("m1", start=At(0.5), end=For(20)),
+    )
+
+
+def test_helm_waits_for_a_hook_through_an_outage_of_the_control_plane() -> None:
+    marks = plain("Job", "migrate", hook="pre-install", hook_delete_policy="hook-succeeded")
+    hook = job("migrate", 1, seconds=5) | {"metadata": marks["metadata"]}
+    after_outage(HelmUpgrade(hook, at_s=1), fault=Bounce("m1", start=At(3), end=For(40)))
+
+
+def test_a_step_matches_its_object_by_any_name_of_the_kind() -> None:
+    script = [Scale("web", kind=kind, replicas=1, at_s=1) for kind in ("Deployment", "deploy")]
+    assert branched(quick(script=script)).coverage.untested == {}
 
 
 def test_a_command_runs_in_the_named_workload_and_not_in_one_with_a_longer_name() -> None:

@@ -23,12 +23,15 @@ from kactors.scenario.script.helm import HelmFailed, HelmUpgrade
 from kactors.scenario.script.hooks import phases_of
 from kactors.scenario.script.node_steps import DrainInTurn, drain_in_turn
 from kactors.scenario.script.release_client import Failure
-from kactors.scenario.script.steps import Apply, step_text
+from kactors.scenario.script.steps import Apply, Drain, Exec, step_text
 
 #: Permanent errors: the scenario's request is invalid.
 _WRONG = (BadRequest, Forbidden, Invalid, UnknownKind)
+_PASSING = (ApiError, ClientError, RequestError, *ETCD_ERRORS)
+#: The steps that take their time even without faults.
+_LASTING = (Drain, Exec, HelmUpgrade)
 _PAUSE_S = 1.0
-_EARLY_TRIES = 3
+_EARLY_REFUSALS = 3
 _SHOWN_MAX = 400
 
 
@@ -128,6 +131,7 @@ class Administrator:
 
         Args:
             in_order: whether a step waits for earlier ones with an object of the same name.
+                Faults could let it overtake them, so then it waits for all but the lasting ones.
         """
         steps = tuple(script)
         self.pending += len(steps)
@@ -137,17 +141,20 @@ class Administrator:
     async def _perform_all(self, script: tuple[AnyStep, ...], in_order: bool) -> None:
         latest: dict[str, Event] = {}
         async with open_nursery() as nursery:
-            for step in script:
-                nursery.start_soon(self._perform_in_turn, step, latest if in_order else {})
+            for step in _by_time(script):
+                names = map(name_of, step.manifests if isinstance(step, Apply) else ())
+                ends = dict.fromkeys(filter(None, (_name_of(step), *names)), ended := Event())
+                earlier = [latest[name] for name in ends if name in latest]
+                if in_order or (self.has_faults and not isinstance(step, _LASTING)):
+                    latest |= ends
+                nursery.start_soon(self._perform_in_turn, step, earlier, ended)
 
-    async def _perform_in_turn(self, step: AnyStep, latest: dict[str, Event]) -> None:
-        """Perform a step at its time; ``latest`` has the end of the last step for each name."""
+    async def _perform_in_turn(self, step: AnyStep, earlier: list[Event], ended: Event) -> None:
+        """Perform a step at its time, but not before the ends of earlier ones."""
         await sleep(step.at_s)
-        names = list(map(name_of, step.manifests)) if isinstance(step, Apply) else [_name_of(step)]
-        earlier, ended = [latest[name] for name in names if name in latest], Event()
-        latest.update(dict.fromkeys(filter(None, names), ended))
         for event in earlier:
-            await event.wait()
+            if not event.is_set():
+                await event.wait()
         await self._perform(step)
         ended.set()
 
@@ -156,38 +163,35 @@ class Administrator:
         begun_s = self._clock.now_s
         shown, mask = step_text(step, self._redactor), self._redactor.mask
         attempt = self._attempt_of(step)
-        tries, done = 0, False
+        tries, refusals, done = 0, 0, False
         text = f"it had not ended after its patience of {step.patience_s:g} s, which you can raise"
         with move_on_after(step.patience_s):
-            while not done:
+            while True:
                 tries += 1
                 try:
-                    done, text = await self._try(attempt)
+                    output = await attempt()
                 except StepFailed as failure:
                     text = str(failure)
                     if isinstance(failure, HelmFailed):
                         self.helm_failures += failure.failures
                     break
                 except _WRONG as refusal:
-                    if (
-                        _may_be_early(step, refusal, tries)
+                    text = str(refusal)
+                    refusals += not self._follows_unfinished_apply(step)
+                    if not (
+                        _may_be_early(step, refusal, refusals)
                         or self._is_webhooks_fault(step, refusal)
                         or (self._is_installing and isinstance(refusal, UnknownKind))
                     ):
-                        text = str(refusal)
-                        await sleep(_PAUSE_S)
-                        continue
-                    if not step.may_fail:
-                        is_legible = len(shown) <= _SHOWN_MAX and not isinstance(step, Apply)
-                        label = shown if is_legible else step.summary
-                        message = f"{label} is refused: {refusal}: make it fit the cluster"
-                        self.refused = InvalidScenario(mask(message), literal=_name_of(step))
-                        self.refused.step = self.script.index(step) if step in self.script else None
-                    text = str(refusal)
+                        self._refuse(step, shown, text)
+                        break
+                except _PASSING as problem:
+                    text = str(problem)
+                else:
+                    done, text = True, output if isinstance(output, str) else ""
                     break
-                if not done:
-                    self.problems[step.summary] = mask(text)
-                    await sleep(_PAUSE_S)
+                self.problems[step.summary] = mask(text)
+                await sleep(_PAUSE_S)
         self.problems.pop(step.summary, None)
         self._is_installing &= not isinstance(step, HelmUpgrade)
         if self.refused is not None:
@@ -207,6 +211,19 @@ class Administrator:
             output=mask(text) if done else "",
         )
         self._note(record)
+
+    def _refuse(self, step: AnyStep, shown: str, refusal: str) -> None:
+        """Declare the scenario invalid, unless the step may fail."""
+        if not step.may_fail:
+            is_legible = len(shown) <= _SHOWN_MAX and not isinstance(step, Apply)
+            label = shown if is_legible else step.summary
+            message = self._redactor.mask(f"{label} is refused: {refusal}: make it fit the cluster")
+            self.refused = InvalidScenario(message, literal=_name_of(step))
+            self.refused.step = self.script.index(step) if step in self.script else None
+
+    def _follows_unfinished_apply(self, step: AnyStep) -> bool:
+        earlier = takewhile(lambda other: other is not step, _by_time(self.script))
+        return any(type(other) is Apply and repr(other) not in self.performed for other in earlier)
 
     def _is_webhooks_fault(self, step: AnyStep, refusal: Exception) -> bool:
         """Return whether a webhook's denial says more about the webhook than about the step.
@@ -233,37 +250,29 @@ class Administrator:
         if warning.startswith("unknown field"):
             self.ignored_fields.setdefault(repr(step), self._redactor.mask(warning))
 
-    async def _try(self, attempt: Callable[[], Awaitable[str | None]]) -> tuple[bool, str]:
-        """Try a step once; return True and its output, or False and why not.
 
-        Permanent errors are raised.
-        """
-        try:
-            output = await attempt()
-        except _WRONG:
-            raise
-        except (ApiError, ClientError, RequestError, *ETCD_ERRORS) as problem:
-            return False, str(problem)
-        return True, output if isinstance(output, str) else ""
+def _by_time(script: Iterable[AnyStep]) -> list[AnyStep]:
+    return sorted(script, key=lambda step: step.at_s)
 
 
-def _may_be_early(step: AnyStep, refusal: Exception, tries: int) -> bool:
-    """Return whether an object may only lack another one that is applied at the same time.
+def _may_be_early(step: AnyStep, refusal: Exception, refusals: int) -> bool:
+    """Return whether an object may only lack another one that is on its way.
 
     That is the service account or the priority class of a pod, or the definition of a kind.
     """
-    if not isinstance(step, Apply):
-        return False
     if isinstance(refusal, UnknownKind):
         # An operator may make the definition from an earlier object, and may be down meanwhile.
-        earlier = takewhile(lambda manifest: manifest.get("kind") != refusal.kind, step.manifests)
+        manifests = step.manifests if isinstance(step, Apply) else ()
+        earlier = takewhile(lambda manifest: manifest.get("kind") != refusal.kind, manifests)
         named = texts_in([manifest.get("spec") for manifest in earlier])
-        return tries < _EARLY_TRIES or refusal.kind in filter(None, named)
-    return tries < _EARLY_TRIES and isinstance(refusal, Forbidden) and "found" in str(refusal)
+        return refusals < _EARLY_REFUSALS or refusal.kind in filter(None, named)
+    if 'serviceaccount "default" not found' in str(refusal):  # its controller may be down
+        return True
+    return refusals < _EARLY_REFUSALS and isinstance(refusal, Forbidden) and "found" in str(refusal)
 
 
 def _name_of(step: AnyStep) -> str:
     """Return a name in the scenario's source code that identifies the step."""
     if isinstance(step, Apply):
-        return str(step.manifests[0]["metadata"]["name"]) if step.manifests else ""
+        return str(name_of(step.manifests[0])) if step.manifests else ""
     return str(getattr(step, "name", "") or getattr(step, "node", "") or getattr(step, "host", ""))

@@ -11,6 +11,7 @@ from kactors.api.errors import AlreadyExists, ApiError, Invalid, NotFound, Unkno
 from kactors.api.meta import generation_of, is_true, name_of, namespace_of, revision_of
 from kactors.api.objects import Object, field
 from kactors.api.registry import REGISTRY
+from kactors.client.errors import Unavailable
 from kactors.client.rest import Client
 from kactors.client.watch import DELETED
 from kactors.cluster.manifests import ensure_exists, located, patch_three_way
@@ -216,10 +217,11 @@ class ReleaseClient:
         waiting = list(reversed(objects))
         with move_on_after(self.timeout_s):
             while waiting:
-                if is_done(await self.stored(waiting[-1])):
-                    waiting.pop()
-                else:
-                    await sleep(_POLL_S)
+                with suppress(ApiError, Unavailable):  # the tools' watches outlast an outage
+                    if is_done(await self.stored(waiting[-1])):
+                        waiting.pop()
+                        continue
+                await sleep(_POLL_S)
         return [obj for obj in reversed(waiting) if not is_done(await self.stored(obj))]
 
 

@@ -147,7 +147,10 @@ class _OfObject(Step):
 
     def unmatched(self, view: View) -> str:
         """Describe an object that has never existed."""
-        return view.known.never_existed(self.kind, self.namespace, self.name)
+        plural = self.kind
+        with suppress(UnknownKind):  # a custom kind
+            plural = REGISTRY.by_name(self.kind).plural
+        return view.known.never_existed(plural, self.namespace, self.name)
 
     async def _client_and_namespace(self, client: Client) -> tuple[ResourceClient, str]:
         """Return the client of the object's kind, and the object's namespace, if it has one."""
@@ -360,11 +363,8 @@ class Drain(_OfNode):
         listed = await pods.list(field_selector=on_node)
         uids = {uid_of(pod) for pod in listed.items if not _stays_on_node(pod)}
         while left := [pod for pod in listed.items if uid_of(pod) in uids]:
-            refused = False
-            for pod in left:
-                if not is_being_deleted(pod):
-                    refused |= not await self._evict(client, pod)
-            await sleep(_EVICT_AGAIN_S if refused else _LOOK_AGAIN_S)
+            evicted = [await self._evict(client, pod) for pod in left if not is_being_deleted(pod)]
+            await sleep(_LOOK_AGAIN_S if all(evicted) else _EVICT_AGAIN_S)
             listed = await pods.list(field_selector=on_node)
 
     async def _evict(self, client: Client, pod: Object) -> bool:
