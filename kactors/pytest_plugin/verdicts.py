@@ -86,7 +86,7 @@ class Verdicts:
                 else:
                     show_other(message, category, *args, **kw)
 
-            warnings.showwarning = show  # type: ignore[assignment]  # Python passes them by place
+            warnings.showwarning = show
             return (yield)
 
     @pytest.hookimpl(wrapper=True)

@@ -89,7 +89,7 @@ class _Standing:
 
     def awaits_calls(self, now_s: float) -> bool:
         """Return whether the goal's period has ended, but not all calls that began in it."""
-        until_s = getattr(self.goal, "until", None)
+        until_s: float | None = getattr(self.goal, "until", None)
         if until_s is None or self.is_over:
             return False
         return min(self.judged_s.values(), default=inf) < until_s <= now_s

@@ -294,7 +294,8 @@ def _parameters(space: Workspace, generator: Fields, earlier: Object) -> Iterato
                     "path.basenameNormalized": re.sub(r"[^a-z0-9.-]", "-", folder.name.lower()),
                     "path.filename": path.name,
                 }
-                content = next(parse_values(values_in(file), file), {}) if key == "files" else {}
+                text = values_in(file) if key == "files" else ""
+                content: Any = next(parse_values(text, file), {})
                 holder = {"parameters": content if isinstance(content, list) else [content]}
                 for entry in Fields(holder, str(file)).maps("parameters"):
                     yield entry.data | place | values

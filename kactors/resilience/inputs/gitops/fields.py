@@ -117,6 +117,7 @@ def parse_values(text: str | bytes, subject: object) -> Iterator[Any]:
 
 def parse_map(text: str | bytes, subject: object) -> Object:
     """Return the first document of a YAML text, which must be a map or empty."""
-    if not isinstance(value := next(parse_values(text, subject), {}), dict):
+    value: Any = next(parse_values(text, subject), {})
+    if not isinstance(value, dict):
         raise InvalidScenario(f"{subject} must contain a map")
     return value
