@@ -307,8 +307,8 @@ class Scenario:
             moments=[_moment(step, self.topology.node_names) for step in self.script],
         )
         topology = attrs.evolve(self.topology, knobs=dict(drawn.knobs))
-        plan = drawn.plan + controller_faults(seed, self.name, self.controllers, self.chaos_s)
-        scenario = attrs.evolve(self, faults=plan, topology=topology, is_drawn=True)
+        own = controller_faults(self.faults, seed, self.name, self.controllers, self.chaos_s)
+        scenario = attrs.evolve(self, faults=drawn.plan + own, topology=topology, is_drawn=True)
         return at_needed_detail(with_drawn_knobs(scenario, self.topology))
 
     def as_saved(self, seed: int) -> "Scenario":

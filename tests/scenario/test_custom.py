@@ -93,6 +93,13 @@ def test_storms_hit_users_controllers_and_leave_the_rest_as_it_is() -> None:
     assert 8 < hit < 20
 
 
+def test_a_storm_of_some_faults_has_no_others_for_controllers() -> None:
+    scenario = tiny(faults=Storm("pause", knobs=False), controllers=(Labeller,))
+    faults = [fault for seed in range(10) for fault in scenario.drawn(seed).plan]
+
+    assert {fault.kind for fault in faults if fault.hosts() == ("labeller",)} == {"Pause"}
+
+
 def test_a_controller_needs_a_host_of_its_own() -> None:
     with pytest.raises(InvalidScenario, match="an existing host"):
         tiny(controllers=(CustomController(Labeller, name="n1"),))

@@ -6,7 +6,7 @@ outage begins early or right before a step of the script, preferably at the host
 about, and outlasts the timeouts between that and the end of the chaos phase.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from typing import Final
 
 import attrs
@@ -16,7 +16,7 @@ from kactors.faults.fault import Fault
 from kactors.faults.host import Bounce
 from kactors.faults.message import Hold
 from kactors.faults.network import Isolate, Partition
-from kactors.faults.when import At, Messages, Until
+from kactors.faults.when import Messages
 from kactors.scenario.storms.draw import Draw, period
 
 __all__ = ["Moment", "outage"]
@@ -56,51 +56,22 @@ def outage(draw: Draw, moments: Sequence[Moment]) -> tuple[Fault, ...]:
         host = moment.host
     left_s = draw.chaos_s - begin_s
     end_s = draw.chaos_s - draw.pick((0.0, _EARLY * left_s * draw.chance.random()))
-    span = period(begin_s, end_s)
+    start, end = period(begin_s, end_s)
     if host:
-        return draw.pick((_node_down_faults, _node_isolation_faults))(draw, host, *span)
-    kind: Callable[..., tuple[Fault, ...]] = draw.pick(
-        (
-            _node_down_faults,
-            _node_isolation_faults,
-            _nodes_cut_off,
-            _apiserver_unaware,
-            _master_isolation_faults,
-        )
-    )
+        return (draw.pick((Bounce, Isolate))(host, start=start, end=end),)
+    kind = draw.pick(("node down", "node isolated", "all nodes", "apiserver", "master"))
     nodes = draw.topology.node_names
-    return (
-        kind(draw, draw.pick(nodes), *span) if nodes else _master_isolation_faults(draw, "", *span)
-    )
-
-
-def _node_down_faults(draw: Draw, node: str, start: At, end: Until) -> tuple[Fault, ...]:
-    del draw
-    return (Bounce(node, start=start, end=end),)
-
-
-def _node_isolation_faults(draw: Draw, node: str, start: At, end: Until) -> tuple[Fault, ...]:
-    del draw
-    return (Isolate(node, start=start, end=end),)
-
-
-def _nodes_cut_off(draw: Draw, node: str, start: At, end: Until) -> tuple[Fault, ...]:
-    """Return faults that disconnect all nodes at once, which looks like a control plane failure."""
-    del node
-    groups = (draw.topology.master_names, draw.topology.node_names)
-    return (Partition(groups, start=start, end=end),)
-
-
-def _apiserver_unaware(draw: Draw, node: str, start: At, end: Until) -> tuple[Fault, ...]:
-    """Return faults that cut an apiserver off from etcd, which compacts meanwhile."""
-    del node
-    messages = Messages("*", f"*/{ETCD}", f"{draw.named_master()}/{APISERVER}")
-    return (Hold(messages, start=start, end=end),)
-
-
-def _master_isolation_faults(draw: Draw, node: str, start: At, end: Until) -> tuple[Fault, ...]:
-    del node
+    node = draw.pick(nodes) if nodes else ""
+    match kind if nodes else "master":
+        case "node down":
+            return (Bounce(node, start=start, end=end),)
+        case "node isolated":
+            return (Isolate(node, start=start, end=end),)
+        case "all nodes":  # which looks like a failure of the control plane
+            return (Partition((draw.topology.master_names, nodes), start=start, end=end),)
+        case "apiserver":  # it hears nothing from etcd, which compacts meanwhile
+            messages = Messages("*", f"*/{ETCD}", f"{draw.named_master()}/{APISERVER}")
+            return (Hold(messages, start=start, end=end),)
     master = draw.named_master()
-    if not draw.budget.permits(master, start.seconds, end.seconds):
-        return ()
-    return (Isolate(master, start=start, end=end),)
+    is_permitted = draw.budget.permits(master, start.seconds, end.seconds)
+    return (Isolate(master, start=start, end=end),) if is_permitted else ()

@@ -141,9 +141,12 @@ def _crash_after_write(chance: Random, writer: Writer, _: Topology, __: float) -
     return (writer.away(_draw_write_trigger(chance, writer), _draw_seconds(chance, 3.0)),)
 
 
-def _draw_crash(chance: Random, writer: Writer, _: Topology, chaos_s: float) -> Faults:
-    end = For(_draw_seconds(chance, 3.0))
-    return (Bounce(writer.host, start=_draw_time(chance, chaos_s), end=end),)
+def _at_any_time(kind: type[Bounce | Isolate], most_s: float) -> _Kind:
+    def draw(chance: Random, writer: Writer, _: Topology, chaos_s: float) -> Faults:
+        end = For(_draw_seconds(chance, most_s))
+        return (kind(writer.host, start=_draw_time(chance, chaos_s), end=end),)
+
+    return draw
 
 
 def _lost_answer(chance: Random, writer: Writer, topology: Topology, _: float) -> Faults:
@@ -153,11 +156,6 @@ def _lost_answer(chance: Random, writer: Writer, topology: Topology, _: float) -
         return (Isolate(writer.host, start=start, end=For(_draw_seconds(chance, 5.0))),)
     master = topology.master_names[chance.below(topology.masters)]
     return (KillActor(f"{master}/{HTTP_FRONT}", start=_draw_write_trigger(chance, writer)),)
-
-
-def _draw_isolation(chance: Random, writer: Writer, _: Topology, chaos_s: float) -> Faults:
-    end = For(_draw_seconds(chance, 8.0))
-    return (Isolate(writer.host, start=_draw_time(chance, chaos_s), end=end),)
 
 
 def _draw_pause(chance: Random, writer: Writer, _: Topology, chaos_s: float) -> Faults:
@@ -232,8 +230,8 @@ _KINDS: Final[tuple[_Kind, ...]] = (
     _late_cache,
     _stale_restart,
     _stale_restart,
-    _draw_isolation,
-    _draw_crash,
+    _at_any_time(Isolate, 8.0),
+    _at_any_time(Bounce, 3.0),
     _draw_pause,
     _draw_apiserver_kill,
 )

@@ -23,7 +23,7 @@ from kactors.cluster.topology import Topology
 from kactors.faults.checks import as_call
 from kactors.faults.fault import Fault
 from kactors.faults.host import Bounce, Pause, Restart
-from kactors.faults.names import present_name
+from kactors.faults.names import name_of, present_name
 from kactors.faults.plan import FaultPlan
 from kactors.faults.when import At, For
 from kactors.runtime.random import Random, stream
@@ -263,8 +263,8 @@ def _knobs_are_valid(topology: Topology, knobs: dict[str, Any]) -> bool:
     try:
         blueprint = Blueprint(attrs.evolve(topology, knobs=knobs), TokenAuthority.from_seed(0))
         blueprint.check_knobs()
-        for make_faults in (masters, nodes):
-            next(iter(make_faults(blueprint)), None)
+        for components in (masters, nodes):
+            next(iter(components(blueprint)), None)
     except InvalidTopology:
         return False
     return True
@@ -276,9 +276,9 @@ _LONGEST_S: Final = 30.0
 
 
 def controller_faults(
-    seed: int, name: str, controllers: Sequence[CustomController], chaos_s: float
+    storm: Storm, seed: int, name: str, controllers: Sequence[CustomController], chaos_s: float
 ) -> FaultPlan:
-    """Return random crashes, disconnections and pauses of the controllers' hosts.
+    """Return random bounces, isolations and pauses of the controllers' hosts, if a storm has such.
 
     They have their own random stream, so that they do not change the other faults of a seed.
 
@@ -295,4 +295,5 @@ def controller_faults(
             length_s = min(_LONGEST_S, chaos_s) * (0.1 + 0.8 * chance.random())
             start_s = (chaos_s - length_s) * chance.random()
             faults.append(kind(host, start=At(round(start_s, 3)), end=For(round(length_s, 3))))
-    return FaultPlan(tuple(faults))
+    names = {*map(present_name, storm.patterns)}
+    return FaultPlan(tuple(fault for fault in faults if name_of(type(fault)) in names))
