@@ -190,6 +190,11 @@ def test_the_plans_of_storms_keep_their_digest():
         assert digest_of(again) == digest_of(drawn)
 
 
+def test_a_fault_of_all_messages_survives_a_round_trip():
+    scenario = read(HEADER + "faults: {drop: '*', at: 1s, for: 1s}")
+    assert read(scenarios_to_yaml(scenario)) == scenario
+
+
 def test_text_that_looks_like_another_value_stays_text():
     data = {text: text for text in ("y", "no", "1e3", "0o7", "010", "", "a\n---\nb\n", "\u2028")}
     config = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "c"}, "data": data}

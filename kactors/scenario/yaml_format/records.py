@@ -288,7 +288,8 @@ class OneOf(Form):
         if not written:
             return record.key
         main = record.positional[0].key if record.positional else ""
-        if main in written and main not in _PAIRED and record.key not in written:
+        is_clear = written.get(main) not in (None, {})  # which would be read as no fields at all
+        if is_clear and main not in _PAIRED and record.key not in written:
             return {record.key: written.pop(main), **written}
         timing = {key: written.pop(key) for key in _timing_keys(written)}
         return {record.key: written, **timing}
