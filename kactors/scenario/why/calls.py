@@ -116,7 +116,7 @@ def _service_of(records: Records, name: str) -> tuple[str, str, str]:
         ) and not records.history("services", service, pod):
             return "default", service, pod
         case labels:
-            return (*labels, "default")[1], labels[0], ""
+            return ".".join(labels[1:]) or "default", labels[0], ""
 
 
 class _CallRoute:
@@ -160,6 +160,9 @@ class _CallRoute:
             return f"Service {name} had no load balancer"
         if alias := spec.get("externalName"):
             return f"Service {name} is an alias of {alias}, which was not resolved"
+        pod = records.state("pods", namespace, self._named_pod, self._decided_s)
+        if pod and field(pod, "spec", "subdomain") != name:
+            return f"pod {name_of(pod)} lacks the subdomain {name} (a StatefulSet's serviceName)"
         is_named_by_pods = self._named_pod or spec.get("clusterIP") == "None"
         if is_named_by_pods and (why := self._no_ready_pod(namespace, name, self._named_pod)):
             return f"{self._call.name} exists only with a ready pod: {why}"
@@ -315,6 +318,7 @@ class _BalancedRoute(_CallRoute):
     def __init__(self, records: Records, call: Call, attempt: Attempt) -> None:
         super().__init__(records, call, attempt)
         self._node, self._decided_s = attempt.host, self._begin_s
+        self._namespace, _, self._name = service_named(call.name).partition("/")
 
     def problem(self) -> str:
         """Return the problem at the load balancer, at its node, or behind that."""

@@ -22,6 +22,7 @@ from kactors.api.meta import (
     uid_of,
 )
 from kactors.api.objects import Object, field
+from kactors.api.pods import is_terminal
 from kactors.api.redaction import redacted
 from kactors.api.registry import REGISTRY
 from kactors.cluster.pod_killer import FAULT_INJECTOR
@@ -166,7 +167,7 @@ def deletion(records: Records, change: Change, depth: int = 0) -> list[Cause]:
             if isinstance(period.fault, DeletePods)
             and PodQuery.parse(period.fault.pods).matches(obj)
         ][-1:]
-    elif account:
+    elif account and not is_terminal(change.before or {}):  # an ended pod goes whatever the spec
         first = _decisions(records, obj, at_s, depth + 1)
     return [*first, Cause(at_s, text, "audit")]
 

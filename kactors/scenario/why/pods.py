@@ -16,6 +16,7 @@ from kactors.cluster.pod_query import PodQuery
 from kactors.controllers.pod_garbage_collector import OUT_OF_SERVICE
 from kactors.faults.fault import Fault
 from kactors.faults.services import KillContainers, KillProcess, OutOfMemory
+from kactors.node.pods.container_status import LOST
 from kactors.scenario.errors import NoSuchPod
 from kactors.scenario.runner.ground_truth import Change
 from kactors.scenario.runner.logs import LogLine, LogTail
@@ -42,7 +43,7 @@ from kactors.scenario.why.unready import (
 _RESTARTS_TOLD: Final = 3
 #: The exit code after SIGKILL.
 _KILLED: Final = 137
-_LOST: Final = (
+_NODE_REMEDY: Final = (
     "start node {node} again; if it is permanently lost, delete its Node, or give it the taint "
     f"{OUT_OF_SERVICE}:NoExecute"
 )
@@ -271,7 +272,7 @@ def _deleted(records: Records, life: _PodHistory, mark: Change) -> Explanation:
         if not present or OUT_OF_SERVICE in (taint["key"] for taint in taints_of(present)):
             root += "; it stays until the pod garbage collector finds its node NotReady or gone"
         else:
-            remedy = _LOST.format(node=node)
+            remedy = _NODE_REMEDY.format(node=node)
             root += "; it stays until its kubelet has confirmed its termination"
     return Explanation(life.called, text + root, tuple(causes), remedy)
 
@@ -350,10 +351,12 @@ def _restarts(records: Records, life: _PodHistory) -> Iterator[Explanation]:
 def _restarted(
     records: Records, life: _PodHistory, status: Object, since_s: float, at_s: float
 ) -> Explanation:
-    """Explain a restart by events since ``since_s``, when the container was last running."""
+    """Explain a restart by events since ``since_s``, the previous one or the pod's creation."""
     node, name = life.node, status["name"]
     text = f"container {name} of pod {life.called} was restarted {at_text(at_s)}"
-    if reboot := host_down(records, node, since_s, at_s, pauses=False):
+    # A container that was lost with its host has no exit code of its own.
+    was_lost = field(status, "lastState", "terminated", "reason") in {None, "Unknown", LOST}
+    if was_lost and (reboot := host_down(records, node, since_s, at_s, pauses=False)):
         return Explanation(life.called, f"{text}, as host {node} had been down", tuple(reboot))
     failure: list[Cause] = []
     for event in life.events(records):

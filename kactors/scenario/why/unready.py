@@ -25,18 +25,16 @@ _DELETED: Final = "it is being deleted"
 #: The reasons of Events about problems that keep all containers of a pod from starting.
 _PREPARING: Final = ("FailedMount", "FailedAttachVolume", "FailedCreatePodSandBox")
 #: The reasons of Events that explain why a scheduled pod does not start.
-_STARTING: Final = (
-    *_PREPARING, "Failed", "ErrImageNeverPull", "InspectFailed", "FailedSync", "Unhealthy",
-)  # fmt: skip
+_STARTING: Final = (*_PREPARING, "Failed", "ErrImageNeverPull", "InspectFailed", "FailedSync")
+#: The reasons for which a container without a problem waits.
+_ORDINARY_WAITS: Final = frozenset({None, "PodInitializing", "ContainerCreating"})
 _REPEATED: Final = ("ErrImagePull", "ImagePullBackOff")
 #: Fragments of the scheduler's and the kubelet's messages, each with its remedy.
 _REMEDIES: Final = (
     ("Too many pods", "add nodes, or raise the limit of pods of a node"),
     ("Insufficient", "add nodes, free resources on them, or lower the pod's requests"),
     ("unbound immediate PersistentVolumeClaims", "create a PersistentVolume or a StorageClass"),
-    ("persistentvolumeclaim", "create the PVC that the pod refers to"),
     ("didn't find available persistent volumes", "create a PersistentVolume that fits"),
-    ("volume node affinity conflict", "free resources on the nodes that can reach its volume"),
     ("exceed max volume count", "add nodes, or use fewer volumes on each"),
     ("node affinity/selector", "label a node to match the pod, or change its selector"),
     ("untolerated taint", "remove the taint, or let the pod tolerate it"),
@@ -45,10 +43,11 @@ _REMEDIES: Final = (
     ("anti-affinity", "add nodes, or loosen the anti-affinity"),
     ("pod affinity", "run the pods that it wants to be near, or loosen the affinity"),
     ("topology spread", "add nodes in the zones that lack them, or loosen the constraint"),
+    ("PersistentVolume's node affinity", "add a node that can reach its volume"),
     ("scheduling gates", "remove the gates in spec.schedulingGates"),
     ("Multi-Attach", "use the strategy Recreate, or a ReadWriteMany volume"),
-    ("configmap ", "create the ConfigMap that the pod names"),
-    ("secret ", "create the Secret that the pod names"),
+    ('configmap "', "create the ConfigMap that the pod names"),
+    ('secret "', "create the Secret that the pod names"),
     ("pull image", "push the image to its registry, or correct its name or tag"),
     ("OOMKilled", "raise the memory limit of the container, or let it use less"),
     ("low on resource", "let the pod request what it uses, or give the node more"),
@@ -139,6 +138,8 @@ def _own_problem(records: Records, pod: Object, at_s: float) -> tuple[str, str] 
     events = _current_events(records, pod, at_s)
     if evictions := [event for event in events if event.reason == "Evicted"]:
         return f"Evicted: {evictions[-1].message.rstrip('. ')}", ""  # the phase follows later
+    if is_true(pod, "ContainersReady"):
+        return None
     statuses, inits = container_statuses(pod), field(pod, "status", "initContainerStatuses") or ()
     for status in statuses:
         ended, again = termination(records, status), _backs_off(status, events)
@@ -156,7 +157,7 @@ def _own_problem(records: Records, pod: Object, at_s: float) -> tuple[str, str] 
         events = attaching[-1:]  # the kubelet's FailedMount only says that it is still waiting
     for event in reversed(events):
         # What the kubelet repeats after that says less: "Error: ImagePullBackOff".
-        if event.reason in _STARTING and not event.message.endswith(_REPEATED):
+        if event.reason in {*_STARTING, "Unhealthy"} and not event.message.endswith(_REPEATED):
             return f"{event.reason}: {event.message}", remedy_for(event.message)
     if events and events[-1].reason == "Pulling":
         return events[-1].message, ""
@@ -196,8 +197,9 @@ def _marked_with_node(records: Records, pod: Object) -> str:
 def _current_events(records: Records, pod: Object, until_s: float) -> list[RecordedEvent]:
     """Return the Events of a pod until a time, without those about problems that it has overcome.
 
-    Those are the Events from before it last became ready, those of earlier pods of its name, and
-    those about volumes and the sandbox from before the kubelet went on to a container.
+    Those are the Events from before it last became ready, those of earlier pods of its name, those
+    about volumes and the sandbox from before the kubelet went on to a container, and failed starts
+    from before a successful one, unless another container is still stuck.
     """
     namespace, name, since_s = namespace_of(pod), name_of(pod), -inf
     for change in records.history("pods", namespace, name):
@@ -208,12 +210,15 @@ def _current_events(records: Records, pod: Object, until_s: float) -> list[Recor
             since_s = records.seconds(change.at_ns)
         if change.after is pod:
             break
+    waits = {field(status, "state", "waiting", "reason") for status in container_statuses(pod)}
     events: list[RecordedEvent] = []
     for event in records.events("Pod", namespace, name):
         if event.at_s > until_s:
             break
         if event.reason in {"Pulling", "Pulled", "Started"}:
-            events = [earlier for earlier in events if earlier.reason not in _PREPARING]
+            is_unstuck = event.reason == "Started" and waits <= _ORDINARY_WAITS
+            past = _STARTING if is_unstuck else _PREPARING
+            events = [earlier for earlier in events if earlier.reason not in past]
         if event.at_s >= since_s:
             events.append(event)
     return events
@@ -234,10 +239,10 @@ def _without_node(records: Records, pod: Object, at_s: float) -> tuple[str, str]
     scheduled = get_condition(pod, "PodScheduled")
     if scheduled is None:
         return "no scheduler has looked at it yet", ""
-    message = str(scheduled.get("message") or scheduled.get("reason") or "")
+    message = short(scheduled.get("message") or scheduled.get("reason") or "")
     if "claim" in message.lower() and (problem := _claim_problem(records, pod, at_s)):
         return problem
-    return short(message), remedy_for(message)
+    return message, remedy_for(message)
 
 
 def not_created(records: Records, namespace: str, name: str) -> str:

@@ -55,6 +55,7 @@ from kactors.scenario import (
     service,
     stateful_set,
     why,
+    zonal_disks,
 )
 from kactors.scenario.report.answer import FindingGroup, answer_of
 from kactors.scenario.runner.ground_truth import Change
@@ -260,6 +261,7 @@ HELPER = {"name": "helper", "image": "helper:1"}
 SIDECAR = HELPER | {"restartPolicy": "Always"}
 KILLED_SIDECAR = KillContainers("default/db", container="helper", start=At(5), end=For(0.2))
 USES_CLAIM = {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]}
+USES_SETTINGS = {"envFrom": [{"configMapRef": {"name": "settings"}}]}
 HASTY = [{"operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 1}]
 ON_N1 = {"nodeSelector": {"kubernetes.io/hostname": "n1"}}
 URGENT = other("PriorityClass", "urgent", "scheduling.k8s.io/v1", value=1000)
@@ -303,6 +305,24 @@ ENDS = {
             "changed spec.replicas from 1 to 0 of StatefulSet db"
         ),
         "kubernetes-admin changed spec.replicas from 1 to 0 of StatefulSet db",
+        "the StatefulSet controller deleted pod db-0",
+    ),
+    "failed long after it was scaled down": (
+        fate(
+            "db-0",
+            database(),
+            scale(2, at_s=1),
+            scale(1, at_s=3),
+            Patch(
+                "db-0",
+                kind="pods",
+                subresource="status",
+                patch={"status": {"phase": "Failed"}},
+                at_s=8,
+            ),
+            index=0,
+        ),
+        "pod db-0 was deleted at 8.0 s by the StatefulSet controller",
         "the StatefulSet controller deleted pod db-0",
     ),
     "rolled out, and scaled up meanwhile": (
@@ -687,6 +707,12 @@ RESTARTS = {
         restart("db", pod(**EXITS)),
         ("container db of pod db was restarted at * s: container db ended with Error, exit code 3"),
     ),
+    "exit of a container that was started after a reboot": (
+        restart(
+            "db", Bounce("n1", start=At(1), end=For(2)), Apply((pod(**EXITS),), at_s=2), until=16
+        ),
+        "container db of pod db was restarted at * s: container db ended with Error, exit code 3",
+    ),
     "exit after a pause": (
         restart("db", pod(**EXITS), Pause("n1", **BRIEFLY)),
         ("container db of pod db was restarted at * s: container db ended with Error, exit code 3"),
@@ -756,6 +782,17 @@ WAITS = {
         "pod db is pending: 0/2 nodes are available: 2 Insufficient cpu",
         "To do: add nodes, free resources on them, or lower the pod's requests",
     ),
+    "too big, with a claim that waits for its node": (
+        fate(
+            "db",
+            zonal_disks("zonal", default=False),
+            claim(storageClassName="zonal"),
+            pending(container=requests("300"), **USES_CLAIM),
+            on=attrs.evolve(PLAIN, kubernetes="1.34"),  # whose messages all mention claims
+        ),
+        "pod db is pending: 0/2 nodes are available: 2 Insufficient cpu",
+        "To do: add nodes, free resources on them, or lower the pod's requests",
+    ),
     "selector": (
         fate("db", pending(nodeSelector={"disk": "ssd"})),
         (
@@ -804,9 +841,50 @@ WAITS = {
         "To do: create a default StorageClass, or a PersistentVolume that fits",
     ),
     "no ConfigMap": (
-        fate("db", pod(container={"envFrom": [{"configMapRef": {"name": "settings"}}]})),
+        fate("db", pod(container=USES_SETTINGS)),
         'pod db is pending: Failed: Error: configmap "settings" not found',
         "To do: create the ConfigMap that the pod names",
+    ),
+    "no ConfigMap for the first of two containers": (
+        fate("db", pod(containers=[HELPER | USES_SETTINGS, {"name": "db", "image": "db:1"}])),
+        'pod db is pending: Failed: Error: configmap "settings" not found',
+        "To do: create the ConfigMap that the pod names",
+    ),
+    "slow sidecar, after its ConfigMap was created": (
+        fate(
+            "db",
+            pod(
+                initContainers=[SIDECAR | USES_SETTINGS | probe("startup", initialDelaySeconds=99)]
+            ),
+            Apply((other("ConfigMap", "settings"),), at_s=3),
+            until=30,
+        ),
+        "pod db is pending: containers with unready status: [helper db]",
+    ),
+    "claim being deleted": (
+        fate(
+            "db",
+            claim() | {"metadata": {"name": "data", "finalizers": ["example.com/keep"]}},
+            delete("data", "persistentvolumeclaims", at_s=4),
+            Apply((pending(**USES_CLAIM),), at_s=5),
+        ),
+        'pod db is pending: 0/2 nodes are available: persistentvolumeclaim "data" is being deleted',
+    ),
+    "container named like a Secret fails": (
+        fate("db", pod(behaviour={"exit-code": 1}, initContainers=[HELPER | {"name": "secret"}])),
+        "pod db is pending: CrashLoopBackOff: container secret ended with Error, exit code 1",
+        "To do: see the last lines of its log",
+    ),
+    "readiness gate, after a few failed probes": (
+        fate(
+            "db",
+            pod(
+                behaviour={"up-seconds": 3},
+                container=probe("readiness"),
+                readinessGates=[{"conditionType": "example.com/balanced"}],
+            ),
+        ),
+        "pod db is running and not ready: corresponding condition of pod readiness gate ...",
     ),
     "no image": (
         fate("db", pod(**NO_IMAGE)),
@@ -1016,6 +1094,16 @@ NAMES = {
             "running and not ready: Unhealthy: Readiness probe failed: HTTP probe failed with "
             "statuscode: 503"
         ),
+    ),
+    "name of a pod whose StatefulSet names another Service": (
+        lost_calls(
+            "db-0.db", stateful_set("db", 1, template=template_of("db"), serviceName="x"), HEADLESS
+        ),
+        "no such name: pod db-0 lacks the subdomain db (a StatefulSet's serviceName)",
+    ),
+    "full name without svc": (
+        lost_calls("db.default.cluster.local", *DB),
+        "no such name: db.default.cluster.local is not the name of a Service in ...",
     ),
     "name of a pod that never was": (
         lost_calls("db-1.db.default.svc", database(), HEADLESS),
