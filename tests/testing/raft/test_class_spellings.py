@@ -1,5 +1,6 @@
 """Equivalent ways to write a Raft as a class get the same verdict."""
 
+import logging
 import sys
 import threading  # noqa: TID251 - replaced for classes under test
 import time  # noqa: TID251 - read by classes under test
@@ -12,13 +13,14 @@ import pytest
 from kactors.testing.raft import ClassRaft, Fault, Kind, Knobs, Schedule, Target, run
 from kactors.testing.raft.adapters.answers import Answer, answer_in
 from kactors.testing.raft.adapters.class_adapter import UnknownShape
-from kactors.testing.raft.adapters.class_adapter.clock import TimeSource
+from kactors.testing.raft.adapters.class_adapter.clock import TickStep, TimeSource
 from kactors.testing.raft.adapters.class_adapter.disk import ClassStorage, Disk, LogReader
+from kactors.testing.raft.adapters.class_adapter.handlers import Handlers
 from kactors.testing.raft.adapters.class_adapter.replies import position_in
 from kactors.testing.raft.checks.adapter_check import BrokenImplementation, check_adapter
 from tests.testing.raft.legal_rafts import FromZero
 from tests.testing.raft.serving_rafts import MonotonicLease, Plain
-from tests.testing.raft.student_raft import Dispatched, RawNode
+from tests.testing.raft.student_raft import Dispatched, RaftServer, RawNode
 
 
 class Word(Enum):
@@ -158,13 +160,65 @@ class _PrivateHelper(Dispatched):
         return len(entries)
 
 
+class _SimilarNames(Plain):
+    TICK = 0.01
+
+    class State(Enum):
+        FOLLOWER = 1
+
+    def _log(self, text):
+        """Write a line for debugging."""
+
+    def _propose(self, command):
+        raise AssertionError("only for the leader")
+
+
+class _WithLogger(Plain):
+    def __init__(self, member, peers, disk, rng):
+        self._log = logging.getLogger(__name__)
+        super().__init__(member, peers, disk, rng)
+
+
+class _Executing(Dispatched):
+    submit, submit_command = None, Dispatched.submit
+
+    def execute(self, command):
+        """Apply a committed command."""
+
+
+class _TimeWithMessages(RaftServer):
+    def receive(self, message, now):
+        self.now = now
+        self.onMessage(message)
+
+
+class _OwnConfig(Plain):
+    def __init__(self, member, peers, disk, rng, config=None):
+        assert config is None
+        super().__init__(member, peers, disk, rng)
+
+
+class _UnsavedPlaceholder(FromZero):
+    log = property(lambda self: [(0, None), *self.inner.log])
+    commit_index = property(lambda self: self.inner.commit_index)
+
+
+class _CamelCaseFields(Plain):
+    def receive(self, sender, message):
+        super().receive(sender, message)
+        sent, self.outbox = self.outbox, []
+        return {"toSave": (self.term, self.voted_for, self.log), "toSend": sent}
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "raft",
     [
         _DefaultTimeout, _OwnStore, _MessageFirst, _OptionalSender, _OnePair, _NamedAnswer,
         _EnumeratedAnswer, _NamedMessages, _NothingToSave, _EnumeratedEntries, _NamedEmptyEntry,
-        _IndexesFromZero, _VoteFirst, _Bootstrapping, _PrivateHelper, _OneDefault,
+        _IndexesFromZero, _VoteFirst, _Bootstrapping, _PrivateHelper, _OneDefault, _SimilarNames,
+        _WithLogger, _Executing, _TimeWithMessages, _OwnConfig, _UnsavedPlaceholder,
+        _CamelCaseFields,
     ],
 )  # fmt: skip
 def test_a_correct_class_passes_however_it_is_spelled(raft):
@@ -228,6 +282,28 @@ def test_a_mistake_in_the_propose_of_a_follower_is_no_refusal():
             return super().propose(command) or self.no_such_method()
 
     assert "AttributeError" in run(Schedule(Knobs(ask_any=True)), Misspelt).violation.invariant
+
+
+def test_a_public_method_is_tested_and_not_its_private_helper():
+    class Wrapping(Plain):
+        _propose = Plain.propose
+
+        def propose(self, command):
+            return self.no_such_method() if command else self._propose(command)
+
+    assert "AttributeError" in run(Schedule(), Wrapping).violation.invariant
+
+
+def test_a_kind_of_message_may_be_a_mere_word_for_an_answer():
+    class Acknowledged:
+        def on_ack(self, sender, message):
+            return sender, message
+
+    assert Handlers(Acknowledged())(sender=2, message=("ack",)) == (2, ("ack",))
+
+
+def test_a_timeout_just_below_a_round_number_has_a_time_step():
+    assert TickStep.of(TimeSource.NOW, 0.7 - 0.4).step == 0.01
 
 
 class _Timed(Plain):

@@ -55,9 +55,9 @@ _PARAMETERS: Final[Mapping[str, tuple[str, ...]]] = {
     ),
 }  # fmt: skip
 _MEANING: Final = {name: meaning for meaning, names in _PARAMETERS.items() for name in names}
+#: Their defaults are kept, like that of ``now``, because they fit the class's unit of time.
 _TIMEOUTS: Final = ("election", "heartbeat")
-#: A default for one of these is kept, because it fits the class's other times and their unit.
-_SETTINGS: Final = (*_TIMEOUTS, "now")
+_ESSENTIALS: Final = ({"member"}, {"peers", "members"}, {"disk", "state"})
 _SENDERS: Final = (
     "sender", "source", "src", "from", "frm", "peer", "from_id", "origin", "node", "sender_id",
     "from_node", "peer_id",
@@ -117,6 +117,9 @@ def constructor_parameters(function: Callable[..., Any], owner: str) -> dict[str
     """
     meanings: dict[str, str] = {}
     unknown = []
+    offered = {_MEANING.get(snake_case(name)) for name in inspect.signature(function).parameters}
+    # If the other parameters suffice, an optional configuration holds settings of the class's own.
+    kept = ["now", "config"] if all(offered & choices for choices in _ESSENTIALS) else ["now"]
     # If one timeout has to come from the knobs, a number of ticks for the other would not fit it.
     needs_knobs = any(_MEANING.get(snake_case(name)) in _TIMEOUTS for name in required(function))
     for name, parameter in inspect.signature(function).parameters.items():
@@ -124,17 +127,17 @@ def constructor_parameters(function: Callable[..., Any], owner: str) -> dict[str
             continue
         has_default = parameter.default is not parameter.empty
         meaning = _MEANING.get(snake_case(name))
-        settings = ("now",) if needs_knobs and type(parameter.default) is int else _SETTINGS
+        timeouts = () if needs_knobs and type(parameter.default) is int else _TIMEOUTS
         if meaning is None:
             unknown += [] if has_default else [repr(name)]
-        elif not (has_default and meaning in (*settings, *meanings.values())):
+        elif not (has_default and meaning in (*kept, *timeouts, *meanings.values())):
             meanings[name] = meaning
     if unknown:
         noun = "the argument" if len(unknown) == 1 else "the arguments"
-        offered = ", ".join(names[0] for names in _PARAMETERS.values())
+        known = ", ".join(names[0] for names in _PARAMETERS.values())
         raise UnknownShape(
             f"{owner} needs {noun} {' and '.join(unknown)}, which kactors does not know: give it a "
-            f"default, or use one of these names: {offered}"
+            f"default, or use one of these names: {known}"
         )
     return meanings
 
@@ -182,12 +185,15 @@ class Receiver:
         placed = (part.name for part in parameters if part.kind < part.VAR_POSITIONAL)
         first, second, *_ = *map(snake_case, placed), ""
         self._order = ["sender", "message"] if count == 2 else ["message"]
-        if second in _SENDERS or (count == 2 and first in _MESSAGES):
+        is_time = [not {"now", "time"}.isdisjoint(name.split("_")) for name in (first, second)]
+        if count == 2 and any(is_time):
+            self._order = ["now" if flag else "message" for flag in is_time]
+        elif second in _SENDERS or (count == 2 and first in _MESSAGES):
             self._order = ["message", "sender"]
 
-    def __call__(self, sender: int, message: Any) -> Any:
-        """Handle a message."""
-        return self._method(*[sender if part == "sender" else message for part in self._order])
+    def __call__(self, **arguments: Any) -> Any:
+        """Handle a message; the arguments are ``sender``, ``message`` and ``now``."""
+        return self._method(*[arguments[part] for part in self._order])
 
     def __str__(self) -> str:
         return f"{getattr(self._method, '__name__', 'receive')}({', '.join(self._order)})"

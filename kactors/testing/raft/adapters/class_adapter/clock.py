@@ -14,7 +14,7 @@ from enum import StrEnum
 from inspect import getmodule, isclass, isfunction, ismodule
 from math import floor, log10
 from types import ModuleType
-from typing import Any, Final, Protocol
+from typing import Any, Final
 
 import attrs
 
@@ -64,20 +64,13 @@ class TickStep:
             return cls(source, 1, max(1, round(wait / _WAIT_TICKS)))
         finest = wait / (2 * _WAIT_TICKS)
         power = 10.0 ** floor(log10(finest))
-        step = max(digit * power for digit in (1, 2, 5) if digit * power <= finest)
+        step = max(digit * power for digit in (1, 2, 5) if digit * power <= max(finest, power))
         step = round(step) if step >= 1 else step
         return cls(source, step, max(1, round(wait / _WAIT_TICKS / step)))
 
     def time_after(self, calls: int) -> float:
         """Return the time of the class after a number of calls."""
         return calls * self.step if self.step >= 1 else round(calls * self.step, 12)
-
-
-class _Running(Protocol):
-    """A member, as its clocks see it."""
-
-    def time_s(self, *, is_wall: bool) -> float:
-        """Return the time of the wall clock or of the monotonic one."""
 
 
 class _Clock:
@@ -88,15 +81,15 @@ class _Clock:
     """
 
     def __init__(self) -> None:
-        self._member: _Running | None = None
+        self._time_s: Callable[..., float] | None = None
         self.variables: dict[tuple[ModuleType, str], tuple[Any, Any]] = {}
         self.was_read = False
 
-    def give_to(self, member: _Running | None) -> None:
-        """Replace the clocks while a member runs; other tests of its modules need the real ones."""
-        self._member = member
+    def give_to(self, time_s: Callable[..., float] | None) -> None:
+        """Install the clock of a member that runs; None restores the real ones, for other tests."""
+        self._time_s = time_s
         for (module, name), values in self.variables.items():
-            old, new = values[::-1] if member is None else values
+            old, new = values[::-1] if time_s is None else values
             if vars(module).get(name) is old:  # or else the user has assigned something else
                 setattr(module, name, new)
 
@@ -105,10 +98,10 @@ class _Clock:
         in_ns, is_wall = real.__name__.endswith("_ns"), real.__name__.startswith("time")
 
         def read() -> Any:
-            if self._member is None:
+            if self._time_s is None:
                 return real()
             self.was_read = True
-            now_s = self._member.time_s(is_wall=is_wall)
+            now_s = self._time_s(is_wall=is_wall)
             return int(now_s * 1e9) if in_ns else now_s
 
         return read
@@ -117,7 +110,7 @@ class _Clock:
         """Return a replacement that raises an error, for a function that members cannot use."""
 
         def refuse(*arguments: Any, **named: Any) -> Any:
-            if self._member is None:
+            if self._time_s is None:
                 return real(*arguments, **named)
             raise UnknownShape(sentence)
 

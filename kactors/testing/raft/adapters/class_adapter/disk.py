@@ -6,6 +6,7 @@ saved; the test harness reads the term, the vote and the log in it.
 
 import pickle
 from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
 from typing import Any, Final
 
 import attrs
@@ -122,7 +123,7 @@ class ClassStorage:
     commit_index = 0
 
     def __init__(self, reader: LogReader, first_term: int = 0) -> None:
-        self.reader = reader
+        self.reader = self._saved_reader = reader
         self._first_term = first_term
         self.saved: Any = None
         self.values: dict[str, Any] = {}
@@ -144,11 +145,19 @@ class ClassStorage:
     @property
     def last_index(self) -> int:
         """The last entry on disk."""
-        return max(0, self.reader.last_index(self.values.get("log", ())))
+        return max(0, self._saved_reader.last_index(self.values.get("log", ())))
 
     def entry(self, index: int) -> tuple[int, Any] | None:
         """Return the term and the command of an entry, None if it is not there."""
-        return self.reader.entry(self.values.get("log", ()), index)
+        return self._saved_reader.entry(self.values.get("log", ()), index)
+
+    def keep_log(self, log: Any) -> None:
+        """Store a log, from which the class may have left out its placeholder."""
+        entries = self.values["log"] = list(log)
+        self._saved_reader = self.reader
+        with suppress(UnknownShape):  # a placeholder needs no term
+            if self.reader.first and entries and _term_of(entries[0], 1) > max(0, self._first_term):
+                self._saved_reader = LogReader(0, self.reader.base)
 
     def write(self, record: Any) -> None:
         """Do nothing, because everything was saved before."""
@@ -188,7 +197,7 @@ class Disk:
         # The others are in a form of the class's own: then they are what it has in memory.
         parts |= {key: value for key, value in present.items() if key not in storage.named}
         if "log" in parts:
-            parts["log"] = list(parts["log"])
+            storage.keep_log(parts.pop("log"))
         storage.values.update(parts)
         storage.version += 1
         return ImmediateResult()

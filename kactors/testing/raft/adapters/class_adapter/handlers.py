@@ -32,12 +32,12 @@ class Handlers:
         }
         self._chosen: dict[str, Receiver] = {}
 
-    def __call__(self, sender: int, message: Any) -> Any:
+    def __call__(self, **arguments: Any) -> Any:
         """Handle a message; raise `UnknownShape` if there is no method for it."""
-        kind = _kind_of(message)
+        kind = _kind_of(arguments["message"])
         if kind not in self._chosen:
             self._chosen[kind] = Receiver(self._find_handler(kind))
-        return self._chosen[kind](sender, message)
+        return self._chosen[kind](**arguments)
 
     def __str__(self) -> str:
         methods = (method for method in self._methods.values() if len(required(method)) in {1, 2})
@@ -45,11 +45,11 @@ class Handlers:
 
     def _find_handler(self, kind: str) -> Callable[..., Any]:
         words, is_answer = _words_and_is_answer(kind)
-        likeness = {}
+        likeness: dict[str, float] = {}
         for name in self._methods:
             others, answers = _words_and_is_answer(name)
             if answers == is_answer:
-                likeness[name] = len(words & others) / len(words | others)
+                likeness[name] = 1 if words == others else len(words & others) / len(words | others)
         best = max(likeness, key=lambda name: likeness[name], default="")
         if not best or likeness[best] < 0.5:
             raise UnknownShape(

@@ -193,7 +193,7 @@ class ClassMember:
         outer, loop = asyncio._get_running_loop(), self._loop
         asyncio._set_running_loop(loop)  # type: ignore[arg-type]
         try:
-            CLOCK.give_to(self)
+            CLOCK.give_to(self.time_s)
             result = method(*arguments, **named)
             result = run_at_once(result) if iscoroutine(result) else result
             if isinstance(result, GeneratorType):
@@ -242,7 +242,7 @@ class ClassMember:
         """Pass a copy of a message to the member."""
         decoded = pickle.loads(message)  # noqa: S301 - pickled by `_send_one`
         self._asked_by = sender
-        self._handle_result(self._call(self._receive, sender, decoded))
+        self._handle_result(self._call(self._receive, sender=sender, message=decoded, now=self.now))
         self._asked_by = None
 
     def propose(self, data: bytes) -> bool | CommandRefused:

@@ -6,9 +6,11 @@ Names are compared in snake case: ``clientRequest`` and ``ClientRequest`` are ``
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from functools import cache
+from logging import Logger
 from typing import Any, Final
 
 from kactors.checking.raft_view import Role
+from kactors.testing.raft.adapters.descriptions import fields_of
 from kactors.testing.raft.errors import HarnessError
 
 Names = tuple[str, ...]
@@ -25,8 +27,8 @@ METHODS: Final[Mapping[str, Names]] = {
     ),
     "propose": (
         "propose", "submit", "client_request", "append_command", "replicate_command", "on_command",
-        "execute", "on_client_request", "handle_client_request", "submit_command", "handle_command",
-        "client_command", "add_command", "append_entry", "replicate", "start",
+        "on_client_request", "handle_client_request", "submit_command", "client_command", "execute",
+        "handle_command", "add_command", "append_entry", "replicate", "start",
     ),
 }  # fmt: skip
 #: The optional method for reads.
@@ -82,10 +84,12 @@ def snake_case(name: str) -> str:
 
 
 def members_of(owner: Any) -> dict[str, str]:
-    """Return the public names of a class or object, by their snake case."""
-    names = [name for name in dir(owner) if not name.startswith("__")]
-    # Of `log` and `_log` the public one counts.
-    return {snake_case(name): name for name in sorted(names, reverse=True)}
+    """Return the names in a class or object by their snake case, except those of loggers."""
+    stored = {} if isinstance(owner, type) else fields_of(owner)
+    names = [name for name in dir(owner) if not isinstance(stored.get(name), Logger)]
+    # Of two spellings, a constant yields to the other, a method to a field, `_tick` to `tick`.
+    names.sort(key=lambda name: (name.isupper(), name not in stored, name[0] == "_"))
+    return {snake_case(name): name for name in reversed(names) if not name.startswith("__")}
 
 
 def missing_methods(raft_class: type) -> str:
@@ -130,8 +134,15 @@ def has_shape(found: Any) -> bool:
     return isinstance(found, type) and not missing_methods(found)
 
 
+@cache
+def _with_camel_case(names: Names) -> Names:
+    humped = (re.sub("_(.)", lambda match: match[1].upper(), name) for name in names)
+    return tuple(dict.fromkeys((*names, *humped)))
+
+
 def field(value: Any, names: Names, default: Any = None) -> Any:
     """Return the first existing field of a dictionary or object."""
+    names = _with_camel_case(names)
     if isinstance(value, Mapping):
         return next((value[name] for name in names if name in value), default)
     return next((getattr(value, name) for name in names if hasattr(value, name)), default)
