@@ -8,6 +8,7 @@ from click.testing import CliRunner
 from kactors.cli import maelstrom as command
 from kactors.cli.main import main
 from kactors.testing.maelstrom.process import why_no_tracer
+from kactors.testing.maelstrom.source import find_program
 from kactors.testing.maelstrom.workloads import WORKLOADS
 from kactors.testing.maelstrom.workloads.elements import TOPOLOGIES
 
@@ -29,6 +30,13 @@ def test_names_are_those_of_the_harness() -> None:
     """The help writes them out, so that it starts fast."""
     assert set(command.WORKLOADS) == set(WORKLOADS)
     assert set(command.TOPOLOGIES) == set(TOPOLOGIES)
+
+
+def test_a_link_is_started_by_its_own_name() -> None:
+    """The Python of a virtual environment finds its packages only in that way."""
+    Path("python").symlink_to(EXAMPLES / "ids.py")
+
+    assert find_program("./python") == str(Path.cwd() / "python")
 
 
 @pytest.mark.parametrize(

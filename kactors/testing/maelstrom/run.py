@@ -211,9 +211,9 @@ def run_test(settings: Settings) -> MaelstromOutcome:
         finding = workload.check(history)
     asked = sum(event.type == "invoke" for event in events)
     answered = sum(event.type == "ok" for event in events)
-    share = answered / asked if asked else 1.0
     problems = list(finding.problems)
-    if settings.availability is not None and share < settings.availability:
+    if asked and settings.availability is not None and answered / asked < settings.availability:
+        share = 1000 * answered // asked / 1000  # rounded down, so that it never shows as enough
         problems.append(
             f"available for {share:.1%} of the requests, less than {settings.availability:.1%}"
         )

@@ -22,6 +22,9 @@ _ABSENT: Final[Body] = {"type": "error", "code": 20, "text": "key does not exist
 class Service(ABC):
     """Base of the services; answers requests of nodes."""
 
+    def __init__(self, chance: Random) -> None:
+        self._chance = chance
+
     @abstractmethod
     def answer(self, client: str, body: Body) -> Body:
         """Return the body of the response to a request."""
@@ -59,9 +62,7 @@ def _apply(store: Mapping[str, Any], body: Body) -> tuple[Body, dict[str, Any] |
 class LinearizableStore(Service):
     """``lin-kv``: a linearizable store."""
 
-    def __init__(self, chance: Random) -> None:
-        del chance
-        self._store: dict[str, Any] = {}
+    _store: Mapping[str, Any] = {}
 
     def answer(self, client: str, body: Body) -> Body:
         """Answer from the latest state."""
@@ -75,7 +76,7 @@ class SequentialStore(Service):
     """``seq-kv``: a sequentially consistent store, which may return old values."""
 
     def __init__(self, chance: Random) -> None:
-        self._chance = chance
+        super().__init__(chance)
         self._states: deque[dict[str, Any]] = deque([{}], maxlen=_HISTORY)
         self._last = 0
         self._seen: dict[str, int] = {}
@@ -99,7 +100,7 @@ class LastWriteWinsStore(Service):
     """``lww-kv``: a store of two replicas that are merged from time to time."""
 
     def __init__(self, chance: Random) -> None:
-        self._chance = chance
+        super().__init__(chance)
         self._clocks = [0, 0]
         self._replicas: list[dict[str, tuple[int, Any]]] = [{}, {}]
 
@@ -128,9 +129,7 @@ class LastWriteWinsStore(Service):
 class TimestampOracle(Service):
     """``lin-tso``: a timestamp oracle, which returns increasing numbers."""
 
-    def __init__(self, chance: Random) -> None:
-        del chance
-        self._next = 0
+    _next = 0
 
     def answer(self, client: str, body: Body) -> Body:
         """Return the next number."""

@@ -81,7 +81,7 @@ def find_program(program: str) -> str:
     """
     path = Path(program)
     if path.is_file():
-        return str(path.resolve())
+        return str(path.parent.resolve() / path.name)  # a virtual environment's Python is a link
     command = shutil.which(program) if path.name == program else None
     if command is None:
         raise NoProgram(f"there is no program {program!r}")

@@ -142,6 +142,8 @@ def test_a_correct_node_passes(
          "both got the id"),
         ("echo", "if count == 5: answer = None", {}, "no answer within 5 s"),
         ("echo", "if count > 1: answer['in_reply_to'] = [1]", {}, "no answer within 5 s"),
+        ("unique-ids", "if count == 5: answer = error(11)", {"availability": 1.0, "rate": 800.0},
+         "available for 99.9% of the requests, less than 100.0%"),
         ("g-counter", "if kind == 'add': answer = error(22); store.clear()", {},
          "operations 'add' succeeded"),
         ("g-counter", "", {"node_count": 2}, "after the recovery, instead of"),

@@ -97,19 +97,11 @@ class GrowOnlySet(Workload):
             seen = Counter(map(plain, read.value))
             made_up = [element for element in seen if element not in asked]
             repeated = [element for element, count in seen.items() if count > 1]
-            if made_up:
-                problems.setdefault(
-                    "made up",
-                    f"process {read.process} read {_join_first_few(made_up)}, which was never sent",
-                )
-            if repeated:
-                problems.setdefault(
-                    "repeated",
-                    f"process {read.process} read {_join_first_few(repeated)} more than once",
-                )
+            for wrong, flaw in ((made_up, ", which was never sent"), (repeated, " more than once")):
+                if wrong and flaw not in problems:
+                    problems[flaw] = f"process {read.process} read {_join_first_few(wrong)}{flaw}"
         for read in final:
-            missing = sorted(acknowledged.difference(map(plain, read.value)))
-            if missing:
+            if missing := sorted(acknowledged.difference(map(plain, read.value))):
                 problems.setdefault(
                     "lost",
                     f"lost: process {read.process} did not read {_join_first_few(missing)} after "

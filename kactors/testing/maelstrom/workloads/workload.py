@@ -38,11 +38,7 @@ class OperationHistory:
 
     def final(self, name: str) -> Iterator[Event]:
         """Yield the successful ends of one kind of operation after the recovery."""
-        return (
-            event
-            for event in self.events[self.final_from :]
-            if event.type == "ok" and event.f == name
-        )
+        return OperationHistory(self.events[self.final_from :], 0).ended(name)
 
     def never_done(self) -> Iterator[str]:
         """Yield a message for each kind of operation that never succeeded."""
