@@ -79,21 +79,12 @@ def edited(*edits: Edit) -> Callable[[], AbstractContextManager[None]]:
     def apply_edits() -> Iterator[None]:
         with ExitStack() as stack:
             for edit in edits:
-                stack.enter_context(_apply_edit(edit))
+                function = _find_function(edit)
+                stack.callback(setattr, function, "__code__", function.__code__)
+                function.__code__ = _compile_edited(edit, function)
             yield
 
     return apply_edits
-
-
-@contextmanager
-def _apply_edit(edit: Edit) -> Iterator[None]:
-    function = _find_function(edit)
-    real = function.__code__
-    function.__code__ = _compile_edited(edit, function)
-    try:
-        yield
-    finally:
-        function.__code__ = real
 
 
 def _find_function(edit: Edit) -> FunctionType:
