@@ -60,7 +60,6 @@ def test_losses_repeats_and_echoes_have_their_rates() -> None:
         post.send(1000)
 
     assert 700 < len(lossy.out) < 900
-    assert lossy.network.lost == 1000 - len(lossy.out)
     assert 1100 < len(twice.out) < 1300
     assert 1100 < len(late.out) < 1300
     assert max(at_ns for at_ns, *_ in late.out) > 1000 * MS
@@ -73,11 +72,11 @@ def test_a_burst_raises_the_rates_for_a_while() -> None:
 
     post.send(500)
     post.network.bursts.remove(burst)
-    lost = post.network.lost
+    lost = 500 - len(post.out)
     post.send(500)
 
     assert 100 < lost < 300
-    assert post.network.lost == lost
+    assert len(post.out) == 1000 - lost
     assert burst[0].felt
 
 

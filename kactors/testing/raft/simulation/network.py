@@ -48,7 +48,7 @@ class Network:
     """All links, with the rates of faults that affect all of them.
 
     Attributes:
-        sent, lost: messages so far.
+        sent: messages so far.
         bursts: effects that raise the rates now, as ``(effect, loss, echo)`` per mille.
     """
 
@@ -62,8 +62,7 @@ class Network:
         self._in_order = knobs.in_order
         self._loss, self._repeat, self._echo = knobs.loss, knobs.repeat, knobs.echo
         self.bursts: list[tuple[Effect, int, int]] = []
-        self.sent = self.lost = 0
-        self.fingerprint = 0
+        self.sent = self.fingerprint = 0
 
     def link(self, source: int, target: int) -> Link:
         """Return one direction."""
@@ -78,14 +77,10 @@ class Network:
         """Send a message, which may be lost or duplicated."""
         link = self.link(source, target)
         self.sent += 1
-        if link.cuts:
-            self.lost += 1
-            for effect in link.cuts:
-                effect.felt = True
-            return
-        if link.holds:
-            link.held.append(message)
-            for effect in link.holds:
+        if link.cuts or link.holds:
+            if not link.cuts:
+                link.held.append(message)
+            for effect in link.cuts or link.holds:
                 effect.felt = True
             return
         key = _kind_number(type(message).__name__) | term << 8
@@ -95,11 +90,12 @@ class Network:
         self.fingerprint = (self.fingerprint * 31 + chance) & 0xFFFFFFFFFFFFFFFF
         if count & 3 == 0:
             link.past.append(message)
-        loss, echo = (
-            self._loss_and_duplicate_rates(chance) if self.bursts else (self._loss, self._echo)
-        )
+        loss, echo = self._loss, self._echo
+        for effect, more_loss, more_echo in self.bursts:
+            loss, echo = max(loss, more_loss), max(echo, more_echo)
+            if chance % 1000 < more_loss or (chance >> 20) % 1000 < more_echo:
+                effect.felt = True
         if loss and chance % 1000 < loss:
-            self.lost += 1
             return
         at_ns = now_ns + self._delay_ns(chance)
         if self._in_order:
@@ -110,14 +106,6 @@ class Network:
         if echo and (chance >> 20) % 1000 < echo:
             late_ns = (200 + (chance >> 30) % 8000) * _MS
             self._deliver_at(now_ns + late_ns, source, target, message)
-
-    def _loss_and_duplicate_rates(self, chance: int) -> tuple[int, int]:
-        loss, echo = self._loss, self._echo
-        for effect, more_loss, more_echo in self.bursts:
-            loss, echo = max(loss, more_loss), max(echo, more_echo)
-            if chance % 1000 < more_loss or (chance >> 20) % 1000 < more_echo:
-                effect.felt = True
-        return loss, echo
 
     def _delay_ns(self, chance: int) -> int:
         """Return a random delay around the typical one, sometimes much longer."""
