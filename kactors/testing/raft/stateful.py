@@ -210,6 +210,8 @@ class RaftMachine(RuleBasedStateMachine):
         with self._opened:
             self._step(recover, self.world, Calm.ALL)
             self._step(self.world.check_logs)
+            # A known failure ends the run, but the history until then is still checked.
+            self.broken = self.world.observer.broken is not None
             self._step(self.world.clients.check_history)
         warn_of((*untested_sizes(self._tested, self._scope.members), *self.world.limits))
         require_finished(self.world.unfinished * (not self.broken))

@@ -72,3 +72,15 @@ def test_what_breaks_at_once_is_found_at_once() -> None:
 def test_a_machine_that_never_began_has_no_calm() -> None:
     """Hypothesis tears down what it did not begin, too."""
     RaftMachine().teardown()
+
+
+def test_the_history_is_checked_after_a_known_failure_has_ended_the_run() -> None:
+    machine = begun()
+    world = machine.world
+    world.known = ("liveness",)
+    world.clients.returned(world.clients.read(world.leader()), 1_000_000)  # which nobody wrote
+    world.observer.note("liveness: made up", "for this test", 0)
+    machine.heal()
+
+    with pytest.raises(Broken, match="linearizability"):
+        machine.teardown()
