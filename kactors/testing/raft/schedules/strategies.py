@@ -3,7 +3,7 @@
 The generators are those of hunts (`schedules.storm` and `aimed_storm`), with hypothesis
 as their source of numbers. A property in one line::
 
-    @given(raft_schedules())
+    @given(raft_schedules(MY_RAFT))
     def test_my_raft_survives(schedule: Schedule) -> None:
         survives(schedule, MY_RAFT)
 """

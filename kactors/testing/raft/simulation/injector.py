@@ -8,12 +8,12 @@ Steps of the clock move the wall clock, never the monotonic one. Unless leases d
 also rush the ticks or hold them up, as in a driver whose timers follow the wall clock.
 """
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from kactors.testing.raft.adapters.protocol import Capability
 from kactors.testing.raft.schedules.dice import Dice
 from kactors.testing.raft.schedules.schedule import Effect, Kind, RaftFault, Target
+from kactors.testing.raft.schedules.storm import offered_kinds
 from kactors.testing.raft.simulation import requests
 from kactors.testing.raft.simulation.operator import Operator
 from kactors.testing.raft.simulation.process import Process
@@ -25,6 +25,12 @@ if TYPE_CHECKING:
 _MS = 1_000_000
 #: A wall clock is set back by these multiples of a fault's span; real steps are often long.
 _STEPS_BACK = (1, 60, 10)
+#: Storms ask more of an implementation for these kinds, but a schedule needs only the plainer one.
+_PLAINER = {
+    Kind.ANY_CHANGE: Kind.CHANGE,
+    Kind.ANY_TRANSFER: Kind.TRANSFER,
+    Kind.BIT_ROT: Kind.REBOOT,
+}
 
 
 class Injector:
@@ -35,6 +41,7 @@ class Injector:
         self.operator = Operator(world)
         self._present_leader = self._former_leader = 0
         tested = world.implementation
+        self._offered = offered_kinds(tested.capabilities, world.rulebook.traits)
         self._has_leases = world.knobs.lease_reads or getattr(tested, "always_leases", False)
         self._may_stop = not self._has_leases or getattr(tested, "monotonic_leases", False)
 
@@ -44,17 +51,25 @@ class Injector:
         self._note_leader()
         effect = Effect(fault.kind)
         world.tally.counts[fault.kind].armed += 1
-        if fault.kind in _AT_CLUSTER:
-            fired = _AT_CLUSTER[fault.kind](self, fault, effect)
-        elif (process := self.victim(fault)) is None:
-            fired = False
-        elif fault.kind in WORKLOAD:
-            fired = effect.felt = WORKLOAD[fault.kind](process, fault.pick)
-        else:
-            fired = _AT_MEMBERS[fault.kind](self, fault, effect, process)
-        if fired:
-            world.effect(effect)
-            world.note(0, "fault", f"{fault!r}")
+        if _PLAINER.get(fault.kind, fault.kind) not in self._offered:
+            reason = f"{world.implementation.name} lacks the capability or the trait for it"
+            world.limits[f"{fault.kind.label} was left out of the schedule: {reason}"] = None
+            return False
+        fired = True  # a fault that ends the run at once belongs in its transcript, too
+        try:
+            if fault.kind in _AT_CLUSTER:
+                fired = _AT_CLUSTER[fault.kind](self, fault, effect)
+            elif (process := self.victim(fault)) is None:
+                fired = False
+            elif fault.kind in WORKLOAD:
+                effect.felt = True
+                WORKLOAD[fault.kind](process, fault.pick)
+            else:
+                fired = _AT_MEMBERS[fault.kind](self, fault, effect, process)
+        finally:
+            if fired:
+                world.effect(effect)
+                world.note(0, "fault", f"{fault!r}")
         return fired
 
     def _note_leader(self) -> None:
@@ -103,17 +118,14 @@ class Injector:
 
     # Processes
 
-    def _crash_and_restart(
-        self, fault: RaftFault, process: Process, effect: Effect, span_ms: int
-    ) -> None:
+    def _crash_and_restart(self, process: Process, effect: Effect, span_ms: int) -> None:
         effect.felt = True
-        process.crash(power=fault.kind is not Kind.REBOOT)
+        process.crash(power=effect.kind is not Kind.REBOOT)
         self.world.after(span_ms * _MS, process.start)
 
     def crash(self, fault: RaftFault, effect: Effect, process: Process) -> bool:
         """Stop a process, and restart it after the fault's duration."""
-        span = 1 if fault.kind is Kind.BOUNCE else fault.span_ms
-        self._crash_and_restart(fault, process, effect, span)
+        self._crash_and_restart(process, effect, 1 if fault.kind is Kind.BOUNCE else fault.span_ms)
         return True
 
     def crash_later(self, fault: RaftFault, effect: Effect, process: Process) -> bool:
@@ -141,7 +153,7 @@ class Injector:
         dice = Dice(self.world.seed, fault.pick, 0xB0)
         for process in running:
             delay = 1 if fault.pick % 2 == 0 else 1 + dice.below(max(1, fault.span_ms))
-            self._crash_and_restart(fault, process, effect, delay)
+            self._crash_and_restart(process, effect, delay)
         return bool(running)
 
     def bounce_majority(self, fault: RaftFault, effect: Effect, process: Process) -> bool:
@@ -150,7 +162,7 @@ class Injector:
         dice = Dice(self.world.seed, fault.pick, 0xB1)
         others.sort(key=lambda _: dice.below(1 << 30))
         for victim in (process, *others[: (len(others) + 1) // 2]):
-            self._crash_and_restart(fault, victim, effect, 1 + dice.below(max(1, fault.span_ms)))
+            self._crash_and_restart(victim, effect, 1 + dice.below(max(1, fault.span_ms)))
         return True
 
     def corrupt(self, fault: RaftFault, effect: Effect, process: Process) -> bool:
@@ -240,9 +252,7 @@ class Injector:
 
     # Links
 
-    def _cut_links(
-        self, fault: RaftFault, effect: Effect, pairs: Iterable[tuple[int, int]]
-    ) -> bool:
+    def _cut_links(self, fault: RaftFault, effect: Effect, pairs: list[tuple[int, int]]) -> bool:
         network = self.world.network
         network.cut(effect, pairs)
         self.world.after(fault.span_ms * _MS, network.mend, effect)
@@ -325,7 +335,7 @@ class Injector:
 
     def _release_part(self, effect: Effect, part: Effect) -> None:
         effect.felt = effect.felt or part.felt
-        self.world.network.release(self.world.now_ns, part)
+        self._release(part, backwards=False)
 
     def replay(self, fault: RaftFault, effect: Effect, process: Process) -> bool:
         """Deliver old messages again, to or from the target, in order or reversed."""
@@ -384,8 +394,7 @@ class Injector:
     def transfer(self, fault: RaftFault, effect: Effect) -> bool:
         """Transfer leadership to the target, or to another member if it leads already."""
         leader, process = self.world.leader(), self.victim(fault)
-        offered = Capability.TRANSFER in self.world.implementation.capabilities
-        if leader is None or process is None or not offered:
+        if leader is None or process is None:
             return False
         others = [follower for follower in self.world.running if follower is not leader]
         if process is leader:

@@ -2,6 +2,8 @@
 
 import zlib
 
+from kactors.testing.raft.errors import HarnessError
+
 #: A command ``n`` writes ``n`` to register ``n % REGISTERS``.
 REGISTERS = 3
 
@@ -13,7 +15,13 @@ def command(number: int, size_bytes: int) -> bytes:
 
 def number_of(data: bytes) -> int:
     """Return the number that a command writes."""
-    return int(data)
+    try:
+        return int(data)
+    except (TypeError, ValueError):
+        raise HarnessError(
+            f"No client has sent the command {data!r}: the data of a Command are the bytes that "
+            "propose() got, or empty for an entry of the Raft itself"
+        ) from None
 
 
 class StateMachine:

@@ -110,28 +110,28 @@ class Process:
         """Start the member with the contents of its disk."""
         if self.core is not None or self.gone:
             return
-        world, knobs = self.world, self.world.knobs
+        world = self.world
         self.boot += 1
         self.clocks.restart()
-        self.machine = StateMachine.load(*self.storage.snapshot or (0, b""))
-        world.observer.restored(self.member, self.machine.index, self.machine.state)
-        if self.checkpoint.index > self.machine.index:
-            self.machine = self.checkpoint.copy()
         seed, boot = mix(world.seed, self.member), self.boot
-        seat = Seat(
-            member=self.member,
-            storage=self.storage,
-            knobs=knobs,
-            boot=boot,
-            chance=lambda term, attempt: Dice(seed, term, attempt),
-            applied_index=self.machine.index,
-            joining=self.joining,
-            observe=world.observe,
-            power=partial(self._write_by_itself, self.applier),
-            monotonic_ns=self.clocks.monotonic_ns,
-            wall_ns=self.clocks.wall_ns,
-        )
         try:
+            self.machine = StateMachine.load(*self.storage.snapshot or (0, b""))
+            world.observer.restored(self.member, self.machine.index, self.machine.state)
+            if self.checkpoint.index > self.machine.index:
+                self.machine = self.checkpoint.copy()
+            seat = Seat(
+                member=self.member,
+                storage=self.storage,
+                knobs=world.knobs,
+                boot=boot,
+                chance=lambda term, attempt: Dice(seed, term, attempt),
+                applied_index=self.machine.index,
+                joining=self.joining,
+                observe=world.observe,
+                power=partial(self._write_by_itself, self.applier),
+                monotonic_ns=self.clocks.monotonic_ns,
+                wall_ns=self.clocks.wall_ns,
+            )
             self.core = world.implementation.start(seat)
             self.view = self.core.view()
             world.note(self.member, "start", f"boot {boot}")
@@ -176,13 +176,16 @@ class Process:
         dice = Dice(self.world.seed, self.member, self.boot, 7)
         survivors = [] if torn else sure + loose[: dice.below(len(loose) + 1)]
         self.stop()
-        for record in survivors:
-            self.storage.write(record)
-        if survivors:
-            self.world.observer.wrote(self.member, self.storage)
+        try:
+            for record in survivors:
+                self.storage.write(record)
+            if survivors:
+                self.world.observer.wrote(self.member, self.storage)
+        except Exception as problem:  # noqa: BLE001 - whatever its disk raises is a finding
+            self.world.stopped_by(self.member, problem)
 
     def stop(self) -> None:
-        """Stop the member permanently, because it was removed."""
+        """Stop the member, and discard all that is not on its disk."""
         world = self.world
         if self.rules is not None:
             self.rules.stopped()

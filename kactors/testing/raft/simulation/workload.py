@@ -1,14 +1,12 @@
 """The entries of a schedule that break nothing: requests of clients, operators and drivers.
 
-Each function takes the target and `Fault.pick`, and returns whether the implementation can be asked
-for this.
+Each function takes the target and `Fault.pick`.
 """
 
 from collections.abc import Callable
 from typing import Final
 
 from kactors.testing.raft.adapters.protocol import Capability
-from kactors.testing.raft.adapters.traits import Trait
 from kactors.testing.raft.schedules.schedule import Kind
 from kactors.testing.raft.simulation import requests
 from kactors.testing.raft.simulation.process import Process
@@ -17,58 +15,39 @@ from kactors.testing.raft.simulation.process import Process
 _BATCHES: Final = ((0, 0, 0), (300,), (None,), (30, None, 30, 30), (), (0, 300, 0))
 
 
-def _offers(process: Process, capability: Capability) -> bool:
-    return capability in process.world.implementation.capabilities
-
-
-def compact(process: Process, pick: int) -> bool:
+def compact(process: Process, pick: int) -> None:
     """Create a snapshot."""
-    if not _offers(process, Capability.SNAPSHOTS):
-        return False
     process.do(process.applier.compact, pick % 3)
-    return True
 
 
-def burst(process: Process, pick: int) -> bool:
+def burst(process: Process, pick: int) -> None:
     """Propose many commands, and read from every member that considers itself the leader."""
     world = process.world
     for _ in range(4 << pick % 4):
         world.clients.write(process)
     for running in world.running:
-        if running.leads and _offers(process, Capability.READS):
+        if running.leads and Capability.READS in world.implementation.capabilities:
             world.clients.read(running)
-    return True
 
 
-def reads(process: Process, pick: int) -> bool:
+def reads(process: Process, pick: int) -> None:
     """Read from every member, once or several times."""
-    if not _offers(process, Capability.READS):
-        return False
     for running in (1 + pick % 3) * process.world.running:
         process.world.clients.read(running)
-    return True
 
 
-def any_transfer(process: Process, pick: int) -> bool:
+def any_transfer(process: Process, pick: int) -> None:
     """Ask the target for a transfer to any member, or to one that does not exist."""
-    if not _offers(process, Capability.TRANSFER):
-        return False
     process.do(requests.transfer, process, 1 + pick % (len(process.world.processes) + 1))
-    return True
 
 
-def batch(process: Process, pick: int) -> bool:
+def batch(process: Process, pick: int) -> None:
     """Propose several commands at once."""
-    if Trait.HINTS not in process.world.rulebook.traits:
-        return False
     process.world.clients.write_batch(process, _BATCHES[pick % len(_BATCHES)])
-    return True
 
 
-def hint(process: Process, pick: int) -> bool:
+def hint(process: Process, pick: int) -> None:
     """Tell a follower to campaign, all to forget their leader, both, or that a member is silent."""
-    if Trait.HINTS not in process.world.rulebook.traits:
-        return False
     choice, way = divmod(pick, 4)
     followers = [running for running in process.world.running if not running.leads]
     if way in (1, 2):
@@ -81,10 +60,9 @@ def hint(process: Process, pick: int) -> bool:
         others = [member for member in process.world.processes if member != process.member]
         if others:
             process.do(requests.report_unreachable, process, others[choice % len(others)])
-    return True
 
 
-WORKLOAD: Final[dict[Kind, Callable[[Process, int], bool]]] = {
+WORKLOAD: Final[dict[Kind, Callable[[Process, int], None]]] = {
     Kind.COMPACT: compact,
     Kind.BURST: burst,
     Kind.READS: reads,
