@@ -4,7 +4,23 @@ from typing import Any
 
 import pytest
 
-from kactors.testing.raft import Adapter, Schedule, Seat, explain, survives
+from kactors.testing.raft import (
+    AIMED,
+    Adapter,
+    Calm,
+    Knobs,
+    Schedule,
+    Seat,
+    Trait,
+    explain,
+    nth_schedule,
+    run,
+    survives,
+)
+from kactors.testing.raft.adapters.meanings import Other
+from kactors.testing.raft.checks.coverage import possible_states
+from kactors.testing.raft.run import recover
+from kactors.testing.raft.simulation.world import World
 from tests.guides.programs import load
 
 MINIMAL = load("minimal_raft")
@@ -55,6 +71,61 @@ class WithoutBase:
 @pytest.mark.parametrize("adapter", [Smallest(), WithoutBase()], ids=lambda mutant: mutant.name)
 def test_an_adapter_is_tested_with_and_without_the_base_class(adapter: Any) -> None:
     survives(Schedule(seed=1), adapter)
+
+
+def test_capabilities_may_be_a_plain_set() -> None:
+    assert possible_states(set()) == possible_states(frozenset())
+
+
+class Unhurried(MINIMAL.Node):
+    """A leader that sends entries only with its heartbeats."""
+
+    is_ticking = False
+
+    def tick(self):
+        self.is_ticking = True
+        super().tick()
+        self.is_ticking = False
+
+    def send_append(self, other):
+        if self.is_ticking:
+            super().send_append(other)
+
+
+class Timed(Smallest):
+    """Starts such members, and is held to the tighter limits of declared timers."""
+
+    traits = frozenset({Trait.TIMERS})
+    meaning = staticmethod(lambda _: Other())
+
+    def start(self, seat):
+        return Unhurried(seat)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("calm", [Calm.ALL, Calm.QUORUM])
+def test_a_leader_may_step_back_and_then_send_one_entry_with_each_heartbeat(calm: Calm) -> None:
+    knobs = Knobs(members=2, election_ticks=6, heartbeat_ticks=3, load_ms=0)
+    world = World(Timed(), knobs, seed=1, liveness=False)
+    disk = world.processes[1].storage
+    disk.term, disk.log = 1, [(1, b"")] * 300
+    world.begin()
+
+    recover(world, calm)
+
+    assert world.processes[2].machine.index > 300
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("number", [40, 193])
+def test_leaders_that_rare_heartbeats_depose_need_not_catch_up(number: int) -> None:
+    class Untimed(Timed):
+        traits = frozenset()
+
+    outcome = run(nth_schedule(0, number, Untimed, AIMED), Untimed)
+
+    assert outcome.violation is None
+    assert "with heartbeats as rare as elections" in outcome.limits[0]
 
 
 def test_a_failure_of_an_adapter_without_a_name_and_descriptions_can_be_read() -> None:

@@ -60,7 +60,6 @@ _MOMENTS: Final = {
 _ROLE_MOMENTS: Final = {Role.CANDIDATE: Moment.CAMPAIGN, Role.LEADER: Moment.ELECTION}
 
 
-@cache
 def possible_states(
     capabilities: frozenset[Capability], *, has_meanings: bool = True
 ) -> tuple[str, ...]:

@@ -20,10 +20,13 @@ from typing import TYPE_CHECKING, Final
 from kactors.checking.raft_view import members_text
 from kactors.testing.raft.adapters.protocol import Capability, Change, Members
 from kactors.testing.raft.adapters.traits import Trait
-from kactors.testing.raft.checks.configurations import has_quorum, members_of
+from kactors.testing.raft.checks.configurations import History, has_quorum, members_of
 from kactors.testing.raft.checks.recovery_phase import (
     compare_configurations,
     end_slowness,
+    excuse_rare_heartbeats,
+    hears_in_time,
+    heartbeat_ns,
     open_term,
     report,
 )
@@ -44,7 +47,7 @@ _PATIENCE: Final = 80
 _ELECTION_BOUND: Final = 12
 _REQUEST_BOUND: Final = 2
 #: A generous round trip in a healed network, with the disks and drivers of both members.
-_ROUND_TRIP_MS: Final = 100
+_ROUND_TRIP_NS: Final = 100 * _MS
 #: Heartbeats for which a leader may wait before it repeats a part of a snapshot.
 _SNAPSHOT_HEARTBEATS: Final = 40
 
@@ -90,9 +93,7 @@ class ProgressPhase:
         knobs, traits = world.knobs, world.rulebook.traits
         self._timeout_ns = knobs.election_ticks * knobs.tick_ms * _MS
         self._offered = world.implementation.capabilities
-        # With rarer heartbeats, a follower may time out although nothing is wrong.
-        self._is_stable = knobs.heartbeat_ticks + 3 <= knobs.election_ticks
-        self._is_timed = Trait.TIMERS in traits and self._is_stable
+        self._is_timed = Trait.TIMERS in traits and hears_in_time(world)
         self._is_prompt = Trait.PROMPT in traits and self._is_timed
         is_declared = {Trait.PRE_VOTE, Trait.CHECK_QUORUM} <= traits
         self._is_undisturbed = (
@@ -117,7 +118,7 @@ class ProgressPhase:
             process.start()
         busy_until_ns = max(process.sync_done_ns for process in self.core)
         # The requests that waited at a stopped member need a round trip to take effect.
-        world.run_for(max(0, busy_until_ns - world.now_ns) + 2 * _ROUND_TRIP_MS * _MS)
+        world.run_for(max(0, busy_until_ns - world.now_ns) + 2 * _ROUND_TRIP_NS)
 
     def _break(self, process: Process) -> None:
         world, member = self._world, process.member
@@ -168,7 +169,7 @@ class ProgressPhase:
             self._change_members()
         if self._is_prompt and self._world.knobs.forward:
             self._write(lambda: [self._choose(self._members(leader)) for leader in self._leaders()])
-        if self._is_undisturbed and self._is_stable:
+        if self._is_undisturbed and hears_in_time(self._world):
             self._keep_leader()
 
     def _leader(self) -> Process | None:
@@ -197,8 +198,7 @@ class ProgressPhase:
         request: Callable[[], bool] = lambda: True,
     ) -> None:
         """Run until a goal is reached; ``request`` asks for it, and returns whether it could."""
-        world = self._world
-        backlog_ns = self._backlog_ns()
+        world, term, backlog_ns = self._world, self._term(), self._backlog_ns()
         limit_ns = world.now_ns + _PATIENCE * self._timeout_ns + 4 * backlog_ns + world.sync_left_ns
         state, since_ns, is_asked = None, 0, False
         while not is_reached():
@@ -214,6 +214,8 @@ class ProgressPhase:
                 bound_ns = _REQUEST_BOUND * self._timeout_ns
             is_late = self._is_timed and world.now_ns > since_ns + bound_ns + backlog_ns
             if is_late or world.now_ns > limit_ns:
+                if goal in (Progress.COMMITS, Progress.CATCHES_UP):
+                    excuse_rare_heartbeats(world, goal, term)
                 waited = (world.now_ns - since_ns) // self._timeout_ns if is_late else _PATIENCE
                 text = f"{problem} in {waited} election timeouts"
                 if leader is None and not any(process.leads for process in world.running):
@@ -224,14 +226,12 @@ class ProgressPhase:
 
     def _backlog_ns(self) -> int:
         """Return the time that the member which is furthest behind may need to catch up."""
-        knobs = self._world.knobs
-        heartbeat_ms = knobs.heartbeat_ticks * knobs.tick_ms
+        heartbeat = heartbeat_ns(self._world)
         last = max(process.view.last_index for process in self.core if process.view is not None)
+        if not self._is_prompt:  # it may step back, and then send, one entry with each heartbeat
+            return (last + 50) * (_ROUND_TRIP_NS + heartbeat) + last * heartbeat
         entries = last - min(process.machine.index for process in self.core)
-        if not self._is_prompt:
-            return (last + 50) * (_ROUND_TRIP_MS + heartbeat_ms) * _MS
-        needed_ms = entries * _ROUND_TRIP_MS + bool(entries) * _SNAPSHOT_HEARTBEATS * heartbeat_ms
-        return needed_ms * _MS
+        return entries * _ROUND_TRIP_NS + bool(entries) * _SNAPSHOT_HEARTBEATS * heartbeat
 
     def _report(self, goal: Progress, problem: str) -> None:
         others = "".join(f", member {member} was {how}" for member, how in self.outages.items())
@@ -387,18 +387,17 @@ def _choose_core(world: "World") -> list[Process]:
     for process in order[: None if dice.below(4) else dice.below(len(order))]:
         rest = [other for other in core if other is not process]
         members = [other.member for other in rest]
-        known = [_configuration_of(other) for other in rest if history is not None]
+        known = [_configuration_of(other, history) for other in rest if history is not None]
         if all(has_quorum(configuration, members) for configuration in configurations + known):
             core = rest
     return core
 
 
-def _configuration_of(process: Process) -> Members:
+def _configuration_of(process: Process, history: History) -> Members:
     """Return the configuration that a member has, or will have when it starts again."""
-    history = process.world.rulebook.history
-    if history is not None and not process.up:
-        return history.at(min(process.storage.commit_index, history.commit_index))
-    return members_of(process.view) if process.view is not None else Members(())
+    if process.up and process.view is not None:
+        return members_of(process.view)
+    return history.at(min(process.storage.commit_index, history.commit_index))
 
 
 def run_progress_phase(world: "World", calm: Calm) -> bool:

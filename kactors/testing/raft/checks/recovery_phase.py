@@ -19,14 +19,15 @@ from enum import StrEnum
 from itertools import pairwise
 from typing import TYPE_CHECKING
 
+from kactors.checking.raft_invariants import Violation
 from kactors.checking.raft_view import members_text
 from kactors.testing.raft.adapters.protocol import Capability, Change
+from kactors.testing.raft.adapters.traits import Trait
 from kactors.testing.raft.checks.configurations import describe_members, members_of
 from kactors.testing.raft.report.transcript import describe_view
 from kactors.testing.raft.schedules.dice import Dice
 from kactors.testing.raft.schedules.schedule import Calm, Effect, Kind
 from kactors.testing.raft.simulation import requests
-from kactors.testing.raft.simulation.machine import StateMachine
 from kactors.testing.raft.simulation.operator import Operator
 from kactors.testing.raft.simulation.world import Ignored
 
@@ -62,6 +63,33 @@ def end_slowness(world: "World") -> None:
     world.sync_ns = min(world.sync_ns, knobs.tick_ms * _MS // 10)
     world.apply_ns = min(world.apply_ns, knobs.tick_ms * _MS // 10)
     world.drain_ns = min(world.drain_ns, knobs.tick_ms * _MS // 20)
+
+
+def hears_in_time(world: "World") -> bool:
+    """Return whether followers always receive heartbeats before their election timeout.
+
+    The first tick after a heartbeat may follow at once, and heartbeats may be early or late by up
+    to two ticks, because of the tail of `_LATENCY_MS`.
+    """
+    return world.knobs.heartbeat_ticks + 3 <= world.knobs.election_ticks
+
+
+def heartbeat_ns(world: "World") -> int:
+    """Return the time between two heartbeats; a class has its own, whatever the knobs say."""
+    own_ticks: int = getattr(world.implementation, "heartbeat_ticks", 0)
+    return max(world.knobs.heartbeat_ticks, own_ticks) * world.knobs.tick_ms * _MS
+
+
+def excuse_rare_heartbeats(world: "World", goal: str, term: int) -> None:
+    """End the check with a warning if the knobs may have deposed the leaders since ``term``.
+
+    Each new leader steps back through its log anew, which may take a heartbeat for each entry.
+    """
+    is_deposed = sum(led > term for led in world.observer.leaders) > 1
+    if is_deposed and not hears_in_time(world) and Trait.PROMPT not in world.rulebook.traits:
+        text = "with heartbeats as rare as elections, no leader lasted until the members caught up"
+        world.limits[f"the liveness of some runs was not checked: {text}"] = None
+        raise Ignored(Violation(goal, text, 0))
 
 
 def _state_of(process: "Process") -> str:
@@ -153,15 +181,6 @@ class RecoveryPhase:
             order.sort(key=lambda member: member != leader.member)
         return order[: (len(members) - 1) // 2]
 
-    def hears_in_time(self) -> bool:
-        """Return whether followers always receive heartbeats before their election timeout.
-
-        The first tick after a heartbeat may follow at once, and heartbeats may be early or late by
-        up to two ticks, because of the tail of `_LATENCY_MS`.
-        """
-        knobs = self.world.knobs
-        return knobs.heartbeat_ticks + 3 <= knobs.election_ticks
-
     def cut_one_link(self) -> None:
         """Disconnect the leader from one member, which all others can still reach."""
         leader = self.world.leader()
@@ -175,22 +194,20 @@ class RecoveryPhase:
 
     # Waiting
 
-    def wait(self, goal: Goal, reached: Callable[[], bool], problem: Callable[[], str]) -> None:
-        """Run until ``reached`` is true; record a violation if that takes too long.
-
-        Args:
-            goal: the goal of the phase.
-            reached: returns whether the goal is reached.
-            problem: returns a description of what is missing.
-        """
-        world = self.world
+    def wait(
+        self, goal: Goal, reached: Callable[[], bool], problem: Callable[["Process"], str]
+    ) -> None:
+        """Run until ``reached`` is true, or else report what ``problem`` says, given the leader."""
+        world, term = self.world, self.world.coverage.term
         end_ns = (
             world.now_ns + _PATIENCE * self.timeout_ns + self._backlog_ns() + world.sync_left_ns
         )
         while not reached():
             if world.now_ns >= end_ns:
-                leaderless = "no member is the leader"
-                text = leaderless if world.leader() is None else problem()
+                if goal in (Goal.SERVES, Goal.SETTLES, Goal.CONVERGES):
+                    excuse_rare_heartbeats(world, goal, term)
+                leader = world.leader()
+                text = "no member is the leader" if leader is None else problem(leader)
                 when = f"{_PATIENCE} election timeouts after the faults had ended"
                 report(world, goal, f"{text}, {when}")
             world.run_for(self.timeout_ns // 4)
@@ -199,16 +216,10 @@ class RecoveryPhase:
         """Return the maximum time that members need to catch up."""
         world = self.world
         round_trip = 12 * _LATENCY_MS * _MS + 2 * world.sync_ns + world.drain_ns + world.apply_ns
-        own_ticks = getattr(world.implementation, "heartbeat_ticks", 0)  # a class has its own
-        heartbeat = max(world.knobs.heartbeat_ticks, own_ticks) * world.knobs.tick_ms * _MS
-        # A leader may step back through its whole log, by one entry with each heartbeat.
+        heartbeat = heartbeat_ns(world)
+        # A leader may step back through its log, and then send it, one entry with each heartbeat.
         last = max((member.view.last_index for member in world.running if member.view), default=0)
-        return (world.observer.highest + 50) * (round_trip + heartbeat // 4) + last * heartbeat
-
-    def _leader_text(self) -> str:
-        """Return the name of the leader, for use in messages."""
-        leader = self.world.leader()
-        return f"member {leader.member}, the leader," if leader is not None else "the leader"
+        return (world.observer.highest + 50) * (round_trip + heartbeat // 4) + 2 * last * heartbeat
 
     # Goals
 
@@ -224,9 +235,9 @@ class RecoveryPhase:
             self._probes.append(number)
         return False
 
-    def not_served(self) -> str:
+    def not_served(self, leader: "Process") -> str:
         """Describe what `serves` is waiting for."""
-        return f"{self._leader_text()} has not committed a new write"
+        return f"member {leader.member}, the leader, has not committed a new write"
 
     def settled(self) -> bool:
         """Return whether no membership change is pending; complete pending ones."""
@@ -270,22 +281,18 @@ class RecoveryPhase:
             return False
         return len({machine.digest for machine in machines}) == 1
 
-    def not_converged(self) -> str:
+    def not_converged(self, leader: "Process") -> str:
         """Describe the members that are behind, or have a different state."""
-        leader = self.world.leader()
-        machine = leader.machine if leader is not None else StateMachine()
+        machine, name = leader.machine, f"member {leader.member}, the leader"
         others = [
             process.member
             for process in self.world.running
             if (process.machine.index, process.machine.digest) != (machine.index, machine.digest)
         ]
         if not others:
-            return f"{self._leader_text()} has not applied all entries of its log"
+            return f"{name}, has not applied all entries of its log"
         verb = "has" if len(others) == 1 else "have"
-        return (
-            f"{members_text(others)} {verb} not reached the state of "
-            f"{self._leader_text().rstrip(',')}"
-        )
+        return f"{members_text(others)} {verb} not reached the state of {name}"
 
     def read(self) -> bool:
         """Send a read to every member; return whether all were answered."""
@@ -322,11 +329,8 @@ class RecoveryPhase:
                 present.do(requests.transfer, present, heir.member)
             return False
 
-        self.wait(
-            Goal.TRANSFERS,
-            leads,
-            lambda: f"{self._leader_text()} has not handed leadership over to member {heir.member}",
-        )
+        problem = f"the leader, has not handed leadership over to member {heir.member}"
+        self.wait(Goal.TRANSFERS, leads, lambda present: f"member {present.member}, {problem}")
 
     def outlive_heir(self) -> None:
         """Transfer leadership to a stopped voter; check that the old leader continues."""
@@ -372,20 +376,20 @@ def run_recovery_phase(world: "World", calm: Calm) -> None:
     phase.heal()
     phase.wait(Goal.SERVES, phase.serves, phase.not_served)
     if Capability.MEMBERSHIP in phase.offered:
-        phase.wait(Goal.SETTLES, phase.settled, lambda: "a change of the members is not complete")
+        phase.wait(Goal.SETTLES, phase.settled, lambda _: "a change of the members is not complete")
     phase.wait(Goal.CONVERGES, phase.converged, phase.not_converged)
     if Capability.MEMBERSHIP in phase.offered:
         compare_configurations(world, world.running)
     # No later goal depends on these two, so a known failure ends only the goal.
     if Capability.READS in phase.offered:
         with suppress(Ignored):
-            phase.wait(Goal.READS, phase.read, lambda: "reads are not answered")
+            phase.wait(Goal.READS, phase.read, lambda _: "reads are not answered")
     if Capability.TRANSFER in phase.offered:
         with suppress(Ignored):
             phase.outlive_heir()
             phase.hand_over()
     phase.wait(Goal.CONVERGES, phase.converged, phase.not_converged)
-    if phase.hears_in_time():
+    if hears_in_time(world):
         phase.rests(timeouts=4, tries=4)  # old messages may still arrive during the first tries
         if phase.calm is Calm.BRIDGE:
             phase.cut_one_link()
