@@ -20,7 +20,7 @@ from kactors.testing.raft import (
     nth_schedule,
     run,
 )
-from kactors.testing.raft.adapters.ours import Ours
+from kactors.testing.raft.adapters.ours import Ours, OurStorage
 from kactors.testing.raft.checks.adapter_check import check_adapter, elects_alone
 from kactors.testing.raft.checks.rules import Rule
 
@@ -274,6 +274,61 @@ def without(*undeclared):
         traits = OURS.traits - set(undeclared)
 
     return Declaring()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("rule", "faults"),
+    [
+        (
+            Rule.PROMOTES,
+            (
+                Fault(Kind.CHANGE),
+                Fault(Kind.ISOLATE, Target.MOST_BEHIND, span_ms=900),
+                Fault(Kind.CHANGE, after_ms=300, pick=1),
+            ),
+        ),
+        (Rule.TELLS_REMOVED, (Fault(Kind.CHANGE, pick=2),)),
+    ],
+)
+def test_promotions_and_removals_are_checked_without_the_changes_in_the_log(rule, faults):
+    schedule, raft = Schedule(faults=faults), without(Trait.CHANGES_AT_COMMIT)
+    assert broken_rule(schedule, raft) is None
+
+    with planted(rule):
+        assert broken_rule(schedule, raft) == rule.text
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("trait", "number"), [(Trait.CHANGES_AT_COMMIT, 25), (Trait.READ_INDEX, 49)]
+)
+def test_a_correct_raft_passes_with_a_trait_less(trait, number):
+    raft = without(trait)
+
+    assert broken_rule(nth_schedule(0, number, raft, AIMED), raft) is None
+
+
+@pytest.mark.slow
+def test_a_raft_that_always_uses_leases_may_read_from_them():
+    class Leasing(Ours):
+        always_leases = True
+
+        def start(self, seat):
+            knobs = attrs.evolve(seat.knobs, lease_reads=True)
+            return super().start(attrs.evolve(seat, knobs=knobs))
+
+    assert broken_rule(Schedule(), Leasing()) is None
+
+
+def test_a_disk_without_a_snapshot_is_not_asked_for_its_metadata(monkeypatch):
+    metadata = OurStorage.snapshot_metadata
+    monkeypatch.setattr(
+        OurStorage, "snapshot_metadata", lambda disk: disk.snapshot and metadata(disk)
+    )
+    schedule = Schedule(faults=(Fault(Kind.CHANGE),), calm=Calm.NONE, warm_up_ms=2000)
+
+    assert broken_rule(schedule) is None
 
 
 HEARS = "(raft.leader is not None and raft.elapsed < raft.config.election_ticks)"

@@ -43,7 +43,6 @@ from kactors.testing.raft.adapters.protocol import (
     Seat,
 )
 from kactors.testing.raft.adapters.traits import Trait
-from kactors.testing.raft.schedules.knobs import Knobs
 
 _ROLES: Final = {
     CoreRole.FOLLOWER: Role.FOLLOWER,
@@ -329,7 +328,7 @@ def _is_taken(ask: Callable[[Any], object], request: Any) -> bool:
 
 def config_of(seat: Seat) -> Config:
     """Return the settings of a member."""
-    knobs: Knobs = seat.knobs
+    knobs = seat.knobs
     return Config(
         member=seat.member,
         boot=seat.boot,

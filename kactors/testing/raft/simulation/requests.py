@@ -88,7 +88,7 @@ def campaign(process: "Process") -> None:
 def forget_leader(process: "Process") -> None:
     """Tell a member that its leader is down."""
     process.core.forget_leader()
-    if process.rules is not None and not process.world.knobs.lease_reads:
+    if process.rules is not None and not process.world.rulebook.has_leases:
         process.rules.elections.leader = None
 
 

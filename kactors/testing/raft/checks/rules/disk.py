@@ -27,7 +27,9 @@ class DiskRules:
         """Check the disk between two records of a write."""
         disk = self._storage
         last = disk.entry(disk.last_index)
-        last_term = last[0] if last else self._metadata()[0] if self._metadata else 0
+        if last is None and self._metadata and disk.snapshot:
+            last = self._metadata()
+        last_term = last[0] if last else 0
         if last_term > disk.term:
             self._report(
                 Rule.WRITES_IN_ORDER,

@@ -206,7 +206,7 @@ class ElectionRules:
         elif view.term > before.term and objection and objection[0] is Rule.PROTECTS:
             self._report(Rule.PROTECTS, f"adopted the term of candidate {sender}, {objection[1]}")
         # A pre-vote may be refused for a leader's sake even without check-quorum (thesis, 9.6).
-        is_sticky = self._book.check_quorum or request.pre_vote
+        is_sticky = self._book.check_quorum or self._book.has_leases or request.pre_vote
         if is_sticky and not request.forced and self._may_protect(before):
             return
         if is_newer and not request.pre_vote and view.term < request.term:
@@ -241,14 +241,13 @@ class ElectionRules:
 
     def backs_lease(self, before: MemberView) -> bool:
         """Return whether a follower may ignore a newer term to keep its leader's lease safe."""
-        is_bound = self._book.knobs.lease_reads and before.role is Role.FOLLOWER
-        return is_bound and self._book.check_quorum and self._may_protect(before)
+        return self._book.has_leases and before.role is Role.FOLLOWER and self._may_protect(before)
 
     def _may_protect(self, before: MemberView) -> bool:
         """Return whether the member may drop requests for votes, even those of its own leader."""
         if before.role is Role.LEADER:
             return True
-        if self._book.knobs.lease_reads and self.ticks < self._timeout:
+        if self._book.has_leases and self.ticks < self._timeout:
             return True
         return self.leader is not None and self.ticks - self._may_wait_from < self._timeout
 
@@ -318,8 +317,6 @@ class ElectionRules:
             self._report(
                 Rule.CAMPAIGNS, f"campaigned without asking {members_text(sorted(self._unasked))}"
             )
-        if not self._owed and not self._forbidden:
-            return
         for (candidate, pre_vote), (must_grant, request) in self._owed.items():
             wish = f"{'pre-vote' if pre_vote else 'vote'} in term {request.term}"
             if must_grant:

@@ -31,7 +31,8 @@ class Farewell:
         self._member = member
         self._term = view.term
         self._has_left = view.role is not Role.LEADER
-        self._index = 0 if book.history is None else book.history.changed_at(view.commit_index)
+        index = view.commit_index
+        self._index = index if book.history is None else book.history.changed_at(index)
         staying = () if self._has_left else (*view.voters, *view.outgoing, *view.learners)
         self._peers = {other: peer for other, peer in peers.items() if peer.is_reliable}
         self._untold = [
@@ -65,10 +66,7 @@ class Farewell:
     def drained(self) -> None:
         """Check that the outputs so far have all that was due."""
         if self._untold:
-            member = self._untold[0]
-            self._report(
-                f"did not tell member {member} that the removal in entry {self._index} is committed"
-            )
+            self._report(f"did not tell member {self._untold[0]} that its removal is committed")
         if self._heirs:
             self._report(
                 f"left without handing over to member {self._heirs[0]}, which had caught up"

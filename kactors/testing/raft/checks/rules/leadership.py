@@ -9,6 +9,7 @@ from kactors.checking.raft_view import LogView, MemberView, members_text
 from kactors.testing.raft.adapters import meanings
 from kactors.testing.raft.adapters.meanings import Meaning
 from kactors.testing.raft.adapters.protocol import Change
+from kactors.testing.raft.adapters.traits import Trait
 from kactors.testing.raft.checks.configurations import (
     after_change,
     agreed,
@@ -86,7 +87,7 @@ class LeaderRules:
             view: the state after the message.
             own_reads: the number of reads of its own clients that wait.
         """
-        peer = self.peers.get(sender)
+        book, peer = self._book, self.peers.get(sender)
         if peer is not None and type(message) is meanings.HeartbeatReply:
             peer.replied(self._ticks, recovering=message.recovering)
             peer.replied_to_heartbeat(message.round, recovering=message.recovering)
@@ -99,9 +100,9 @@ class LeaderRules:
         elif peer is not None and type(message) is meanings.SnapshotReply:
             peer.replied(self._ticks, recovering=message.recovering)
         elif type(message) is meanings.ReadRequest:
-            has_room = own_reads + self.reads.forwarded < self._book.knobs.pending_reads
+            has_room = own_reads + self.reads.forwarded < book.knobs.pending_reads
             self.reads.forwarded += 1
-            must_answer = has_room and not message.recovering
+            must_answer = has_room and not message.recovering and Trait.READ_INDEX in book.traits
             self.reads.requested((sender, message.request), must_answer=must_answer)
             if peer is not None and message.recovering:
                 peer.replied(self._ticks, recovering=True)
@@ -170,7 +171,7 @@ class LeaderRules:
             if peer.is_reliable and self._ticks - peer.heard_at < self._timeout
         ]
         if not self._book.check_quorum:
-            self._report(Rule.STAYS, "stepped down, although check-quorum is off")
+            self._report(Rule.STAYS, "stepped down, although check-quorum is off or not declared")
         elif has_quorum(view, active):
             self._report(
                 Rule.STAYS,
@@ -215,18 +216,17 @@ class LeaderRules:
     def change_requested(self, change: Change, *, accepted: bool) -> None:
         """Check the decision about a change of the members, before its entry is looked at."""
         history, view = self._book.history, self._view
-        if history is None:
-            return
-        target = after_change(history.at(view.commit_index), change)
-        if target is None or view.commit_index < max(self._opening_index, self._change_index):
-            if accepted:
+        needed, is_valid = 1, False
+        if history is not None:
+            needed = max(1, history.changed_at(view.commit_index))
+            target = after_change(history.at(view.commit_index), change)
+            is_free = view.commit_index >= max(self._opening_index, self._change_index)
+            is_valid = target is not None and is_free
+            if accepted and not is_valid:
                 reason = "before its last change and an entry of its term were committed"
                 reason = reason if target else f"with {describe_members(members_of(view))}"
                 self._report(Rule.ONE_CHANGE, f"accepted {change} {reason}")
-            return
-        needed = max(1, history.changed_at(view.commit_index))
-        are_ready = True
-        for voter in target.voters:
+        for voter in change.voters:
             if is_voter(view, voter):
                 continue
             peer = self.peers.get(voter)
@@ -234,8 +234,8 @@ class LeaderRules:
                 text = f"promoted member {voter}, which had not acknowledged entry {needed}"
                 self._report(Rule.PROMOTES, text)
             if peer is None or not peer.is_reliable or peer.counted < view.commit_index:
-                are_ready = False
-        if not accepted and are_ready and self._heir is None:
+                is_valid = False
+        if not accepted and is_valid and self._heir is None:
             text = f"refused {change}, although it is valid and no change or transfer was under way"
             self._report(Rule.ACCEPTS, text)
 
@@ -281,8 +281,7 @@ class LeaderRules:
         if self._has_ticked:
             self._has_ticked = False
             self._check_contacts(view)
-        if self.reads.is_busy:
-            self.reads.drained(view, has_sent_round=self._has_sent_round)
+        self.reads.drained(view, has_sent_round=self._has_sent_round)
         self._has_sent_round = False
         if not self._has_news:
             return
@@ -303,16 +302,12 @@ class LeaderRules:
 
     def _check_contacts(self, view: MemberView) -> None:
         ticks, interval = self._ticks, self._book.knobs.heartbeat_ticks
-        is_anyone_silent = False
         for member, peer in self.peers.items():
             if ticks - peer.sent_at >= interval:
                 text = f"sent nothing to member {member} for {ticks - peer.sent_at} ticks"
                 self._report(Rule.HEARTBEATS, f"{text}; heartbeats are due every {interval}")
-            if ticks - peer.seen_at > 2 * self._timeout:
-                is_anyone_silent = True
         # If a change takes its quorum away, a leader notices that only at its next check.
-        is_settled = ticks - self._changed_at > self._timeout
-        if is_anyone_silent and is_settled and self._book.check_quorum:
+        if ticks - self._changed_at > self._timeout and self._book.check_quorum:
             active = [self._member] + [
                 member
                 for member, peer in self.peers.items()

@@ -265,16 +265,13 @@ class MemberRules:
 
     def produced(self, output: Output) -> None:
         """Check an output when the driver takes it."""
-        for to, message in output.messages_now:
-            self._sent(to, self._meaning(message))
-        for to, message in output.messages:
+        for to, message in (*output.messages_now, *output.messages):
             self._sent(to, self._meaning(message))
         for context, index in output.reads:
             self._reads.discard(context)
             if self.leadership is not None:
                 self.leadership.answered(context, index)
-        if output.reads_dropped:
-            self._reads.difference_update(output.reads_dropped)
+        self._reads.difference_update(output.reads_dropped)
         if output.sync:
             self._has_written = True
         if len(output.committed) > 1:

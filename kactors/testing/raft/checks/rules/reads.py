@@ -25,7 +25,6 @@ class ReadRules:
     Attributes:
         has_lease: whether the leader may use a lease, which ends with a request to campaign.
         forwarded: at least the number of followers' reads that wait at the leader.
-        is_busy: whether reads wait for their answer.
     """
 
     def __init__(
@@ -35,8 +34,7 @@ class ReadRules:
         self._member = member
         self._peers = peers
         self._opening_index = opening_index
-        self.has_lease = book.knobs.lease_reads
-        self.is_busy = False
+        self.has_lease = book.has_leases
         self.forwarded = self._round = self._confirmed = 0
         self._round_ticks: dict[int, int] = {}
         #: The last round before each read, which cannot confirm it.
@@ -58,7 +56,6 @@ class ReadRules:
         self._too_old.setdefault(read, self._round)
         if must_answer:
             self._waiting.setdefault(read, None)
-            self.is_busy = True
 
     def note_confirmed(self, view: MemberView) -> None:
         """Record the latest round that a quorum of the configuration in ``view`` has confirmed."""
@@ -87,14 +84,13 @@ class ReadRules:
             if age < self._book.knobs.election_ticks or self._confirmed == self._round + 1:
                 return
             text += ", and no quorum had confirmed a heartbeat of the last election timeout"
-        elif self._book.knobs.lease_reads:
+        elif self._book.has_leases:
             text += ", although its request to campaign had ended its lease"
         self._report(Rule.CONFIRMS_READS, view, text)
 
     def drained(self, view: MemberView, *, has_sent_round: bool) -> None:
         """Check that the outputs so far have all answers that were due."""
-        self.is_busy = bool(self._waiting)
-        if not self.is_busy or view.commit_index < self._opening_index:
+        if not self._waiting or view.commit_index < self._opening_index:
             return
 
         def round_of(voter: int) -> int:

@@ -74,6 +74,7 @@ class Rulebook:
         liveness: whether the rules of progress apply.
 
     Attributes:
+        has_leases: whether reads may rely on a lease.
         broken: the first violation of a rule; None if there is none.
         meaning: translates a message; None if the implementation cannot.
         history: the committed configurations; None if the implementation does not show them.
@@ -101,6 +102,7 @@ class Rulebook:
         self.traits = traits = traits_of(implementation)
         self.pre_vote = knobs.pre_vote and Trait.PRE_VOTE in traits
         self.check_quorum = knobs.check_quorum and Trait.CHECK_QUORUM in traits
+        self.has_leases = knobs.lease_reads or getattr(implementation, "always_leases", False)
         self.broken: Violation | None = None
         self.meaning: Callable[[Any], Meaning] | None = (
             getattr(implementation, "meaning", None) if traits else None
