@@ -162,11 +162,9 @@ def run_to_end(
             if not _is_of_test(error):
                 raise
             failure = error
-    untested = []
+    untested = [str(entry.message) for entry in caught if entry.category is UntestedWarning]
     for entry in caught:
-        if entry.category is UntestedWarning:
-            untested.append(str(entry.message))
-        else:
+        if entry.category is not UntestedWarning:
             warnings.warn_explicit(entry.message, entry.category, entry.filename, entry.lineno)
     return failure, (*untested, *world.simulation.limits_met)
 
@@ -179,7 +177,7 @@ def is_skip(error: BaseException | None) -> bool:
 
 def _is_of_test(error: BaseException) -> bool:
     """Return whether an exception is a test's result, unlike Ctrl-C or the end of its host."""
-    is_plain = isinstance(error, Exception | SystemExit)
+    is_plain = isinstance(error, Exception | SystemExit | asyncio.CancelledError)
     return is_plain or is_skip(error) or assertion_in(error) is not None
 
 

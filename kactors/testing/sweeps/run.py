@@ -12,6 +12,7 @@ from kactors.actors import World
 from kactors.faults import FaultPlan
 from kactors.faults.points import Operation, Points
 from kactors.programs.errors import ProgramError
+from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.random import derive_seed
 from kactors.runtime.sim.unhandled import assertion_in
 from kactors.search.pytest_runs import Token
@@ -134,6 +135,8 @@ class Run:
         elif error is not None:
             part = next((part for part, raised in self._errors.items() if raised is error), "test")
             failure = failure_of(part, error, events, self._world)
+        for host, reason in self._world.given_up:  # nobody sees the log of a fork
+            untested += (f"{host} went down, because its supervisor has given up:\n    {reason}",)
         missed = len(self._struck) < len(self._aims)
         return Outcome(failure, self._gave_up, missed, untested, events[: self._checked_from])
 
@@ -180,7 +183,7 @@ class Run:
 
     def _note_strike(self, _: Operation) -> None:
         for aim in self._aims:
-            if aim.is_at(self._timeline.events[-1]):
+            if self._checked_from is None and aim.is_at(self._timeline.events[-1]):
                 self._struck.append(aim)
                 self._struck_at = self._world.time
                 if isinstance(disk := self._world.hosts[aim.victim].machine.disk, SimDisk):
@@ -213,14 +216,18 @@ class Run:
         ) or any(map(_awaits_restart, self._programs))
 
     def _waits_for_the_dead(self) -> bool:
+        """Return whether the client has a dead connection, and neither polls nor retries."""
         endpoints = self._world.network.tcp.stack(CLIENT).endpoints
-        return any(not (endpoint.peer.sending or endpoint.closed) for endpoint in endpoints)
+        events = self._timeline.events
+        last_ns = max(own.at_ns for own in events if own.host == CLIENT and own.kind != "delivery")
+        is_silent = self._world.time - last_ns / NANOSECONDS > self._test.stall
+        return is_silent and any(not (end.peer.sending or end.closed) for end in endpoints)
 
     def _settle(self) -> None:
         """Run until the hosts have been left in peace for `Test.settle` seconds."""
         world, test = self._world, self._test
         calm_since, latest = world.time, world.time + test.timeout
-        while world.time < min(calm_since + test.settle, latest) or self._has_faults():
+        while world.time < min(calm_since, latest) + test.settle or self._has_faults():
             world.run_for(_LOOK_S)
             if self._has_faults() or (self._struck and self._is_recovering()):
                 calm_since = world.time

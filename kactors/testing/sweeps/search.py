@@ -93,17 +93,14 @@ class Runs:
 
     def warm_up(self) -> None:
         """Load what all runs need."""
-        self.start.warm_up(partial(self._outcome, ()))
+        self.start.warm_up(partial(self.outcome, ()))
 
     def calm(self, look: Callable[[World], Targets]) -> tuple[Targets, Outcome]:
         """Return the targets that a function finds in the world, and the run without faults."""
-        return self._in_copy(lambda world: (look(world), self._outcome((), world)))
+        return self.in_copy(lambda world: (look(world), self.outcome((), world)))
 
-    def whole(self, aims: tuple[Aim, ...]) -> Outcome:
-        """Return the outcome of a run with all its events."""
-        return self._in_copy(partial(self._outcome, aims))
-
-    def _in_copy(self, function: Callable[[World], T]) -> T:
+    def in_copy(self, function: Callable[[World], T]) -> T:
+        """Do the same as `Start.in_copy`, but raise `KactorsError` if the fork dies."""
         if isinstance(result := self.start.in_copy(function), Death):
             raise KactorsError(f"the process of a run {result.why}")
         return result
@@ -111,12 +108,13 @@ class Runs:
     def brief(self, task: _Task, world: World) -> Outcome:
         """Make a run; leave in its outcome only the events that the search needs."""
         aims, wants_recovery = task
-        outcome = self._outcome(aims, world)
+        outcome = self.outcome(aims, world)
         recovery = recovery_of(outcome.events, aims[0], self.usual) if wants_recovery else ()
         failure = outcome.failure and attrs.evolve(outcome.failure, events=(), logs={})
         return attrs.evolve(outcome, failure=failure, events=tuple(recovery))
 
-    def _outcome(self, aims: tuple[Aim, ...], world: World) -> Outcome:
+    def outcome(self, aims: tuple[Aim, ...], world: World) -> Outcome:
+        """Make a run, and return its outcome with all events."""
         return Run(self.test, aims, world).outcome()
 
 

@@ -85,13 +85,12 @@ class _Test(Subject[Token, _Outcome]):
 
     def run(self, schedule: Token) -> _Outcome:
         """Run the test with only the decisions of a schedule."""
-        world = World(schedule.seed, timing=self.timing)
-        return self._outcome(world, Delays(world, schedule.kept))
+        return self.explore(schedule.seed, schedule.kept)
 
-    def explore(self, seed: int) -> _Outcome:
-        """Run the test with all decisions of a seed."""
+    def explore(self, seed: int, kept: Sequence[str] | None = None) -> _Outcome:
+        """Run the test with some decisions of a seed; by default with all."""
         world = World(seed, timing=self.timing)
-        return self._outcome(world, Delays(world, None))
+        return self._outcome(world, Delays(world, kept))
 
     def explain(self, schedule: Token) -> tuple[_Outcome, Report | None]:
         """Run the test like `run`, and record what it does."""

@@ -155,7 +155,7 @@ def _targets(hosts: Iterable[str] | None, kinds: list[str], world: World) -> Tar
 
 def _repeated(runs: Runs, aims: tuple[Aim, ...], first: Failure, caller: Caller) -> str:
     """Repeat a failed run, for its events and for pytest's assertions; return its report."""
-    if (failure := runs.whole(aims).failure) is not None:
+    if (failure := runs.in_copy(partial(runs.outcome, aims)).failure) is not None:
         return _saved(runs.test, aims, failure, caller)
     return (
         f"The run {runs.test.token(aims)} has passed when it was repeated: `check_repeatable` finds"
@@ -182,7 +182,8 @@ def _replay(runs: Runs, aims: tuple[Aim, ...], caller: Caller) -> None:
     if error is not None and is_skip(error):
         raise error
     if error is not None and outcome.failure is not None:
-        report = report_of(outcome.failure, aims, test.stall)
+        struck = [aim for aim in aims if any(map(aim.is_at, outcome.events))]
+        report = report_of(outcome.failure, struck, test.stall)
         raise caller.annotated(error, test.name, test.token(aims), report)
     if outcome.missed:
         raise never_struck()

@@ -120,7 +120,9 @@ def test_a_cancellation_that_leaves_the_test_is_a_failure():
         (task := asyncio.create_task(asyncio.sleep(1))).cancel()
         await task
 
-    assert "Again:" in failure_of(test, KactorsError).value.__notes__[-1]
+    report = failure_of(test, asyncio.CancelledError).value.__notes__[-1]
+
+    assert "the test failed, with CancelledError at test_simulate.py" in report
 
 
 def test_an_assertion_in_the_background_fails_and_another_error_warns():

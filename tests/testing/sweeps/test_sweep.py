@@ -171,9 +171,26 @@ def test_a_replay_raises_the_error_of_the_check_and_passes_after_the_fix():
 
 
 @slow
-def test_a_replay_whose_point_is_gone_does_not_pass():
+@pytest.mark.parametrize("point", ["write/ledger//9", "send/ledger/client/3"])
+def test_a_replay_whose_point_is_gone_or_in_the_check_does_not_pass(point):
     with pytest.raises(KactorsError, match="faults never struck"):
-        sweep_ledger(replay="0:kill/ledger/write/ledger//9")
+        sweep_ledger(replay=f"0:kill/ledger/{point}")
+
+
+@slow
+def test_a_fault_that_never_struck_is_not_blamed():
+    with pytest.raises(AssertionError) as raised:
+        sweep_ledger(check=partial(ledger.check, []), replay="0:kill/ledger/send/ledger/client/3")
+
+    assert "Without any fault" in raised.value.__notes__[-1]
+
+
+@slow
+def test_the_time_before_the_check_may_be_longer_than_the_timeout():
+    def check(world):
+        assert world.time > 30
+
+    sweep(lambda _: None, lambda: None, check, settle=30, timeout=10, replay="0:")
 
 
 @slow
@@ -291,6 +308,28 @@ def test_a_workload_without_a_timeout_is_no_failure_either():
 
 
 @slow
+def test_an_idle_connection_does_not_excuse_a_workload_that_polls_forever():
+    def listen():
+        with socket.create_server(("0.0.0.0", 7001)):
+            time.sleep(9999)
+
+    def setup(world):
+        ledger.setup("no sync", world)
+        world.hosts["ledger"].run_program(listen)
+
+    def workload():
+        with socket.create_connection(("ledger", 7001)):
+            ledger.ask("1")
+            while "1" not in ledger.ask("list"):
+                time.sleep(1)
+
+    with pytest.raises(KactorsError, match="the workload has not ended"):
+        sweep(
+            setup, workload, timeout=10, stall=5, replay="0:bounce/ledger/connect/client/ledger/3"
+        )
+
+
+@slow
 def test_a_workload_that_never_ends_is_a_failure():
     text = failure_of("", workload=lambda: time.sleep(20), timeout=10)
 
@@ -382,6 +421,24 @@ def test_the_messages_of_actors_are_points():
 
     with pytest.raises(AssertionError, match=r"^the link .* before server sent the reply"):
         sweep(lambda w: w.add_host("server").deploy(Counter, "counter"), workload, check)
+
+
+@slow
+def test_a_host_whose_supervisor_gives_up_after_a_fault_is_reported():
+    def setup(world):
+        class Fragile(Counter):
+            async def on_start(self):
+                if world.time > 0.5:
+                    raise KeyError("state")
+
+        world.add_host("server").deploy(Fragile, "counter")
+
+    async def workload(system):
+        with contextlib.suppress(KactorsError):
+            await system.ref("server/counter").request(Add(), timeout=1)
+
+    with pytest.warns(UntestedWarning, match=r"server went down, .*\n.*KeyError: 'state'"):
+        sweep(setup, workload, kinds=[Kill], settle=10, second_faults=False)
 
 
 @slow
