@@ -75,6 +75,7 @@ class Clients:
 
     Attributes:
         history: the reads and writes.
+        acknowledger: the member that has most recently acknowledged a write.
         mistake: describes a mistake in the user's client.
         broken: describes a promise that the user's client has found broken.
         last_errors: why the final client is still waiting.
@@ -99,7 +100,7 @@ class Clients:
         self._schedule = schedule
         self._members = tuple(store.members)
         self._start_ns = self._now_ns()
-        self._acknowledger = self._answerer = self._members[0]
+        self.acknowledger = self._answerer = self._members[0]
         #: For each stopped member, the reads that wait for it to wake.
         self._late: Counter[str] = Counter()
         self._leader: str | None = None
@@ -110,13 +111,9 @@ class Clients:
         """True if the run is decided before its end."""
         return bool(self.mistake or self.broken)
 
-    def last_acknowledger(self) -> str:
-        """Return the member that has most recently acknowledged a write."""
-        return self._acknowledger
-
     def leader(self) -> str:
         """Return the member that has most recently begun to lead, or else acknowledged a write."""
-        return self._leader or self._acknowledger
+        return self._leader or self.acknowledger
 
     def start(self, injector: Injector) -> None:
         """Start the clients that send random requests, and the administrator."""
@@ -144,13 +141,12 @@ class Clients:
 
         def request(first: str, action: Action) -> None:
             for member in self._beginning_with(first):  # those that only follow may refuse
-                is_late = False
-                if schedule.late_reads and (left_s := self._seconds_until_waking(member)):
+                left_s = self._seconds_until_waking(member) if schedule.late_reads else 0.0
+                if is_late := left_s > 0:
                     if not isinstance(action, Get) or self._late[member] >= schedule.late_reads:
                         continue
                     self._late[member] += 1
                     time.sleep(max(0.0, left_s - _BEFORE_WAKING_S))
-                    is_late = True
                 done = self._execute(name, connections, member, action)
                 self._late[member] -= is_late
                 if done.error is None:
@@ -218,7 +214,7 @@ class Clients:
                 note(error=str(refusal) or "refused")
                 raise
             if not isinstance(action, Get):
-                self._acknowledger = member
+                self.acknowledger = member
             self.succeeded["cas"] += isinstance(action, Cas)
         return self.history[index]
 

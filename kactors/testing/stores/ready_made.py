@@ -35,9 +35,7 @@ class EtcdGatewayClient:
         """Set a key if it has the expected value."""
         compare = {"key": _base64_text(key), "target": "VALUE", "value": _base64_text(expected)}
         put = {"request_put": {"key": _base64_text(key), "value": _base64_text(new)}}
-        return bool(
-            self._post_json("kv/txn", compare=[compare], success=[put]).get("succeeded", False)
-        )
+        return bool(self._post_json("kv/txn", compare=[compare], success=[put]).get("succeeded"))
 
     def is_leader(self) -> bool:
         """Return whether this member leads."""
@@ -102,13 +100,11 @@ def _read_answer(answer: Any) -> str | list[Any] | None:
     kind, text = line[0], line[1:-2]
     if kind == "-":
         raise ConnectionError(text)
+    if kind in "*$" and text == "-1":
+        return None
     if kind == "*":
-        return None if text == "-1" else [_read_answer(answer) for _ in range(int(text))]
-    if kind == "$":
-        if text == "-1":
-            return None
-        return str(answer.read(int(text) + 2)[:-2].decode())
-    return str(text)
+        return [_read_answer(answer) for _ in range(int(text))]
+    return str(answer.read(int(text) + 2)[:-2].decode() if kind == "$" else text)
 
 
 def _etcd_command(name: str) -> str:

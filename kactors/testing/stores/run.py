@@ -100,9 +100,7 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
             attrs.evolve(schedule, clients=count) for count in range(1, schedule.clients)
         ),
         lambda schedule: (
-            attrs.evolve(schedule, seconds=seconds)
-            for seconds in (schedule.seconds - 5.0,)
-            if seconds > 0
+            [attrs.evolve(schedule, seconds=schedule.seconds - 5.0)] if schedule.seconds > 5 else []
         ),
     )
 
@@ -134,7 +132,7 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
             clients = Clients(world, store, schedule)
             add_roles(
                 world.roles, tuple(store.members),
-                leader=clients.leader, last_acknowledger=clients.last_acknowledger,
+                leader=clients.leader, last_acknowledger=lambda: clients.acknowledger,
             )  # fmt: skip
             injector = world.inject(schedule.plan)
             clients.start(injector)
@@ -150,8 +148,7 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
                 for ending in program.exits[early_exits[name] :]
                 if ending.status and program.host.name not in damaged
             ]
-            # The output of a Python program is not kept.
-            logs = {name: _last_lines(getattr(one, "output", "")) for name, one in programs.items()}
+            logs = {name: _last_lines(program.output) for name, program in programs.items()}
             faults, limits = injector.counts(), tuple(world.simulation.limits_met)
             assertions = world.simulation.unhandled.assertions()
         history = tuple(clients.history)
@@ -187,11 +184,10 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
             world.add_host(member)
         for member, commands in self.store.members.items():
             for number, command in enumerate(commands):
-                name = f"program-{number}"
                 try:
                     program = world.hosts[member].run_program(
                         command,
-                        name=name,
+                        name=f"program-{number}",
                         restart_after=1.0,
                         environment=environment,
                         may_exit=True,

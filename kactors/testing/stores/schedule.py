@@ -86,14 +86,8 @@ class Schedule:
 
     def to_json(self) -> str:
         """Return the schedule as the contents of a replay file."""
-        body = {
-            "seed": self.seed, "clients": self.clients, "seconds": self.seconds,
-            "open_loop": self.open_loop, "idle_from": self.idle_from,
-            "late_reads": self.late_reads, "processors": self.processors, "timing": self.timing,
-            "faults": json.loads(to_json(self.plan)),
-            "steps": [attrs.asdict(step) for step in self.steps],
-        }  # fmt: skip
-        return json.dumps(body, indent=2) + "\n"
+        body = attrs.asdict(self, filter=attrs.filters.exclude("plan"))
+        return json.dumps(body | {"faults": json.loads(to_json(self.plan))}, indent=2) + "\n"
 
     @classmethod
     def from_json(cls, text: str) -> "Schedule":
@@ -140,7 +134,8 @@ def draw_schedule(store: Store, seed: int, number: int) -> Schedule:
         periods = chance.sample(periods, 1 + chance.below(2))
     plan = FaultPlan(tuple(_draw_faults(chance, store, periods)))
     steps = tuple(sorted(_draw_steps(chance, store, periods), key=attrs.astuple))
-    is_idle = bool(steps) and chance.chance(_IDLE)
+    # Without fresh reads, the loss of a write shows only if no later one has replaced it.
+    is_idle = bool(steps or store.promise == "durable") and chance.chance(_IDLE)
     return Schedule(
         chance.below(1 << 32),
         plan,

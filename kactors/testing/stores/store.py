@@ -165,8 +165,10 @@ def _problems_of_methods(client: type, operations: tuple[str, ...]) -> Iterator[
         elif inspect.iscoroutinefunction(function):
             yield f"client: {name}.{method} is a coroutine: write a method that blocks"
         else:
+            attribute = inspect.getattr_static(client, method, None)
+            instance = () if isinstance(attribute, staticmethod | classmethod) else ("self",)
             try:
-                inspect.signature(function).bind("self", *parameters)
+                inspect.signature(function).bind(*instance, *parameters)
             except TypeError:
                 yield f"client: {name}.{method} has to take ({', '.join(parameters)})"
 

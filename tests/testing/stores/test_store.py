@@ -103,6 +103,21 @@ def test_another_file_is_no_replay(text: str) -> None:
         Schedule.from_json(text)
 
 
+def test_a_client_may_have_static_methods() -> None:
+    methods = {
+        "read": staticmethod(lambda _key: None),
+        "write": classmethod(lambda _, _k, _v: None),
+    }
+
+    assert Store(members={"a": "x"}, client=type("Client", (), methods))
+
+
+def test_some_schedules_of_a_durable_store_have_faults_after_the_last_write() -> None:
+    subject = StoreSubject(Store(members={"a": "x"}, client=EtcdGatewayClient, promise="durable"))
+
+    assert any(subject.draw(1, number).idle_from for number in range(10))
+
+
 def test_schedules_have_only_the_faults_that_a_store_names() -> None:
     subject = StoreSubject(
         Store(members={"a": "x"}, client=EtcdGatewayClient, faults=("power", "cut"))
