@@ -99,7 +99,7 @@ def _run_elsewhere(job: tuple[Any, ...], hash_seed: str) -> TracedRun:
             env=os.environ | {"PYTHONHASHSEED": hash_seed},
             stdin=subprocess.DEVNULL,
             capture_output=True,
-            text=True,
+            errors="replace",
             check=False,
         )
         run = pickle.loads(file.read_bytes())  # noqa: S301 - written by our own process

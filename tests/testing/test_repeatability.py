@@ -147,3 +147,13 @@ def test_a_script_with_asyncio_can_be_checked(tmp_path: Path) -> None:
     )
 
     assert "script.py:8 in main: order = list(set(" in done.stderr.partition("first at")[2]
+
+
+def _prints_bytes() -> None:
+    World().close()
+    os.write(1, b"\xff")
+
+
+@pytest.mark.slow
+def test_the_output_of_a_simulation_need_not_be_text() -> None:
+    check_repeatable(_prints_bytes, processes=1)
