@@ -1,5 +1,6 @@
 """`survives` runs a schedule, and raises an explanation if a property is violated."""
 
+import inspect
 import tempfile
 import warnings
 import zlib
@@ -12,6 +13,7 @@ import attrs
 from kactors.checking.raft_invariants import Violation
 from kactors.safe_output import replace_file
 from kactors.search.signatures import refined
+from kactors.testing.raft.adapters.class_adapter import ClassRaft
 from kactors.testing.raft.adapters.load import implementation_of
 from kactors.testing.raft.adapters.ours import OURS
 from kactors.testing.raft.adapters.protocol import Implementation, Testable
@@ -181,8 +183,11 @@ def _code_to_reproduce(implementation: Implementation) -> str:
         return "survives(schedule)"
     if hasattr(implementation, "world_class"):  # its name is that of the user's module
         return f"survives(schedule, {implementation.name})"
-    cls = getattr(implementation, "made", None)
-    return f"survives(schedule, {cls.__name__ if cls else type(implementation).__name__})"
+    if isinstance(implementation, ClassRaft):
+        return f"survives(schedule, {implementation.expression})"
+    # A class would be called without arguments, and so give another implementation.
+    cls = type(implementation)
+    return f"survives(schedule, {cls.__name__}{'(...)' * bool(inspect.signature(cls).parameters)})"
 
 
 def headline(name: str, violation: Violation) -> str:

@@ -1,11 +1,13 @@
 """A failure tells everything: the property, the schedule, what was said, and a drawing."""
 
+from functools import partial
 from pathlib import Path
 
 import pytest
 
 import kactors.testing.raft
 from kactors.testing.raft import (
+    ClassRaft,
     Fault,
     Inconclusive,
     Kind,
@@ -20,8 +22,10 @@ from kactors.testing.raft import (
     survives,
 )
 from kactors.testing.raft.simulation.recorder import Recorder
+from kactors.testing.raft.survive import _code_to_reproduce
 from tests.mutants.planted import raft_mutant
 from tests.testing.raft.serving_rafts import Node, adapter
+from tests.testing.raft.student_raft import Truncating
 
 FAULTY = Schedule(
     faults=(
@@ -56,6 +60,25 @@ def test_a_failure_explains_itself(tmp_path: Path) -> None:
     start = text.index("Schedule(")
     pasted = text[start : text.index("\nTo run it: survives(schedule), ")]
     assert eval(pasted, vars(kactors.testing.raft)) == FAULTY
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("make", "code"),
+    [
+        (
+            lambda: ClassRaft(Truncating, election_timeout=0.6),
+            "ClassRaft(Truncating, election_timeout=0.6, reads=True)",
+        ),
+        (
+            lambda: ClassRaft(partial(Truncating)),
+            "ClassRaft(..., election_timeout=None, reads=True)",
+        ),
+        (lambda: adapter(Node, __init__=lambda _self, _bug="": None), "Node(...)"),
+    ],
+)
+def test_the_printed_call_does_not_drop_the_arguments_of_an_implementation(make, code):
+    assert _code_to_reproduce(make()) == f"survives(schedule, {code})"
 
 
 def test_the_page_draws_every_member(tmp_path: Path) -> None:

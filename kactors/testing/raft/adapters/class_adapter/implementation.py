@@ -54,6 +54,7 @@ class ClassRaft(Adapter):
         reads: whether a method such as ``read`` is tested as a linearizable read.
 
     Attributes:
+        expression: the Python code by which a test names this implementation.
         pace: the speed of its time, which gives its elections the usual duration.
         base: 1 for classes that count their log from 0.
         parameters: the meanings of the parameters of its constructor.
@@ -74,6 +75,9 @@ class ClassRaft(Adapter):
             raise UnknownShape(f"election_timeout is {election_timeout!r}: use a positive number")
         self.made = made
         self.name = getattr(made, "__name__", "the Raft under test")
+        self.expression = getattr(made, "__name__", "...")
+        if election_timeout or not reads or not isinstance(made, type):
+            self.expression = f"ClassRaft({self.expression}, {election_timeout=}, {reads=})"
         self.pace = TickStep()
         self.base = self.heartbeat_ticks = self._first_term = 0
         self.has_reads, self.has_wall_clock = False, True
