@@ -415,6 +415,16 @@ def test_only_the_finding_about_an_outage_stands_for_its_dependents(settings, ve
     assert result_with(check, [*db.objects, *Web().objects], *runs).judgement.verdict == verdict
 
 
+def test_the_excuse_of_a_controller_does_not_cover_a_workload_that_needs_it():
+    controller = Web("controller")
+    controller.spec["replicas"], controller.container["args"] = 1, ["--leader-elect"]
+    waiting = outage("drain", own_outage_s=0, waited_for=("controller",))
+    impacts = {"controller": outage("drain", 1), "web": waiting}
+    result = result_with(Check(fixes=False), [*controller.objects, *Web().objects], impacts)
+    findings = [f"{f.workload} {f.severity} {f.cause}" for f in result.findings]
+    assert findings == ["web outage dependency", "controller advice too-few-replicas"]
+
+
 def test_a_workload_that_a_stuck_drain_may_not_have_reached_is_not_called_lucky():
     objects = [*MISTAKES["budget_needs_all_pods"].objects(name="db"), *Web().objects[:2]]
     for db, is_lucky in ((stuck("upgrade"), False), (Impact(event="upgrade"), True)):

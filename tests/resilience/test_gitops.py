@@ -536,14 +536,24 @@ def test_the_values_of_the_command_win_over_those_of_the_application(document, t
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("version", "is_stale"), [("1.x", False), ("2.0.0", True)])
-def test_a_locked_version_that_the_chart_does_not_allow_is_a_warning(read, version, is_stale):
+@pytest.mark.parametrize(
+    ("lock", "version", "is_stale"),
+    [
+        ("1.0.0", "1.x", False),
+        ("1.0.0", "2.0.0", True),
+        ("1.0.0+up1", "1.x", False),
+        ("1.0.0-rc.1", ">=0.0.0-0", False),
+        ("1.0.0-rc.1", "1.0.0-rc.2", True),
+        ("1.0.0-rc.1", "1.0.0", True),
+    ],
+)
+def test_a_locked_version_that_the_chart_does_not_allow_is_a_warning(read, lock, version, is_stale):
     index = {"apiVersion": "v2", "name": "shop", "version": "1.0.0"}
     write({
         "shop/Chart.yaml": index | {"dependencies": [{"name": "web", "version": version}]},
-        "shop/Chart.lock": {"dependencies": [{"name": "web", "version": "1.0.0"}]},
+        "shop/Chart.lock": {"dependencies": [{"name": "web", "version": lock}]},
     })  # fmt: skip
-    assert ("version 1.0.0 of the chart web was used" in warnings_of(read("shop"))) == is_stale
+    assert ("as the lock file of shop" in warnings_of(read("shop"))) == is_stale
 
 
 @pytest.mark.slow

@@ -10,6 +10,7 @@ from kactors.resilience.diagnosis.workloads import diagnose_workloads
 from kactors.resilience.fixes.search import changed
 from kactors.resilience.inputs.application import why_not_application
 from kactors.resilience.inputs.intake import take_in
+from kactors.resilience.inputs.webhooks import all_webhooks
 from kactors.resilience.runs.assumptions import Assumptions
 from kactors.resilience.runs.installation import Installation
 from kactors.resilience.runs.sizing import sized_for
@@ -179,6 +180,26 @@ def test_a_port_on_the_host_has_clients_without_a_service(name, is_excused):
     web.service["ports"] = [{"name": "metrics", "port": 9090}]
     release = release_of(web.objects)
     assert bool(why_not_application(release, release.workloads[0])) == is_excused
+
+
+@pytest.mark.parametrize("target", ["scraped", 9963])
+def test_a_port_on_the_host_that_a_service_offers_for_metrics_has_no_clients(target):
+    web = Web()
+    web.pod["hostNetwork"] = True
+    web.container["ports"] = [{"name": "scraped", "containerPort": 9963}]
+    web.service["ports"] = [{"name": "metrics", "port": 9090, "targetPort": target}]
+    release = release_of(web.objects)
+    assert why_not_application(release, release.workloads[0]) == "it only serves metrics"
+
+
+@pytest.mark.parametrize(("resource", "is_called"), [("pods/*", True), ("pods/exec", False)])
+def test_a_rule_for_all_subresources_of_pods_includes_the_pods(resource, is_called):
+    web = Web()
+    add_webhook(web)
+    web.objects[-1]["webhooks"][0]["rules"][0]["resources"] = [resource]
+    release = release_of(web.objects)
+    (webhook,) = all_webhooks(release)
+    assert webhook.must_admit(release, release.workloads[0]) == is_called
 
 
 @pytest.mark.parametrize("kind", ["Role", "ClusterRole"])

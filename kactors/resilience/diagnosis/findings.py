@@ -21,8 +21,9 @@ from kactors.resilience.diagnosis.limits import Baseline, Limits
 from kactors.resilience.diagnosis.services import broken_services
 from kactors.resilience.diagnosis.upgrades import diagnose_upgrades
 from kactors.resilience.diagnosis.workloads import diagnose_workloads
+from kactors.resilience.inputs.application import why_not_application
 from kactors.resilience.inputs.lifecycle import ROLLBACK, UPGRADE
-from kactors.resilience.inputs.release import CONTROLLERS, Workload
+from kactors.resilience.inputs.release import CONTROLLERS, Release, Workload
 from kactors.resilience.patches import Change
 from kactors.resilience.runs.impact import Impact, WaitReason, worst_of
 from kactors.resilience.runs.trial import Trial
@@ -153,7 +154,7 @@ def findings_of(
             reported = [f for key, f in findings.items() if key[:2] == finding.key[:2]]
             if all(severity.rank < other.severity.rank for other in reported):
                 findings[finding.key] = finding
-    _join_dependents(findings, limits)
+    _join_dependents(findings, release, limits)
     return findings
 
 
@@ -235,8 +236,9 @@ def _measured_causes(
             yield cause, impact
 
 
-def _join_dependents(findings: dict[Key, Finding], limits: Limits) -> None:
+def _join_dependents(findings: dict[Key, Finding], release: Release, limits: Limits) -> None:
     """Make an outage for want of another workload a part of that workload's findings."""
+    excused = {w.label for w in release.workloads if why_not_application(release, w)}
     for dependent in [f for f in findings.values() if f.cause is Cause.DEPENDENCY]:
         # An outage within its workload's limit has no finding, whatever else showed in the event.
         culprits = [
@@ -244,6 +246,7 @@ def _join_dependents(findings: dict[Key, Finding], limits: Limits) -> None:
             for impact in dependent.impacts
             for finding in findings.values()
             if finding.workload in impact.waited_for and finding.cause is not Cause.DEPENDENCY
+            if finding.workload not in excused
             for own in finding.impacts
             if own.event == impact.event and own.own_outage_s
             if own.full_outage_s > limits.outage_s(finding.workload, own.event)

@@ -8,16 +8,18 @@ from kactors.resilience.inputs.release import Release, Workload, identity_of
 
 def why_not_application(release: Release, workload: Workload) -> str:
     """Return why no client notices that a workload is away; empty if one may."""
-    declared = [port for c in workload.containers for port in c.get("ports") or ()]
-    is_on_host = workload.spec.get("hostNetwork")
-    if any((is_on_host or port.get("hostPort")) and not is_auxiliary(port) for port in declared):
-        return ""  # its clients need no Service
     ports = [
         release.service_port(service, port)
         for service in release.of_kind("Service", workload.namespace)
         if workload in release.behind(service)
         for port in service["spec"].get("ports") or ()
     ]
+    declared = [port for c in workload.containers for port in c.get("ports") or ()]
+    scraped = {port.target for port in ports if port.is_for_monitoring}
+    served = [port for port in declared if not scraped & {port.get("name"), port["containerPort"]}]
+    is_on_host = workload.spec.get("hostNetwork")
+    if any((is_on_host or port.get("hostPort")) and not is_auxiliary(port) for port in served):
+        return ""  # its clients need no Service
     called = [port.service for port in ports if not port.is_for_monitoring]
     has_lease = _may_hold_lease(release, workload)
     is_elected = elects_leader(release.settings_of(workload)) or (has_lease and not called)

@@ -40,7 +40,7 @@ class Webhook:
         return (
             self.spec.get("failurePolicy") != "Ignore"
             and any(
-                all({"*", "*/*", name} & {*rule.get(key, ())} for key, name in wanted.items())
+                all({"*", "*/*", n, f"{n}/*"} & {*rule.get(key, ())} for key, n in wanted.items())
                 and rule.get("scope") != "Cluster"
                 for rule in self.spec.get("rules") or ()
             )

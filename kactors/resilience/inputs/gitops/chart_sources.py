@@ -62,6 +62,12 @@ def is_in_range(version: str, constraints: str) -> bool:
     return any(all(map(holds, re.split(r"[ ,]+", text.strip()))) for text in ranges)
 
 
+def _allows(constraints: str, version: str) -> bool:
+    """Return whether a range allows a locked version; a prerelease needs a range that names one."""
+    stable = re.split("[-+]" if "-" in constraints else "[+]", version)[0]
+    return version == constraints or is_in_range(stable, constraints)
+
+
 def _stored_chart(space: Workspace, name: str, version: str) -> Path | None:
     """Return the chart in ``--charts`` with a version, or else the newest that begins like it."""
     charts = (
@@ -166,7 +172,7 @@ def _with_dependencies(space: Workspace, chart: Path, dependents: tuple[Path, ..
         else:
             part = remote_chart(space, url, name, version, Origin(chart / "Chart.yaml"))
             ranges = [entry.text("version") for entry in entries if entry.text("name") == name]
-            if others := [r for r in ranges if r and r != version and not is_in_range(version, r)]:
+            if others := [r for r in ranges if r and not _allows(r, version)]:
                 space.warnings.append(
                     f"version {version} of the chart {name} was used in place of {others[0]}, as "
                     f"the lock file of {chart} or another alias has it"
