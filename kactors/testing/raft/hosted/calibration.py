@@ -335,8 +335,9 @@ def _layout_of(samples: Sequence[Sample], latest: Sequence[Sample]) -> Layout:
             break
     terms = _columns(latest, "term").get(paths.get("term", ()), [None])
     shape = None
-    for path, logs in _columns(latest, "log").items():
-        if shape is None and (shape := LogShape.of(max(logs, key=len), max(terms, key=bool))):
+    for path in _columns(latest, "log"):
+        logs = [sample["log", path] for sample in samples if ("log", path) in sample]
+        if shape is None and (shape := LogShape.of(logs, max(terms, key=bool))):
             paths["log"] = path
     if shape is None:
         paths.pop("commit_index", None)
@@ -344,7 +345,7 @@ def _layout_of(samples: Sequence[Sample], latest: Sequence[Sample]) -> Layout:
     elif snapshots := _columns(latest, "compaction"):
         paths["compaction"] = next(iter(snapshots))
     commit, log = (("commit_index", paths.get("commit_index", ())), ("log", paths.get("log", ())))
-    # No member may have committed more than it has, and a new one has committed all that it has.
+    # No member may have committed more than it has, and at times one has committed all of it.
     offsets = [
         len(sample[log]) - sample[commit]
         for sample in samples
@@ -353,7 +354,8 @@ def _layout_of(samples: Sequence[Sample], latest: Sequence[Sample]) -> Layout:
     # If `start` returns only after the election, the first vote that is seen is a real one.
     is_late = "term" in paths and first_value("term", paths["term"]) in filter(None, terms)
     no_vote = first_value("vote", paths["vote"]) if "vote" in paths and not is_late else None
-    first_offsets = [offset for offset in offsets if offset >= offsets[0] - 1]
+    # Lower offsets are those of compacted logs.
+    first_offsets = [offset for offset in offsets if offset >= min(0, offsets[0] - 1)]
     return Layout(
         paths, roles, no_vote, shape, commit_offset=min(first_offsets, default=0),
         first_index=(first_value("first_index", None) or 0) if "first_index" in paths else 0,

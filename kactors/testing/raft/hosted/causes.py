@@ -169,7 +169,7 @@ class Inquiry:
         is_leader = self._violation.invariant == Invariant.LEADER_APPEND_ONLY
         for change in reversed(self._evidence.changes):
             _, member, before, after = change
-            present = self._world.member(member).watch.stored
+            present = self._world.member(member).watch.state
             for index in range(max(after.dropped, present.dropped) + 1, before.last_index + 1):
                 entry = before.entry(index)
                 if entry is None or entry in (after.entry(index), present.entry(index)):

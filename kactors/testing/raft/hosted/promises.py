@@ -90,6 +90,11 @@ class Promises:
         self._states: list[State] = []
         self.lost: tuple[Durability, int] | None = None
 
+    @property
+    def owed(self) -> State:
+        """The state with which the member has stopped, until it is judged; else an empty one."""
+        return State() if self._debt is None else self._debt.state
+
     def sent(self, peer: int) -> None:
         """Record that the member sends something, in a state that its next step will show."""
         self._recipients.add(peer)
@@ -226,7 +231,7 @@ class Promises:
             index
             for index in indexes
             if world.observer.decided(index) == before.entry(index)
-            and not any(_has(state, index, before) for state in self._states)
+            and not any(state.has(index, before.entry(index)) for state in self._states)
         ]
         settled = debt.settled.state
         # A leader may send entries before it saves them, as long as it does not count itself.
@@ -235,20 +240,12 @@ class Promises:
             index
             for index in lost
             if (index <= last and settled.entry(index) == before.entry(index))
-            or not self._is_majority(sum(other._may_have(index, before) for other in self._all()))
+            or not self._is_majority(sum(other._may_have(index) for other in self._all()))
         ]
         if promised:
             text = f"without entry {promised[0]}, which it had acknowledged and which is committed"
             self._report(Durability.ENTRY, promised[0], text)
 
-    def _may_have(self, index: int, log: State) -> bool:
-        if self._member.member in self._world.observer.unseen:
-            return True
-        return _has(
-            self._member.watch.stored if self._debt is None else self._debt.state, index, log
-        )
-
-
-def _has(state: State, index: int, log: State) -> bool:
-    """Return whether a state has an entry of another state's log, or has compacted it."""
-    return index <= state.dropped or state.entry(index) == log.entry(index)
+    def _may_have(self, index: int) -> bool:
+        member = self._member
+        return member.member in self._world.observer.unseen or member.watch.entry(index) is not None

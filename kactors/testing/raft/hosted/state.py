@@ -9,7 +9,7 @@ from enum import Enum
 from functools import cache, lru_cache
 from inspect import isroutine
 from itertools import pairwise
-from operator import attrgetter, is_, itemgetter, methodcaller
+from operator import attrgetter, is_, methodcaller
 from types import ModuleType
 from typing import Any, Final, NamedTuple
 
@@ -201,8 +201,9 @@ class LogShape:
     first: int
 
     @classmethod
-    def of(cls, log: list[Any], term: int | None) -> "LogShape | None":
-        """Return the shape of a leader's log with several commands; None if it shows no terms."""
+    def of(cls, logs: Sequence[list[Any]], term: int | None) -> "LogShape | None":
+        """Return the shape of the logs that a cluster has had; None if they show no terms."""
+        log = max(reversed(logs), key=len)
         last = next((numbers_in(entry) for entry in reversed(log) if commands_in(entry)), {})
         indexes = [
             path
@@ -215,7 +216,10 @@ class LogShape:
         if not terms:
             return None
         index = next((path for path in indexes if path != terms[0] and len(log) > 2), None)
-        return cls(terms[0], index, numbers_in(log[1])[index] - 1 if index else 0)
+        # The first entry may be a placeholder, and later logs may be compacted.
+        seconds = (numbers_in(one[1]) for one in logs if len(one) > 1)
+        first = min((numbers[index] - 1 for numbers in seconds if index in numbers), default=0)
+        return cls(terms[0], index, first)
 
 
 def _commands_text(entry: Any) -> str:
@@ -285,9 +289,12 @@ class State(NamedTuple):
 
     def entry(self, index: int) -> Entry | None:
         """Return an entry; None if it is not in the log."""
-        return (
-            self.log[index - self.dropped - 1] if self.dropped < index <= self.last_index else None
-        )
+        place = index - self.dropped - 1
+        return self.log[place] if 0 <= place < len(self.log) else None
+
+    def has(self, index: int, entry: Entry | None) -> bool:
+        """Return whether an entry is in the log, or is compacted."""
+        return index <= self.dropped or self.entry(index) == entry
 
 
 class StateReader:
@@ -360,11 +367,9 @@ class StateReader:
     def _read_log(self, shape: LogShape) -> None:
         log = self._get("log")
         raw = entries_of(log)
-        keys, values = (
-            ([], raw) if not isinstance(log, Mapping) else (sorted(log), [*map(itemgetter(1), raw)])
-        )
+        keys = sorted(log) if isinstance(log, Mapping) else []
         # Compared with copies, because an entry may be changed in place.
-        fields = self._contents_of(values)
+        fields = self._contents_of([log[key] for key in keys] or raw)
         if fields != self._fields or keys != self._keys:
             count = len(self._fields)
             is_longer = fields[:count] == self._fields and keys[:count] == self._keys

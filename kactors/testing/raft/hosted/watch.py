@@ -43,6 +43,9 @@ class Watch:
         has_sent: whether the member has sent anything since it last voted.
     """
 
+    #: The observer takes this for the member's disk; `entry` also covers compacted entries.
+    last_index = 0
+
     def __init__(self, member: "HostedProcess") -> None:
         self._member = member
         self._world = member.world
@@ -268,20 +271,16 @@ class Watch:
             text = f"Member {member} voted for {names[0]} and for {names[1]} in term {term}."
             world.observer.note(Invariant.VOTE_ONCE, text, member)
 
-    @property
-    def stored(self) -> State:
-        """The state whose log the member has, or had when it stopped."""
-        is_replacing = self._is_new or self._latest.last_index < self.state.last_index
-        return self.state if is_replacing else self._latest
-
-    @property
-    def last_index(self) -> int:
-        """The index of the last entry that is `stored`."""
-        return self.stored.last_index
-
     def entry(self, index: int) -> Entry | None:
-        """Return an entry that is `stored`; None if it is not there."""
-        return self.stored.entry(index)
+        """Return a committed entry if the member may have it on its disk; else None.
+
+        It may acknowledge entries before it comes to rest, and an acknowledgement may arrive when
+        it has restarted and not yet read its files.
+        """
+        if (decided := self._world.observer.decided(index)) is None:
+            return None
+        entry, states = Entry(*decided), (self.state, self._latest, self._member.promises.owed)
+        return entry if any(state.has(index, entry) for state in states) else None
 
 
 def _has_lost_its_front(earlier: tuple[Entry, ...], log: tuple[Entry, ...]) -> bool:

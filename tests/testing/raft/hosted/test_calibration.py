@@ -92,11 +92,29 @@ def test_a_copy_of_the_term_that_lags_behind_is_not_chosen(tmp_path, monkeypatch
 def test_the_term_of_an_entry_may_be_a_word_of_its_text(entry, place):
     log = [entry.format(f"cmd00000{number}") for number in range(3)]
 
-    assert LogShape.of(log, 2).term == (place,)
+    assert LogShape.of([log], 2).term == (place,)
 
 
 def test_the_term_of_an_entry_is_not_that_of_the_entry_before():
-    assert LogShape.of([{"prev_term": 1, "term": 1, "command": "cmd000001"}], 1).term == ("term",)
+    log = [{"prev_term": 1, "term": 1, "command": "cmd000001"}]
+
+    assert LogShape.of([log], 1).term == ("term",)
+
+
+@pytest.mark.slow
+def test_a_log_may_be_compacted_during_the_calibration(tmp_path, monkeypatch):
+    glue = "STATE = {'log': lambda node: [*enumerate(node.log)][max(0, node.commit_index - 3) :]}"
+
+    outcome = run(CALM, load_variant(tmp_path, monkeypatch, glue=glue))
+
+    assert (outcome.violation, outcome.limits) == (None, ())
+
+
+@pytest.mark.slow
+def test_a_new_log_may_have_several_entries_that_are_not_committed(tmp_path, monkeypatch):
+    initial = "(0, None, [])", "(0, None, [{'term': 0, 'command': None}] * 3)"
+
+    assert run(CALM, load_variant(tmp_path, monkeypatch, initial)).violation is None
 
 
 @pytest.mark.slow

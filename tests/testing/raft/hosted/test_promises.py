@@ -171,6 +171,32 @@ def test_a_member_that_keeps_its_promises_passes(tmp_path, monkeypatch, style):
             assert run(schedule, raft).violation is None
 
 
+def test_an_answer_counts_for_a_quorum_before_its_sender_has_read_its_files(tmp_path, monkeypatch):
+    raft = load_variant(tmp_path, monkeypatch, glue=_LATE_LOAD)
+    faults = (
+        Fault(Kind.ISOLATE, Target.MOST_BEHIND, span_ms=9000),
+        Fault(Kind.BURST),
+        Fault(Kind.CLOG, after_ms=7, span_ms=100, pick=1),
+        Fault(Kind.REBOOT, Target.MOST_AHEAD, after_ms=30),
+    )
+    schedule = Schedule(Knobs(load_ms=0), faults, Calm.NONE, 2000, wind_down_ms=300, seed=4)
+
+    assert run(schedule, raft).violation is None
+
+
+def test_a_shorter_log_counts_for_a_quorum_while_its_member_is_still_busy(tmp_path, monkeypatch):
+    saves_again = "; writer.close(); await writer.wait_closed(); self.save()"
+    raft = load_variant(tmp_path, monkeypatch, (_ANSWER, _ANSWER + saves_again))
+    faults = (
+        Fault(Kind.ISOLATE, span_ms=1200),
+        Fault(Kind.BURST),
+        Fault(Kind.ISOLATE, Target.MOST_BEHIND, when=Moment.ELECTION, span_ms=9000),
+    )
+    schedule = Schedule(Knobs(load_ms=0, sync_ms=5), faults, Calm.NONE, 1200, wind_down_ms=2500)
+
+    assert run(schedule, raft).violation is None
+
+
 #: After the first term, member 5 adopts terms without an answer, and only greets other followers.
 _LISTENS = """
 class Node(Node):
