@@ -34,15 +34,21 @@ _FIVE: Final = "It does not work with three members, so it may need five."
 _NO_PEERS: Final = (
     "start() does not use its peers, so the members may expect a fixed number of them."
 )
+_OF_LEADERS: Final = (
+    "one leader in a term, one vote in a term, durable votes, leader completeness, leader "
+    "append-only and commits on a quorum"
+)
+_OF_COMMITS: Final = (
+    "leader completeness, state machine safety, commits on a quorum, durable entries, that members "
+    "catch up, and that confirmed writes are committed"
+)
 #: The rules that need each part of the state.
 _RULES: Final = {
-    "role": "one leader in a term, leader completeness, leader append-only and commits on a quorum",
-    "term": "one leader in a term, leader completeness, rising terms and one vote in a term",
-    "vote": "one vote in a term",
-    "log": "log matching, leader append-only, leader completeness, state machine safety, commits "
-    "on a quorum, and that confirmed writes are committed",
-    "commit_index": "leader completeness, state machine safety, commits on a quorum, and that "
-    "confirmed writes are committed",
+    "role": _OF_LEADERS,
+    "term": f"rising and durable terms, {_OF_LEADERS}",
+    "vote": "one vote in a term and durable votes",
+    "log": f"log matching, leader append-only, {_OF_COMMITS}",
+    "commit_index": _OF_COMMITS,
 }
 
 
@@ -245,7 +251,3 @@ class HostedRaft(Adapter):
 
     def start(self, seat: Any) -> Any:
         """Do nothing, because `HostedWorld` starts the members."""
-
-    def describe(self, message: Any) -> str:
-        """Return what a packet says."""
-        return str(message)

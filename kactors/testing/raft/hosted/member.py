@@ -341,6 +341,10 @@ class Life:
 
     # Clients
 
+    def _note_refusal(self, name: str, result: Any) -> None:
+        if isinstance(result, Exception):
+            self._world.last_refusal = f"{name}() was {type(result).__name__}: {located(result)}"
+
     def propose(self, data: bytes) -> bool:
         """Submit a command; return False if the member has not started yet."""
         glue, world, number = self.glue, self._world, number_of(data)
@@ -354,8 +358,7 @@ class Life:
             world.clients.told(number, result, at_once=at_once)
 
         def returned(result: Any) -> None:
-            if isinstance(result, Exception):
-                world.last_refusal = f"{type(result).__name__}: {located(result)}"
+            self._note_refusal("submit", result)
             if not glue.takes_answer or result is False or isinstance(result, Exception):
                 answer(result)
 
@@ -370,13 +373,14 @@ class Life:
             return False
 
         def returned(result: Any) -> None:
-            values = () if isinstance(result, BaseException) else commands_in(result)
-            if result is None or len(values) == 1:
+            if isinstance(result, BaseException):
+                self._note_refusal("read", result)
+            elif len(values := commands_in(result)) == 1 or result is None:
                 value = values[0] if values else 0
                 text = f"reads {command_text(value) if value else 'nothing'} from {key}"
                 self._world.note(self._member.member, "answer", text)
                 self._world.clients.returned(number, value)
-            elif not isinstance(result, BaseException):
+            else:
                 self._world.limits[_UNCLEAR_READS] = None
 
         key = f"r{number % REGISTERS}"

@@ -53,12 +53,8 @@ def recover(world: "HostedWorld", calm: Calm) -> None:
     highest = world.observer.highest
 
     def behind() -> list[int]:
-        states = (
-            (process.member, world.member(process.member).watch.state) for process in world.running
-        )
-        return [
-            member for member, state in states if sees_commits() and state.commit_index < highest
-        ]
+        members = [process.member for process in world.running if sees_commits()]
+        return [one for one in members if world.member(one).watch.state.commit_index < highest]
 
     # With further writes, because some members pass on their commit index only with new entries.
     _wait(
@@ -101,14 +97,14 @@ def _wait(
     timeouts = _TIMEOUTS if len(world.processes) > 1 else _TIMEOUTS_ALONE
     limit_ns = (timeouts + longest) * timeout_ns + world.implementation.start_ms * 10**6
     limit_ns += min(_TCP_NS, 2 * began_ns) + world.sync_left_ns
-    attempt = 0
+    attempt, world.last_refusal = 0, ""  # an earlier one may be due to a fault
     while not is_reached() and not world.is_exhausted:
         if world.now_ns - began_ns > limit_ns:
             has_leader = world.leader() or "role" not in world.implementation.layout.paths
             text = problem() if has_leader else "no member is the leader"
             text += f", {limit_ns / 1e9:.0f} s after the faults had ended"
-            if goal is Goal.SERVES and has_leader and world.last_refusal:
-                text += f". The last exception of submit() was {world.last_refusal}"
+            if goal is not Goal.CONVERGES and has_leader and world.last_refusal:
+                text += f". The last exception of {world.last_refusal}"
             if world.errors:
                 text += f". The members did not handle {'; '.join(list(world.errors.values())[:3])}"
             if world.evidence is not None and len(world.running) < len(world.processes):

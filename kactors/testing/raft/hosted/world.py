@@ -99,7 +99,7 @@ class HostedWorld(World):
         sees_logs: whether the members' logs are observed.
         errors: exceptions that members have survived, one for each type and place.
         unsupported: the first thing that a member has tried and that cannot be simulated.
-        last_refusal: the latest exception of ``submit``.
+        last_refusal: the latest exception of ``submit`` or ``read``, after that function's name.
         busy_steps: the steps in which a member has done more than to poll.
     """
 

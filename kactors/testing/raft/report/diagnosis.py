@@ -7,7 +7,7 @@ from typing import Final
 
 from kactors.checking.raft_view import MemberView, Role, members_text
 from kactors.testing.raft.adapters.protocol import Implementation
-from kactors.testing.raft.schedules.schedule import Kind, Schedule
+from kactors.testing.raft.schedules.schedule import Kind, Schedule, fitted
 from kactors.testing.raft.simulation.recorder import RecordedStep, Recorder
 
 #: Something repeats if it happens at least this often.
@@ -108,9 +108,9 @@ def hint(recorder: Recorder, schedule: Schedule, tested: Implementation, *, is_s
     Args:
         is_stuck: the failure is that the cluster makes no progress.
     """
-    knobs = schedule.knobs
+    knobs, mild = schedule.knobs, fitted(Schedule(), tested).knobs
     # A slow disk may rightly lose what it has not synced, and a slow network may prevent elections.
-    is_harsh = knobs.sync_ms or knobs.drain_ms or knobs.loss or knobs.latency_ms > 1
+    is_harsh = knobs.sync_ms or knobs.drain_ms or knobs.loss or knobs.latency_ms > mild.latency_ms
     if is_harsh or any(fault.kind not in _RESTARTS for fault in schedule.faults):
         return ""
     if recorder.unsaved:
@@ -118,7 +118,8 @@ def hint(recorder: Recorder, schedule: Schedule, tested: Implementation, *, is_s
     views: dict[int, MemberView] = {}
     stopped: dict[int, MemberView] = {}
     for step in recorder.happenings:
-        if step.kind == "stop" and step.member in views:
+        # A program may read its files after it is first seen, so its promises are checked instead.
+        if step.kind == "stop" and step.member in views and not hasattr(tested, "world_class"):
             stopped[step.member] = views[step.member]
         elif step.kind == "view":
             view = views[step.member] = step.detail

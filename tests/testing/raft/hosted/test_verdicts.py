@@ -91,6 +91,14 @@ def test_the_first_checks_repeat_a_failure_of_the_calibration(tmp_path, monkeypa
         hunt(0, range(0), raft, Scope(members=(3,)))
 
 
+def test_reads_that_never_succeed_are_reported_with_their_exception(tmp_path, monkeypatch):
+    raft = load_variant(tmp_path, monkeypatch, ("node.get(key)", "node.fetch(key)"))
+
+    text = run(Schedule(warm_up_ms=0), raft).violation.text
+
+    assert "The last exception of read() was AttributeError" in text
+
+
 def test_a_report_names_the_size_if_the_members_cannot_know_it(tmp_path, monkeypatch):
     listed = (
         "for peer in peers], folder)",
