@@ -7,6 +7,7 @@ import re
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from concurrent.futures import Future
+from contextlib import suppress
 from importlib import import_module
 from pathlib import Path
 from pkgutil import iter_modules
@@ -166,16 +167,11 @@ def fields_of(value: Any) -> Mapping[Any, Any]:
     if inspect.ismodule(value) or inspect.isroutine(value) or isinstance(value, type):
         return {}
     slots = (name for kind in type(value).__mro__ for name in getattr(kind, "__slots__", ()))
-    return {**{name: getattr(value, name, None) for name in slots}, **_attributes(value)}
-
-
-def _attributes(value: Any) -> Mapping[str, Any]:
+    fields = {name: getattr(value, name, None) for name in slots}
     # Not `getattr`, because a proxy would answer with a remote method.
-    try:
-        attributes: Mapping[str, Any] = object.__getattribute__(value, "__dict__")
-    except AttributeError:
-        return {}
-    return attributes
+    with suppress(AttributeError):
+        fields.update(object.__getattribute__(value, "__dict__"))
+    return fields
 
 
 def call_in(

@@ -166,9 +166,8 @@ class HostedNetwork(Network):
     # What faults do
 
     def _add_rule(self, effect: Effect, pairs: Iterable[tuple[int, int]], rule: LinkRule) -> None:
-        owner = self._effects.setdefault(
-            effect, f"fault at {self._world.now_ns} {len(self._effects)}"
-        )
+        name = f"fault at {self._world.now_ns} {len(self._effects)}"
+        owner = self._effects.setdefault(effect, name)
         for source, target in pairs:
             self._rules.set(owner, Address.of(source).name, Address.of(target).name, rule)
 

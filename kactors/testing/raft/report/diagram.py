@@ -88,7 +88,7 @@ def lay_out(recorder: Recorder, most: int) -> DiagramLayout:
     lanes = {member: _TOP + LANE * (row + 0.5) for row, member in enumerate(members)}
     return DiagramLayout(
         lanes=lanes,
-        stretches=_role_stretches(happenings, shown, places, width, members),
+        stretches=_role_stretches(happenings, places, width),
         arrows=_message_arrows(shown, places),
         marks=[
             Mark(happening.member, places[count], happening.kind, str(happening.detail))
@@ -117,56 +117,38 @@ def _event_positions(shown: Sequence[RecordedStep]) -> tuple[list[float], float]
 
 
 def _role_stretches(
-    happenings: Sequence[RecordedStep],
-    shown: Sequence[RecordedStep],
-    places: Sequence[float],
-    width: float,
-    members: Sequence[int],
+    happenings: Sequence[RecordedStep], places: Sequence[float], width: float
 ) -> list[Stretch]:
-    present: dict[int, MemberView | None] = dict.fromkeys(members)
-    for happening in happenings[: len(happenings) - len(shown)]:
-        if happening.kind == "view":
-            present[happening.member] = happening.detail
-        elif happening.kind == "stop":
-            present[happening.member] = None
-    began = dict.fromkeys(members, float(_LEFT))
-    stretches = []
-    for count, event in enumerate(shown):
+    """Return the periods that reach into the last events, whose positions are ``places``."""
+    present: dict[int, Stretch] = {}
+    stretches: list[Stretch] = []
+    for count, event in enumerate(happenings, len(places) - len(happenings)):
         if event.kind not in ("view", "stop"):
             continue
-        view = present[event.member]
-        if view is not None and event.kind == "view" and event.detail[:4] == view[:4]:
-            continue  # a longer log is no new period
-        if view is not None:
-            stretches.append(Stretch(event.member, began[event.member], places[count], view))
-        present[event.member] = event.detail if event.kind == "view" else None
-        began[event.member] = places[count]
-    for member, view in present.items():
-        if view is not None:
-            stretches.append(Stretch(member, began[member], width, view))
-    return stretches
+        at = places[count] if count >= 0 else _LEFT
+        if (stretch := present.get(event.member)) is not None:
+            if event.kind == "view" and event.detail[:4] == stretch.view[:4]:
+                continue  # a longer log is no new period
+            stretches += [attrs.evolve(stretch, end=at)] * (count >= 0)
+            del present[event.member]
+        if event.kind == "view":
+            present[event.member] = Stretch(event.member, at, width, event.detail)
+    return stretches + [present[member] for member in sorted(present)]
 
 
 def _message_arrows(shown: Sequence[RecordedStep], places: Sequence[float]) -> list[Arrow]:
-    sent = {
-        happening.number: (happening, places[count])
-        for count, happening in enumerate(shown)
-        if happening.kind == "send"
-    }
-    arrows = []
-    arrived: set[int] = set()
-    for count, happening in enumerate(shown):
-        if happening.kind != "receive":
-            continue
-        arrived.add(happening.number)
-        begin = sent[happening.number][1] if happening.number in sent else float(_LEFT)
-        arrows.append(
-            Arrow(happening.peer, happening.member, begin, places[count], happening.detail)
-        )
-    for number, (sending, begin) in sent.items():
-        if number not in arrived:
-            arrows.append(Arrow(sending.member, sending.peer, begin, None, sending.detail))
-    return arrows
+    arrows: list[Arrow] = []
+    lost: dict[int, Arrow] = {}
+    begins: dict[int, float] = {}
+    for event, at in zip(shown, places, strict=True):
+        if event.kind == "send":
+            begins[event.number] = at
+            lost[event.number] = Arrow(event.member, event.peer, at, None, event.detail)
+        elif event.kind == "receive":
+            lost.pop(event.number, None)
+            begin = begins.get(event.number, _LEFT)
+            arrows.append(Arrow(event.peer, event.member, begin, at, event.detail))
+    return [*arrows, *lost.values()]
 
 
 #: Maximum events that are drawn; more would slow down a browser.

@@ -37,12 +37,8 @@ def transcript(
             continue
         printed.add(text)
         shown.append(f"{happening.at_ns / 1e9:10.3f} s  {text}")
-    left_out = max(0, len(shown) - most_lines)
-    notes = [
-        f"{left_out} earlier lines" if left_out else "",
-        f"{repeated} repeated messages" if repeated else "",
-    ]
-    head = " and ".join(filter(None, notes))
+    left_out = {"earlier lines": len(shown) - most_lines, "repeated messages": repeated}
+    head = " and ".join(f"{count} {name}" for name, count in left_out.items() if count > 0)
     lines = [f"    ({head} are left out)"] if head else []
     return "\n".join((*lines, *shown[-most_lines:]))
 
