@@ -334,8 +334,8 @@ class Injector:
             self.world.network.hold(part, pairs)
 
     def _release_part(self, effect: Effect, part: Effect) -> None:
+        self._release(part, backwards=False)  # only now does a part know of held TCP segments
         effect.felt = effect.felt or part.felt
-        self._release(part, backwards=False)
 
     def replay(self, fault: RaftFault, effect: Effect, process: Process) -> bool:
         """Deliver old messages again, to or from the target, in order or reversed."""

@@ -11,6 +11,7 @@ from kactors.testing.raft.checks import adapter_check
 from kactors.testing.raft.checks.adapter_check import first_checks
 from kactors.testing.raft.hosted.world import HostedWorld
 from kactors.testing.raft.report.hunt_report import conclude
+from kactors.testing.raft.schedules.schedule import Fault, Kind
 from kactors.testing.raft.simulation.recorder import Recorder
 from kactors.testing.raft.source import RaftSource
 from tests.testing.raft.hosted.variants import MISTAKES, NO_FAILOVER, load_variant
@@ -97,6 +98,13 @@ def test_reads_that_never_succeed_are_reported_with_their_exception(tmp_path, mo
     text = run(Schedule(warm_up_ms=0), raft).violation.text
 
     assert "The last exception of read() was AttributeError" in text
+
+
+def test_a_swizzle_that_holds_tcp_segments_is_effective(tmp_path, monkeypatch):
+    swizzle = Fault(Kind.SWIZZLE_CLOG, span_ms=900, pick=1)
+    schedule = Schedule(faults=(swizzle,), calm=Calm.NONE, warm_up_ms=1500)
+
+    assert run(schedule, load_variant(tmp_path, monkeypatch)).faults["swizzle"].felt == 1
 
 
 def test_a_report_names_the_size_if_the_members_cannot_know_it(tmp_path, monkeypatch):
