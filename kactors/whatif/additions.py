@@ -12,16 +12,14 @@ from kactors.api.dumps.errors import WhatIfError
 from kactors.api.dumps.kinds import CLUSTER_WIDE, is_known, modernised, qualified_kind
 from kactors.api.errors import ApiError
 from kactors.api.manifest_folders import folder_contents, warn_ignored
-from kactors.api.manifests import (
-    MalformedManifest,
-    manifest_entries,
-)
-from kactors.api.meta import key_of, name_of, namespace_of, uid_of
+from kactors.api.manifests import MalformedManifest, manifest_entries
+from kactors.api.meta import key_of, labels_of, name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field, replaced
 from kactors.api.pod_counts import PODS_MAX, initial_pods
 from kactors.api.redaction import Redactor
 from kactors.api.registry import REGISTRY
 from kactors.api.schema.conform import conform
+from kactors.resilience.inputs.release import HOSTNAME
 from kactors.whatif.admission import Admission
 from kactors.whatif.budgets import owner_kind
 from kactors.whatif.storage import bound_at_once
@@ -51,7 +49,7 @@ class Extended:
 def read_objects(
     sources: Iterable[str | Path | Object], namespace: str, left_out: Counter[str]
 ) -> list[Object]:
-    """Return the objects in files, and those that are given directly.
+    """Return the objects in files, and those that are given directly, with their defaults.
 
     Args:
         sources: the files, folders or objects.
@@ -69,9 +67,15 @@ def read_objects(
             if not is_known(obj.get("apiVersion"), kind):
                 left_out[qualified_kind(obj.get("apiVersion"), kind)] += 1
                 continue
-            obj = _with_namespace(modernised(obj), namespace)
+            obj = modernised(obj)
+            if kind not in CLUSTER_WIDE and not namespace_of(obj):
+                obj = replaced(obj, namespace or "default", "metadata", "namespace")
             if location:
                 _check_acceptable(location, obj)
+            if REGISTRY.find_kind(str(obj.get("apiVersion") or ""), kind):
+                obj = with_defaults(obj)
+            if kind == "Node":  # Every kubelet sets this label.
+                obj = replaced(obj, {HOSTNAME: name_of(obj)} | labels_of(obj), "metadata", "labels")
             by_key[kind, namespace_of(obj), name_of(obj)] = obj
     return list(by_key.values())
 
@@ -94,12 +98,6 @@ def _objects_of(path: Path) -> Iterator[tuple[str, Object]]:
             yield f"{path}:{line}", obj
     except MalformedManifest as problem:
         raise WhatIfError(str(problem)) from problem
-
-
-def _with_namespace(obj: Object, namespace: str) -> Object:
-    if obj["kind"] in CLUSTER_WIDE or namespace_of(obj):
-        return obj
-    return replaced(obj, namespace or "default", "metadata", "namespace")
 
 
 def _check_acceptable(location: str, obj: Object) -> None:
@@ -147,19 +145,19 @@ def extended(dump: Dump, objects: Sequence[Object], notes: Iterable[str] = ()) -
         )
     all_notes = list(notes)
     staying, leaving = _without_predecessors(dump, objects)
-    merged = {kind: list(there) for kind, there in dump.objects.items()} | {"Pod": staying}
-    added = {kind: _merge(merged, kind, objects) for kind in {obj["kind"]: None for obj in objects}}
+    merged = _merged(dump, objects) | {"Pod": staying}
     after = attrs.evolve(dump, objects=merged)
+    nodes = [obj for obj in objects if obj["kind"] == "Node"]
     known_nodes = set(map(name_of, dump.of("Node")))
-    new_nodes = [node for node in added.get("Node", ()) if name_of(node) not in known_nodes]
+    new_nodes = [node for node in nodes if name_of(node) not in known_nodes]
     all_notes += [
         f"node {name_of(node)} has no status.allocatable: no pod fits there"
-        for node in added.get("Node", ())
+        for node in nodes
         if not field(node, "status", "allocatable") and not field(node, "status", "capacity")
     ]
     if new_nodes and not dump.of("DaemonSet") and "DaemonSet" in map(owner_kind, staying):
         all_notes.append("not in the dump: DaemonSets, whose pods would take room on the new nodes")
-    unchanged = [obj for obj in after.of("DaemonSet") if obj not in added.get("DaemonSet", ())]
+    unchanged = [obj for obj in after.of("DaemonSet") if obj not in objects]
     if daemons := list(_daemon_pods(unchanged, new_nodes)):
         staying += daemons
         all_notes.append(f"{len(daemons)} pods of DaemonSets run on the new nodes")
@@ -189,15 +187,16 @@ def extended(dump: Dump, objects: Sequence[Object], notes: Iterable[str] = ()) -
     return Extended(after, tuple(pods), refused, tuple(all_notes))
 
 
-def _merge(merged: dict[str, list[Object]], kind: str, objects: Sequence[Object]) -> list[Object]:
-    """Add objects of one kind, replacing existing ones of the same name."""
-    added = [obj for obj in objects if obj["kind"] == kind]
-    if kind in {"Pod", "PersistentVolumeClaim"}:
-        return added
-    there = {(namespace_of(obj), name_of(obj)): obj for obj in merged.get(kind, ())}
-    there |= {(namespace_of(obj), name_of(obj)): obj for obj in added}
-    merged[kind] = list(there.values())
-    return added
+def _merged(dump: Dump, objects: Sequence[Object]) -> dict[str, list[Object]]:
+    """Return the objects of a dump with added ones, except for those that need admission."""
+    by_kind = {kind: {key_of(obj): obj for obj in there} for kind, there in dump.objects.items()}
+    for obj in objects:
+        there = by_kind.setdefault(obj["kind"], {})
+        if obj["kind"] == "PersistentVolume" and key_of(obj) not in there:
+            obj = replaced(obj, "Available", "status", "phase")  # as its controller would mark it
+        if obj["kind"] not in {"Pod", "PersistentVolumeClaim"}:
+            there[key_of(obj)] = obj
+    return {kind: list(there.values()) for kind, there in by_kind.items()}
 
 
 def _add_beside(merged: dict[str, list[Object]], obj: Object) -> None:

@@ -4,7 +4,7 @@ A running pod proves that its volumes, devices and priority class exist, even if
 them. Without these assumptions its successors would wait for them for ever.
 """
 
-from collections import Counter
+from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from typing import Final
 
@@ -27,9 +27,7 @@ class Assumptions:
     """
 
     def __init__(self, dump: Dump) -> None:
-        self._classes = {
-            name_of(priority_class): priority_class for priority_class in dump.of("PriorityClass")
-        }
+        self._classes = priority_classes(dump)
         volumes = {"", *map(name_of, dump.of("PersistentVolume"))}
         self._claims = {
             key_of(claim)
@@ -37,7 +35,7 @@ class Assumptions:
             if field(claim, "spec", "volumeName", default="") in volumes
         }
         self._devices = {key_of(claim) for claim in dump.of("ResourceClaim")}
-        self._missing: Counter[str] = Counter()
+        self._missing: defaultdict[str, set[str]] = defaultdict(set)
         self._groups: dict[str, None] = {}
         self.schedules_groups = False
 
@@ -47,7 +45,7 @@ class Assumptions:
             self._groups[f"{namespace_of(pod)}/{group}"] = None
         name = field(pod, "spec", "priorityClassName")
         if name and "priority" not in pod["spec"] and name not in {*self._classes, *_OWN_CLASSES}:
-            self._missing[f"the priority class {name!r}, assumed to be priority 0"] += 1
+            self._missing[f"the priority class {name!r}, assumed to be priority 0"].add(key_of(pod))
         pod = with_priority(pod, self._classes)
         if not pod["spec"].get("nodeName"):
             return pod
@@ -55,15 +53,11 @@ class Assumptions:
 
     def _without_volumes(self, pod: Object) -> Object:
         volumes = pod["spec"].get("volumes") or ()
-        if not any(
-            "persistentVolumeClaim" in volume or "ephemeral" in volume for volume in volumes
-        ):
-            return pod
         present = [volume for volume in volumes if self._volume_exists(pod, volume)]
         if len(present) == len(volumes):
             return pod
         kinds = "persistentvolumeclaims or their volumes"
-        self._missing[f"{kinds}, assumed to be reachable from all nodes"] += 1
+        self._missing[f"{kinds}, assumed to be reachable from all nodes"].add(key_of(pod))
         return replaced(pod, present, "spec", "volumes")
 
     def _volume_exists(self, pod: Object, volume: Object) -> bool:
@@ -85,7 +79,7 @@ class Assumptions:
         ]
         if all(name and f"{namespace_of(pod)}/{name}" in self._devices for name in names):
             return pod
-        self._missing["resourceclaims, assumed to be available on all nodes"] += 1
+        self._missing["resourceclaims, assumed to be available on all nodes"].add(key_of(pod))
         return replaced(pod, [], "spec", "resourceClaims")
 
     def notes(self) -> Iterator[str]:
@@ -98,9 +92,14 @@ class Assumptions:
                 "feature gate GenericWorkload: to place all or none, enable the plugin "
                 "GangScheduling with --config"
             )
-        for description, count in self._missing.items():
-            pods = "1 pod uses" if count == 1 else f"{count:,} pods use"
+        for description, users in self._missing.items():
+            pods = "1 pod uses" if len(users) == 1 else f"{len(users):,} pods use"
             yield f"not in the dump: {pods} {description}"
+
+
+def priority_classes(dump: Dump) -> dict[str, Object]:
+    """Return the priority classes of a dump by name."""
+    return {name_of(obj): obj for obj in dump.of("PriorityClass")}
 
 
 def with_priority(pod: Object, classes: Mapping[str, Object]) -> Object:
@@ -113,14 +112,8 @@ def with_priority(pod: Object, classes: Mapping[str, Object]) -> Object:
     if chosen is None and name in _OWN_CLASSES:
         chosen = {"value": _OWN_CLASSES[name]}
     if chosen is None and not name:
-        defaults = [
-            priority_class
-            for priority_class in classes.values()
-            if priority_class.get("globalDefault")
-        ]
-        chosen = min(
-            defaults, key=lambda priority_class: priority_class.get("value", 0), default=None
-        )
+        defaults = (obj for obj in classes.values() if obj.get("globalDefault"))
+        chosen = min(defaults, key=lambda obj: obj.get("value", 0), default=None)
     if chosen is None:
         return pod
     policy = chosen.get("preemptionPolicy") or "PreemptLowerPriority"

@@ -20,6 +20,7 @@ from kactors.api.meta import (
 from kactors.api.objects import Object
 from kactors.api.pods import is_terminal
 from kactors.bench.traces.results.fragmentation import fragmentation
+from kactors.plain_text import listed
 from kactors.scheduler.config import SchedulerConfig
 from kactors.scheduler.framework.framework import Registry
 from kactors.scheduler.node_info import NodeInfo
@@ -103,7 +104,10 @@ def rearranged(
     names = {profile.scheduler_name for profile in config.profiles}
     assumptions = Assumptions(dump)
     freed = [
-        released(assumptions.completed(pod)) if _is_movable(pod, names) else pod for pod in pods
+        released(assumptions.completed(pod))
+        if _scheduler_name(pod) in names and not belongs_to_node(pod) and not is_being_deleted(pod)
+        else pod
+        for pod in pods
     ]
     core = scheduler_of(dump, config, registry=registry, seed=seed, pods=freed)
     nodes = {key_of(pod): pod["spec"]["nodeName"] for pod in freed if pod["spec"].get("nodeName")}
@@ -123,16 +127,18 @@ def rearranged(
             pending.setdefault(key_of(pod), unattempted(core, pod))
     assumptions.schedules_groups = any(profile.gangs for profile in core.frameworks.values())
     arrangement = measured(dump, pods, nodes, pending, core.cache.snapshot().nodes)
-    return attrs.evolve(arrangement, notes=tuple(assumptions.notes()))
+    notes = list(assumptions.notes())
+    if others := sorted(set(map(_scheduler_name, pods)) - names):
+        notes.append(f"the configuration has no profile for {listed(others)}, whose pods stay")
+    return attrs.evolve(arrangement, notes=tuple(notes))
 
 
 def _unfinished_pods(dump: Dump) -> list[Object]:
     return [pod for pod in dump.of("Pod") if not is_terminal(pod)]
 
 
-def _is_movable(pod: Object, names: set[str]) -> bool:
-    name = pod["spec"].get("schedulerName") or "default-scheduler"
-    return name in names and not belongs_to_node(pod) and not is_being_deleted(pod)
+def _scheduler_name(pod: Object) -> str:
+    return str(pod["spec"].get("schedulerName") or "default-scheduler")
 
 
 def measured(

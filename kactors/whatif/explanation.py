@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from math import ceil, floor
 from typing import TYPE_CHECKING, Any, Final
 
 import attrs
@@ -12,6 +13,7 @@ from kactors.api.meta import key_of, uid_of
 from kactors.api.objects import Object, field, replaced
 from kactors.api.placement import find_untolerated
 from kactors.api.pods import is_terminal
+from kactors.controllers.node_lifecycle.decisions import UNSCHEDULABLE
 from kactors.plain_text import listed
 from kactors.scheduler.core import SchedulerCore
 from kactors.scheduler.framework.cycle_state import CycleState
@@ -66,7 +68,8 @@ def explain(core: SchedulerCore, pod: Object) -> list[NodeVerdict]:
     nodes, state = core.cache.snapshot().nodes, CycleState()
     allowed = framework.run_pre_filter(state, info, nodes)
     if isinstance(allowed, Status):
-        return [_refusal_verdict(node.name, allowed) for node in nodes]
+        objection = allowed.plugin, allowed.message
+        return [NodeVerdict(node.name, None, {}, *objection, (objection,)) for node in nodes]
     feasible, refused = [], []
     for node in nodes:
         if allowed is not None and node.name not in allowed.names:
@@ -77,9 +80,9 @@ def explain(core: SchedulerCore, pod: Object) -> list[NodeVerdict]:
         if status is None:
             feasible.append(node)
         else:
-            refused.append(
-                _refusal_verdict(node.name, status, _objections(framework, state, info, node))
-            )
+            first = status.plugin, status.message
+            objections = tuple(_objections(framework, state, info, node)) or (first,)
+            refused.append(NodeVerdict(node.name, None, {}, *first, objections))
     scores = framework.scores_by_plugin(state, info, feasible) if feasible else {}
     verdicts = []
     for index, node in enumerate(feasible):
@@ -88,26 +91,15 @@ def explain(core: SchedulerCore, pod: Object) -> list[NodeVerdict]:
     return [*sorted(verdicts, key=lambda verdict: -(verdict.total or 0)), *refused]
 
 
-def _refusal_verdict(
-    node: str, status: Status, objections: tuple[tuple[str, str], ...] = ()
-) -> NodeVerdict:
-    first = (status.plugin, status.message)
-    return NodeVerdict(
-        node, refused_by=status.plugin, reason=status.message, objections=objections or (first,)
-    )
-
-
 def _objections(
     framework: Framework, state: CycleState, pod: PodInfo, node: NodeInfo
-) -> tuple[tuple[str, str], ...]:
-    """Return the rejections of all filters; a scheduling cycle would end at the first."""
-    objections = []
+) -> Iterator[tuple[str, str]]:
+    """Yield the rejections of all filters; a scheduling cycle would end at the first."""
     for plugin in framework.plugins.filter:
         if plugin.name not in state.skip_filter:
             status = plugin.filter(state, pod, node)
             if status is not None:
-                objections.append((plugin.name, status.message))
-    return tuple(objections)
+                yield plugin.name, status.message
 
 
 def explained(cluster: DumpedCluster, chosen: Object) -> Table:
@@ -160,36 +152,28 @@ def _conclusion(
         )
     nodes = {node.name: node for node in core.cache.snapshot().nodes}
     changes = remedies(PodInfo.of(pod), verdicts, nodes)
-    core.pod_changed(None, pod, 0)
-    placement = next(
-        (
-            candidate
-            for candidate in place(core, {uid_of(other): other for other in others})
-            if candidate.pod == key
-        ),
-        Placement(key, reason=unattempted(core, pod)),
-    )
+    placement = _placement(core, pod, others)
     if placement.node:
         evicted = listed(placement.evicts)
         return f"{key} would go to {placement.node}, for which {evicted} would be evicted"
-    if victims := _victims(core, pod, others):
-        changes.append(f"give it a higher priority: then {listed(victims)} would be evicted")
+    core.pod_changed(pod, None, 0)
+    spec = {**pod["spec"], "priority": _HIGHEST, "preemptionPolicy": "PreemptLowerPriority"}
+    urgent = _placement(core, replaced(pod, spec, "spec"), others)
+    if urgent.node and urgent.evicts:
+        changes.append(f"give it a higher priority: then {listed(urgent.evicts)} would be evicted")
     if not changes:
         return f"{key} stays pending: {placement.reason}"
     lines = "".join(f"\n  - {change}" for change in changes)
     return f"{key} would stay pending. One of these changes would help:{lines}"
 
 
-def _victims(core: SchedulerCore, pod: Object, others: list[Object]) -> tuple[str, ...]:
-    """Return the pods that would be preempted if the pod had the highest priority."""
-    core.pod_changed(pod, None, 0)
-    spec = {**pod["spec"], "priority": _HIGHEST, "preemptionPolicy": "PreemptLowerPriority"}
-    important = replaced(pod, spec, "spec")
-    core.pod_changed(None, important, 0)
+def _placement(core: SchedulerCore, pod: Object, others: list[Object]) -> Placement:
+    """Schedule a pod, which may preempt the others."""
+    core.pod_changed(None, pod, 0)
     for placement in place(core, {uid_of(other): other for other in others}):
-        if placement.pod == key_of(pod) and placement.node:
-            return placement.evicts
-    return ()
+        if placement.pod == key_of(pod):
+            return placement
+    return Placement(key_of(pod), reason=unattempted(core, pod))
 
 
 def remedies(
@@ -201,44 +185,40 @@ def remedies(
         pod: the unschedulable pod.
         verdicts: the results of all nodes.
     """
-    # Nodes without objections were ruled out beforehand, such as all but one for a daemon pod.
-    verdicts = [verdict for verdict in verdicts if verdict.objections]
-    fewest = min((len(verdict.objections) for verdict in verdicts), default=0)
-    groups: defaultdict[tuple[str, ...], list[NodeVerdict]] = defaultdict(list)
+    groups: defaultdict[tuple[tuple[str, str], ...], list[NodeInfo]] = defaultdict(list)
     for verdict in verdicts:
-        if len(verdict.objections) == fewest:
-            node = nodes[verdict.node]
-            keys = (_rejection_key(*objection, pod, node) for objection in verdict.objections)
-            groups[tuple(keys)].append(verdict)
+        # Nodes without any were ruled out beforehand, such as all but one for a daemon pod.
+        if obstacles := tuple(_obstacles(verdict, pod, nodes[verdict.node])):
+            groups[obstacles].append(nodes[verdict.node])
+    fewest = min(map(len, groups), default=0)
     remedies = []
-    for group in groups.values():
-        there = [nodes[verdict.node] for verdict in group]
-        steps = [
-            _remedies_for(plugin, reason, pod, there) for plugin, reason in group[0].objections
-        ]
-        remedies += steps[0] if len(steps) == 1 else [", and ".join(step[0] for step in steps)]
+    for obstacles, there in groups.items():
+        if len(obstacles) == fewest:
+            steps = [_remedies_for(plugin, reason, pod, there) for plugin, reason in obstacles]
+            remedies += steps[0] if fewest == 1 else [", and ".join(step[0] for step in steps)]
     if len(remedies) > _SHOWN_MAX:
         remedies[_SHOWN_MAX:] = [f"({len(remedies) - _SHOWN_MAX} further ways)"]
     return remedies
 
 
-def _rejection_key(plugin: str, reason: str, pod: PodInfo, node: NodeInfo) -> str:
-    """Return a key that is equal for rejections with the same reason."""
-    if plugin == "TaintToleration":
-        return _untolerated_taints(pod, node)
-    return plugin if plugin == "NodeResourcesFit" else f"{plugin}: {reason}"
+def _obstacles(verdict: NodeVerdict, pod: PodInfo, node: NodeInfo) -> Iterator[tuple[str, str]]:
+    """Yield the filters that refuse a node, with reasons that are equal if the remedies are."""
+    for plugin, reason in verdict.objections:
+        if plugin != "TaintToleration":
+            yield plugin, "too little room" if plugin == "NodeResourcesFit" else reason
+        elif taints := _untolerated_taints(pod, node):
+            yield plugin, taints
 
 
 def _remedies_for(plugin: str, reason: str, pod: PodInfo, nodes: Sequence[NodeInfo]) -> list[str]:
     """Return alternative changes that would remove one rejection."""
     node_names = listed(node.name for node in nodes)
-    if plugin == "NodeResourcesFit":
-        return list(_resource_remedies(pod, nodes)) or [f"{reason} ({node_names})"]
+    if plugin == "NodeResourcesFit" and (changes := list(_resource_remedies(pod, nodes))):
+        return changes
     if plugin == "NodeUnschedulable":
         return [f"uncordon {node_names}"]
     if plugin == "TaintToleration":
-        taints = _untolerated_taints(pod, nodes[0])
-        return [f"tolerate {taints} of {node_names}", f"remove {taints} from {node_names}"]
+        return [f"tolerate {reason} of {node_names}", f"remove {reason} from {node_names}"]
     if plugin == "NodeAffinity":
         wanted = ", ".join(
             f"{key}={value}" for key, value in (pod.pod["spec"].get("nodeSelector") or {}).items()
@@ -253,10 +233,10 @@ def _remedies_for(plugin: str, reason: str, pod: PodInfo, nodes: Sequence[NodeIn
 
 
 def _untolerated_taints(pod: PodInfo, node: NodeInfo) -> str:
-    """Return the untolerated taints of a node, in kubectl's format."""
-    texts = []
+    """Return the untolerated taints of a node, in kubectl's format, but for that of a cordon."""
+    texts, tolerations = [], pod.pod["spec"].get("tolerations") or ()
     for taint in node.known.taints:
-        if find_untolerated([taint], pod.pod["spec"].get("tolerations") or ()):
+        if taint.get("key") != UNSCHEDULABLE and find_untolerated([taint], tolerations):
             value = f"={taint['value']}" if taint.get("value") else ""
             texts.append(f"the taint {taint.get('key')}{value}:{taint.get('effect')}")
     return " and ".join(texts)
@@ -267,35 +247,34 @@ def _resource_remedies(pod: PodInfo, nodes: Sequence[NodeInfo]) -> Iterator[str]
     needs = pod.needs.requests
 
     def shortage(node: NodeInfo) -> float:
-        missing = lacking(needs, node)
-        return max(
-            ((needs.get(name) - free) / max(1, needs.get(name)) for name, free, _ in missing),
-            default=0.0,
-        )
+        return max((1 - free / needs.get(name) for name, free in _lacking(needs, node)), default=0)
 
-    best = min(nodes, key=shortage, default=None)
-    if best is None:
+    best = min(nodes, key=shortage)
+    room, missing = best.known.allocatable, list(_lacking(needs, best))
+    steps = []
+    if len(best.pods) >= room.pods:
+        steps.append(f"remove a pod from {best.name}, which is at its pod limit")
+    if not missing:
+        yield from steps
         return
-    missing = [shortage for shortage in lacking(needs, best) if shortage[0] != "pods"]
-    if len(missing) < len(list(lacking(needs, best))):
-        yield f"remove a pod from {best.name}, which is at its pod limit"
-    asked = " and ".join(amount_text(name, needs.get(name)) for name, _, _ in missing)
-    free = " and ".join(amount_text(name, free) for name, free, _ in missing)
-    if missing and all(free for _, free, _ in missing):
-        yield f"request at most {free} instead of {asked}: this is free on {best.name}"
-    if missing and all(needs.get(name) <= room for name, _, room in missing):
-        more = " and ".join(amount_text(name, needs.get(name) - free) for name, free, _ in missing)
-        yield f"free {more} on {best.name}"
-    if missing:
-        yield f"add a node on which {asked} are free"
+    asked = " and ".join(amount_text(name, needs.get(name)) for name, _ in missing)
+    if all(free for _, free in missing):
+        most = " and ".join(amount_text(name, free, floor) for name, free in missing)
+        smaller = f"request at most {most} instead of {asked}: this is free on {best.name}"
+        yield ", and ".join([*steps, smaller])
+    if all(needs.get(name) <= room.get(name) for name, _ in missing):
+        more = " and ".join(amount_text(name, needs.get(name) - free) for name, free in missing)
+        yield ", and ".join([*steps, f"free {more} on {best.name}"])
+    yield f"add a node on which {asked} are free"
 
 
-def amount_text(resource: str, amount: int) -> str:
+def amount_text(resource: str, amount: int, rounded: Callable[[float], int] = ceil) -> str:
     """Return an amount with its unit.
 
     Args:
         resource: such as ``cpu``, in thousandths; ``memory``, in bytes; or ``nvidia.com/gpu``.
         amount: the amount in the scheduler's units.
+        rounded: rounds bytes in the direction in which the advice stays true.
 
     Example:
         >>> [amount_text(*pair) for pair in [("cpu", 2500), ("memory", 3 << 29), ("pods", 1)]]
@@ -310,15 +289,12 @@ def amount_text(resource: str, amount: int) -> str:
         if size < 1024:
             break
         size, unit = size / 1024, larger
-    return f"{size:.4g}{unit} {resource}"
+    return f"{rounded(100 * size) / 100:g}{unit} {resource}"
 
 
-def lacking(needs: Resources, node: NodeInfo) -> Iterator[tuple[str, int, int]]:
-    """Yield each insufficient resource on a node: name, free amount and total amount."""
-    room = node.known.allocatable
+def _lacking(needs: Resources, node: NodeInfo) -> Iterator[tuple[str, int]]:
+    """Yield each insufficient resource on a node, with its free amount."""
     for name in ("cpu", "memory", "ephemeral-storage", *needs.scalars):
-        free = max(0, room.get(name) - requested_on(node, name))
+        free = max(0, node.known.allocatable.get(name) - requested_on(node, name))
         if needs.get(name) > free:
-            yield name, free, room.get(name)
-    if len(node.pods) >= room.pods:
-        yield "pods", 0, room.pods
+            yield name, free

@@ -94,7 +94,7 @@ def _copies(model: Object, assumptions: Assumptions) -> Iterator[Object]:
         return
     count = "parallelism" if kind in {"Job", "CronJob"} else "replicas"
     path = ("spec", "jobTemplate", "spec") if kind == "CronJob" else ("spec",)
-    many = replaced(model, _COUNT_MAX, *path, count)
+    many = replaced(model, field(model, *path) | {count: _COUNT_MAX, "suspend": False}, *path)
     if field(many, *path, "completions") is not None:
         many = replaced(many, _COUNT_MAX, *path, "completions")
     yield from expand(many, ())
@@ -124,7 +124,7 @@ def added(cluster: DumpedCluster, sources: Sequence[str | Path | Object], namesp
         if not node or node in nodes:
             core.pod_changed(None, assumptions.completed(pod), 0)
     others: list[dict[str, Any]] = []
-    for placement in place(core, {uid_of(pod): pod for pod in there}):
+    for placement in place(core, {uid_of(pod): assumptions.completed(pod) for pod in there}):
         row = _result_row(placement.pod, placement.node, placement.reason, placement.evicts)
         if placement.pod in new:
             rows[placement.pod] = row

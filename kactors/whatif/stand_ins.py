@@ -5,6 +5,7 @@ environment variables and service accounts are left out, because a dump contains
 programs nor the secrets.
 """
 
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
@@ -14,13 +15,13 @@ from kactors.api.dumps.dump import Dump
 from kactors.api.meta import labels_of, name_of, namespace_of, owner_of_controller
 from kactors.api.objects import Object, deep_copy, field, put
 from kactors.api.pods import is_terminal
-from kactors.cluster.topology import NodePool, Topology
+from kactors.cluster.topology import Topology
 from kactors.controllers.daemonset.decisions import target_node
 from kactors.resilience.inputs.release import HOSTNAME
 from kactors.resilience.runs.sizing import pool_for_node
 from kactors.scenario.stand_ins import OWN_CLASSES, OWN_NAMESPACES
 from kactors.scheduler.resources import Resources, pod_requests
-from kactors.whatif.assumptions import with_priority
+from kactors.whatif.assumptions import priority_classes, with_priority
 from kactors.whatif.budgets import owner_kind
 
 _CONTAINER: Final = ("image", "name", "ports", "resources", "restartPolicy")
@@ -28,8 +29,8 @@ _CONTAINER: Final = ("image", "name", "ports", "resources", "restartPolicy")
 _IMAGE: Final = {"image": "unknown"}
 _SPEC: Final = (
     "affinity", "hostNetwork", "nodeSelector", "overhead", "preemptionPolicy", "priority",
-    "priorityClassName", "restartPolicy", "terminationGracePeriodSeconds", "tolerations",
-    "topologySpreadConstraints",
+    "priorityClassName", "resources", "restartPolicy", "terminationGracePeriodSeconds",
+    "tolerations", "topologySpreadConstraints",
 )  # fmt: skip
 _NODE_TERMS: Final = (
     "affinity", "nodeAffinity", "requiredDuringSchedulingIgnoredDuringExecution",
@@ -71,10 +72,7 @@ def stand_ins_of(dump: Dump) -> StandIns:
         name_of(node): pool_for_node(node, static.get(name_of(node), ())) for node in dump.nodes
     }
     nodes = sorted(dump.nodes, key=lambda node: repr(shapes[name_of(node)]))
-    pools: dict[NodePool, int] = {}
-    for node in nodes:
-        shape = shapes[name_of(node)]
-        pools[shape] = pools.get(shape, 0) + 1
+    pools = Counter(shapes[name_of(node)] for node in nodes)
     topology = Topology(
         masters=1,
         dns_replicas=0,
@@ -85,16 +83,15 @@ def stand_ins_of(dump: Dump) -> StandIns:
         ),
     )
     names = {name_of(node): name for node, name in zip(nodes, topology.node_names, strict=True)}
-    hostnames = {
-        names[name_of(node)]: labels_of(node).get(HOSTNAME, name_of(node)) for node in nodes
-    }
-    patches = {
-        names[name_of(node)]: {
-            "metadata": {"labels": {HOSTNAME: hostnames[names[name_of(node)]]}},
+    hostnames: dict[str, str] = {}
+    patches: dict[str, Object] = {}
+    for node in nodes:
+        name = names[name_of(node)]
+        hostnames[name] = labels_of(node).get(HOSTNAME, name_of(node))
+        patches[name] = {
+            "metadata": {"labels": {HOSTNAME: hostnames[name]}},
             "spec": {"unschedulable": bool(field(node, "spec", "unschedulable"))},
         }
-        for node in nodes
-    }
     workloads = _Workloads(dump, names, hostnames)
     return StandIns(
         topology=topology,
@@ -166,9 +163,7 @@ class _Workloads:
         self.pods: list[Object] = []
         self.owners: dict[tuple[str, str, str], Object] = {}
         self._names, self._hostnames = names, hostnames
-        self._classes = {
-            name_of(priority_class): priority_class for priority_class in dump.of("PriorityClass")
-        }
+        self._classes = priority_classes(dump)
         for pod in dump.of("Pod"):
             if not is_terminal(pod):
                 self._add_stand_in(pod)
