@@ -13,15 +13,14 @@ from kactors.api import costs
 from kactors.api.dumps.dump import Dump
 from kactors.api.dumps.errors import WhatIfError
 from kactors.api.errors import MalformedQuantity
-from kactors.api.meta import labels_of
 from kactors.api.objects import Object, field
 from kactors.api.quantity import milli_value
 from kactors.cluster.topology import Machine
 from kactors.whatif.demand import Demand, guessed_demand, measured_demand, replacement
 from kactors.whatif.metrics import CPU, Metrics
 from kactors.whatif.reports import Consumer, Headroom, LoadCase, LoadReport
+from kactors.whatif.selection import is_master
 
-_ROLES: Final = {"node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master"}
 _GIB: Final = 2**30
 #: The factors of the cluster's sizes in each case. DaemonSets grow with the nodes.
 _CASES: Final[Mapping[str, Mapping[str, int]]] = {
@@ -48,7 +47,7 @@ def _control_plane(
     for name, value in (("masters", masters), ("cores", cores), ("memory_gib", memory_gib)):
         if value is not None and not 0 < value < 10**6:
             raise WhatIfError(f"{name} is {value!r}: give a number above 0")
-    nodes = [node for node in dump.nodes if _ROLES & labels_of(node).keys()]
+    nodes = [node for node in dump.nodes if is_master(node)]
     least_cores = _smallest_capacity(nodes, "cpu")
     least_gib = _smallest_capacity(nodes, "memory") / _GIB
     usual = Machine()
@@ -57,11 +56,7 @@ def _control_plane(
         cores or least_cores or usual.cores,
         memory_gib or round(least_gib, 1) or usual.memory_gib,
     )
-    measured = (len(nodes), least_cores, least_gib)
-    if all(
-        requested or seen
-        for requested, seen in zip((masters, cores, memory_gib), measured, strict=True)
-    ):
+    if (masters or nodes) and (cores or least_cores) and (memory_gib or least_gib):
         return plane, []
     return plane, ["the dump shows no masters: describe them with --masters, --cores, --memory-gib"]
 

@@ -6,16 +6,20 @@ times: grace periods, eviction rates of zones, tolerations, disruption budgets.
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
 from math import inf
 from typing import Final
 
 import attrs
 
 from kactors.api.dumps.dump import Dump
-from kactors.api.meta import key_of, name_of, namespace_of, owner_of_controller, uid_of
+from kactors.api.meta import key_of, name_of, uid_of
 from kactors.api.objects import Object, field, replaced
+from kactors.api.placement import NO_EXECUTE, NO_SCHEDULE
+from kactors.api.times import format_time
 from kactors.controllers.node_lifecycle.decisions import (
+    UNREACHABLE,
+    UNSCHEDULABLE,
     EvictionRates,
     Grace,
     ZoneState,
@@ -26,8 +30,15 @@ from kactors.controllers.taint_eviction import tolerated_for
 from kactors.whatif.assumptions import Assumptions
 from kactors.whatif.budgets import Budgets, is_ready, movable_pods, owner_kind
 from kactors.whatif.reports import DrainReport, OutageReport, WorkloadOutage
-from kactors.whatif.scheduling import SchedulerFactory, place, released, scheduler_of, unattempted
-from kactors.whatif.selection import nodes_of
+from kactors.whatif.scheduling import (
+    Placement,
+    SchedulerFactory,
+    place,
+    released,
+    scheduler_of,
+    unattempted,
+)
+from kactors.whatif.selection import nodes_of, workload_of
 
 #: Time from a pod's creation until it is ready, if its image is present.
 _START_S: Final = 3.0
@@ -35,7 +46,6 @@ _START_S: Final = 3.0
 _EVICT_AGAIN_S: Final = 5.0
 #: The toleration for unreachable nodes that admission adds by default.
 _TOLERATED_S: Final = 300.0
-_UNREACHABLE: Final = {"key": "node.kubernetes.io/unreachable", "effect": "NoExecute"}
 
 
 def lose(
@@ -44,40 +54,37 @@ def lose(
     """Estimate the effects of a loss of nodes; see `kactors.whatif.simulation.lose`."""
     lost = dict.fromkeys(nodes_of(dump, selector))
     given_up = _taint_times(dump, lost)
-    gone: dict[str, float] = {}
-    evicted: list[tuple[float, Object]] = []
     assumptions = Assumptions(dump)
-    pods = [assumptions.completed(pod) for pod in movable_pods(dump)]
-    for pod in pods:
-        node = pod["spec"].get("nodeName") or ""
-        if node not in lost:
-            continue
-        due = given_up.get(node, inf) + _stays_for(pod)
-        gone[uid_of(pod)] = seconds  # unless a successor is ready earlier
-        if due < seconds and owner_kind(pod) not in {"", "StatefulSet"}:
-            evicted.append((due, pod))
-    evicted.sort(key=lambda pair: pair[0])
-    replacements = _replacements(dump, lost, [pod for _, pod in evicted], scheduler)
-    pending = {}
-    for due, pod in evicted:
-        node, reason = replacements[key_of(pod)]
-        if node:
-            gone[uid_of(pod)] = due + _START_S
-        else:
-            pending[key_of(pod)] = reason
+    pods = {key_of(pod): assumptions.completed(pod) for pod in movable_pods(dump)}
+    due = {
+        key: given_up.get(node, inf) + _stays_for(pod)
+        for key, pod in pods.items()
+        if (node := pod["spec"].get("nodeName")) in lost
+    }
+    missing_s = dict.fromkeys(due, seconds)  # unless a successor is ready earlier
+    evicted = [
+        pods[key]
+        for key in sorted(due, key=due.__getitem__)
+        if due[key] < seconds and owner_kind(pods[key]) != "StatefulSet"
+    ]
+    places = _replacements(dump, lost, UNREACHABLE, evicted, scheduler)
+    for key, placement in places.items():
+        since_s = due.get(placement.evicted_for, 0.0)
+        runs = placement.node and placement.node not in lost
+        missing_s[key] = (due.get(key, since_s) + _START_S if runs else seconds) - since_s
+    recovers = all(owner_kind(pod) for key, pod in pods.items() if key in places)
     return OutageReport(
         nodes=tuple(lost),
-        pods=len(gone),
-        workloads=_outages([pod for pod in pods if is_ready(pod)], gone),
-        pending=pending,
-        recovered_s=max([seconds, *gone.values()]) + _START_S,
+        pods=len(due),
+        workloads=_outages([pod for pod in pods.values() if is_ready(pod)], missing_s),
+        pending={key: placement.reason for key, placement in places.items() if placement.reason},
+        recovered_s=seconds + _START_S if recovers else None,
         notes=tuple(assumptions.notes()),
     )
 
 
-def _taint_times(dump: Dump, lost: Iterable[str]) -> dict[str, float]:
+def _taint_times(dump: Dump, silent: Container[str]) -> dict[str, float]:
     """Return when each lost node gets a NoExecute taint; it may be never."""
-    silent = set(lost)
     zones: defaultdict[str, list[str]] = defaultdict(list)
     for node in dump.nodes:
         zones[zone_key(node)].append(name_of(node))
@@ -100,41 +107,50 @@ def _taint_times(dump: Dump, lost: Iterable[str]) -> dict[str, float]:
 def _stays_for(pod: Object) -> float:
     """Return the time that a pod stays on a node with a NoExecute taint."""
     tolerations: Sequence[Object] = field(pod, "spec", "tolerations", default=())
-    if any(toleration.get("key") in {None, "", _UNREACHABLE["key"]} for toleration in tolerations):
-        return tolerated_for(pod, [_UNREACHABLE])
+    if any(toleration.get("key") in {None, "", UNREACHABLE} for toleration in tolerations):
+        return tolerated_for(pod, [{"key": UNREACHABLE, "effect": NO_EXECUTE}])
     return _TOLERATED_S
 
 
 def _replacements(
-    dump: Dump, closed: Iterable[str], evicted: Sequence[Object], scheduler: SchedulerFactory
-) -> dict[str, tuple[str, str]]:
-    """Return the node of each evicted pod's replacement, or why there is none."""
-    shut = set(closed)
-    nodes = [
-        replaced(node, True, "spec", "unschedulable") if name_of(node) in shut else node
-        for node in dump.nodes
-    ]
+    dump: Dump,
+    closed: Container[str],
+    taint_key: str,
+    evicted: Sequence[Object],
+    scheduler: SchedulerFactory,
+) -> dict[str, Placement]:
+    """Return the placement of the successor of each evicted pod, and of each that they preempt."""
+    nodes = [_tainted(node, taint_key) if name_of(node) in closed else node for node in dump.nodes]
     left = attrs.evolve(dump, objects={**dump.objects, "Node": nodes})
-    leaving = {key_of(pod): pod for pod in evicted}
-    staying = [pod for pod in dump.of("Pod") if key_of(pod) not in leaving]
-    core = scheduler(left, pods=[*staying, *map(released, filter(owner_kind, evicted))])
-    places = {key: ("", unattempted(core, pod)) for key, pod in leaving.items() if owner_kind(pod)}
+    places = {key_of(pod): Placement(key_of(pod)) for pod in evicted}
+    completed = Assumptions(dump).completed
+    staying = [completed(pod) for pod in dump.of("Pod") if key_of(pod) not in places]
+    # No kubelet confirms the end of a pod on a lost node, so it still repels others.
+    for pod in evicted if taint_key == UNREACHABLE else ():
+        terminating = {"uid": f"{uid_of(pod)}-", "deletionTimestamp": format_time(0)}
+        staying.append(replaced(pod, pod["metadata"] | terminating, "metadata"))
+    successors = [released(pod) for pod in evicted if owner_kind(pod)]
+    core = scheduler(left, pods=[*staying, *successors])
+    for pod in successors:
+        places[key_of(pod)] = Placement(key_of(pod), reason=unattempted(core, pod))
     for placement in place(core, {uid_of(pod): pod for pod in staying}):
-        if placement.pod in places:
-            places[placement.pod] = placement.node, placement.reason
+        if placement.pod in places or placement.evicted_for in places:
+            places[placement.pod] = placement
     return places
 
 
-def _outages(pods: Sequence[Object], gone: Mapping[str, float]) -> tuple[WorkloadOutage, ...]:
-    """Return the affected workloads, whose pods count as missing from the beginning."""
-    there: Counter[str] = Counter()
+def _tainted(node: Object, key: str) -> Object:
+    taints = [*field(node, "spec", "taints", default=()), {"key": key, "effect": NO_SCHEDULE}]
+    return replaced(node, {"taints": taints, "unschedulable": key == UNSCHEDULABLE}, "spec")
+
+
+def _outages(pods: Sequence[Object], missing_s: Mapping[str, float]) -> tuple[WorkloadOutage, ...]:
+    """Return the affected workloads, whose pods count as missing at the same time."""
+    there = Counter(map(workload_of, pods))
     missing: defaultdict[str, list[float]] = defaultdict(list)
     for pod in pods:
-        owner = owner_of_controller(pod)
-        name = f"{namespace_of(pod)}/{name_of(pod) if owner is None else owner['name']}"
-        there[name] += 1
-        if uid_of(pod) in gone:
-            missing[name].append(gone[uid_of(pod)])
+        if key_of(pod) in missing_s:
+            missing[workload_of(pod)].append(missing_s[key_of(pod)])
     outages = [
         WorkloadOutage(name, there[name], there[name] - len(ends), max(ends))
         for name, ends in missing.items()
@@ -151,24 +167,18 @@ def drain(
     assumptions = Assumptions(dump)
     pods = [assumptions.completed(pod) for pod in movable_pods(dump)]
     leaving = [pod for pod in pods if pod["spec"].get("nodeName") in drained]
-    places = _replacements(dump, names, leaving, scheduler)
+    places = _replacements(dump, drained, UNSCHEDULABLE, leaving, scheduler)
     budgets = Budgets(dump, pods, leaving)
     blocked: Counter[str] = Counter()
     time_s, left, starting = 0.0, leaving, [0.0]
-    moves: dict[str, str] = {}
-    pending: dict[str, str] = {}
     while left and time_s < patience_s:
         refused = []
         for pod in left:
             if objecting := budgets.objecting(pod):
                 refused.append((pod, objecting))
                 continue
-            new_node, reason = places.get(key_of(pod), ("", ""))
-            budgets.take(pod, time_s + _START_S if new_node else inf)
-            starting.append(time_s + _START_S if new_node else inf)
-            moves[key_of(pod)] = new_node
-            if reason:
-                pending[key_of(pod)] = reason
+            starting.append(time_s + _START_S if places[key_of(pod)].node else inf)
+            budgets.take(pod, starting[-1])
         left = [pod for pod, _ in refused]
         if left:
             later = [start_s for start_s in starting if start_s > time_s and start_s < inf]
@@ -177,12 +187,14 @@ def drain(
                 blocked[name] += until - time_s  # type: ignore[assignment]
             time_s = until
             budgets.time_s = time_s
+    staying = set(map(key_of, left))
+    moved = [move for key, move in places.items() if staying.isdisjoint((key, move.evicted_for))]
     return DrainReport(
         node=names[0] if len(names) == 1 else node,
         pods=len(leaving),
         seconds=None if left else time_s + _START_S,
         blocked=dict(blocked),
         left=tuple(key_of(pod) for pod in left),
-        pending=pending,
-        moves=moves,
+        pending={move.pod: move.reason for move in moved if move.reason},
+        moves={move.pod: move.node for move in moved},
     )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final
 
 import attrs
@@ -15,14 +16,14 @@ from kactors.api.meta import (
     annotations_of,
     get_condition,
     key_of,
-    labels_of,
     name_of,
     namespace_of,
     owner_of_controller,
 )
-from kactors.api.objects import Object, replaced
+from kactors.api.objects import Object, field, replaced
 from kactors.api.pods import is_terminal
 from kactors.client.errors import ClientError
+from kactors.controllers.node_lifecycle.decisions import UNSCHEDULABLE
 from kactors.plain_text import listed
 from kactors.scheduler.node_info import NodeInfo
 from kactors.whatif import forecast, simulation
@@ -31,7 +32,7 @@ from kactors.whatif.budgets import Budgets, is_ready, movable_pods, owner_kind
 from kactors.whatif.comparison import measured
 from kactors.whatif.reports import DrainReport, EvictedPod, EvictionReport, OutageReport
 from kactors.whatif.scheduling import released, scheduler_factory
-from kactors.whatif.selection import find_pod, nodes_of
+from kactors.whatif.selection import find_pod, is_master, nodes_of
 from kactors.whatif.simulation import Progress
 from kactors.whatif.table import Table
 from kactors.whatif.trial import Trial
@@ -39,7 +40,6 @@ from kactors.whatif.trial import Trial
 if TYPE_CHECKING:
     from kactors.whatif.cluster import DumpedCluster
 
-_CONTROL_PLANE: Final = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
 _SAFE: Final = "cluster-autoscaler.kubernetes.io/safe-to-evict"
 
 
@@ -71,13 +71,8 @@ def removable_nodes(cluster: DumpedCluster) -> Table:
         }  # fmt: skip
     removable = [name for name, row in rows.items() if row["removable"] == "yes"]
     summary = f"{len(removable)} of {len(rows)} nodes could be removed together"
-    return Table(
-        rows.values(),
-        conclusion=f"{summary}: {', '.join(removable)}"
-        if removable
-        else "no node could be removed",
-        notes=assumptions.notes(),
-    )
+    conclusion = f"{summary}: {', '.join(removable)}" if removable else "no node could be removed"
+    return Table(rows.values(), conclusion=conclusion, notes=assumptions.notes())
 
 
 def _utilization(node: NodeInfo) -> float:
@@ -90,7 +85,7 @@ def _utilization(node: NodeInfo) -> float:
 
 def _obstacle(node: Object, pods: list[Object], budgets: Budgets) -> str:
     """Return why a node cannot be removed, regardless of free resources; empty if it can."""
-    if any(label in labels_of(node) for label in _CONTROL_PLANE):
+    if is_master(node):
         return "it runs the control plane"
     for pod in pods:
         if owner_of_controller(pod) is None:
@@ -153,12 +148,19 @@ def lost(
 ) -> OutageReport:
     """Return the effects of a loss of nodes; see `DumpedCluster.lose`."""
     dump, notes = cluster.dump, []
+    masters = {name_of(node) for node in dump.nodes if is_master(node)}
+    if masters and 2 * len(masters.intersection(nodes_of(dump, nodes))) >= len(masters):
+        notes.append(
+            "the control plane is assumed to keep working, but it loses at least half of its "
+            "nodes: if etcd runs on them, no pod is replaced until they are back"
+        )
+    report = None
     if _can_be_simulated(cluster, _pods_on(dump, nodes)):
-        try:
-            return simulation.lose(dump, nodes, seconds, seed=cluster.seed, on_progress=on_progress)
-        except (ApiError, ClientError, WhatIfError) as problem:
-            notes.append(_not_simulated_note(problem))
-    report = forecast.lose(dump, nodes, seconds, scheduler_factory(cluster))
+        with _noting_refusal(notes):
+            report = simulation.lose(
+                dump, nodes, seconds, seed=cluster.seed, on_progress=on_progress
+            )
+    report = report or forecast.lose(dump, nodes, seconds, scheduler_factory(cluster))
     return attrs.evolve(report, notes=(*report.notes, *notes))
 
 
@@ -173,14 +175,11 @@ def drained(
     notes = list(drain_notes(leaving))
     report = None
     if _can_be_simulated(cluster, leaving):
-        try:
+        with _noting_refusal(notes):
             report = simulation.drain(
                 dump, node, patience_s=patience_s, seed=cluster.seed, on_progress=on_progress
             )
-        except (ApiError, ClientError, WhatIfError) as problem:
-            notes.append(_not_simulated_note(problem))
-    if report is None:
-        report = forecast.drain(dump, node, scheduler_factory(cluster), patience_s)
+    report = report or forecast.drain(dump, node, scheduler_factory(cluster), patience_s)
     never = Budgets(dump, pods, leaving).never if report.blocked else {}
     return attrs.evolve(
         report,
@@ -197,16 +196,19 @@ def _pods_on(dump: Dump, selector: str) -> list[Object]:
 def _can_be_simulated(cluster: DumpedCluster, leaving: Sequence[Object]) -> bool:
     """Return whether a simulated copy would behave like the cluster.
 
-    It has the default scheduler and no claims, its nodes and pods all become ready, and it
-    recreates only pods that run for ever.
+    It has the default scheduler and no claims, its nodes and pods all become healthy, and it
+    recreates only pods that run for ever. A pending pod could take the room of one that starts
+    after it.
     """
     dump = cluster.dump
-    placed = (pod for pod in dump.of("Pod") if pod["spec"].get("nodeName") and not is_terminal(pod))
     conditions = (get_condition(node, "Ready") for node in dump.nodes)
+    taints = (taint for node in dump.nodes for taint in field(node, "spec", "taints", default=()))
+    keys = {str(taint.get("key")) for taint in taints} - {UNSCHEDULABLE}
     return (
         not (cluster.is_large or cluster.config or cluster.registry)
-        and all(map(is_ready, placed))
+        and all(is_ready(pod) or is_terminal(pod) for pod in dump.of("Pod"))
         and all(condition.get("status") == "True" for condition in conditions if condition)
+        and not any(key.startswith("node.kubernetes.io/") for key in keys)
         and not any(map(_needs_more_than_stand_in, leaving))
     )
 
@@ -220,8 +222,12 @@ def _needs_more_than_stand_in(pod: Object) -> bool:
     )
 
 
-def _not_simulated_note(problem: Exception) -> str:
-    return f"the times are computed, since a simulated cluster refuses the dump: {problem}"
+@contextmanager
+def _noting_refusal(notes: list[str]) -> Iterator[None]:
+    try:
+        yield
+    except (ApiError, ClientError, WhatIfError) as error:
+        notes.append(f"the times are computed, since a simulated cluster refuses the dump: {error}")
 
 
 def evicted(cluster: DumpedCluster, named: Sequence[str], namespace: str) -> EvictionReport:
@@ -258,9 +264,5 @@ def evicted(cluster: DumpedCluster, named: Sequence[str], namespace: str) -> Evi
     there = {key: node for key, node in nodes.items() if node}
     living = [replaced(pod, there.get(key_of(pod), ""), "spec", "nodeName") for pod in running]
     after = measured(dump, living, there, {}, trial.core.cache.snapshot().nodes)
-    return EvictionReport(
-        tuple(evicted),
-        before.figures(),
-        after.figures(),
-        tuple(assumptions.notes()),
-    )
+    notes = tuple(assumptions.notes())
+    return EvictionReport(tuple(evicted), before.figures(), after.figures(), notes)

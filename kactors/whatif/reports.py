@@ -32,7 +32,7 @@ class OutageReport:
         workloads: those that had fewer ready pods, the longest first.
         pending: pods that had no place at the end of the loss, with the scheduler's reason.
         recovered_s: until all was as before, from the beginning of the loss; None if it was not.
-        notes: the assumptions, and the pods that are not replaced.
+        notes: the assumptions.
     """
 
     nodes: tuple[str, ...]
@@ -55,7 +55,8 @@ class DrainReport:
             ``namespace/name``.
         left: pods that are still there.
         pending: evicted pods whose successors found no place, with the scheduler's reason.
-        moves: the node on which the successor of each evicted pod runs; empty if it has none.
+        moves: the node on which the successor of each evicted or preempted pod runs; empty if it
+            has none.
         never: of the budgets in ``blocked``, those that allow no eviction even when all pods are
             ready, with what they demand.
         notes: the required options of ``kubectl drain``, and the assumptions.

@@ -4,7 +4,7 @@ from typing import Final
 
 from kactors.api.dumps.dump import Dump
 from kactors.api.dumps.errors import UnknownObject
-from kactors.api.meta import labels_of, name_of, namespace_of
+from kactors.api.meta import labels_of, name_of, namespace_of, owner_of_controller
 from kactors.api.objects import Object
 
 _SHORT: Final = {
@@ -13,6 +13,17 @@ _SHORT: Final = {
     "node": "kubernetes.io/hostname",
     "instance-type": "node.kubernetes.io/instance-type",
 }
+_ROLES: Final = {"node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master"}
+
+
+def is_master(node: Object) -> bool:
+    """Return whether a node runs the control plane."""
+    return not _ROLES.isdisjoint(labels_of(node))
+
+
+def workload_of(pod: Object) -> str:
+    """Return the controller of a pod, or else the pod itself, as ``namespace/name``."""
+    return f"{namespace_of(pod)}/{(owner_of_controller(pod) or pod['metadata'])['name']}"
 
 
 def nodes_of(dump: Dump, selector: str) -> list[str]:

@@ -4,7 +4,7 @@ It runs a `kactors.cluster.simulated.SimulatedCluster` with all its components.
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Final
 
@@ -16,7 +16,6 @@ from kactors.api.meta import (
     is_true,
     key_of,
     name_of,
-    namespace_of,
     owner_of_controller,
     uid_of,
 )
@@ -28,7 +27,7 @@ from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
 from kactors.scenario.script.steps import Drain
 from kactors.whatif.budgets import belongs_to_node, selects
 from kactors.whatif.reports import DrainReport, OutageReport, WorkloadOutage
-from kactors.whatif.selection import nodes_of
+from kactors.whatif.selection import nodes_of, workload_of
 from kactors.whatif.stand_ins import StandIns, stand_ins_of
 
 _SETTLED_WITHIN_S: Final = 600.0
@@ -104,7 +103,7 @@ def drain(
     with _running(dump, seed, on_progress) as (cluster, stand_ins):
         hosts = [stand_ins.names[name] for name in names]
         there = _on_nodes(cluster, hosts)
-        known = {uid_of(pod) for pod in cluster.observer.objects("pods")}
+        known = {uid_of(pod): pod for pod in cluster.observer.objects("pods")}
         start = cluster.world.time
         client = cluster.client()
         for host in hosts:
@@ -115,15 +114,16 @@ def drain(
         left = there
         while left and cluster.world.time < start + patience_s:
             cluster.world.run_for(1.0)
-            left = _on_nodes(cluster, hosts)
+            # kubectl does not wait for a successor that tolerates the cordon.
+            left = [pod for pod in _on_nodes(cluster, hosts) if uid_of(pod) in known]
             waiting = [pod for pod in left if not is_being_deleted(pod)]
             blocked.update(dict.fromkeys(_blocking_budgets(cluster, waiting), 1))
             if on_progress is not None:
                 on_progress(f"{len(left)} pods left on {node}", cluster.world.time - start)
         seconds = None if left else cluster.world.time - start
         cluster.world.run_for(2 * _STEP_S)
-        staying = {uid_of(pod) for pod in left}
-        gone = [pod for pod in there if uid_of(pod) not in staying]
+        staying = set(map(uid_of, [*left, *cluster.observer.objects("pods")]))
+        gone = [pod for uid, pod in known.items() if uid not in staying]
         moves, pending = _successors(cluster, stand_ins, gone, known)
         return DrainReport(
             node=node,
@@ -156,13 +156,10 @@ def _running(
         cluster.world.run_for(_STEP_S)  # until each namespace has its service account
         cluster.call(lambda client: apply(client, [*stand_ins.pods, *stand_ins.workloads]))
         until = cluster.world.time + _SETTLED_WITHIN_S
-        placed = {(namespace_of(pod), name_of(pod)) for pod in stand_ins.pods if _is_placed(pod)}
+        placed = {key_of(pod) for pod in stand_ins.pods if _is_placed(pod)}
         while cluster.world.time < until:
             pods = cluster.observer.objects("pods")
-            waiting = sum(
-                not is_true(pod, "Ready") and (namespace_of(pod), name_of(pod)) in placed
-                for pod in pods
-            )
+            waiting = sum(not is_true(pod, "Ready") and key_of(pod) in placed for pod in pods)
             if not waiting:
                 break
             if on_progress is not None:
@@ -242,10 +239,8 @@ def _ready_pods_by_workload(cluster: SimulatedCluster) -> dict[str, int]:
     for pod in cluster.observer.objects("pods"):
         if belongs_to_node(pod):
             continue
-        owner = owner_of_controller(pod)
         works = is_true(pod, "Ready") and pod["spec"].get("nodeName") not in lost
-        name = name_of(pod) if owner is None else owner["name"]
-        counts[f"{namespace_of(pod)}/{name}"] += works
+        counts[workload_of(pod)] += works
     return dict(counts)
 
 
@@ -257,7 +252,7 @@ def _on_nodes(cluster: SimulatedCluster, hosts: list[str]) -> list[Object]:
 
 
 def _successors(
-    cluster: SimulatedCluster, stand_ins: StandIns, gone: Sequence[Object], known: set[str]
+    cluster: SimulatedCluster, stand_ins: StandIns, gone: Sequence[Object], known: Container[str]
 ) -> tuple[dict[str, str], dict[str, str]]:
     """Return the node of each deleted pod's replacement, or why there is none.
 
@@ -267,13 +262,13 @@ def _successors(
         known: the uids of all pods before the drain.
     """
     names = {host: name for name, host in stand_ins.names.items()}
-    created: defaultdict[object, list[Object]] = defaultdict(list)
+    created: defaultdict[str, list[Object]] = defaultdict(list)
     for pod in cluster.observer.objects("pods"):
         if uid_of(pod) not in known:
-            created[_owner_of(pod)].append(pod)
+            created[_controller_uid(pod)].append(pod)
     moves, pending = {}, {}
     for pod in gone:
-        successors = created[_owner_of(pod)]
+        successors = created[_controller_uid(pod)]
         if not successors or owner_of_controller(pod) is None:
             moves[key_of(pod)] = ""
             continue
@@ -287,8 +282,8 @@ def _successors(
     return moves, pending
 
 
-def _owner_of(pod: Object) -> object:
-    return namespace_of(pod), (owner_of_controller(pod) or {}).get("uid")
+def _controller_uid(pod: Object) -> str:
+    return str((owner_of_controller(pod) or {}).get("uid", ""))
 
 
 def _pods_without_node(cluster: SimulatedCluster, stand_ins: StandIns) -> dict[str, str]:

@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final
 
+from kactors.plain_text import listed
 from kactors.whatif.comparison import Comparison, figure_text, label_of
 from kactors.whatif.reports import DrainReport, EvictionReport, FitReport, LoadReport, OutageReport
 from kactors.whatif.table import Table
@@ -91,9 +92,8 @@ def _drain_lines(answer: DrainReport) -> Iterator[str]:
     if answer.seconds is not None:
         yield f"{answer.node} is empty after {_duration(answer.seconds)}: {answer.pods:,} pods."
     else:
-        left = ", ".join(answer.left[:5]) + (", ..." if len(answer.left) > 5 else "")
         yield f"{answer.node} is not drained: {len(answer.left):,} of {answer.pods:,} pods stay."
-        yield f"They are: {left}"
+        yield f"They are: {listed(answer.left, 5)}"
     for budget, blocked_s in answer.blocked.items():
         if rule := answer.never.get(budget):
             yield f"The budget {budget} never allows an eviction ({rule}): change it or add pods."

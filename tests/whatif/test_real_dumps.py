@@ -241,3 +241,197 @@ ON_GPUS = affinity({"matchExpressions": [{"key": "gpu", "operator": "Exists"}]})
 )  # fmt: skip
 def test_an_explanation_names_the_obstacle(items: list[Object], advice: str) -> None:
     assert advice in cluster_of(*items).explain(items[-1]["metadata"]["name"]).conclusion
+
+
+def with_resources(manifest: Object, resources: Object) -> Object:
+    """Return a pod or workload whose container has these resources."""
+    manifest["spec"].get("template", manifest)["spec"]["containers"][0]["resources"] = resources
+    return manifest
+
+
+def apart(key: str) -> Object:
+    """Return the required anti-affinity among the pods of ``web``."""
+    term = {"topologyKey": key, "labelSelector": {"matchLabels": {"app": "web"}}}
+    return {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
+
+
+LIMIT_RANGE = {
+    "apiVersion": "v1", "kind": "LimitRange", "metadata": {"name": "all", "namespace": "shop"},
+    "spec": {"limits": [{"type": "Container", "default": {"cpu": "3"}}]},
+}  # fmt: skip
+FREE_VOLUME = {
+    "apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "disk"},
+    "spec": {"accessModes": ["ReadWriteOnce"], "capacity": {"storage": "1Gi"}},
+}  # fmt: skip
+
+
+@pytest.mark.parametrize(
+    ("objects", "placed"),
+    [
+        ([LIMIT_RANGE, with_resources(deployment("web", 3), {})], 2),
+        ([FREE_VOLUME, STATEFUL_SET], 1),
+        (
+            [
+                node("new") | {"metadata": {"name": "new"}},
+                deployment("web", 5, affinity=apart("kubernetes.io/hostname")),
+            ],
+            3,
+        ),
+    ],
+)
+def test_added_objects_are_completed_as_in_a_cluster(objects: list[Object], placed: int) -> None:
+    assert sum(bool(row["node"]) for row in cluster_of(*NODES).add(*objects)) == placed
+
+
+SUSPENDED_JOB = {
+    "apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "job", "namespace": "shop"},
+    "spec": {"suspend": True, "template": {"spec": pod("a", restartPolicy="Never")["spec"]}},
+}  # fmt: skip
+
+
+@pytest.mark.parametrize(
+    "model", [with_resources(pod("a"), {"limits": {"cpu": "1"}}), SUSPENDED_JOB]
+)
+def test_copies_are_counted_as_they_would_run(model: Object) -> None:
+    assert cluster_of(*NODES).fit(model).count == 8
+
+
+def test_a_preempted_pod_needs_no_volumes_that_the_dump_lacks_and_is_counted_once() -> None:
+    small = node("small", cpu="2")
+    cluster = cluster_of(NODES[0], small, pod("db-0", "east-1", "db", volumes=VOLUMES))
+
+    answer = cluster.add(pod("urgent", cpu="4", priority=5))
+
+    assert [row["node"] for row in answer] == ["east-1", "small"]
+    for notes in (answer.notes, cluster.removable().notes):
+        assert notes[0].startswith("not in the dump: 1 pod uses")
+
+
+PREEMPTION = (
+    pod("web-0", "east-1", "web", "3", priority=9, priorityClassName="high"),
+    pod("db-0", "west-1", "db", "3", priority=0),
+)
+HONORING = SPREAD | {"nodeTaintsPolicy": "Honor"}
+
+
+@pytest.mark.parametrize("way", [forecast, pytest.param(simulation, marks=pytest.mark.slow)])
+@pytest.mark.parametrize(
+    ("pods", "moves"),
+    [
+        (PREEMPTION, {"shop/web-0": "west-1", "shop/db-0": ""}),
+        (
+            [
+                pod(name, name, "web", topologySpreadConstraints=[HONORING])
+                for name in ("east-1", "west-1")
+            ],
+            {"shop/east-1": "west-1"},
+        ),
+        (
+            [
+                pod("web-0", "east-1", "web", tolerations=[{"operator": "Exists"}]),
+                pod("db-0", "west-1", "db", "4"),
+            ],
+            {"shop/web-0": "east-1"},
+        ),
+        (
+            [
+                with_resources(pod(name, name, name, resources={"requests": {"cpu": "3"}}), {})
+                for name in ("east-1", "west-1")
+            ],
+            {"shop/east-1": ""},
+        ),
+    ],
+)
+def test_a_drain_ends_with_the_same_moves_in_both_ways(way, pods: Any, moves: Object) -> None:
+    report = way.drain(cluster_of(*NODES, *pods).dump, "east-1", patience_s=20)
+
+    assert (report.moves, report.left) == (moves, ())
+    assert list(report.pending) == [key for key, name in moves.items() if not name]
+
+
+PRESSURE = {"key": "node.kubernetes.io/disk-pressure", "effect": "NoSchedule"}
+
+
+@pytest.mark.parametrize(
+    ("items", "target"),
+    [
+        ([pod("gated", "", "gated", "4", schedulingGates=[{"name": "quota"}])], "west-1"),
+        ([daemon("east-1", "2"), daemon("west-1", "2"), pod("big", "", "big", "3")], "west-1"),
+        ([node("west-1", "west", taints=[PRESSURE])], ""),
+    ],
+)
+def test_pending_pods_and_full_disks_stay_so_in_a_drain(items: list[Object], target: str) -> None:
+    assert cluster_of(*NODES, *items, WEB).drain("east-1").moves == {"shop/web-0": target}
+
+
+def test_an_evicted_pod_without_a_controller_never_recovers() -> None:
+    dump = cluster_of(*NODES, pod("alone", "east-1")).dump
+
+    assert forecast.lose(dump, "east", 300).recovered_s == 303
+    assert forecast.lose(dump, "east", 400).recovered_s is None
+
+
+def test_a_pod_on_a_lost_node_keeps_its_successor_out_of_the_zone() -> None:
+    web = pod("web-0", "n1", "web", affinity=apart("topology.kubernetes.io/zone"))
+
+    report = forecast.lose(cluster_of(node("n1"), node("n2"), web).dump, "n1", 3600)
+
+    assert "anti-affinity" in report.pending["shop/web-0"]
+    assert report.workloads[0].seconds == 3600
+
+
+def test_an_outage_includes_the_pods_that_successors_preempt() -> None:
+    report = forecast.lose(cluster_of(*NODES, *PREEMPTION).dump, "east", 400)
+
+    outages = {outage.workload: outage.seconds for outage in report.workloads}
+    assert outages == {"shop/web": 353, "shop/db": 50}
+    assert (report.pods, list(report.pending)) == (1, ["shop/db-0"])
+
+
+@pytest.mark.parametrize(("zone", "is_noted"), [("east", True), ("west", False)])
+def test_the_loss_of_most_masters_is_noted(zone: str, is_noted: bool) -> None:
+    masters = [node("m1", "east"), node("m2", "east"), node("m3", "west")]
+    for master in masters:
+        master["metadata"]["labels"]["node-role.kubernetes.io/control-plane"] = ""
+
+    report = cluster_of(*masters, pod("pending", cpu="9")).lose(zone, 60)
+
+    assert any("control plane" in note for note in report.notes) == is_noted
+
+
+def test_a_comparison_names_the_schedulers_that_the_configuration_lacks() -> None:
+    config = SchedulerConfig(profiles=(Profile(scheduler_name="packing"),))
+
+    assert "no profile for default-scheduler" in cluster_of(*NODES, WEB).compare(config).notes[0]
+
+
+CORDON = {"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule"}
+
+
+@pytest.mark.parametrize(
+    ("items", "advice"),
+    [
+        ([node("n1", unschedulable=True, taints=[CORDON]), pod("a")], "uncordon n1"),
+        (
+            [
+                node("n1"),
+                with_resources(pod("b", "n1"), {"requests": {"memory": "1M"}}),
+                with_resources(pod("a"), {"requests": {"memory": "8Gi"}}),
+            ],
+            "request at most 7.99Gi memory instead of 8Gi memory: this is free on n1",
+        ),
+        (
+            [
+                replaced(node("n1"), "1", "status", "allocatable", "pods"),
+                pod("b", "n1"),
+                pod("a", cpu="9"),
+            ],
+            (
+                "remove a pod from n1, which is at its pod limit, and request at most 3 CPU "
+                "instead of 9 CPU: this is free on n1"
+            ),
+        ),
+    ],
+)
+def test_advice_is_necessary_and_sufficient(items: list[Object], advice: str) -> None:
+    assert cluster_of(*items).explain("a").conclusion.splitlines()[1] == f"  - {advice}"
