@@ -21,8 +21,10 @@ from kactors.scenario import (
     Scale,
     Served,
     SetImage,
+    StalledDisk,
     Step,
     Topology,
+    Until,
     deployment,
     stateful_set,
 )
@@ -141,6 +143,24 @@ def test_a_recreate_rollout_may_wait_for_a_pod_on_a_node_that_is_never_healed():
     seed = next(seed for seed in range(50) if "n2" not in core_of(scenario, seed))
 
     assert scenario.run(seed).violations == ()
+
+
+@pytest.mark.parametrize(
+    ("host", "end", "is_healed"),
+    [
+        ("m1", Until(30), True),
+        ("m1", For(19), True),
+        ("@leader", For(19), True),
+        ("m1", Until(19), False),
+        ("m1", For(18), False),
+        ("m2", For(19), False),
+    ],
+)
+def test_a_master_whose_disk_still_hangs_is_in_every_core(host, end, is_healed):
+    faults = FaultPlan((StalledDisk(host, start=At(1), end=end),))
+    scenario = calm(topology=Topology.of(3, 1), faults=faults, core="random", chaos_s=20)
+
+    assert all("m1" in core_of(scenario, seed) for seed in range(30)) == is_healed
 
 
 def patient(history):

@@ -24,6 +24,8 @@ from kactors.api.service_addresses import IPV4, family_of
 from kactors.cluster.custom_controllers import controller_hosts
 from kactors.cluster.manifests import takes_pods
 from kactors.controllers.service_endpoints import addresses_of
+from kactors.faults.disk import LoseDisk, StalledDisk
+from kactors.faults.when import At, For, Until
 from kactors.node.proxy.endpoint import SERVICE_NAME_LABEL
 from kactors.runtime.random import stream
 from kactors.scenario.assertions.goals import Always, Goal
@@ -222,6 +224,9 @@ def core_of(scenario: Scenario, seed: int) -> tuple[str, ...]:
     A master that has lost its disk has no vote until it is added to etcd again. So the core has a
     quorum without such masters; if that is impossible, it contains all of them.
 
+    A master whose disk still hangs is healed, too. As in etcd, its member keeps watches open
+    without events, so an API server of the core could stay outdated forever.
+
     Source: TigerBeetle's VOPR, which heals a random view-change quorum and no more.
     """
     topology = scenario.topology
@@ -229,20 +234,29 @@ def core_of(scenario: Scenario, seed: int) -> tuple[str, ...]:
     if scenario.core == "everything":
         return scenario.hosts
     chance = stream(seed, "core", scenario.name)
-    from kactors.faults.disk import LoseDisk
-
-    emptied = [fault.host for fault in initial_plan(scenario) if isinstance(fault, LoseDisk)]
+    plan = initial_plan(scenario)
+    emptied = [fault.host for fault in plan if isinstance(fault, LoseDisk)]
+    stalls = (fault for fault in plan if isinstance(fault, StalledDisk))
+    hanging = [fault.host for fault in stalls if not _is_over(fault, scenario.chaos_s)]
     sound = [name for name in masters if name not in emptied and "@leader" not in emptied]
     quorum = len(masters) // 2 + 1
     if len(sound) < quorum:
         return scenario.hosts
     chosen_masters = chance.sample(sound, quorum)
     chosen_masters += [name for name in masters if chance.chance(_MORE)]
+    chosen_masters += [name for name in masters if name in hanging or "@leader" in hanging]
     half = (len(nodes) + 1) // 2
     chosen_nodes = chance.sample(nodes, chance.randint(half, len(nodes)))
     chosen = (*chosen_masters, *chosen_nodes, *controller_hosts(scenario.controllers))
     chosen = (*chosen, *(program.name for program in scenario.programs))
     return tuple(name for name in scenario.hosts if name in chosen)
+
+
+def _is_over(fault: StalledDisk, at_s: float) -> bool:
+    """Return whether a fault is certain to have ended before a time."""
+    if isinstance(fault.start, At) and isinstance(fault.end, For):
+        return fault.start.seconds + fault.end.seconds < at_s
+    return isinstance(fault.end, Until) and fault.end.seconds < at_s
 
 
 def services_with_pods(truth: GroundTruth) -> Iterator[tuple[str, str, Object]]:
