@@ -14,7 +14,9 @@ from kactors.scenario import (
     ApiAnswers,
     At,
     Calls,
+    Constant,
     Cut,
+    Delay,
     FasterThan,
     FaultPlan,
     For,
@@ -268,3 +270,19 @@ def test_calls_that_hang_beyond_a_goal_or_its_window_are_judged(
     outcome, _ = run(scenario, 1)
 
     assert [violation.signature for violation in outcome.violations] == ["goal: served"][is_met:]
+
+
+@pytest.mark.slow
+def test_a_fault_at_the_end_of_a_goal_is_not_blamed_for_the_calls_under_way() -> None:
+    delay = Delay("n1", "n2", Constant(0.05), start=At(0), end=For(4))
+    scenario = tiny(
+        topology=Topology.of(1, 2, detail="fast"),
+        calls=(Calls("web", period_s=0.1, timeout_s=2),),
+        faults=FaultPlan((delay, Cut("n1", "n2", start=At(3), end=For(3)))),
+        goals=(
+            Always("served", Served("web"), until=3),
+            Always("fast", FasterThan("web", 1), until=3),
+        ),
+    )
+
+    assert not run(scenario, 1)[0].violations

@@ -26,8 +26,8 @@ class Served(Predicate):
     """A share of the latest calls to a Service was served by one of its pods.
 
     It considers calls whose outcome is known, whether successful or not, and only after there was
-    enough time for one to fail. A call that still hangs at the ``until`` of an `Always` is judged
-    when it has ended.
+    enough time for one to fail. A call that has hung for a second at the ``until`` of an `Always`
+    is judged when it has ended.
 
     Attributes:
         service: as in `Calls`.
@@ -117,7 +117,7 @@ class FasterThan(Predicate):
             for call in _between(traffic, since_s, until_s):
                 yield call.seconds if call.outcome is CallOutcome.SERVED else inf
             return
-        until_s = min(decided_until_s(self, view), view.until_s)
+        until_s = view.now_s - self.seconds  # a later operation may still end in time
         since_s = max(view.since_s, until_s - self.over_s)
         for history in view.histories[self.service]:
             for operation in reversed(history.operations):
@@ -134,14 +134,6 @@ class FasterThan(Predicate):
         if self.service in known:
             return ""
         return f"no Calls or Clients `{self.service}`{did_you_mean(self.service, known)}"
-
-
-def decided_until_s(predicate: Served | FasterThan, view: View) -> float:
-    """Return the scenario time up to which a predicate can judge all calls that have begun."""
-    if (traffic := view.traffic.get(predicate.service)) is not None:
-        return traffic.decided_s - view.cluster.world.time + view.now_s
-    # A later operation may still end in time.
-    return view.now_s - (predicate.seconds if isinstance(predicate, FasterThan) else 0)
 
 
 def _between(traffic: Traffic, since_s: float, until_s: float) -> Iterator[Call]:

@@ -9,12 +9,7 @@ import attrs
 
 from kactors import classes
 from kactors.scenario.assertions.absence import Gone
-from kactors.scenario.assertions.client_predicates import (
-    ApiAnswers,
-    FasterThan,
-    Served,
-    decided_until_s,
-)
+from kactors.scenario.assertions.client_predicates import ApiAnswers, FasterThan, Served
 from kactors.scenario.assertions.goals import Always, Eventually, Goal
 from kactors.scenario.assertions.predicates import (
     AllOf,
@@ -57,6 +52,7 @@ class _Standing:
         vacuous: whether nothing that the goal names has existed, so that it could not fail.
         true_since_s, false_since_s: as in `GoalOutcome`, but up to now.
         judged_s: for each of `_about_calls`, the time up to which it has seen the calls.
+        awaits_calls: whether the goal's period has ended with calls that still hang.
     """
 
     goal: Goal
@@ -69,6 +65,7 @@ class _Standing:
     true_since_s: float | None = None
     false_since_s: float | None = None
     judged_s: dict[Served | FasterThan, float] = attrs.field(factory=dict)
+    awaits_calls: bool = False
 
     def note(self, missing: str, now_s: float) -> None:
         """Record since when the predicate of an `Eventually` has held, or has not."""
@@ -86,13 +83,6 @@ class _Standing:
             dict.fromkeys(filter(None, (leaf.unmatched(view) for leaf in leaves)))
         )
         self.vacuous = all(leaf.tests_nothing(view) for leaf in leaves)
-
-    def awaits_calls(self, now_s: float) -> bool:
-        """Return whether the goal's period has ended, but not all calls that began in it."""
-        until_s: float | None = getattr(self.goal, "until", None)
-        if until_s is None or self.is_over:
-            return False
-        return min(self.judged_s.values(), default=inf) < until_s <= now_s
 
     @property
     def is_over(self) -> bool:
@@ -208,7 +198,7 @@ class GoalChecker:
         for standing in self._standings:
             if isinstance(standing.goal, Always):
                 waits = standing.undecided and standing.goal.applies(self._now_s)
-                waits |= standing.awaits_calls(self._now_s)
+                waits |= standing.awaits_calls and not standing.is_over
             else:
                 waits = not standing.is_over
             if waits:
@@ -306,12 +296,18 @@ def _missing_in_late_calls(standing: _Standing, goal: Always, view: View) -> str
 
     A call may hang until the period is over, or until it has left the predicate's window.
     """
-    until_s = inf if goal.until is None else goal.until
+    until_s, standing.awaits_calls = inf if goal.until is None else goal.until, False
     for part in _about_calls(goal.predicate):
-        decided_s = min(decided_until_s(part, view), until_s)
-        end_s, standing.judged_s[part] = standing.judged_s.get(part, decided_s), decided_s
-        while end_s < decided_s:
-            end_s = min(end_s + max(part.over_s, 1), decided_s)
+        if (traffic := view.traffic.get(part.service)) is None:
+            continue
+        # A later call does not hang yet when the period ends, and a fault after that may strike it.
+        last_s = until_s - max(1, part.seconds if isinstance(part, FasterThan) else 0)
+        decided_s = traffic.decided_s - view.cluster.world.time + view.now_s
+        standing.awaits_calls |= decided_s < last_s and until_s <= view.now_s
+        end_s = standing.judged_s.get(part, decided_s)
+        judged_s = standing.judged_s[part] = min(decided_s, last_s)
+        while end_s < judged_s:
+            end_s = min(end_s + max(part.over_s, 1), judged_s)
             if end_s < decided_s or not goal.applies(view.now_s):
                 missing = part.missing(attrs.evolve(view, since_s=goal.after, until_s=end_s))
                 if missing and not isinstance(missing, Undecided):
