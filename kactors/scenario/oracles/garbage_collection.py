@@ -1,6 +1,6 @@
 """The oracle for garbage collection: exactly the objects without an owner are deleted."""
 
-from collections import OrderedDict
+from collections import OrderedDict, deque
 from typing import ClassVar, Final
 
 from kactors.actors import Actor
@@ -11,12 +11,20 @@ from kactors.api.requests import ApiRequest, ApiResponse
 from kactors.apiserver.authentication.user import User, service_account_user
 from kactors.apiserver.server import ApiServer
 from kactors.controllers.garbage_collector.controller import IGNORED
+from kactors.runtime.clock import NANOSECONDS
 from kactors.scenario.oracle import Oracle, Scene
 from kactors.scenario.runner.ground_truth import Change
 from kactors.scenario.why.objects import thing
 
 _COLLECTOR: Final = service_account_user("kube-system", "generic-garbage-collector").name
 _REMEMBERED: Final = 10_000
+#: So many deletions within this time show a backlog of the collector, whose rate is limited.
+_BUSY_DELETIONS: Final = 10
+_BUSY_NS: Final = 5 * NANOSECONDS
+_STILL_BUSY: Final = (
+    "the garbage collector was still at work when the run ended, so orphans were not checked: "
+    "give the scenario more converge_s"
+)
 
 
 class GarbageCollection(Oracle):
@@ -34,6 +42,7 @@ class GarbageCollection(Oracle):
         #: uid -> the object, for all that exist and have been seen to change.
         self._living: dict[str, Object] = {}
         self._deleted: OrderedDict[tuple[str, str, str], Object] = OrderedDict()
+        self._deletions_ns: deque[int] = deque(maxlen=_BUSY_DELETIONS)
         scene.truth.on_change.append(self._on_change)
         scene.cluster.observer.on_made.append(self._on_actor_created)
 
@@ -57,6 +66,7 @@ class GarbageCollection(Oracle):
     def _check_delete_request(self, user: User, request: ApiRequest, response: ApiResponse) -> None:
         if request.verb != "delete" or response.code >= 300 or user.name != _COLLECTOR:
             return
+        self._deletions_ns.append(self.scene.now_ns)
         qualified = f"{request.resource}.{request.group}"  # if two groups have that plural
         resource = qualified if qualified in self.scene.truth.names() else request.resource
         key = (resource, request.namespace, request.name)
@@ -80,7 +90,12 @@ class GarbageCollection(Oracle):
 
     def finish(self, *, converged: bool) -> None:
         """Check for objects whose owners are gone, and whose deletion has not begun."""
-        if converged and (text := self._orphan_text()):
+        if not converged or not (text := self._orphan_text()):
+            return
+        since_ns = self.scene.now_ns - _BUSY_NS
+        if sum(at_ns > since_ns for at_ns in self._deletions_ns) == _BUSY_DELETIONS:
+            self.scene.limits_met.append(_STILL_BUSY)
+        else:
             self.object_to("an orphan is left", text[0].upper() + text[1:])
 
     def _orphan_text(self) -> str:

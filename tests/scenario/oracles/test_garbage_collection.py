@@ -125,6 +125,21 @@ def test_a_run_goes_on_while_the_collector_has_work_left(stage: Deleting) -> Non
     assert not stage.oracle.waits()
 
 
+@pytest.mark.parametrize(
+    ("deletions", "idle_s", "is_busy"), [(10, 0, True), (9, 0, False), (10, 6, False)]
+)
+def test_a_collector_that_is_still_at_work_is_not_blamed_for_an_orphan(
+    stage: Deleting, deletions: int, idle_s: int, is_busy: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    stage.delete(owner())
+    for _ in range(deletions):
+        stage.deleted_by(COLLECTOR)
+    monkeypatch.setattr(type(stage.scene), "now_ns", stage.scene.now_ns + idle_s * 10**9)
+    stage.oracle.finish(converged=True)
+
+    assert (len(stage.scene.limits_met), len(stage.findings)) == (is_busy, not is_busy)
+
+
 def custom_orphan(stage: Stage) -> Object:
     """Define a kind with the plural ``pods``, and return an object of it with the pod's name."""
     version = {"name": "v1", "served": True, "storage": True}
