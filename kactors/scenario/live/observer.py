@@ -75,6 +75,10 @@ class LiveTruth:
         """Return all watched resources."""
         return tuple(resource for resource in REGISTRY if resource.plural in self._objects)
 
+    def names(self) -> tuple[str, ...]:
+        """Return the names of all watched resources."""
+        return tuple(self._objects)
+
     async def follow(self, informers: SharedInformerFactory, named: Collection[str] = ()) -> None:
         """Start to watch the usual resources and the named ones; return when they were read."""
         for resource in dict.fromkeys((*_RESOURCES, *named)):

@@ -4,10 +4,14 @@ from collections.abc import Callable
 from types import SimpleNamespace
 from typing import Any
 
+import pytest
+
 from kactors.api.objects import Object
 from kactors.cluster.live.events import Seen
 from kactors.runtime import sim
-from kactors.scenario.live.observer import LiveObserver
+from kactors.scenario import Gone
+from kactors.scenario.errors import InvalidScenario
+from kactors.scenario.live.observer import LiveObserver, LiveTruth
 
 SECOND = 1_000_000_000
 
@@ -46,6 +50,12 @@ def test_a_leader_ends_with_its_host_although_its_lease_lasts() -> None:
     assert observer.scheduler_leader() is None
     truth.renewed = "2026-01-01T00:00:20.000000Z"
     assert observer.scheduler_leader() == "m2"
+
+
+def test_a_kind_in_place_of_its_resource_is_refused() -> None:
+    view: Any = SimpleNamespace(truth=LiveTruth(lambda: 0))
+    with pytest.raises(InvalidScenario, match="give the plural in lower case"):
+        Gone("Pod").missing(view)
 
 
 class Cluster:
