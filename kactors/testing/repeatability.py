@@ -67,7 +67,7 @@ def check_repeatable(simulate: Callable[..., object], *args: Any, processes: int
         raise error
 
 
-def _job(simulate: Any, args: tuple[Any, ...]) -> tuple[list[str], str, str, str, bytes]:
+def _job(simulate: Any, args: tuple[Any, ...]) -> tuple[str, str, str, bytes]:
     """Return what a fresh process needs to know to call a function."""
     module = sys.modules.get(getattr(simulate, "__module__", ""))
     name, file = getattr(simulate, "__name__", ""), getattr(module, "__file__", None)
@@ -83,19 +83,20 @@ def _job(simulate: Any, args: tuple[Any, ...]) -> tuple[list[str], str, str, str
             f"the arguments of {name} cannot be sent to a fresh process ({error}): pass plain "
             "values, such as the seed"
         ) from None
-    return sys.path, module.__name__, file, name, arguments
+    return module.__name__, file, name, arguments
 
 
 def _run_elsewhere(job: tuple[Any, ...], hash_seed: str) -> TracedRun:
     with tempfile.TemporaryDirectory() as folder:
         file = Path(folder, "run")
         file.write_bytes(pickle.dumps(job))
-        start = (
-            "import pickle, sys; job = pickle.load(open(sys.argv[1], 'rb')); sys.path[:] = job[0]\n"
-            f"from {__name__} import run_job; run_job(sys.argv.pop(), *job[1:])"
+        start = (  # the path comes first, since -c lets the user's files hide standard modules
+            "import sys; sys.path[:], sys.argv[2:] = sys.argv[2:], []\n"
+            "import pickle; job = pickle.load(open(sys.argv[1], 'rb'))\n"
+            f"from {__name__} import run_job; run_job(sys.argv.pop(), *job)"
         )
         done = subprocess.run(  # noqa: S603 - this interpreter, and our own code
-            [sys.executable, "-c", start, str(file)],
+            [sys.executable, "-c", start, str(file), *sys.path],
             env=os.environ | {"PYTHONHASHSEED": hash_seed},
             stdin=subprocess.DEVNULL,
             capture_output=True,
@@ -104,7 +105,7 @@ def _run_elsewhere(job: tuple[Any, ...], hash_seed: str) -> TracedRun:
         )
         run = pickle.loads(file.read_bytes())  # noqa: S301 - written by our own process
     if not isinstance(run, TracedRun):
-        raise ValueError(f"a fresh process could not run {job[3]}:\n{done.stderr[-2000:]}")  # noqa: TRY004 - not a wrong type
+        raise ValueError(f"a fresh process could not run {job[2]}:\n{done.stderr[-2000:]}")  # noqa: TRY004 - not a wrong type
     return run
 
 

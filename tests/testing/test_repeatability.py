@@ -139,8 +139,13 @@ check_repeatable(simulate, 1)
 
 
 @pytest.mark.slow
-def test_a_script_with_asyncio_can_be_checked(tmp_path: Path) -> None:
+def test_a_script_with_asyncio_can_be_checked_from_any_folder(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     (tmp_path / "script.py").write_text(SCRIPT)
+    (tmp_path / "other").mkdir()
+    (tmp_path / "other" / "struct.py").write_text("")
+    monkeypatch.chdir(tmp_path / "other")
 
     done = subprocess.run(
         [sys.executable, tmp_path / "script.py"], capture_output=True, text=True, check=False
