@@ -46,6 +46,7 @@ def test_every_kind_is_felt_and_survived(kind: Kind) -> None:
     assert count.armed == 2
     assert count.fired >= 1
     assert count.felt >= 1
+    assert kind not in world.tally.silent
 
 
 def test_every_target_finds_somebody() -> None:

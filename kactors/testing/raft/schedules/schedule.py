@@ -317,3 +317,8 @@ class Tally:
     """A `Count` for each kind of fault."""
 
     counts: dict[Kind, Count] = attrs.field(factory=lambda: {kind: Count() for kind in Kind})
+
+    @property
+    def silent(self) -> tuple[Kind, ...]:
+        """The kinds that never had an effect."""
+        return tuple(kind for kind, count in self.counts.items() if not count.felt)
