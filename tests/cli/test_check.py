@@ -146,13 +146,13 @@ def test_a_malformed_history_exits_2(tmp_path: Path, history: str, found: str) -
     assert f"history.jsonl: {found}" in result.output
 
 
-@pytest.mark.slow
 def test_a_limit_of_zero_does_not_depend_on_the_speed_of_the_machine(tmp_path):
     result = run(tmp_path, text(GOOD), "--max-time=0")
 
     assert result.output == "unknown: the time limit ended while the history was being read\n"
 
 
+@pytest.mark.slow
 def test_the_time_limit_counts_reading(tmp_path: Path) -> None:
     """A history that takes longer to read is of unknown consistency."""
     line = '{"client":"a","op":"put","key":"k","value":"1","call":1,"return":2}\n'
