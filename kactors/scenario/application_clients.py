@@ -165,10 +165,11 @@ class History:
         self.operations.append(begun)
         try:
             yield pending
-        except _MISTAKES:
-            raise
-        except Exception as problem:  # noqa: BLE001 - each library has errors of its own
-            self.failures[index] = f"{type(problem).__name__}: {problem}", self._now_ns()
+        except BaseException as problem:  # a cancellation ends the operation, too
+            text = f"{type(problem).__name__}: {problem}".removesuffix(": ")
+            self.failures[index] = text, self._now_ns()
+            if isinstance(problem, _MISTAKES) or not isinstance(problem, Exception):
+                raise
         else:
             self.operations[index] = attrs.evolve(
                 begun,

@@ -2,6 +2,7 @@
 
 import asyncio
 import time  # noqa: TID251 - in clients, it is the virtual clock
+from contextlib import suppress
 from urllib.request import urlopen
 
 import attrs
@@ -80,6 +81,20 @@ def patient(history):
 def test_a_gap_includes_the_waits_for_long_timeouts(run):
     _, (row,) = run(Clients(patient))
     assert (row.calls, row.served, round(row.longest_gap_s)) == (3, 1, 32)
+
+
+async def impatient(history):
+    for seconds in (5, 0):
+        with suppress(TimeoutError):
+            async with asyncio.timeout(1):
+                with history.operation(Get("nothing")):
+                    await asyncio.sleep(seconds)
+
+
+@pytest.mark.slow
+def test_a_cancelled_operation_does_not_wait_until_the_end_of_the_run(run):
+    _, (row,) = run(Clients(impatient))
+    assert (row.served, round(row.longest_gap_s), row.problems) == (1, 1, {"CancelledError": 1})
 
 
 def forgetful(history):
