@@ -26,7 +26,7 @@ from kactors.scenario.campaigns.seed_runs import run_file
 from kactors.scenario.errors import BrokenFile
 from kactors.scenario.runner.convergence import core_of
 from kactors.scenario.runner.outcome import Outcome
-from kactors.scenario.runner.run import Options, prepare, resume, run
+from kactors.scenario.runner.run import Options, is_alike_until, prepare, resume, run
 from kactors.scenario.runner.run_environment import SHARED, RunEnvironment, beginning_of
 from kactors.search.campaign import Run
 from tests.scenario.tiny import QUICK_LINES, quick, tiny
@@ -95,6 +95,11 @@ def test_what_begins_in_another_way_gets_a_cluster_of_its_own() -> None:
     with Branches() as branches:
         made(branches, 1)
         assert made(branches, SHARED).digest == by_itself(SHARED).digest
+
+
+def test_a_script_without_faults_is_no_branch_of_one_with_later_faults() -> None:
+    scenario = tiny(script=[Scale("web", replicas=count, at_s=0) for count in (3, 1)])
+    assert not is_alike_until(1, scenario, attrs.evolve(scenario, faults=FaultPlan()))
 
 
 def test_a_cluster_that_never_came_up_is_objected_to_in_every_branch() -> None:

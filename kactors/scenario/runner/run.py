@@ -254,6 +254,8 @@ def is_alike_until(at_s: int, scenario: Scenario, other: Scenario) -> bool:
     return (
         plans[0] == plans[1]
         and seeds[0] == seeds[1]
+        # Even faults that are still to come make steps wait for each other.
+        and (not scenario.script or bool(scenario.plan) == bool(other.plan))
         and all(getattr(scenario, name) == getattr(other, name) for name in _ALIKE)
     )
 
