@@ -178,6 +178,12 @@ def test_a_step_does_not_overtake_one_that_a_fault_holds_up() -> None:
     assert [step.summary for step in outcome.timeline.steps] == ["Cordon n1", "Uncordon n1"]
 
 
+@pytest.mark.parametrize(("cut_s", "for_s", "uncordon_s"), [(0.5, 9, 5), (1.2, 40, 25)])
+def test_a_drain_that_a_fault_holds_up_does_not_undo_an_uncordon(cut_s, for_s, uncordon_s) -> None:
+    fault = Isolate("admin", start=At(cut_s), end=For(for_s))
+    after_outage(Drain("n1", at_s=1), Uncordon("n1", at_s=uncordon_s), fault=fault)
+
+
 def test_a_step_is_not_refused_for_lack_of_an_object_that_a_fault_has_delayed() -> None:
     pod = plain("Pod", "probe") | {"spec": {"containers": [{"name": "probe", "image": "probe:1"}]}}
     pod["metadata"]["namespace"] = "shop"
@@ -187,6 +193,17 @@ def test_a_step_is_not_refused_for_lack_of_an_object_that_a_fault_has_delayed() 
         Delete("old", kind="things.example.com", at_s=7),
         fault=Bounce("m1", start=At(0.5), end=For(20)),
     )
+
+
+def test_a_step_does_not_hold_up_the_one_that_creates_what_it_lacks() -> None:
+    spec = {"serviceAccountName": "probe", "containers": [{"name": "probe", "image": "probe:1"}]}
+    script = (
+        Apply(plain("Pod", "probe") | {"spec": spec}, at_s=1),
+        Apply(plain("ServiceAccount", "probe"), at_s=1),
+        Scale("db", replicas=2, at_s=1),
+        Apply(deployment("db", 1), at_s=2),
+    )
+    assert [step.done for step in branched(quick(script=script)).timeline.steps] == [True] * 4
 
 
 def test_helm_waits_for_a_hook_through_an_outage_of_the_control_plane() -> None:

@@ -6,12 +6,13 @@ from itertools import takewhile
 
 from kactors import classes
 from kactors.actors.errors import RequestError
-from kactors.api.errors import ApiError, BadRequest, Forbidden, Invalid, UnknownKind
+from kactors.api.errors import ApiError, BadRequest, Forbidden, Invalid, NotFound, UnknownKind
 from kactors.api.meta import annotations_of, name_of
 from kactors.api.objects import Object
 from kactors.api.redaction import Redactor
 from kactors.apiserver.storage import ETCD_ERRORS
 from kactors.client.errors import ClientError
+from kactors.client.rest import Client
 from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
 from kactors.runtime import Event, move_on_after, open_nursery, sleep
 from kactors.scenario.errors import InvalidScenario, StepFailed
@@ -23,13 +24,15 @@ from kactors.scenario.script.helm import HelmFailed, HelmUpgrade
 from kactors.scenario.script.hooks import phases_of
 from kactors.scenario.script.node_steps import DrainInTurn, drain_in_turn
 from kactors.scenario.script.release_client import Failure
-from kactors.scenario.script.steps import Apply, Drain, Exec, step_text
+from kactors.scenario.script.steps import Apply, Cordon, Drain, Exec, evict_pods, step_text
 
 #: Permanent errors: the scenario's request is invalid.
 _WRONG = (BadRequest, Forbidden, Invalid, UnknownKind)
 _PASSING = (ApiError, ClientError, RequestError, *ETCD_ERRORS)
 #: The steps that take their time even without faults.
 _LASTING = (Drain, Exec, HelmUpgrade)
+#: A controller creates this account, so only a fault keeps it from existing.
+_NO_DEFAULT_ACCOUNT = 'serviceaccount "default" not found'
 _PAUSE_S = 1.0
 _EARLY_REFUSALS = 3
 _SHOWN_MAX = 400
@@ -131,7 +134,8 @@ class Administrator:
 
         Args:
             in_order: whether a step waits for earlier ones with an object of the same name.
-                Faults could let it overtake them, so then it waits for all but the lasting ones.
+                Faults could let it overtake them, so then it waits in any case: for the cordon of
+                a `Drain`, but not for other lasting steps, nor for those that lack an object.
         """
         steps = tuple(script)
         self.pending += len(steps)
@@ -145,24 +149,27 @@ class Administrator:
                 names = map(name_of, step.manifests if isinstance(step, Apply) else ())
                 ends = dict.fromkeys(filter(None, (_name_of(step), *names)), ended := Event())
                 earlier = [latest[name] for name in ends if name in latest]
-                if in_order or (self.has_faults and not isinstance(step, _LASTING)):
+                is_awaited = type(step) is Drain or not isinstance(step, _LASTING)
+                if in_order or (self.has_faults and is_awaited):
                     latest |= ends
-                nursery.start_soon(self._perform_in_turn, step, earlier, ended)
+                nursery.start_soon(self._perform_in_turn, step, earlier, ended, in_order)
 
-    async def _perform_in_turn(self, step: AnyStep, earlier: list[Event], ended: Event) -> None:
+    async def _perform_in_turn(
+        self, step: AnyStep, earlier: list[Event], ended: Event, in_order: bool
+    ) -> None:
         """Perform a step at its time, but not before the ends of earlier ones."""
         await sleep(step.at_s)
         for event in earlier:
             if not event.is_set():
                 await event.wait()
-        await self._perform(step)
+        await self._perform(step, Event() if in_order else ended)
         ended.set()
 
-    async def _perform(self, step: AnyStep) -> None:
-        """Perform a step, with retries, and record it."""
+    async def _perform(self, step: AnyStep, passable: Event) -> None:
+        """Perform and record a step; set ``passable`` if later ones need not wait for its end."""
         begun_s = self._clock.now_s
         shown, mask = step_text(step, self._redactor), self._redactor.mask
-        attempt = self._attempt_of(step)
+        attempt = self._attempt_of(step, passable)
         tries, refusals, done = 0, 0, False
         text = f"it had not ended after its patience of {step.patience_s:g} s, which you can raise"
         with move_on_after(step.patience_s):
@@ -176,7 +183,7 @@ class Administrator:
                         self.helm_failures += failure.failures
                     break
                 except _WRONG as refusal:
-                    text = str(refusal)
+                    text, is_lacking = str(refusal), _names_missing_object(refusal)
                     refusals += not self._follows_unfinished_apply(step)
                     if not (
                         _may_be_early(step, refusal, refusals)
@@ -186,10 +193,12 @@ class Administrator:
                         self._refuse(step, shown, text)
                         break
                 except _PASSING as problem:
-                    text = str(problem)
+                    text, is_lacking = str(problem), isinstance(problem, NotFound)
                 else:
                     done, text = True, output if isinstance(output, str) else ""
                     break
+                if is_lacking and not self._follows_unfinished_apply(step):
+                    passable.set()  # a later step may create the object
                 self.problems[step.summary] = mask(text)
                 await sleep(_PAUSE_S)
         self.problems.pop(step.summary, None)
@@ -237,18 +246,29 @@ class Administrator:
         )
         return self.has_faults or is_repeated
 
-    def _attempt_of(self, step: AnyStep) -> Callable[[], Awaitable[str | None]]:
+    def _attempt_of(self, step: AnyStep, passable: Event) -> Callable[[], Awaitable[str | None]]:
         """Return a function that tries a step once, always with the same client."""
         if isinstance(step, EtcdStep):
             return partial(step.perform, self._cluster.etcd_client())
         client = self._cluster.client(on_warning=partial(self._warned, step))
         if type(step) is DrainInTurn:  # a new beginning would leave a later node cordoned
             return partial(drain_in_turn, client, list(step.nodes))
+        if type(step) is Drain:
+            return partial(_drain, client, step.node, Event(), passable)
         return partial(step.perform, client)
 
     def _warned(self, step: AnyStep, warning: str) -> None:
         if warning.startswith("unknown field"):
             self.ignored_fields.setdefault(repr(step), self._redactor.mask(warning))
+
+
+async def _drain(client: Client, node: str, cordoned: Event, passable: Event) -> None:
+    """Try a `Drain`; it cordons only once, since a repetition could undo a later `Uncordon`."""
+    if not cordoned.is_set():
+        await Cordon(node, at_s=0).perform(client)
+        cordoned.set()
+        passable.set()
+    await evict_pods(client, node)
 
 
 def _by_time(script: Iterable[AnyStep]) -> list[AnyStep]:
@@ -266,9 +286,14 @@ def _may_be_early(step: AnyStep, refusal: Exception, refusals: int) -> bool:
         earlier = takewhile(lambda manifest: manifest.get("kind") != refusal.kind, manifests)
         named = texts_in([manifest.get("spec") for manifest in earlier])
         return refusals < _EARLY_REFUSALS or refusal.kind in filter(None, named)
-    if 'serviceaccount "default" not found' in str(refusal):  # its controller may be down
-        return True
-    return refusals < _EARLY_REFUSALS and isinstance(refusal, Forbidden) and "found" in str(refusal)
+    is_early = refusals < _EARLY_REFUSALS and _names_missing_object(refusal)
+    return is_early or _NO_DEFAULT_ACCOUNT in str(refusal)
+
+
+def _names_missing_object(refusal: Exception) -> bool:
+    """Return whether admission misses an object that the script has to create."""
+    text = str(refusal)
+    return isinstance(refusal, Forbidden) and "found" in text and _NO_DEFAULT_ACCOUNT not in text
 
 
 def _name_of(step: AnyStep) -> str:

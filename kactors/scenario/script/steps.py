@@ -359,24 +359,30 @@ class Drain(_OfNode):
         arrives later stays on the node.
         """
         await _set_unschedulable(client, self.node, unschedulable=True)
-        pods, on_node = client.resource("pods"), f"spec.nodeName={self.node}"
-        listed = await pods.list(field_selector=on_node)
-        uids = {uid_of(pod) for pod in listed.items if not _stays_on_node(pod)}
-        while left := [pod for pod in listed.items if uid_of(pod) in uids]:
-            evicted = [await self._evict(client, pod) for pod in left if not is_being_deleted(pod)]
-            await sleep(_LOOK_AGAIN_S if all(evicted) else _EVICT_AGAIN_S)
-            listed = await pods.list(field_selector=on_node)
+        await evict_pods(client, self.node)
 
-    async def _evict(self, client: Client, pod: Object) -> bool:
-        """Evict a pod; return whether it is being deleted."""
-        options = {"preconditions": {"uid": uid_of(pod)}}
-        try:
-            await client.resource("pods").evict(name_of(pod), namespace_of(pod), options=options)
-        except (NotFound, Conflict):
-            return True  # it is gone, or has been replaced
-        except TooManyRequests:
-            return False
-        return True
+
+async def evict_pods(client: Client, node: str) -> None:
+    """Carry out the part of a `Drain` that follows the cordon."""
+    pods, on_node = client.resource("pods"), f"spec.nodeName={node}"
+    listed = await pods.list(field_selector=on_node)
+    uids = {uid_of(pod) for pod in listed.items if not _stays_on_node(pod)}
+    while left := [pod for pod in listed.items if uid_of(pod) in uids]:
+        evicted = [await _evict(client, pod) for pod in left if not is_being_deleted(pod)]
+        await sleep(_LOOK_AGAIN_S if all(evicted) else _EVICT_AGAIN_S)
+        listed = await pods.list(field_selector=on_node)
+
+
+async def _evict(client: Client, pod: Object) -> bool:
+    """Evict a pod; return whether it is being deleted."""
+    options = {"preconditions": {"uid": uid_of(pod)}}
+    try:
+        await client.resource("pods").evict(name_of(pod), namespace_of(pod), options=options)
+    except (NotFound, Conflict):
+        return True  # it is gone, or has been replaced
+    except TooManyRequests:
+        return False
+    return True
 
 
 def _stays_on_node(pod: Object) -> bool:
