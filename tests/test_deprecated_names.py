@@ -123,7 +123,11 @@ def test_every_alias_leads_somewhere() -> None:
 
 @pytest.mark.parametrize(
     ("module", "old", "new"),
-    [("actors", "Restart", "RestartCondition"), ("checking", "Delete", "DeleteKey")],
+    [
+        ("actors", "Restart", "RestartCondition"),
+        ("checking", "Delete", "DeleteKey"),
+        ("testing.raft", "Fault", "RaftFault"),
+    ],
 )
 def test_a_star_import_brings_earlier_names_too(module: str, old: str, new: str) -> None:
     names: dict[str, object] = {}

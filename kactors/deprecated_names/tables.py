@@ -284,7 +284,12 @@ NAMES: Final[Mapping[str, Mapping[str, str]]] = {
     },
     "testing.etcd": {"Outcome": "EtcdOutcome", "minimise": "shrink"},
     "testing.maelstrom.workloads": {"LinearizableStore": "Registers"},
-    "testing.raft": {"Outcome": "RaftOutcome", "Refused": "CommandRefused", "minimise": "shrink"},
+    "testing.raft": {
+        "Fault": "RaftFault",
+        "Outcome": "RaftOutcome",
+        "Refused": "CommandRefused",
+        "minimise": "shrink",
+    },
     "testing.raft.adapters.answers": {"Refused": "CommandRefused"},
     "testing.raft.schedules.fault_scripts": {"DANCES": "FAULT_SCRIPTS", "Dance": "FaultScript"},
     "testing.stores.ready_made": {"EtcdClient": "EtcdGatewayClient"},
