@@ -150,6 +150,7 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
             ]
             logs = {name: _last_lines(program.output) for name, program in programs.items()}
             faults, limits = injector.counts(), tuple(world.simulation.limits_met)
+            limits += tuple(text for program in programs.values() for text in program.limits())
             assertions = world.simulation.unhandled.assertions()
         history = tuple(clients.history)
         violations, own_limits = self._judge(clients, exits)

@@ -241,3 +241,11 @@ def test_the_replay_files_of_published_bugs_fit_their_stores(store_file, replay,
 
     assert set(stored.plan.hosts()) <= set(store.members)
     assert {step.operation for step in stored.steps} <= set(store.operations)
+
+
+@pytest.mark.slow
+def test_a_limit_that_a_member_meets_is_reported(tmp_path):
+    (server := tmp_path / "server.py").write_text("import time; time.sleep(1000)")
+    subject, _ = in_memory(f"python3 {server}", environment={"TZ": "Asia/Tokyo"})
+
+    assert "has the variable TZ" in subject.run(schedule()).limits[0]
