@@ -34,8 +34,8 @@ from kactors.whatif.scheduling import (
     Placement,
     SchedulerFactory,
     place,
-    released,
     scheduler_of,
+    successor_of,
     unattempted,
 )
 from kactors.whatif.selection import nodes_of, workload_of
@@ -129,7 +129,7 @@ def _replacements(
     for pod in evicted if taint_key == UNREACHABLE else ():
         terminating = {"uid": f"{uid_of(pod)}-", "deletionTimestamp": format_time(0)}
         staying.append(replaced(pod, pod["metadata"] | terminating, "metadata"))
-    successors = [released(pod) for pod in evicted if owner_kind(pod)]
+    successors = [successor_of(pod) for pod in evicted if owner_kind(pod)]
     core = scheduler(left, pods=[*staying, *successors])
     for pod in successors:
         places[key_of(pod)] = Placement(key_of(pod), reason=unattempted(core, pod))

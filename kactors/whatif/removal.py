@@ -31,7 +31,7 @@ from kactors.whatif.assumptions import Assumptions
 from kactors.whatif.budgets import Budgets, is_ready, movable_pods, owner_kind
 from kactors.whatif.comparison import measured
 from kactors.whatif.reports import DrainReport, EvictedPod, EvictionReport, OutageReport
-from kactors.whatif.scheduling import released, scheduler_factory
+from kactors.whatif.scheduling import scheduler_factory, successor_of
 from kactors.whatif.selection import find_pod, is_master, nodes_of
 from kactors.whatif.simulation import Progress
 from kactors.whatif.table import Table
@@ -109,7 +109,7 @@ def _try_to_empty(
         trial.take(pod)
     moved: list[Object] = []
     for pod in leaving:
-        successor, placement = trial.put(released(pod))
+        successor, placement = trial.put(successor_of(pod))
         if not placement.node:
             for moved_pod in moved:
                 trial.take(moved_pod)
@@ -258,7 +258,7 @@ def evicted(cluster: DumpedCluster, named: Sequence[str], namespace: str) -> Evi
         else:
             completed = assumptions.completed(pod)
             trial.take(completed)
-            _, placed = trial.put(released(completed))
+            _, placed = trial.put(successor_of(completed))
             evicted.append(EvictedPod(key, here, placed.node, placed.reason))
             nodes[key] = placed.node
     there = {key: node for key, node in nodes.items() if node}

@@ -114,6 +114,12 @@ def released(pod: Object) -> Object:
     return {**pod, "metadata": metadata, "spec": spec, "status": {"phase": "Pending", **new_status}}
 
 
+def successor_of(pod: Object) -> Object:
+    """Return the replacement of an evicted pod, whose new ephemeral volumes may be on any node."""
+    volumes = [one for one in pod["spec"].get("volumes") or () if one.get("ephemeral") is None]
+    return replaced(released(pod), volumes, "spec", "volumes")
+
+
 def place(core: SchedulerCore, pods: Mapping[str, Object]) -> Iterator[Placement]:
     """Yield the placement of every queued pod.
 
@@ -151,7 +157,7 @@ def place(core: SchedulerCore, pods: Mapping[str, Object]) -> Iterator[Placement
                     reason = f"it is evicted for {key}"
                     yield Placement(key_of(victim), reason=reason, evicted_for=key)
                     continue
-                successor = replaced(released(victim), f"{uid_of(victim)}+", "metadata", "uid")
+                successor = replaced(successor_of(victim), f"{uid_of(victim)}+", "metadata", "uid")
                 evicted_for[uid_of(successor)] = key
                 core.pod_changed(None, successor, now_ns)
         again = [

@@ -435,3 +435,19 @@ CORDON = {"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule"}
 )
 def test_advice_is_necessary_and_sufficient(items: list[Object], advice: str) -> None:
     assert cluster_of(*items).explain("a").conclusion.splitlines()[1] == f"  - {advice}"
+
+
+def test_a_successor_is_not_tied_to_the_ephemeral_volume_of_an_evicted_pod() -> None:
+    volume = {"name": "tmp", "ephemeral": {"volumeClaimTemplate": {"spec": CLAIM_SPEC}}}
+    owner = {"kind": "Pod", "name": "web-0", "uid": "uid-web-0", "controller": True}
+    metadata = BOUND_CLAIM["metadata"] | {"name": "web-0-tmp", "ownerReferences": [owner]}
+    here = {"key": "kubernetes.io/hostname", "operator": "In", "values": ["east-1"]}
+    local = {"required": {"nodeSelectorTerms": [{"matchExpressions": [here]}]}}
+    cluster = cluster_of(
+        *NODES,
+        pod("web-0", "east-1", "web", volumes=[volume]),
+        BOUND_CLAIM | {"metadata": metadata},
+        replaced(FREE_VOLUME, local, "spec", "nodeAffinity"),
+    )
+
+    assert forecast.drain(cluster.dump, "east-1").moves == {"shop/web-0": "west-1"}
