@@ -128,6 +128,25 @@ def test_leaders_that_rare_heartbeats_depose_need_not_catch_up(number: int) -> N
     assert "with heartbeats as rare as elections" in outcome.limits[0]
 
 
+@pytest.mark.slow
+def test_rare_heartbeats_do_not_excuse_a_leader_that_has_lasted() -> None:
+    class Stubborn(MINIMAL.Node):
+        def answer_append(self, leader, term, before, before_term, entries, commit):
+            own = self.entry(before + 1)
+            if term == self.term and entries and own and own != entries[0]:
+                self.role = MINIMAL.Role.FOLLOWER
+                self.wait_again()
+            else:
+                super().answer_append(leader, term, before, before_term, entries, commit)
+
+    class NeverTruncates(Smallest):
+        start = staticmethod(Stubborn)
+
+    outcome = run(nth_schedule(0, 92, NeverTruncates, AIMED), NeverTruncates)
+
+    assert "reach the same state" in outcome.violation.invariant
+
+
 def test_a_failure_of_an_adapter_without_a_name_and_descriptions_can_be_read() -> None:
     """The base class names the implementation, and shows the parts of messages that are tuples."""
 

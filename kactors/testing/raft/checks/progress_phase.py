@@ -22,9 +22,9 @@ from kactors.testing.raft.adapters.protocol import Capability, Change, Members
 from kactors.testing.raft.adapters.traits import Trait
 from kactors.testing.raft.checks.configurations import History, has_quorum, members_of
 from kactors.testing.raft.checks.recovery_phase import (
+    Tenures,
     compare_configurations,
     end_slowness,
-    excuse_rare_heartbeats,
     hears_in_time,
     heartbeat_ns,
     open_term,
@@ -201,8 +201,10 @@ class ProgressPhase:
         world, term, backlog_ns = self._world, self._term(), self._backlog_ns()
         limit_ns = world.now_ns + _PATIENCE * self._timeout_ns + 4 * backlog_ns + world.sync_left_ns
         state, since_ns, is_asked = None, 0, False
+        tenures = Tenures(world, self._backlog_ns)
         while not is_reached():
             leader = self._leader()
+            tenures.note(leader)
             if state != (self._term(), leader):
                 state, since_ns, is_asked = (self._term(), leader), world.now_ns, False
             if not self._is_prompt:
@@ -215,7 +217,7 @@ class ProgressPhase:
             is_late = self._is_timed and world.now_ns > since_ns + bound_ns + backlog_ns
             if is_late or world.now_ns > limit_ns:
                 if goal in (Progress.COMMITS, Progress.CATCHES_UP):
-                    excuse_rare_heartbeats(world, goal, term)
+                    tenures.excuse(goal, term)
                 waited = (world.now_ns - since_ns) // self._timeout_ns if is_late else _PATIENCE
                 text = f"{problem} in {waited} election timeouts"
                 if leader is None and not any(process.leads for process in world.running):

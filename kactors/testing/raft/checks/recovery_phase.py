@@ -80,16 +80,34 @@ def heartbeat_ns(world: "World") -> int:
     return max(world.knobs.heartbeat_ticks, own_ticks) * world.knobs.tick_ms * _MS
 
 
-def excuse_rare_heartbeats(world: "World", goal: str, term: int) -> None:
-    """End the check with a warning if the knobs may have deposed the leaders since ``term``.
+class Tenures:
+    """Notes whether any leader has lasted for the time that the members need to catch up.
 
     Each new leader steps back through its log anew, which may take a heartbeat for each entry.
     """
-    is_deposed = sum(led > term for led in world.observer.leaders) > 1
-    if is_deposed and not hears_in_time(world) and Trait.PROMPT not in world.rulebook.traits:
-        text = "with heartbeats as rare as elections, no leader lasted until the members caught up"
-        world.limits[f"the liveness of some runs was not checked: {text}"] = None
-        raise Ignored(Violation(goal, text, 0))
+
+    def __init__(self, world: "World", backlog_ns: Callable[[], int]) -> None:
+        self._world, self._backlog_ns = world, backlog_ns
+        self._term = self._due_ns = 0
+        self._has_lasted = False
+
+    def note(self, leader: "Process | None") -> None:
+        """Record the present leader."""
+        world = self._world
+        term = leader.view.term if leader is not None and leader.view is not None else 0
+        if term != self._term:
+            self._term, self._due_ns = term, world.now_ns + self._backlog_ns() + world.sync_left_ns
+        self._has_lasted |= bool(term) and world.now_ns > self._due_ns
+
+    def excuse(self, goal: str, term: int) -> None:
+        """End the check with a warning if the knobs may have deposed the leaders since ``term``."""
+        world = self._world
+        is_deposed = not self._has_lasted and sum(led > term for led in world.observer.leaders) > 1
+        if is_deposed and not hears_in_time(world) and Trait.PROMPT not in world.rulebook.traits:
+            world.check_logs()
+            text = "with heartbeats as rare as elections, no leader lasted until all had caught up"
+            world.limits[f"the liveness of some runs was not checked: {text}"] = None
+            raise Ignored(Violation(goal, text, 0))
 
 
 def _state_of(process: "Process") -> str:
@@ -202,11 +220,13 @@ class RecoveryPhase:
         end_ns = (
             world.now_ns + _PATIENCE * self.timeout_ns + self._backlog_ns() + world.sync_left_ns
         )
+        tenures = Tenures(world, self._backlog_ns)
         while not reached():
+            leader = world.leader()
+            tenures.note(leader)
             if world.now_ns >= end_ns:
                 if goal in (Goal.SERVES, Goal.SETTLES, Goal.CONVERGES):
-                    excuse_rare_heartbeats(world, goal, term)
-                leader = world.leader()
+                    tenures.excuse(goal, term)
                 text = "no member is the leader" if leader is None else problem(leader)
                 when = f"{_PATIENCE} election timeouts after the faults had ended"
                 report(world, goal, f"{text}, {when}")
