@@ -310,7 +310,7 @@ def test_a_correct_raft_passes_with_a_trait_less(trait, number):
 
 
 @pytest.mark.slow
-def test_a_raft_that_always_uses_leases_may_read_from_them():
+def test_a_raft_that_always_uses_leases_may_read_from_them_and_must_keep_them_after_a_restart():
     class Leasing(Ours):
         always_leases = True
 
@@ -318,7 +318,11 @@ def test_a_raft_that_always_uses_leases_may_read_from_them():
             knobs = attrs.evolve(seat.knobs, lease_reads=True)
             return super().start(attrs.evolve(seat, knobs=knobs))
 
-    assert broken_rule(Schedule(), Leasing()) is None
+    schedule = Schedule(faults=(Fault(Kind.BOUNCE_ALL), Fault(Kind.HINT, after_ms=5)))
+    assert broken_rule(schedule, Leasing()) is None
+
+    with edited(Edit("kactors.raft.check_quorum", "forgot_a_lease", "> 0", "< 0"))():
+        assert broken_rule(schedule, Leasing()) == Rule.PROTECTS.text
 
 
 def test_a_disk_without_a_snapshot_is_not_asked_for_its_metadata(monkeypatch):

@@ -189,7 +189,7 @@ class Process:
         world = self.world
         if self.rules is not None:
             self.rules.stopped()
-            if world.knobs.lease_reads:
+            if world.rulebook.has_leases:
                 left_ns = self.rules.elections.protection_ticks() * world.knobs.tick_ms * _MS
                 world.rulebook.leases_until_ns[self.member] = world.now_ns + left_ns
         self.core = None
