@@ -7,8 +7,11 @@ from click.testing import CliRunner
 
 from kactors.cli import maelstrom as command
 from kactors.cli.main import main
+from kactors.faults import At, Bounce, FaultPlan, For, Kill
+from kactors.faults.text import to_plain
+from kactors.search.replay_file import SavedFailure
 from kactors.testing.maelstrom.process import why_no_tracer
-from kactors.testing.maelstrom.source import find_program
+from kactors.testing.maelstrom.source import MaelstromSource, find_program
 from kactors.testing.maelstrom.workloads import WORKLOADS
 from kactors.testing.maelstrom.workloads.elements import TOPOLOGIES
 
@@ -37,6 +40,18 @@ def test_a_link_is_started_by_its_own_name() -> None:
     Path("python").symlink_to(EXAMPLES / "ids.py")
 
     assert find_program("./python") == str(Path.cwd() / "python")
+
+
+@pytest.mark.parametrize(("timing", "kind"), [({}, Kill), ({"timing": "varied"}, Bounce)])
+def test_a_bounce_that_was_saved_without_a_timing_keeps_all_writes(timing, kind) -> None:
+    """Release 0.2 saved Jepsen's kill in that way, which a node without fsync survives."""
+    period = {"start": At(1), "end": For(2)}
+    plan = to_plain(FaultPlan((Bounce("n0", **period),)))
+    fields = {"settings": {"workload": "echo", "command": ["true"], "plan": plan, **timing}}
+
+    _, settings = MaelstromSource.from_saved(SavedFailure(Path("echo.json"), fields), Path.cwd())
+
+    assert settings.plan == FaultPlan((kind("n0", **period),))
 
 
 @pytest.mark.parametrize(

@@ -10,7 +10,8 @@ import cattrs
 
 from kactors.errors import KactorsError
 from kactors.evidence.verdict import Judgement
-from kactors.faults import FaultPlan
+from kactors.faults import Bounce, FaultPlan, Kill
+from kactors.faults.fault import Fault
 from kactors.faults.text import from_plain, to_plain
 from kactors.search.replay_file import Explanation, SavedFailure, SubjectSource, relative_to_here
 from kactors.testing.maelstrom.report import as_text, log_lines, logs_of
@@ -61,6 +62,8 @@ class MaelstromSource(SubjectSource):
         settings = converter.structure(fields, Settings)
         if settings.workload not in WORKLOADS:
             raise ValueError(f"there is no workload {settings.workload!r}")
+        if "timing" not in fields and settings.plan:  # saved by 0.2, whose Bounce kept all writes
+            settings = attrs.evolve(settings, plan=FaultPlan(tuple(map(_as_kill, settings.plan))))
         program, *arguments = settings.command
         program = find_program(saved.other_subject or saved.locate(program))
         settings = attrs.evolve(settings, command=(program, *arguments))
@@ -71,6 +74,10 @@ class MaelstromSource(SubjectSource):
         text = as_text(outcome, 1, Judgement("violated" if outcome.problems else "held"))
         logs = log_lines(schedule) if outcome.problems else []
         return Explanation("\n".join((text, *logs)), logs=logs_of(schedule))
+
+
+def _as_kill(fault: Fault) -> Fault:
+    return Kill(**attrs.asdict(fault, recurse=False)) if type(fault) is Bounce else fault
 
 
 def find_program(program: str) -> str:
