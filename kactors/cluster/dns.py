@@ -6,6 +6,7 @@ belong to the bootstrap policy of the apiservers.
 
 from typing import Final
 
+from kactors.api.meta import labels_of, namespace_of
 from kactors.api.objects import Object
 from kactors.cluster.addresses import DNS_IP
 from kactors.node.dns.server import COREDNS
@@ -165,3 +166,8 @@ def _coredns_container() -> Object:
 def _config_volume() -> Object:
     item = {"key": "Corefile", "path": "Corefile"}
     return {"name": "config-volume", "configMap": {"name": COREDNS_NAME, "items": [item]}}
+
+
+def is_of_dns(obj: Object) -> bool:
+    """Return whether an object is the Deployment, the Service or a pod of CoreDNS."""
+    return namespace_of(obj) == _NAMESPACE and _LABELS.items() <= labels_of(obj).items()

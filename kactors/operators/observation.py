@@ -21,6 +21,7 @@ from kactors.api.redaction import Redactor
 from kactors.api.registry import REGISTRY
 from kactors.api.requests import ApiRequest, ApiWatch
 from kactors.cluster.addresses import APISERVER
+from kactors.cluster.dns import is_of_dns
 from kactors.cluster.stale_caches import accepts_any_age, client_host
 from kactors.faults.watcher import tag_of
 from kactors.faults.when import matches_address
@@ -263,9 +264,9 @@ class Observation:
         effect = _effect_of(change)
         fields = _fields_of(change) if effect == "changed" else ()
         write = self._cause_of(change, fields, at_s)
-        if change.resource == "leases" or LEADER_RECORD in annotations_of(obj):
+        if is_lock(change.resource, obj):
             if write is not None:
-                self._lease_s = _lease_seconds(obj) or self._lease_s
+                self._lease_s = lease_seconds(obj) or self._lease_s
         elif self._environment.is_up and change.resource not in _UNIMPORTANT:
             if (write is None and change.resource in _FOLLOWERS) or (
                 effect == "changed" and not fields
@@ -379,7 +380,7 @@ class Observation:
             any(
                 not is_terminal(pod)
                 for (namespace, name), pod in truth.objects("pods").items()
-                if namespace != "kube-system" and f"{namespace}/{name}" not in own_pods
+                if not is_of_dns(pod) and f"{namespace}/{name}" not in own_pods
             ),
         )
 
@@ -421,7 +422,12 @@ def _details_of(path: str, old: Any, new: Any) -> Iterator[str]:
         yield f"{'' if old else '+'}{path[1:]}"
 
 
-def _lease_seconds(lock: Object) -> float:
+def is_lock(resource: str, obj: Object) -> bool:
+    """Return whether an object is a Lease, or an older lock for the election of a leader."""
+    return resource == "leases" or LEADER_RECORD in annotations_of(obj)
+
+
+def lease_seconds(lock: Object) -> float:
     """Return the duration of a Lease, or of the record in an older lock; 0 if it has none."""
     with suppress(ValueError, TypeError, KeyError):
         record = lock.get("spec") or json.loads(annotations_of(lock)[LEADER_RECORD])

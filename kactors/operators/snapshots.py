@@ -12,6 +12,7 @@ from kactors.api.meta import annotations_of, is_being_deleted, labels_of, owner_
 from kactors.api.objects import Object, field
 from kactors.api.redaction import REDACTED, is_sensitive
 from kactors.api.registry import REGISTRY
+from kactors.cluster.dns import is_of_dns
 from kactors.operators.field_values import MARKER
 from kactors.scenario.assertions.predicates import Predicate
 from kactors.scenario.runner.convergence import unsettled
@@ -133,8 +134,7 @@ class Snapshots:
         is_derived = plural == "pods" and (owner_of_controller(obj) or {}).get("kind") in _WORKLOADS
         is_foreign = LEADER_RECORD in annotations_of(obj) or is_stand_in(obj)
         # CoreDNS has some of the values by which changes are traced, such as a priority class.
-        is_dns = key[0] == "kube-system" and labels_of(obj).get("k8s-app") == "kube-dns"
-        if is_derived or is_foreign or is_dns or is_being_deleted(obj):
+        if is_derived or is_foreign or is_of_dns(obj) or is_being_deleted(obj):
             return
         prefix = field(obj, "metadata", "generateName")
         title = thing(plural, key[0], f"{prefix}*" if prefix else key[1], obj)

@@ -10,7 +10,9 @@ from typing import Any, Final
 
 _RUNTIMES: Final = ("kactors.runtime.", "trio.", "asyncio.")
 #: These awaitables drive a coroutine or an asynchronous generator, but have no attribute for it.
-_WRAPPERS: Final = ("async_generator_asend", "async_generator_athrow", "coroutine_wrapper")
+_WRAPPERS: Final = (
+    "anext_awaitable", "async_generator_asend", "async_generator_athrow", "coroutine_wrapper",
+)  # fmt: skip
 
 
 def is_users(frame: FrameType) -> bool:
@@ -30,7 +32,7 @@ def is_users_module(namespace: Mapping[str, Any]) -> bool:
 def awaiting(coroutine: Any) -> Iterator[FrameType]:
     """Yield the frames of a suspended coroutine, from the outermost to the innermost."""
     while coroutine is not None:
-        if type(coroutine).__name__ in _WRAPPERS:
+        while type(coroutine).__name__ in _WRAPPERS:
             coroutine = gc.get_referents(coroutine)[0]
         kind = next((kind for kind in ("gi", "ag") if hasattr(coroutine, f"{kind}_frame")), "cr")
         if (frame := getattr(coroutine, f"{kind}_frame", None)) is not None:

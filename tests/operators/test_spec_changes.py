@@ -134,14 +134,27 @@ def test_a_violation_is_a_finding_in_whichever_run_it_comes(bugs, workload, head
     assert words in failure["text"]
 
 
-@pytest.mark.slow
-@pytest.mark.usefixtures("widgets", "prompt_operator")
-def test_the_objects_of_an_operator_in_kube_system_are_judged():
+def move_to_kube_system():
     manifests, program = Path("widgets.yaml"), Path("widget.py")
     manifests.write_text(
         manifests.read_text().replace("name: w}", "name: w, namespace: kube-system}")
     )
     program.write_text(program.read_text().replace("namespaces/default", "namespaces/kube-system"))
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("widgets", "one_node")
+def test_an_operator_with_pods_in_kube_system_may_be_waiting_for_them():
+    move_to_kube_system()
+    _, result = perturbed("pod once remembers", "--pattern=spec", "--workload=port-set")
+
+    assert "spec: a change is not applied" not in [one["signature"] for one in result["failures"]]
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("widgets", "prompt_operator")
+def test_the_objects_of_an_operator_in_kube_system_are_judged():
+    move_to_kube_system()
     _, result = perturbed("merges", "--pattern=spec", "--workload=service.fields", "--runs=1")
     (failure,) = result["failures"]
 

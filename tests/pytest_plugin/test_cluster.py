@@ -239,13 +239,18 @@ def test_an_annotation_that_quotes_a_spec_is_no_handler_of_kopf(run):
     assert not run(story)
 
 
-async def sleeps_in_a_generator():
-    async def watch():
-        await asyncio.sleep(20)
-        yield
+async def watch():
+    await asyncio.sleep(20)
+    yield
 
+
+async def sleeps_in_a_generator():
     async for _ in watch():
         pass
+
+
+async def takes_one_item():
+    await anext(watch(), None)
 
 
 async def queues_for_later():
@@ -258,7 +263,9 @@ async def waits_for_an_event():
     await asyncio.to_thread(threading.Event().wait, 20)
 
 
-@pytest.mark.parametrize("delay", [sleeps_in_a_generator, queues_for_later, waits_for_an_event])
+@pytest.mark.parametrize(
+    "delay", [sleeps_in_a_generator, takes_one_item, queues_for_later, waits_for_an_event]
+)
 def test_settling_waits_for_each_kind_of_delay(run, delay):
     def story(cluster):
         done = []

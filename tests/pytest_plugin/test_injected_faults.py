@@ -225,6 +225,46 @@ def test_settling_waits_until_a_controller_has_recovered(kind, seconds, replicas
     assert told(story) == 1
 
 
+CANDIDATE = """
+import json, os, pathlib, time, urllib.error, urllib.request, uuid
+
+CONFIG = json.loads(pathlib.Path(os.environ["KUBECONFIG"]).read_text())
+LEASES = "/apis/coordination.k8s.io/v1/namespaces/default/leases"
+
+def call(method, path, body=None):
+    url, data = CONFIG["clusters"][0]["cluster"]["server"] + path, json.dumps(body).encode()
+    request = urllib.request.Request(url, data, {"Content-Type": "application/json"}, method=method)
+    return json.load(urllib.request.urlopen(request))
+
+spec = {"holderIdentity": uuid.uuid4().hex, "leaseDurationSeconds": 15}
+lease, began = {"metadata": {"name": "lock"}, "spec": spec}, time.monotonic()
+try:
+    call("POST", LEASES, lease)
+except urllib.error.HTTPError:
+    while time.monotonic() < began + 15:
+        time.sleep(2)
+    call("PUT", f"{LEASES}/lock", {**call("GET", f"{LEASES}/lock"), "spec": spec})
+    call("POST", "/api/v1/namespaces/default/secrets", {"metadata": {"name": "taken-over"}})
+time.sleep(1000)
+"""
+
+
+@pytest.mark.usefixtures("outcome")
+@pytest.mark.parametrize("away_s", [1, 40])
+def test_settling_waits_until_a_program_has_taken_its_lease_over(tmp_path, away_s):
+    """It only polls meanwhile, and counts the Lease's duration from its own start."""
+    (tmp_path / "candidate.py").write_text(CANDIDATE)
+
+    def story(cluster):
+        program = cluster.run_program(f"python {tmp_path}/candidate.py")
+        cluster.run_for(3)
+        cluster.inject(Bounce(program.host.name, start=At(0), end=For(away_s)))
+        cluster.settle(60)
+        return cluster.count("secrets")
+
+    assert told(story) == 1
+
+
 @pytest.mark.usefixtures("outcome")
 @pytest.mark.parametrize(("start", "quiet"), [(At(0), 3), (When(Sent("*")), 1)])
 def test_the_quiet_time_begins_after_a_fault(start, quiet):

@@ -1,8 +1,8 @@
 """Decides whether a simulated cluster has settled, or something is still pending.
 
 Pending are changes of objects, lost segments of connections, outdated caches of controllers, and
-delays of programs and controllers that have not passed since the last change. A change that only
-affects times is a heartbeat, and is ignored.
+delays of programs, controllers and their Leases that have not passed since the last change. A
+change that only affects times is a heartbeat, and is ignored.
 """
 
 import asyncio
@@ -19,6 +19,9 @@ from kactors.api.errors import Forbidden, NotFound
 from kactors.api.meta import annotations_of
 from kactors.api.objects import Object, field
 from kactors.client.controller import Controller
+from kactors.cluster.components import CONTROLLER_MANAGER, SCHEDULER
+from kactors.node.node_agent import LEASE_NAMESPACE
+from kactors.operators.observation import is_lock, lease_seconds
 from kactors.plain_text import file_and_line
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.frames import awaiting, calling, is_users_module
@@ -34,6 +37,7 @@ _PAUSES: Final = tuple(
     f"asyncio/{name}.py" for name in ("locks", "queues", "tasks", "timeouts", "events", "futures")
 )
 _SIGNALS: Final = ("asyncio/locks.py", "asyncio/queues.py")
+_ELECTED: Final = (CONTROLLER_MANAGER, SCHEDULER)
 _LIBRARIES: Final = ("site-packages", "lib/python", "kactors/programs")
 
 _TIME: Final = re.compile(r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:?\d\d)?")
@@ -209,6 +213,10 @@ def is_heartbeat(change: Change) -> bool:
     return _text_without_times(change.before) == _text_without_times(change.after)
 
 
+def _holder_of(lease: Object | None) -> Any:
+    return field(lease or {}, "spec", "holderIdentity")
+
+
 def _text_without_times(obj: Object) -> str:
     """Return an object as text without its times, including those inside strings."""
     metadata = {key: value for key, value in obj["metadata"].items() if key not in _DERIVED}
@@ -229,21 +237,27 @@ class Settling:
         self._delays = Delays(_LONGEST_RETRY_S)
         self._informers = Informers(environment.scene)
         self._change = ""
-        self._quiet_s = 0
+        self._quiet_s, self._began_s = 0, 0.0
+        self._locks: dict[tuple[str, str, str], Change] = {}  # the last write of each
         self._alone: dict[tuple[str, str, str], int] = {}
         environment.truth.on_change.append(self._on_change)
 
     def begin(self) -> None:
         """Ignore everything that happened before."""
-        self._quiet_s = 0
+        self._quiet_s, self._began_s = 0, self._environment.clock.now_s
         self._alone.clear()
         self._delays.changed()
 
     def _on_change(self, change: Change) -> None:
+        key = (change.resource, change.namespace, change.name)
+        is_built_in = change.namespace == LEASE_NAMESPACE or change.name in _ELECTED
+        if key in self._locks or (is_lock(change.resource, change.after or {}) and not is_built_in):
+            self._locks[key] = change
+            if _holder_of(change.before) != _holder_of(change.after):  # a leader begins its work
+                self._delays.changed()
         if is_heartbeat(change):
             return
         if self._quiet_s:
-            key = (change.resource, change.namespace, change.name)
             self._alone[key] = self._alone.get(key, 0) + 1
             if self._alone[key] > _ALONE:
                 return
@@ -280,6 +294,12 @@ class Settling:
     def _all_delays(self) -> Iterator[Delay]:
         for program in self._programs:
             yield from delays_of_program(program)
+        clock = self._environment.clock
+        for key, change in self._locks.items():
+            # A candidate only polls, and counts the duration from its own start.
+            age_s = clock.now_s - max(self._began_s, clock.seconds(change.at_ns))
+            if (left_s := 2 * lease_seconds(change.after or {}) - age_s) > 0:
+                yield Delay(change, key, left_s, f"the lock {change.name} may get a new holder")
         controllers = self._users_controllers()
         working = {controller.name for _, controller in controllers if _works(controller)}
         for host, controller in controllers:
