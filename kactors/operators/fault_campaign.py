@@ -94,7 +94,7 @@ class FaultCampaign:
     idle: dict[str, str] = attrs.Factory(dict)
     writes: int = 0
     _doubles: deque[Workload] = attrs.Factory(deque)  # those that wait, with a second replica
-    _origins: list[tuple[Found, Prepared]] = attrs.Factory(list)
+    _origins: dict[int, Prepared] = attrs.Factory(dict)  # of each finding, by its index
     _damaged: list[Found] = attrs.Factory(list)  # the first run with each damage
 
     @property
@@ -347,8 +347,8 @@ class FaultCampaign:
             self._damaged.append(finding)
         index = next((n for n, other in enumerate(findings) if other.is_same_bug(finding)), None)
         if index is None:
+            self._origins[len(findings)] = prepared
             findings.append(finding)
-            self._origins.append((finding, prepared))
             self.ledger.on_found(finding)
             return
         first = findings[index]
@@ -363,6 +363,8 @@ class FaultCampaign:
                 one.perturbed in plans and plans.index(one.perturbed),
             ),
         )
+        if example is finding:
+            self._origins[index] = prepared
         also = first.also if is_here else tuple(dict.fromkeys((*first.also, name)))
         findings[index] = attrs.evolve(
             example,
@@ -376,7 +378,7 @@ class FaultCampaign:
         """Leave out the faults that findings do not need."""
         for index, finding in enumerate(self.ledger.findings):
             if len(finding.perturbed.plan) > 1 and not self.ledger.runner.is_late():
-                prepared = next(one for first, one in self._origins if first.is_same_bug(finding))
+                prepared = self._origins[index]
                 self.stages.of(prepared.workload.scenario)
                 ddmin(finding.perturbed.plan.faults, partial(self._fails_with, index, prepared))
                 self.stages.trim()
