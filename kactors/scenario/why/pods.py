@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from difflib import get_close_matches
+from itertools import chain, islice
 from math import inf
 from typing import Any, Final
 
@@ -148,9 +149,7 @@ def explain(records: Records, name: str, namespace: str = "default") -> list[Exp
     """
     namespace, _, name = f"{namespace}/{name}".rpartition("/")
     namespace = namespace.rpartition("/")[2] or "default"
-    known = sorted(
-        pod for pod_namespace, pod in records.names("pods") if pod_namespace == namespace
-    )
+    known = sorted(pod for place, pod in records.names("pods") if place == namespace)
     chosen = [name] if name in known else [pod for pod in known if pod.startswith(f"{name}-")]
     if not chosen:
         raise NoSuchPod(_missing_pod_text(records, namespace, name, known))
@@ -176,16 +175,10 @@ def troubled(records: Records, most: int) -> list[Explanation]:
     Args:
         most: the maximum number of explanations.
     """
-    explanations: list[Explanation] = []
-    for namespace, name in records.names("pods"):
-        for life in _incarnations_of(records, namespace, name):
-            if len(explanations) >= most:
-                return explanations
-            if records.seconds(life.changes[-1].at_ns) > 0 and not _is_well(life):
-                explanations += [
-                    explanation for explanation in _explained(records, life) if not explanation.fine
-                ]
-    return explanations
+    lives = (life for key in records.names("pods") for life in _incarnations_of(records, *key))
+    recent = (life for life in lives if records.seconds(life.changes[-1].at_ns) > 0)
+    explanations = (_explained(records, life) for life in recent if not _is_well(life))
+    return list(islice((why for why in chain.from_iterable(explanations) if not why.fine), most))
 
 
 def _is_well(life: _PodHistory) -> bool:

@@ -37,17 +37,19 @@ _REMEDIES: Final = (
     ("didn't find available persistent volumes", "create a PersistentVolume that fits"),
     ("exceed max volume count", "add nodes, or use fewer volumes on each"),
     ("node affinity/selector", "label a node to match the pod, or change its selector"),
-    ("untolerated taint", "remove the taint, or let the pod tolerate it"),
     ("were unschedulable", "uncordon a node"),
     ("free ports", "use another hostPort, or add nodes"),
     ("anti-affinity", "add nodes, or loosen the anti-affinity"),
     ("pod affinity", "run the pods that it wants to be near, or loosen the affinity"),
     ("topology spread", "add nodes in the zones that lack them, or loosen the constraint"),
     ("PersistentVolume's node affinity", "add a node that can reach its volume"),
+    # After the other filters: lost nodes and reserved ones are tainted, whatever the pod lacks.
+    ("untolerated taint", "bring back a node that is lost, or else remove or tolerate the taint"),
     ("scheduling gates", "remove the gates in spec.schedulingGates"),
     ("Multi-Attach", "use the strategy Recreate, or a ReadWriteMany volume"),
     ('configmap "', "create the ConfigMap that the pod names"),
     ('secret "', "create the Secret that the pod names"),
+    ("no space left on device", "free space on the node's disk"),
     ("pull image", "push the image to its registry, or correct its name or tag"),
     ("OOMKilled", "raise the memory limit of the container, or let it use less"),
     ("low on resource", "let the pod request what it uses, or give the node more"),
@@ -79,6 +81,8 @@ def _claim_problem(records: Records, pod: Object, at_s: float) -> tuple[str, str
             return f"there is no PVC {name}", f"create the PersistentVolumeClaim {name}"
         if claim and not field(claim, "spec", "volumeName"):
             events = records.events("PersistentVolumeClaim", namespace, name)
+            if events and events[-1].reason in {"WaitForFirstConsumer", "WaitForPodScheduled"}:
+                continue  # it waits for the pod, and not the pod for it
             detail = f": {events[-1].message}" if events else ""
             remedy = _claim_remedy(field(claim, "spec", "storageClassName"))
             return f"PVC {name} is not bound{detail}", remedy
@@ -251,18 +255,25 @@ def not_created(records: Records, namespace: str, name: str) -> str:
         for owner_namespace, owner in records.names(f"{kind.lower()}s"):
             obj = records.state(f"{kind.lower()}s", owner_namespace, owner, inf)
             names = (owner, *(reference["name"] for reference in owners_of(obj)))
-            is_retired = field(obj, "spec", "replicas") == 0
-            if owner_namespace != namespace or name not in names or is_retired:
+            if owner_namespace != namespace or name not in names:
                 continue
             events = [
                 event
                 for event in records.events(kind, namespace, owner)
                 if event.reason in {"FailedCreate", "SuccessfulCreate"}
             ]
-            if events and events[-1].reason == "FailedCreate":
+            if events and events[-1].reason == "FailedCreate" and _lacks_pods(records, obj):
                 message = events[-1].message.removeprefix("(combined from similar events): ")
                 return f"{kind} {owner} could not create a pod: {message}"
     return ""
+
+
+def _lacks_pods(records: Records, owner: Object) -> bool:
+    """Return whether a workload has fewer pods than replicas; True for kinds without replicas."""
+    pods = (records.state("pods", *key, inf) for key in records.names("pods"))
+    active = (pod for pod in pods if not is_being_deleted(pod) and not is_terminal(pod))
+    uids = [reference["uid"] for pod in active for reference in owners_of(pod)]
+    return bool(uids.count(uid_of(owner)) < field(owner, "spec", "replicas", default=inf))
 
 
 def termination(records: Records, status: Object) -> str:

@@ -820,6 +820,21 @@ WAITS = {
         ('pod db is pending: PVC data is not bound: storageclass.storage.k8s.io "fast" not found'),
         "To do: create the StorageClass fast, check its provisioner, or name another class",
     ),
+    "no claim, beside one that waits for its node": (
+        fate(
+            "db",
+            zonal_disks("zonal", default=False),
+            claim(storageClassName="zonal"),
+            pending(
+                volumes=[
+                    {"name": name, "persistentVolumeClaim": {"claimName": name}}
+                    for name in ("data", "shared")
+                ]
+            ),
+        ),
+        "pod db is pending: there is no PVC shared",
+        "To do: create the PersistentVolumeClaim shared",
+    ),
     "no volume": (
         fate("db", claim(storageClassName=""), pending(**USES_CLAIM)),
         (
@@ -1004,6 +1019,20 @@ WAITS = {
     ),
     "another workload is not created": (
         asked(lambda run, _: [not_created(run.records, "default", "web")], WITHOUT_ACCOUNT),
+        "",
+    ),
+    "not created until it was scaled down": (
+        asked(
+            lambda run, _: [not_created(run.records, "default", "web")],
+            {
+                "apiVersion": "v1",
+                "kind": "ResourceQuota",
+                "metadata": {"name": "one"},
+                "spec": {"hard": {"pods": "1"}},
+            },
+            Apply((deployment("web", 3, template=template_of("web")),), at_s=2),
+            Scale("web", replicas=1, at_s=5),
+        ),
         "",
     ),
     "not created until it was corrected": (
