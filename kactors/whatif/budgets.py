@@ -76,7 +76,9 @@ class Budgets:
             selected = {uid_of(pod): pod for pod in pods if selects(pdb, pod)}
             self._budgets[key_of(pdb)] = pdb, selected
             healthy = [_with_readiness(pod, True) for pod in selected.values()]
-            if not budget(pdb, healthy, self._owner_and_replicas, 0).status["disruptionsAllowed"]:
+            status = budget(pdb, healthy, self._owner_and_replicas, 0).status
+            has_spare = status["expectedPods"] > status["desiredHealthy"]  # once all are back
+            if not status["disruptionsAllowed"] and not has_spare:
                 self.never[key_of(pdb)] = rule_of(pdb)
         for pod in leaving:
             if len(names := self._covering(pod)) > 1:
@@ -142,8 +144,9 @@ def is_ready(pod: Object) -> bool:
     """Return whether a pod is ready; a running pod without conditions counts as ready."""
     if not pod["spec"].get("nodeName") or is_being_deleted(pod):
         return False
-    condition = get_condition(pod, "Ready")
-    return condition is None or condition.get("status") == "True"
+    if condition := get_condition(pod, "Ready"):
+        return bool(condition.get("status") == "True")
+    return bool(field(pod, "status", "phase") != "Pending")
 
 
 def _with_readiness(pod: Object, ready: bool) -> Object:

@@ -404,6 +404,24 @@ def test_a_budget_counts_the_replicas_of_a_deployment_once_during_a_rollout() ->
     assert cluster_of(node("n1"), node("n2"), *pods, pdb, deployment("web", 3)).drain("n1").seconds
 
 
+def test_a_budget_whose_pod_is_terminating_allows_evictions_later() -> None:
+    pods = [pod(f"db-{number}", f"n{number}", "db") for number in range(3)]
+    for member in pods:
+        member["metadata"]["ownerReferences"][0]["kind"] = "StatefulSet"
+    pods[2]["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z"
+    cluster = cluster_of(node("n0"), node("n1"), node("n2"), *pods, budget("db", 2))
+
+    assert cluster.drain("n0").never == {}
+
+
+def test_a_pod_that_its_kubelet_has_not_seen_is_not_ready_for_a_budget() -> None:
+    pods = [pod(f"web-{number}", f"n{number}", "web") for number in range(2)]
+    pods[1]["status"] = {"phase": "Pending"}
+    cluster = cluster_of(node("n0"), node("n1"), *pods, budget("web", 1))
+
+    assert cluster.drain("n0").left == ("shop/web-0",)
+
+
 def test_no_budget_keeps_a_pending_pod_from_being_evicted() -> None:
     starting = unready(pod("web-0", "n1", "web"), "Pending")
 
