@@ -50,8 +50,7 @@ def find_scenario(path: Path) -> Path:
     """
     if split_selector(path)[0].exists():
         return path
-    local = named_in(Path("scenarios"), str(path))
-    if local is not None:
+    if local := named_in(Path("scenarios"), str(path)):
         return local
     near = get_close_matches(path.stem.replace("_", "-"), shipped_scenarios(), n=1)
     hint = f"did you mean {near[0]!r}? " if near else ""
@@ -69,8 +68,7 @@ def replay_command(token: str, name: str, file: Path | None, images: Iterable[st
         images: the paths of the run's images.
     """
     options = [f"--images={path}" for path in images]
-    if file is not None:
-        known = named_in(Path("scenarios"), name)
-        if known is None or known.resolve() != file.resolve():
-            options.insert(0, f"--scenarios={file}")
+    known = file and named_in(Path("scenarios"), name)
+    if file and not (known and known.resolve() == file.resolve()):
+        options.insert(0, f"--scenarios={file}")
     return shell_command("kactors", "replay", token, *options)

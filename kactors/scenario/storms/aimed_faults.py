@@ -133,7 +133,6 @@ def _of_part(
     answers = [step for step in chosen if step.verb == ANSWER]
     gone = [step for step in chosen if step.verb == GONE and step.occurrence == 1]
     creations = [pair for pair in known if pair[0].verb == "create"]
-    led = creations if replicas else []
     updates = [pair for pair in known if pair[0].verb == "update" and pair[0].occurrence == 1]
     kinds: list[Iterator[Case]] = [
         (_crash_case(part, step, target) for step, target in known),
@@ -142,7 +141,7 @@ def _of_part(
         (_stale_cache_case(part, step, target) for step, target in creations),
         (_late_watch_case(part, step, target) for step, target in known),
         (_conflict_case(part, step, target, steps[-1].at_s) for step, target in updates),
-        (_two_leaders(part, step, target) for step, target in led),
+        (_two_leaders(part, step, target) for step, target in creations if replicas),
     ]
     yield from (case for cases in zip_longest(*kinds) for case in cases if case is not None)
 

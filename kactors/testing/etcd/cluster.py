@@ -168,11 +168,8 @@ class Cluster:
 
     def agree(self) -> bool:
         """Return whether all members are running and have applied all entries."""
-        running = self.running()
-        if len(running) < len(self.names):
-            return False
-        last = self.truth.last_index
-        return all(member.store.applied_index == last for _, member in running)
+        applied = [member.store.applied_index for _, member in self.running()]
+        return applied.count(self.truth.last_index) == len(self.names)
 
     def close(self) -> None:
         """End the world."""

@@ -24,7 +24,7 @@ from kactors.faults.vocabulary import VOCABULARY, draw_named_fault
 from kactors.runtime import Random, stream
 from kactors.transport.latency import Exponential
 
-Draw = Callable[[Random, Sequence[str], At, For], list[Fault]]
+Draw = Callable[[Random, Sequence[str], At, For], Sequence[Fault]]
 
 
 def _partition(chance: Random, nodes: Sequence[str], start: At, end: For) -> list[Fault]:
@@ -82,9 +82,8 @@ def _strike_nodes(
 
 def _draw_named(
     name: str, chance: Random, nodes: Sequence[str], start: At, end: For
-) -> list[Fault]:
-    faults = draw_named_fault(name, chance, nodes, start.seconds, end.seconds, victim=nodes[-1])
-    return list(faults)
+) -> Sequence[Fault]:
+    return draw_named_fault(name, chance, nodes, start.seconds, end.seconds, victim=nodes[-1])
 
 
 FAULTS: Final[Mapping[str, Draw]] = {
