@@ -15,7 +15,7 @@ from kactors.operators.fault_campaign import FaultCampaign, comparable
 from kactors.operators.findings import Found, Perturbation, Tried
 from kactors.operators.ledger import Checkpoint, Ledger
 from kactors.operators.plans import PATTERNS, Perturbed
-from kactors.operators.spec_campaign import PATTERN, SpecCampaign
+from kactors.operators.spec_campaign import SpecCampaign
 from kactors.operators.stage import Stages
 from kactors.operators.workloads import Workload
 from kactors.programs.errors import ProgramError
@@ -202,21 +202,20 @@ class _Campaign:
         untested = {
             key: text for key, text in coverage.untested.items() if not key.startswith("fault ")
         }
-        name, idle = faults.stages.name, coverage.idle
+        name, changes = faults.stages.name, self.specs.effective
+        runs, idle = coverage.runs + changes, "" if changes else coverage.idle
         untested |= {title: f"{title} was not tested: {why}" for title, why in faults.idle.items()}
         perturbed = [prepared for prepared in faults.prepared if prepared.workload.since_s < inf]
         names = {prepared.workload.scenario.name for prepared in perturbed}
-        # A change of a spec counts among the runs only if it has had an effect.
-        has_changed = coverage.runs > sum(tried.pattern != PATTERN for tried in ledger.tried)
         if self.specs.samples and not faults.prepared:
             idle = "no sample comes up even without faults, so no fault was run"
-        elif faults.idle and faults.idle.keys() == names and not has_changed:
+        elif faults.idle and faults.idle.keys() == names and not changes:
             has_pods = any(prepared.trial.observed.has_pods for prepared in perturbed)
             idle = _IDLE.format(name) + _WAITS * has_pods if not faults.writes else _UNCHANGED
         elif not (ledger.planned.total() or faults.unreached):
             why = "no workload could be tested" if ledger.skipped else _NO_AIM.format(name)
             idle = f"no plan was run, because {why}"
-        if not coverage.runs:
+        if not runs:
             idle = self.specs.why_untested() or idle
         limits = (*faults.limits, *coverage.limits)
-        return attrs.evolve(coverage, idle=idle, untested=untested, limits=limits)
+        return attrs.evolve(coverage, runs=runs, idle=idle, untested=untested, limits=limits)

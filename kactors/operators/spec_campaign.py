@@ -10,7 +10,6 @@ from typing import Final
 import attrs
 
 from kactors.api.meta import name_of, namespace_of
-from kactors.evidence.verdict import Coverage
 from kactors.forks.forked_process import Death, in_copy
 from kactors.node.runtime.access import SimulatedCall
 from kactors.operators.diagnosis import is_held_up, possible_wait, unfinished_state
@@ -60,6 +59,7 @@ class SpecCampaign:
 
     Attributes:
         on_workloads: gets the workloads with faults that follow from an experiment.
+        effective: the number of changes that have had an effect; only these count as runs.
     """
 
     stages: Stages
@@ -67,6 +67,7 @@ class SpecCampaign:
     patterns: Collection[str]
     on_workloads: Callable[[Iterable[Workload]], None]
     samples: list[Sample] = attrs.Factory(list)
+    effective: int = 0
     _twins: Twins = attrs.Factory(Twins)
     _confirmations: Confirmations = attrs.Factory(
         lambda self: Confirmations(self.stages, self.ledger), takes_self=True
@@ -250,7 +251,7 @@ class SpecCampaign:
         sample.checks.learn(probe, reactions)
         ledger.planned[PATTERN] += sum(one.is_planned for one in sample.checks.queue) - planned
         if not probe.creates and (first.effects or first.is_fatal) and not first.is_refused:
-            ledger.cover(Coverage())
+            self.effective += 1
         if not probe.is_planned:
             return
         workload = f"{name_of(sample.subject.sample)}-{PATTERN}"

@@ -42,6 +42,16 @@ SAMPLE = """---
 {apiVersion: example.test/v1, kind: Timer, metadata: {name: %s}, spec: {period: %d, zone: 1}}
 """
 
+STAND_IN = """
+from kactors.cluster import StandIn
+
+class Database(StandIn):
+    image = "db"
+
+    def answer(self, call):
+        return 200
+"""
+
 
 @pytest.fixture
 def perturbed(tmp_path, monkeypatch):
@@ -106,6 +116,18 @@ def test_faults_in_a_workload_without_effect_do_not_make_up_for_changes_without_
 
     assert "(spec 1, crash 2)" in done.stdout
     assert "INCONCLUSIVE: the change of no workload has had an effect" in done.stdout
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("prompt_operator", "perturbed")
+def test_a_change_with_an_effect_keeps_the_warnings_of_the_runs_with_faults():
+    Path("timers.yaml").write_text(DEFINITION + SAMPLE % ("t", 5))
+    Path("stand_ins.py").write_text(STAND_IN)
+    options = ("--fault=spec", "--fault=crash", "--workload=labels", "--workload=create", "-j1")
+    inputs = ("--samples=timers.yaml", "--images=stand_ins.py")
+    done = kactors("perturb", "--program=python timer.py updates", *inputs, *options)
+
+    assert "was given, but no pod used it" in done.output
 
 
 @pytest.mark.nightly
