@@ -10,6 +10,7 @@ import secrets  # noqa: TID251 - live-only module: a key for the page
 from collections.abc import Callable, Sequence
 from typing import Any, Final
 
+import attrs
 import trio  # noqa: TID251 - live-only module
 
 from kactors.api.meta import labels_of, name_of, namespace_of, revision_of
@@ -64,10 +65,14 @@ class LiveObjects:
     """The objects of a live cluster, kept up to date by watches.
 
     Args:
-        on_change: called with each change after the first list.
+        on_change: called with each change, and with each object of the first list.
+
+    Attributes:
+        listed: the resources whose first list is complete.
     """
 
     def __init__(self, on_change: Callable[[Change], None]) -> None:
+        self.listed: set[str] = set()
         self._on_change = on_change
         self._objects: dict[str, dict[tuple[str, str], Object]] = {name: {} for name in _FOLLOWED}
 
@@ -81,29 +86,28 @@ class LiveObjects:
 
     async def follow(self, client: Client, resource: str) -> None:
         """Watch one resource until cancelled."""
-        chance = stream(0, "page", resource)
-        store = _Store(self, resource)
+        store, chance = _Store(self, resource), stream(0, "page", resource)
         await Reflector(client.resource(resource), Selection(), store, chance).run()
 
     def change(self, resource: str, obj: Object, *, deleted: bool = False) -> None:
         """Add, update or remove one object."""
         known = self._objects[resource]
         key = (namespace_of(obj), name_of(obj))
-        before = known.pop(key, None)
-        if not deleted:
-            known[key] = obj
-        now_ns = round(current_time() * 1e9)
-        after = None if deleted else obj
+        before, after = known.get(key), None if deleted else obj
+        known[key] = obj  # in its old place, which is that of a node on the map
+        if deleted:
+            del known[key]
         if before != after:
+            now_ns = round(current_time() * 1e9)
             self._on_change(Change(revision_of(obj), now_ns, resource, *key, before, after))
 
 
+@attrs.frozen
 class _Store:
     """Receives the objects of one reflector."""
 
-    def __init__(self, objects: LiveObjects, resource: str) -> None:
-        self._objects = objects
-        self._resource = resource
+    _objects: LiveObjects
+    _resource: str
 
     def replace(self, objects: Sequence[Object]) -> None:
         """Replace all objects of the kind."""
@@ -113,6 +117,7 @@ class _Store:
                 self._objects.change(self._resource, obj, deleted=True)
         for listed in objects:
             self._objects.change(self._resource, listed)
+        self._objects.listed.add(self._resource)
 
     def apply(self, event: WatchEvent) -> None:
         """Apply one event of a watch."""
@@ -136,7 +141,8 @@ class _LivePage:
 
     def _changed(self, change: Change) -> None:
         """Record a change in the history and in the table of pods."""
-        self.history.add(change)
+        if change.resource in self.objects.listed:  # the others were created before the page
+            self.history.add(change)
         self.records.changed(change)
         if change.resource == "pods":
             self.pods[f"{change.namespace}/{change.name}"] = node_and_state(change.after)
@@ -195,7 +201,7 @@ async def serve_page(data: DataDirectory, host: str, opened: Callable[[str], Non
     async with connect_to_cluster(data, host) as access, trio.open_nursery() as nursery:
         page = _LivePage(data.root.name, topology.master_names)
         server = PageServer(page.command)
-        (endpoint,) = free_endpoints(1, f"{data.root}/page")[:1]
+        endpoint = free_endpoints(1, f"{data.root}/page")[0]
         key = secrets.token_urlsafe(12)
         address, port = split_endpoint(endpoint)
         listener = await network_of(current_host()).listen(port, host=address)

@@ -77,26 +77,16 @@ class ObjectQuestions:
 
     def objects(self, kind: str = "pods", search: str = "") -> dict[str, Any]:
         """Return objects of a kind whose name, node or state contains a text."""
-        truth = self._truth
-        rows: list[list[str]] = []
-        wanted = search.lower()
-        total = 0
-        for (namespace, name), obj in self._objects_of_kind(kind).items():
-            state = _state_of(kind, obj)
-            if wanted in f"{namespace}/{name} {state}".lower():
-                total += 1
-                if len(rows) < LISTED_MAX:
-                    rows.append([namespace, name, state])
-        kinds = [
-            resource.plural for resource in truth.resources() if truth.objects(resource.plural)
-        ]
-        return {"rows": rows, "total": total, "kinds": sorted(set(kinds))}
+        rows = [[*key, _state_of(kind, obj)] for key, obj in self._objects_of_kind(kind).items()]
+        rows = [row for row in rows if search.lower() in f"{row[0]}/{row[1]} {row[2]}".lower()]
+        plurals = {resource.plural for resource in self._truth.resources()}
+        kinds = sorted(filter(self._truth.objects, plurals))
+        return {"rows": rows[:LISTED_MAX], "total": len(rows), "kinds": kinds}
 
     def object(self, kind: str, name: str, namespace: str = "") -> dict[str, Any]:
         """Return an object as YAML, its history and its events."""
         obj = self._objects_of_kind(kind).get((namespace, name))
-        shown = redacted(without(obj, "metadata", "managedFields")) if obj is not None else None
-        text = yaml_text(shown) if shown else ""
+        text = yaml_text(redacted(without(obj, "metadata", "managedFields"))) if obj else ""
         kinds = {resource.plural: resource.kind for resource in self._truth.resources()}
         rows = map(event_row, self._truth.objects("events").values())
         events = [row for row in rows if row["about"] == f"{kinds.get(kind)} {namespace}/{name}"]
@@ -127,12 +117,8 @@ class ObjectQuestions:
         Raises:
             NoSuchPod: the run had no such pod.
         """
-        explanations = explain(self._records, name, namespace)
-        answer = {
-            "conclusion": "",
-            "rows": [],
-            "pods": [explanation.as_json() for explanation in explanations],
-        }
+        pods = [explanation.as_json() for explanation in explain(self._records, name, namespace)]
+        answer = {"conclusion": "", "rows": [], "pods": pods}
         pod = self._truth.objects("pods").get((namespace, name))
         if pod is None or (pod.get("spec") or {}).get("nodeName"):
             return answer

@@ -43,11 +43,8 @@ def play(
     world = multiprocessing.get_context("fork").Process(target=simulate, daemon=True)
     world.start()  # before there is a second thread, which would not be copied
 
-    async def serve() -> None:
-        await server.run(opened, lambda: until(server))
-
     try:
-        run(serve)
+        run(server.run, opened, lambda: until(server))
     finally:
         world.kill()
         world.join()

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from kactors.api.objects import Object
-from kactors.play.live_page import _LivePage
+from kactors.play.live_page import _LivePage, _Store
 from kactors.runtime import current_host
 from kactors.runtime.live import run
 from kactors.runtime.sim.world import EPOCH_NS
@@ -51,3 +51,21 @@ def test_an_event_of_this_moment_is_shown_at_the_time_of_the_clock() -> None:
         return (current_host().clock.wall_ns() - EPOCH_NS) / 1e9 - now["zero_s"] - now["now_s"]
 
     assert abs(with_pending_pod(error_s)) < 60
+
+
+def node(name: str, version: int = 1) -> Object:
+    return {"metadata": {"name": name, "uid": name, "resourceVersion": str(version)}}
+
+
+def test_an_object_of_the_first_list_has_no_history_and_keeps_its_place() -> None:
+    async def main() -> _LivePage:
+        page = _LivePage("live", [])
+        store = _Store(page.objects, "nodes")
+        store.replace([node("n1"), node("n2")])
+        store.replace([node("n1", 2), node("n2"), node("n3")])
+        return page
+
+    page = run(main)
+
+    assert [row["name"] for row in page.questions.history() if row["what"] == "created"] == ["n3"]
+    assert [name for _, name in page.objects.objects("nodes")] == ["n1", "n2", "n3"]

@@ -15,7 +15,7 @@ export async function ask(name, args = {}) {
     if (answer.error) throw new Error(answer.error);
     return answer.value;
   } catch (problem) {
-    if (!["incident", "chart"].includes(name)) say(problem.message, "bad", 8000);
+    if (!["incident", "chart", "points"].includes(name)) say(problem.message, "bad", 8000);
     throw problem;
   }
 }

@@ -146,7 +146,7 @@ function take(event) {
     get("scenario").textContent = picture.scenario;
     document.title = `${picture.scenario} - kactors play`;
     map.whole(picture);
-    panels.refresh();
+    panels.reset(live);
   } else map.change(picture);
   tell(); notices();
 }

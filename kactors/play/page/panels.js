@@ -1,7 +1,7 @@
 // The lists beside the map, and the details of an object.
 import { ask, clock, clockOf, element } from "./common.js";
 
-const TABS = ["Events", "Objects", "Changes", "Messages", "Requests"];
+const SIMULATED_TABS = ["Messages", "Requests"], TABS = ["Events", "Objects", "Changes", ...SIMULATED_TABS];
 const REFRESH_MS = 1500;
 
 function item(time, text, small = "", look = "", open = null) {
@@ -33,6 +33,12 @@ export class Panels {
     this.current = name;
     this.opened = null;
     for (const tab of this.tabs.children) tab.setAttribute("aria-selected", tab.textContent === name);
+    this.refresh();
+  }
+
+  reset(live) {
+    this.live = live;
+    for (const tab of this.tabs.children) tab.hidden = live && SIMULATED_TABS.includes(tab.textContent);
     this.refresh();
   }
 
@@ -131,7 +137,7 @@ export class Panels {
     leave.onclick = () => this.close();
     made.append(leave, element("h2", name), element("p", `${kind} · ${namespace} · ${found.state}`, { className: "soft" }));
     if (kind === "pods") await this.why(made, name, namespace);
-    if (kind === "pods" && found.state !== "deleted") {
+    if (kind === "pods" && found.state !== "deleted" && !this.live) {
       const logs = element("details"), text = element("pre");
       logs.append(element("summary", "Logs"), text);
       logs.ontoggle = async () => {
