@@ -44,6 +44,7 @@ from kactors.scenario.runner.run import resume
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.script.steps import Apply, SetImage
+from kactors.scenario.token import token_for
 
 #: The oracles that need no look into components; the others are named as left out.
 ORACLES: Final[tuple[type[Oracle], ...]] = (
@@ -143,7 +144,8 @@ def run_live(scenario: Scenario, seed: int, options: LiveOptions) -> Outcome:
         faults_listed=max(outcome.coverage.faults_listed, len(whole.plan)),
         goals_listed=len(whole.goals),
     )
-    return attrs.evolve(outcome, coverage=coverage).with_warnings(warnings)
+    replay = str(token_for(whole, seed))  # a replay is simulated, and leaves nothing out
+    return attrs.evolve(outcome, coverage=coverage, replay=replay).with_warnings(warnings)
 
 
 @attrs.define(eq=False)
@@ -272,7 +274,6 @@ mkdir -p /tmp/page; hostname > /tmp/page/index.html
 httpd -p 80 -h /tmp/page; httpd -p 8080 -h /tmp/page
 while :; do sleep 1000 & wait $!; done
 """
-_EXECUTABLE: Final = 0o755
 
 
 def _pod_of(obj: Object) -> Object:
@@ -310,5 +311,5 @@ def write_images(directory: Path, scenario: Scenario) -> None:
     if names := list(dict.fromkeys(map(full_reference, others))):
         script = directory / "serve"
         script.write_text(_SERVE, "ascii")
-        script.chmod(_EXECUTABLE)
+        script.chmod(0o755)
         busybox_image(directory / "scenario.tar", names, ["/bin/serve"], {"bin/serve": script})

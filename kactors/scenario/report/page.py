@@ -109,11 +109,9 @@ def _draw_facts(outcome: Outcome) -> str:
             f"digest {outcome.digest[:12]}",
             outcome.detail_text,
         ]
-    parts = [
-        tag("p", escape(" · ".join(facts)), class_="facts"),
-        tag("p", "Replay: " + tag("code", escape(outcome.again))) if outcome.replay else "",
-    ]
-    return tag("footer", "".join(parts))
+    label = "Simulated: " if outcome.real_time else "Replay: "
+    command = tag("p", label + tag("code", escape(outcome.again))) if outcome.replay else ""
+    return tag("footer", tag("p", escape(" · ".join(facts)), class_="facts") + command)
 
 
 def _draw_storm(outcome: Outcome) -> str:
@@ -179,8 +177,7 @@ def _readout_text(stretch: Stretch) -> str:
         f"{stretch.nodes_ready} nodes ready",
         f"{stretch.pods.get('Ready', 0)} of {pods} pods ready",
     ]
-    api = stretch.api
-    if api is not None:
+    if (api := stretch.api) is not None:
         took = f", {api.p50_ms:.3g} / {api.p99_ms:.3g} ms" if api.p50_ms and api.p99_ms else ""
         failed = f", {api.failed} failed" if api.failed else ""
         unknown = f", {api.unknown} unknown" if api.unknown else ""

@@ -68,6 +68,7 @@ from kactors.scenario.live.target import ClusterTarget
 from kactors.scenario.noisy_client import noisy_client
 from kactors.scenario.report import draw
 from kactors.scenario.runner.outcome import Outcome
+from kactors.scenario.token import token_for
 from kactors.storage.live_disk import LiveDisk
 from kactors.transport.memory import MemoryHub
 from tests.scenario.tiny import tiny
@@ -284,6 +285,7 @@ def test_a_run_without_any_of_its_faults_or_goals_has_tested_nothing(
     scenario = Scenario(name="x", topology=TOPOLOGY, **changes)
     outcome = run_live(scenario, 0, LiveOptions(data=tmp_path))
     assert outcome.coverage.nothing_tested == f"none of the {reason}"
+    assert outcome.replay == str(token_for(scenario.drawn(0), 0))
 
 
 def test_containers_end_as_their_simulated_ones_would() -> None:

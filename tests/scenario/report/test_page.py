@@ -49,7 +49,8 @@ def test_elements_are_closed_by_those_who_opened_them(violations: tuple[object, 
 def test_the_verdict_and_the_command_that_repeats_it_are_told() -> None:
     page = draw(made())
     assert "✓ held" in page
-    assert "kactors replay kactors-1:0:tiny:3:abc" in page
+    assert "Replay: <code>kactors replay kactors-1:0:tiny:3:abc" in page
+    assert "Simulated: <code>kactors replay" in draw(made(digest=""))
 
 
 def test_a_violation_is_told_and_has_a_line() -> None:
