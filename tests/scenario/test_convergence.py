@@ -7,6 +7,7 @@ from kactors.checking import Get
 from kactors.cluster.topology import NodePool
 from kactors.runtime import sleep
 from kactors.scenario import (
+    AllOf,
     Always,
     At,
     Bounce,
@@ -174,7 +175,7 @@ def patient(history):
 def test_nothing_waits_for_a_pod_that_is_meant_to_stay_in_its_init_container():
     batch = deployment("batch", 1, behaviour={"run-seconds": 1000})
     batch["spec"]["template"]["spec"]["initContainers"] = [{"name": "wait", "image": "wait:1"}]
-    goal = Always("it waits", Pending("batch"))
+    goal = Always("it waits", AllOf([AllOf([Pending("batch")])]))
 
     outcome = calm(workload=(batch,), goals=(goal,), clients=Clients(patient)).run()
 

@@ -178,6 +178,7 @@ def misspelt():
                 Bounce("m1", start=When(Sent("no.such.tag")), end=For(1)),
                 Bounce("@pod:default/app=wbe", start=At(1), end=For(1)),
                 DeletePods("default/app=wbe", start=At(1)),
+                DeletePods("default/app!=web", start=At(1)),
                 PodPartition("default/app=web", peers="default/app=web", start=At(3), end=For(1)),
                 PodPartition("default/app=web", peers="default/app=wbe", start=At(3), end=For(1)),
             )
@@ -210,7 +211,8 @@ def test_a_warning_names_the_part_and_the_reason(misspelt, warning):
 
 def test_a_run_that_tested_something_holds_with_its_warnings(misspelt):
     assert misspelt.verdict == "held"
-    assert len(misspelt.warnings) == 14
+    assert len(misspelt.warnings) == 15
+    assert any(text.endswith("matched `default/app!=web`") for text in misspelt.warnings)
     assert attrs.evolve(misspelt, strict=True).verdict == "inconclusive"
 
 

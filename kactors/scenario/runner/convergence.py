@@ -29,7 +29,7 @@ from kactors.faults.when import At, For, Until
 from kactors.node.proxy.endpoint import SERVICE_NAME_LABEL
 from kactors.runtime.random import stream
 from kactors.scenario.assertions.goals import Always, Goal
-from kactors.scenario.assertions.predicates import AllOf, Pending
+from kactors.scenario.assertions.predicates import AllOf, Pending, Predicate
 from kactors.scenario.runner.ground_truth import GroundTruth
 from kactors.scenario.runner.view import View
 from kactors.scenario.scenario import Scenario
@@ -61,7 +61,8 @@ def unsettled(view: View, goals: Iterable[Goal] = ()) -> Iterator[Awaited]:
     """
     core = dict.fromkeys(view.core)
     yield from unready(view)
-    excused = {uid for goal in goals for uid in _expected_pending(view, goal)}
+    lasting = (goal for goal in goals if isinstance(goal, Always) and goal.until is None)
+    excused = {uid for goal in lasting for uid in _expected_pending(view, goal.predicate)}
     for awaited in (*_awaited_workloads(view, core), *_awaited_pods(view, core)):
         if awaited.obj is None or uid_of(awaited.obj) not in excused:
             yield awaited
@@ -69,19 +70,16 @@ def unsettled(view: View, goals: Iterable[Goal] = ()) -> Iterator[Awaited]:
     yield from _awaited_endpoints(view)
 
 
-def _expected_pending(view: View, goal: Goal) -> Iterator[str]:
-    """Yield the uids of the pods that a goal expects to stay pending, and of their workloads."""
-    if not isinstance(goal, Always) or goal.until is not None:
-        return
-    whole = goal.predicate
-    for predicate in whole.predicates if isinstance(whole, AllOf) else [whole]:
-        for pod in predicate.pending_pods(view) if isinstance(predicate, Pending) else ():
-            yield uid_of(pod)
-            owner = owner_of_controller(pod) or {}
-            yield owner.get("uid", "")
-            if owner.get("kind") == "ReplicaSet":
-                replica_set = view.truth.get("replicasets", namespace_of(pod), owner["name"])
-                yield (owner_of_controller(replica_set or {}) or {}).get("uid", "")
+def _expected_pending(view: View, predicate: Predicate) -> Iterator[str]:
+    """Yield the uids of the pods that a predicate needs to be pending, and of their workloads."""
+    for part in predicate.predicates if isinstance(predicate, AllOf) else ():
+        yield from _expected_pending(view, part)
+    for pod in predicate.pending_pods(view) if isinstance(predicate, Pending) else ():
+        owner = owner_of_controller(pod) or {}
+        yield from (uid_of(pod), owner.get("uid", ""))
+        if owner.get("kind") == "ReplicaSet":
+            replica_set = view.truth.get("replicasets", namespace_of(pod), owner["name"])
+            yield (owner_of_controller(replica_set or {}) or {}).get("uid", "")
 
 
 def unready(view: View) -> Iterator[Awaited]:
@@ -204,16 +202,14 @@ def _awaited_containers(view: View, core: Collection[str], excused: set[str]) ->
 
 def _awaited_endpoints(view: View) -> Iterator[Awaited]:
     """Yield the Services whose endpoints are not exactly their ready pods."""
-    listed: dict[tuple[str, str], dict[str, None]] = {}
+    listed: dict[tuple[str, str], set[str]] = {}
     for (namespace, _), piece in view.truth.objects("endpointslices").items():
-        service = labels_of(piece).get(SERVICE_NAME_LABEL, "")
-        ready = listed.setdefault((namespace, service), {})
-        for endpoint in ready_endpoints([piece]):
-            ready.update(dict.fromkeys(endpoint["addresses"]))
+        ready = listed.setdefault((namespace, labels_of(piece).get(SERVICE_NAME_LABEL, "")), set())
+        ready.update(*(endpoint["addresses"] for endpoint in ready_endpoints([piece])))
     for namespace, name, service_object in services_with_pods(view.truth):
         pods = ready_pods(view.truth, service_object)
-        endpoints = listed.get((namespace, name), {})
-        if endpoints.keys() != pods.keys():
+        endpoints = listed.get((namespace, name), set())
+        if endpoints != pods.keys():
             text = f"service {name} has {len(endpoints)} ready endpoints for {len(pods)} ready pods"
             yield Awaited("endpoints", text)
 

@@ -168,7 +168,8 @@ def _similar_pods(text: str, known: KnownObjects) -> str:
     query = PodQuery.parse(text)
     namespaces = {namespace: None for namespace, _ in known.names("pods")}
     pods = {name: None for _, name in known.names("pods")}
-    labels = [part.strip() for part in query.labels.split(",") if part.count("=") == 1]
+    terms = (term.strip() for term in query.labels.split(","))
+    labels = [term for term in terms if term.count("=") == 1 and "!=" not in term]
     parts = ((query.namespaces, namespaces), (query.names, pods), (labels, known.pod_labels))
     hints = (
         did_you_mean(name, existing)
