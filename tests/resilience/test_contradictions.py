@@ -332,6 +332,39 @@ def policy_with_only_the_port_of_another_workload(web, right):
     web.add("networking.k8s.io/v1", "NetworkPolicy", {"podSelector": {}, "ingress": [rule]})
 
 
+def utilization(resource, **fields):
+    source = {"name": resource, "target": {"type": "Utilization", "averageUtilization": 80}}
+    if fields:
+        return {"type": "ContainerResource", "containerResource": source | fields}
+    return {"type": "Resource", "resource": source}
+
+
+@mistake("advice", "autoscaler-idle", "needs a cpu request")
+def autoscaler_without_a_request_of_the_pod(web, right):
+    web.autoscale(2)
+    requests = web.container.pop("resources")
+    if right:
+        web.pod["resources"] = requests
+
+
+@mistake("advice", "autoscaler-idle", "needs a memory request")
+def autoscaler_for_a_container_without_a_request(web, right):
+    web.autoscale(2)
+    metric = utilization("cpu" if right else "memory", container=web.container["name"])
+    web.objects[-1]["spec"]["metrics"] = [metric]
+
+
+@pytest.mark.parametrize(
+    ("resources", "effect"),
+    [(["memory"], "it does not scale"), (["cpu", "memory"], "it does not scale down")],
+)
+def test_an_autoscaler_still_scales_up_by_a_metric_that_works(resources, effect):
+    web = Web()
+    web.autoscale(2)
+    web.objects[-1]["spec"]["metrics"] = list(map(utilization, resources))
+    assert [diagnosis.effect for diagnosis in diagnoses_of(release_of(web.objects))] == [effect]
+
+
 @mistake("advice", "autoscaler-idle", "needs a cpu request")
 def autoscaler_without_a_default_request(web, right):
     web.autoscale(2)

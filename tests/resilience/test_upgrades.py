@@ -820,6 +820,15 @@ def test_an_upgrade_ignores_the_folder_crds_and_owns_only_templates(tmp_path, ol
     assert [f"{p.severity} {p.cause}" for p in lifecycle.diagnoses] == diagnoses
 
 
+@pytest.mark.slow
+@needs_helm
+@pytest.mark.parametrize(("phase", "refusals"), [("pre-install", 1), ("post-install", 0)])
+def test_a_hook_cannot_precede_the_template_of_its_crd(tmp_path, phase, refusals):
+    text = yaml_text(DEFINITION, plain("Thing", "one", hook=phase))
+    source = read_source(write(tmp_path, CHART | {"templates/a.yaml": text}))
+    assert len(read_lifecycle(tmp_path, ChartOptions(), source, None).refusals) == refusals
+
+
 @needs_helm
 def test_lookup_finds_the_versions_of_a_crd_and_bears_invalid_objects(tmp_path):
     lookup = 'lookup "apiextensions.k8s.io/v1" "CustomResourceDefinition" "" "things.example.com"'

@@ -9,7 +9,7 @@ from difflib import get_close_matches
 from typing import Final
 
 from kactors.api.meta import name_of, namespace_of
-from kactors.api.objects import field
+from kactors.api.objects import Object, field
 from kactors.api.placement import tolerates
 from kactors.resilience.diagnosis.causes import evicted_at_once
 from kactors.resilience.diagnosis.connections import failing_connections
@@ -159,22 +159,30 @@ def _idle_autoscalers(release: Release) -> Iterator[Diagnosis]:
         scaled = next((w for w in release.workloads if w.autoscaler is autoscaler), None)
         names = [f"{w.kind} {name_of(w.manifest)}" for w in release.workloads]
         wanted, why = f"{target['kind']} {target['name']}", ""
-        if (
-            scaled is None
-            and wanted not in names
-            and target["kind"].lower().rstrip("s") in {"deployment", "statefulset", "daemonset"}
-        ):
+        is_known = target["kind"].lower().rstrip("s") in {"deployment", "statefulset", "daemonset"}
+        if is_known and wanted not in names:
             near = get_close_matches(wanted, names, n=1)
             why = f"scales {wanted}, but the release has only {near[0]}" if near else ""
         has_defaults = release.of_kind("LimitRange", namespace_of(autoscaler))
-        for metric in () if has_defaults else autoscaler["spec"].get("metrics", ()):
-            resource = field(metric, "resource", "name")
-            if scaled and field(metric, "resource", "target", "type") == "Utilization":
-                for container in scaled.containers:
-                    amounts = container.get("resources", {})
-                    if not any(field(amounts, part, resource) for part in ("requests", "limits")):
-                        why = f"needs a {resource} request in container {container['name']}"
-        if why:
-            subject, effect = release.custom.source_of(autoscaler), "it does not scale"
+        metrics = () if has_defaults else autoscaler["spec"].get("metrics", ())
+        needs = [_missing_request(scaled, metric) for metric in metrics if scaled]
+        if why := next(filter(None, needs), why):
+            # A metric that works can still add replicas.
+            effect = "it does not scale" if all(needs) else "it does not scale down"
+            subject = release.custom.source_of(autoscaler)
             title = f"the {subject['kind']} {name_of(subject)} {why}"
             yield Diagnosis(Severity.ADVICE, Cause.AUTOSCALER_IDLE, title, subject, effect=effect)
+
+
+def _missing_request(workload: Workload, metric: Object) -> str:
+    """Describe a request that a metric needs and a container lacks; empty if there is none."""
+    source = metric.get("resource") or metric.get("containerResource") or {}
+    name, only = source.get("name", ""), source.get("container")
+    for container in (
+        workload.containers if field(source, "target", "type") == "Utilization" else ()
+    ):
+        holders = [container] if only else [container, workload.spec]
+        amounts = (field(h, "resources", p, name) for h in holders for p in ("requests", "limits"))
+        if only in (None, container["name"]) and not any(amounts):
+            return f"needs a {name} request in container {container['name']}"
+    return ""

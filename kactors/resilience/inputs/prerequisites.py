@@ -38,7 +38,9 @@ def early_hooks(
 def undefined_kinds(source: Source) -> Iterator[Refusal]:
     """Yield the custom resources whose CRD is a template: Helm looks up all kinds beforehand."""
     for obj, definition in _custom_resources(source):
-        if not source.is_in_crds(definition) and not phases_of(obj):
+        # The kind of a hook is looked up when it runs, which may be before its CRD is applied.
+        is_early = "pre-install" in {*phases_of(obj)} - {*phases_of(definition)}
+        if not source.is_in_crds(definition) and (is_early or not phases_of(obj)):
             text = (
                 f"Helm does not know the kind of {obj['kind']} {name_of(obj)}, because its CRD is "
                 "a template, and not in the folder crds"
