@@ -114,6 +114,14 @@ def test_what_is_ignored_is_reported(tmp_path):
     assert "a comment was ignored (line 5)" in notes
 
 
+@pytest.mark.parametrize("column", ["job_name", "restart_count"])
+def test_a_column_that_changes_no_meaning_is_ignored_with_a_warning(tmp_path, column):
+    pods, notes = read(tmp_path, f"job_id,{column},arrival,end_time,cpu\n7,1,0,10,1\n")
+
+    assert pods == [("7", 0, 10, None, 1, 0, 0)]
+    assert f"these columns are ignored: {column}" in notes
+
+
 def test_a_separator_before_a_unit_that_may_be_of_thousands_is_a_warning(tmp_path):
     (pod,), notes = read(tmp_path, "duration;memory\n1;1.500 GiB\n")
 

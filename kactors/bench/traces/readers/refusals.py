@@ -49,10 +49,11 @@ _RESOURCES: Final = {
     "memory": re.compile(r"memory|(^|_)(req|v|min)?(mem|ram)(_|$)"),
     "cpu": re.compile(r"cpu|(^|_)(n|v|num|req|milli)?(cores?|procs?|processors?)(_|$)"),
 }
-_ARRIVAL: Final = re.compile(r"submi|arriv|creat|queued|start|begin|launch|release|^(ts|date)(_|$)")
+_BEGINNING: Final = "(?<!re)start|begin|launch"
+_ARRIVAL: Final = re.compile(rf"submi|arriv|creat|queued|{_BEGINNING}|release|^(ts|date)(_|$)")
 _DURATION: Final = re.compile(r"dur|elapsed|wall|run_?time|exec\w*_time|length|life_?time")
 _FINISH: Final = re.compile(r"(^|_)(end(ed|time)?|finish\w*|stop(ped)?|completed|completion)(_|$)")
-_START: Final = re.compile(r"start|begin|launch|scheduled?(_|$)")
+_START: Final = re.compile(rf"{_BEGINNING}|scheduled?(_|$)")
 _WAIT: Final = re.compile(r"wait|queue\w*_(time|delay)")
 
 
@@ -125,7 +126,8 @@ def _doubt(name: str, layout: Layout) -> str | None:
     field = (plain_field(name) or ("",))[0]
     if field == GPU and words[-1] == "milli" and GPU in fields:
         return f"the column {name} may be the share of a GPU: if so, add {option}gpu_share={name}"
-    if field in fields and field != "wait" and not layout.family:
+    # Jobs often have both an ID and a name, and either identifies them.
+    if field in fields and field not in {"name", "wait"} and not layout.family:
         return f"the columns {fields[field].names[0]} and {name} mean the same"
     if field in {"replicas", "gang", "gang_size"} and not layout.converter:
         return f"this format has no column {name}: to use it, add {option}{field}={name}"
