@@ -55,7 +55,9 @@ def test_a_scheduler_gets_the_flags_that_it_knows_and_lacks():
     assert scheduler.command("/k", "/c")[1:] == flags
 
 
-@pytest.mark.parametrize("flag", ["--config=c.yaml", "--config c.yaml"])
+@pytest.mark.parametrize(
+    "flag", ["--config=c.yaml", "--config c.yaml", "--config overridden.yaml --config c.yaml"]
+)
 def test_a_configuration_file_cannot_lead_a_scheduler_to_another_cluster(flag):
     Path("c.yaml").write_text(CONFIG)
 

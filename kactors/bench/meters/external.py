@@ -7,6 +7,7 @@ import shlex
 import shutil
 import subprocess
 from collections.abc import Callable, Mapping, Sequence
+from itertools import pairwise
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Final, NamedTuple
@@ -262,8 +263,8 @@ def _scheduler_name(words: Sequence[str], usage: str, config: Object | None) -> 
 
 
 def _value_of(words: Sequence[str], flag: str) -> str | None:
-    """Return the value of a flag, written with ``=`` or as the next word; None if it is absent."""
-    for word, following in zip(words, (*words[1:], ""), strict=True):
+    """Return a flag's last value, written with ``=`` or as the next word; None if it is absent."""
+    for following, word in pairwise(("", *reversed(words))):
         name, equals, value = word.partition("=")
         if name in {f"--{flag}", f"-{flag}"}:
             return value if equals else following
