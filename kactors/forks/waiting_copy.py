@@ -28,6 +28,7 @@ from kactors.forks.forked_process import (
     in_copy,
     leave_signals_to_parent,
     receive,
+    send,
 )
 from kactors.preloading import preload
 
@@ -159,19 +160,14 @@ def leave_copy(address: str, about: Any, function: Callable[[Any], Any]) -> None
 
 
 def _serve_calls(pipe: Connection, function: Callable[[Any], Any]) -> None:
-    with suppress(EOFError, OSError):
-        while True:
-            argument = pipe.recv()
-            end_with_parent(pipe.fileno())
-            answer = _result_or_exception(partial(function, argument))
+    def answer(argument: Any) -> list[Any]:
+        end_with_parent(pipe.fileno())
+        try:
+            return [in_copy(partial(function, argument))]
+        finally:
             flags = fcntl.fcntl(pipe, fcntl.F_GETFL)
             fcntl.fcntl(pipe, fcntl.F_SETFL, flags & ~os.O_ASYNC)
-            pipe.send(answer)
 
-
-def _result_or_exception(function: Callable[[], T]) -> tuple[T | Death | None, Exception | None]:
-    """Return a function's result or its exception, as `receive` expects them."""
-    try:
-        return in_copy(function), None
-    except Exception as problem:  # noqa: BLE001 - raised again by the process that asked
-        return None, problem
+    with suppress(EOFError, OSError):
+        while True:  # `send` closes the connection that it gets
+            send(Connection(os.dup(pipe.fileno())), partial(answer, pipe.recv()))

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from kactors.forks.waiting_copy import CopyServer, leave_copy
 from kactors.search.workers import JobResult, run_series
 from tests.search.jobs import (
     die,
@@ -148,3 +149,20 @@ def test_what_a_command_starts_ends_with_it(tmp_path: Path, what: str) -> None:
         parent.kill()
 
     wait_for_end(tmp_path)
+
+
+class _TwoParts(Exception):
+    def __init__(self, first: str, second: str) -> None:
+        super().__init__(f"{first} {second}")
+
+
+def test_a_waiting_copy_passes_on_an_exception_with_a_constructor_of_its_own() -> None:
+    def fail(word: str) -> None:
+        raise _TwoParts(word, "failure")
+
+    with CopyServer() as server:
+        leave_copy(server.address, None, fail)
+        (copy,) = server.accept()
+        for word in ("first", "second"):
+            with pytest.raises(_TwoParts, match=f"{word} failure"):
+                copy.call(word)
