@@ -45,6 +45,8 @@ async def serve_requests(port: int, answer: Callable[[ServiceRequest], ServiceRe
                 request = await _read_request(reader, writer)
                 _write_response(writer, request, answer(request))
                 await writer.drain()
+                if "close" in request.headers.get("connection", "").lower():
+                    return
         except (asyncio.IncompleteReadError, asyncio.LimitOverrunError, OSError, ValueError):
             pass  # the connection has ended, or this is no HTTP
         finally:

@@ -1,5 +1,6 @@
 """The small S3 server stores objects as the real one does."""
 
+import asyncio
 import re
 from typing import Any
 
@@ -156,3 +157,14 @@ def test_a_request_changes_an_object_only_as_it_says(
 
     assert [status for status, _ in answers] == [200] * len(before) + statuses
     assert getattr(server.buckets["b"].get("it's"), "body", None) == body
+
+
+def test_the_server_closes_a_connection_on_request(ask: Any) -> None:
+    async def client() -> bytes:
+        reader, writer = await asyncio.open_connection("server", 80)
+        writer.write(b"GET / HTTP/1.1\r\nHost: server\r\nConnection: close\r\n\r\n")
+        answer = await asyncio.wait_for(reader.read(), 5)
+        writer.close()
+        return answer
+
+    assert ask(S3(port=80), client).startswith(b"HTTP/1.1 200")
