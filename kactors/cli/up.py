@@ -149,13 +149,8 @@ def images_of(runtime: str | None, images: Path | None) -> str | None:
 )
 @click.option("--json", "as_json", is_flag=True, help="Print each event as a line of JSON.")
 def up(
-    masters: int | None,
-    nodes: int | None,
-    kubernetes: str | None,
     data: Path,
     knobs: dict[str, Any],
-    without: tuple[str, ...],
-    etcd_port: int | None,
     runtime: str | None,
     cri_socket: Path | None,
     images: tuple[str, ...],
@@ -163,9 +158,9 @@ def up(
     audit_log_path: Path | None,
     admission_control_config_file: Path | None,
     ip_families: str | None,
-    address: str | None,
     *,
     as_json: bool,
+    **settings: Any,
 ) -> None:
     """Run a cluster on this machine until Ctrl-C.
 
@@ -203,19 +198,14 @@ def up(
     if len(commands) > 1:
         raise click.UsageError("--images can be repeated only with --runtime containerd")
     wanted = Wanted(
-        masters=masters,
-        nodes=nodes,
-        kubernetes=kubernetes,
         knobs=knobs,
-        without=without,
-        etcd_port=etcd_port,
         images=images_of(runtime, Path(commands[0]) if commands else None),
         audit_policy_file=_absolute(audit_policy_file),
         audit_log_path=_absolute(audit_log_path),
         ip_families=tuple(ip_families.split(",")) if ip_families else (),
         runtime=_runtime_of(runtime, own=cri_socket is None),
         cri_socket=_absolute(cri_socket),
-        address=address,
+        **settings,
     )
     if archives:
         _add_archives(DataDirectory(data).images, archives)
@@ -274,6 +264,7 @@ async def run(cluster: Supervisor) -> bool:
     """
     import trio  # noqa: TID251 - live only
 
+    from kactors.actors.errors import leaves
     from kactors.cli.interrupts import Requests
     from kactors.garbage import collect_rarely
 
@@ -283,23 +274,26 @@ async def run(cluster: Supervisor) -> bool:
     heard = [signal.SIGINT, signal.SIGTERM]
     if signal.getsignal(signal.SIGHUP) is not signal.SIG_IGN:  # nohup ignores it for us
         heard.append(signal.SIGHUP)
-    with trio.open_signal_receiver(*heard) as signals:
-        async with trio.open_nursery() as nursery:
 
-            async def first() -> str:
-                """Wait for the first stop signal; return its name."""
-                why = signal.Signals(await anext(signals)).name
-                requests.is_new()
-                nursery.start_soon(second)
-                return why
+    async def first() -> str:
+        """Wait for the first stop signal; return its name."""
+        why = signal.Signals(await anext(signals)).name
+        requests.is_new()
+        nursery.start_soon(second)
+        return why
 
-            async def second() -> None:
-                """Cancel the shutdown when another signal arrives."""
-                async for _ in signals:
-                    if requests.is_new():
-                        nursery.cancel_scope.cancel()
+    async def second() -> None:
+        """Cancel the shutdown when another signal arrives."""
+        async for _ in signals:
+            if requests.is_new():
+                nursery.cancel_scope.cancel()
 
-            await cluster.run(first)
-            in_order = True
-            nursery.cancel_scope.cancel()
+    try:
+        with trio.open_signal_receiver(*heard) as signals:
+            async with trio.open_nursery() as nursery:
+                await cluster.run(first)
+                in_order = True
+                nursery.cancel_scope.cancel()
+    except ExceptionGroup as group:  # the errors of several processes usually have one cause
+        raise next(leaves(group)) from group
     return in_order

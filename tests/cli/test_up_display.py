@@ -87,3 +87,13 @@ def test_a_cluster_that_cannot_start_gives_the_cursor_back(tmp_path, monkeypatch
 
     hide, show = "\x1b[?25l", "\x1b[?25h"
     assert (done.exit_code, done.stdout.count(hide), done.stdout.count(show)) == (1, 1, 1)
+
+
+@pytest.mark.slow
+@pytest.mark.live
+def test_a_process_that_cannot_be_started_is_an_error_without_a_traceback(tmp_path) -> None:
+    (tmp_path / "logs").touch()
+
+    done = CliRunner().invoke(main, ["up", "--masters=1", "--nodes=0", f"--data={tmp_path}"])
+
+    assert (done.exit_code, done.stderr) == (1, f"Error: {tmp_path}/logs: File exists\n")
