@@ -96,7 +96,7 @@ def shrink(
       kactors shrink my_scenario.py --seed 3 --out small.py
 
     Exit status:
-      0  the run passes, so there is nothing to shrink
+      0  the run does not fail, so there is nothing to shrink
       1  the run fails, and the smallest version of it was written
       2  usage error, or an invalid file
       3  interrupted before the first run had ended
@@ -129,7 +129,7 @@ def shrink(
             echo("Interrupted before the first run had ended: there is no result.", err=True)
             context.exit(INCONCLUSIVE)
     if smallest is None:
-        echo("nothing to shrink: the run passes", err=True)
+        echo("nothing to shrink: the run does not fail", err=True)
         nothing = Smaller(signature="", text="", source="", replay="", faults=0, runs=1)
         write_json({**attrs.asdict(nothing), "file": None}, json_file)
         context.exit(0)

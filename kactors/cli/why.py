@@ -68,6 +68,9 @@ def why(
         outcome, _ = run_with_progress(loaded, chosen, Options(keep_going=keep_going, why=pods))
     if (seed, detail, lean) == (None, None, None):
         warn(repetition.warnings_after(outcome))
+    if outcome.violations and not keep_going and loaded.seed is None:  # not a replay file
+        at_s = outcome.violations[0].at_s
+        warn([f"the run has ended at a violation after {at_s:.1f} s: --keep-going continues it"])
     document = {
         "scenario": outcome.scenario.name,
         "seed": outcome.seed,

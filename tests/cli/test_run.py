@@ -207,7 +207,7 @@ def test_a_failing_run_is_shrunk_to_a_file_that_fails(folder: Path) -> None:
     assert again.exit_code == 1
     assert "all run: 0 of 2" in again.output
     held = call("shrink", folder / "tiny.py")
-    assert (held.exit_code, "the run passes" in held.output) == (0, True)
+    assert (held.exit_code, "the run does not fail" in held.output) == (0, True)
 
 
 def test_a_run_that_repeats_is_verified(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -55,3 +55,11 @@ def test_an_unknown_pod_ends_with_2_and_names_that_are_near(scenario: Path) -> N
     (told,) = json.loads(done.stdout)["pods"]
     assert not told["known"]
     assert "no pod 'wbe' in namespace 'default': there were web-" in told["text"]
+
+
+def test_an_answer_that_ends_at_a_violation_says_so(scenario: Path) -> None:
+    goal = 'Eventually("up again", Ready("web"), after=5)'
+    source = QUICK_LINES.replace(goal, 'Always("up", Running("web", 2))')
+    scenario.write_text(source.replace("import deployment", "import Always, Running, deployment"))
+
+    assert "has ended at a violation after 2.0 s" in _call("why", scenario, "web").stderr
