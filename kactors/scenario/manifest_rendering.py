@@ -21,7 +21,6 @@ from kactors.api.meta import annotations_of
 from kactors.api.objects import Object
 from kactors.api.redaction import REDACTED
 from kactors.api.releases import DEFAULT_RELEASE
-from kactors.forks.forked_process import death_of
 from kactors.scenario.errors import InvalidScenario, ScenarioError
 from kactors.wire.documents import MalformedDocument, decoded
 
@@ -227,6 +226,8 @@ def output_of(
         error = RenderingLost if problem.errno in {errno.EAGAIN, errno.ENOMEM} else InvalidScenario
         raise error(f"`{name}` did not render {path}: {problem}") from None
     if result.returncode < 0:
+        from kactors.forks.forked_process import death_of  # it loads multiprocessing
+
         raise RenderingLost(f"`{name}` did not render {path}: it {death_of(result.returncode)}")
     if result.returncode:
         text = _QUOTED_INPUT.sub(REDACTED, result.stderr.decode(errors="replace"))

@@ -24,7 +24,7 @@ from kactors.api.service_addresses import IPV4, family_of
 from kactors.cluster.custom_controllers import controller_hosts
 from kactors.cluster.manifests import takes_pods
 from kactors.controllers.service_endpoints import addresses_of
-from kactors.faults.disk import LoseDisk, StalledDisk
+from kactors.faults.fault import Fault
 from kactors.faults.when import At, For, Until
 from kactors.node.proxy.endpoint import SERVICE_NAME_LABEL
 from kactors.runtime.random import stream
@@ -230,6 +230,8 @@ def core_of(scenario: Scenario, seed: int) -> tuple[str, ...]:
     if scenario.core == "everything":
         return scenario.hosts
     chance = stream(seed, "core", scenario.name)
+    from kactors.faults.disk import LoseDisk, StalledDisk  # most runs start faster without them
+
     plan = initial_plan(scenario)
     emptied = [fault.host for fault in plan if isinstance(fault, LoseDisk)]
     stalls = (fault for fault in plan if isinstance(fault, StalledDisk))
@@ -248,7 +250,7 @@ def core_of(scenario: Scenario, seed: int) -> tuple[str, ...]:
     return tuple(name for name in scenario.hosts if name in chosen)
 
 
-def _is_over(fault: StalledDisk, at_s: float) -> bool:
+def _is_over(fault: Fault, at_s: float) -> bool:
     """Return whether a fault is certain to have ended before a time."""
     if isinstance(fault.start, At) and isinstance(fault.end, For):
         return fault.start.seconds + fault.end.seconds < at_s
