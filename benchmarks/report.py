@@ -2,7 +2,7 @@
 
 The machine is never quiet, so that times from two runs cannot be compared. A ratio can:
 `compare` runs ours and the baseline alternately, takes the ratio of each pair, and reports
-the median. The JSON is a contract with programs, see ``docs/json.md``.
+the median. The JSON is a contract with programs, see ``docs/reference/json.md``.
 """
 
 import gc

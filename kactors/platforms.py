@@ -2,8 +2,8 @@
 
 Other modules call these functions instead of asking for the platform, reading ``/proc`` or using a
 name that only Linux has. The exceptions are the packages that run executables and real containers:
-they need Linux as a whole, and `needs_linux` words their refusal. docs/platforms.md lists what
-behaves differently on macOS.
+they need Linux as a whole, and `needs_linux` words their refusal. docs/reference/platforms.md
+lists what behaves differently on macOS.
 
 Each command imports this module, also on Windows, so it imports slow and Unix-only modules late.
 """

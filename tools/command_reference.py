@@ -1,4 +1,4 @@
-"""Generates the reference of the commands for ``docs/commands.md`` from their help texts."""
+"""Generates ``docs/reference/commands.md`` from the commands' help texts."""
 
 import re
 from collections import Counter

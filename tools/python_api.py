@@ -1,8 +1,8 @@
 """Generates the reference of the public Python API from signatures and docstrings.
 
-`tools.refresh_docs` puts the result into ``docs/python_api.md``. The text must not depend on the
-version of Python, because a test compares it with the page. So it takes types from the
-source, and has no members that are inherited from the standard library.
+`tools.refresh_docs` puts the result into ``docs/reference/python_api.md``. The text must not
+depend on the version of Python, because a test compares it with the page. So it takes types from
+the source, and has no members that are inherited from the standard library.
 """
 
 import inspect

@@ -3,7 +3,7 @@
 All checkers are pure functions without clocks or random numbers, and independent of the source of
 the records. A violated guarantee is returned as a value, never raised as an exception.
 
-* `history` reads and writes the JSON-lines format of ``docs/histories.md``;
+* `history` reads and writes the JSON-lines format of ``docs/reference/histories.md``;
 * `linearizability` checks whether a history of client operations is linearizable;
 * `drawing` renders a failed check as an HTML page;
 * `ground_truth` compares responses with the state at their revision, if the order of writes is

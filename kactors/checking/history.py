@@ -1,4 +1,4 @@
-"""Reading and writing of histories as JSON lines, in the format of ``docs/histories.md``."""
+"""Reading and writing of histories as JSON lines; see ``docs/reference/histories.md``."""
 
 import json
 from collections.abc import Iterable, Iterator

@@ -120,7 +120,8 @@ def images_of(runtime: str | None, images: Path | None) -> str | None:
     metavar="PATH",
     multiple=True,
     help="With --runtime containerd: an archive of 'docker save' that every node imports; can be "
-    "repeated. With --runtime process: a YAML file that maps images to commands (docs/node.md).",
+    "repeated. With --runtime process: a YAML file that maps images to commands "
+    "(docs/reference/node.md).",
 )
 @click.option(
     "--audit-policy-file",

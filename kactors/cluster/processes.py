@@ -1,6 +1,6 @@
 """The times that the processes of a simulated cluster take to start again.
 
-They are fitted to recordings of a real cluster on an idle machine; see ``docs/fidelity.md``.
+They are fitted to recordings of a real cluster on an idle machine; see docs/results/fidelity.md.
 """
 
 from itertools import count

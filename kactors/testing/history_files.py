@@ -236,7 +236,7 @@ def _isolation_lines(answer: Isolation, verdict: str) -> Iterator[str]:
 
 
 def outcome_json(outcome: Check, wall_s: float) -> dict[str, Json]:
-    """Return the JSON object of ``--json``, documented in ``docs/json.md``."""
+    """Return the JSON object of ``--json``, documented in ``docs/reference/json.md``."""
     failure = outcome.failure
     return {
         "verdict": str(outcome.verdict),

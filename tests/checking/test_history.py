@@ -78,7 +78,7 @@ def test_any_key_and_value_survive(key: bytes, value: bytes | str | int, client:
 
 
 def test_every_kind_of_operation_has_its_form(tmp_path: Path) -> None:
-    """The forms that docs/histories.md shows are read as it says."""
+    """The forms that docs/reference/histories.md shows are read as it says."""
     lines: list[dict[str, Json]] = [
         {"client": 1, "op": "put", "key": "x", "value": "1", "call": 0, "return": 5},
         {"client": 1, "op": "get", "key": "x", "call": 6, "return": 7, "result": "1"},

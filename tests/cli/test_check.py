@@ -79,7 +79,7 @@ def test_a_search_that_the_time_limit_ends_asks_for_more_time(tmp_path: Path) ->
 
 
 def test_the_json_says_all_that_the_text_says(tmp_path: Path) -> None:
-    """The fields are those of docs/histories.md; the prefix is a history that can be checked."""
+    """The fields are those of docs/reference/histories.md; the prefix can be checked again."""
     file = tmp_path / "out.json"
 
     result = run(tmp_path, text(BAD), "--json", str(file))

@@ -1,4 +1,4 @@
-"""Tests of docs/json.md: it has every field that commands write, and no other."""
+"""Tests of docs/reference/json.md: it has every field that commands write, and no other."""
 
 import re
 from pathlib import Path
@@ -32,7 +32,7 @@ from tests.scenario.tiny import quick
 
 pytestmark = pytest.mark.slow
 
-PAGE = Path(__file__).parents[2] / "docs" / "json.md"
+PAGE = Path(__file__).parents[2] / "docs" / "reference" / "json.md"
 _NAMES = re.compile(r"`([a-z_A-Z]+)`")
 
 

@@ -59,7 +59,7 @@ def test_the_hunt_for_a_mutant_ends_with_its_budget() -> None:
 
 
 def test_the_json_is_the_contract(tmp_path: Path) -> None:
-    """The names are those of docs/json.md; only the first series is shrunk."""
+    """The names are those of docs/reference/json.md; only the first series is shrunk."""
     file = tmp_path / "mutants.json"
 
     result = run(*TOYS, "--only", "toy-second", "--tries", "2", "--json", str(file))

@@ -9,7 +9,7 @@ from sybil.parsers.markdown import PythonCodeBlockParser
 
 from kactors.cluster.knobs import COMPONENTS
 
-PAGE = Path(__file__).parents[2] / "docs" / "cluster.md"
+PAGE = Path(__file__).parents[2] / "docs" / "reference" / "cluster.md"
 
 
 @pytest.mark.slow

@@ -1,4 +1,4 @@
-"""The differences that cannot sensibly be fixed. docs/races.md lists them for users."""
+"""The differences that cannot sensibly be fixed. docs/reference/races.md lists them for users."""
 
 #: The generator, a pattern, and the reason. The pattern is searched for in a text with a line
 #: ``LINE: RESULT`` for each earlier result, and then ``LINE: expected RESULT, got RESULT``.

@@ -7,6 +7,8 @@ from types import ModuleType
 
 ROOT = Path(__file__).parents[2]
 GUIDES = ROOT / "docs" / "guides"
+TUTORIAL = ROOT / "docs" / "tutorial"
+REFERENCE = ROOT / "docs" / "reference"
 
 
 def load(name: str) -> ModuleType:

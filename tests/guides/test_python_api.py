@@ -11,7 +11,9 @@ from tools.refresh_docs import DOCS
 
 
 def test_every_exported_name_is_in_the_section_of_its_module():
-    _, *parts = re.split(r"(?m)^## `(.+)`$", (DOCS / "python_api.md").read_text(encoding="utf-8"))
+    _, *parts = re.split(
+        r"(?m)^## `(.+)`$", (DOCS / "reference/python_api.md").read_text(encoding="utf-8")
+    )
     sections = dict(zip(parts[::2], parts[1::2], strict=True))
 
     assert sorted(sections) == sorted(PUBLIC_MODULES)
@@ -20,7 +22,7 @@ def test_every_exported_name_is_in_the_section_of_its_module():
 
 
 def entry(name):
-    text = (DOCS / "python_api.md").read_text(encoding="utf-8")
+    text = (DOCS / "reference/python_api.md").read_text(encoding="utf-8")
     return text.partition(f"### `{name}`\n")[2].partition("\n#")[0]
 
 

@@ -1,4 +1,4 @@
-"""The README and the index lead to every page of the manual."""
+"""The index leads to every page of the manual, and the README's links and commands exist."""
 
 import re
 
@@ -16,17 +16,10 @@ def test_links_lead_somewhere(page: str) -> None:
     assert [link for link in links if not (ROOT / link).exists()] == []
 
 
-def test_every_page_of_the_manual_is_in_the_readme() -> None:
-    text = (ROOT / "README.md").read_text(encoding="utf-8")
-    pages = [*(ROOT / "docs").glob("*.md"), *(ROOT / "docs" / "guides").glob("*.md")]
-    names = [page.relative_to(ROOT).as_posix() for page in pages if page.name != "index.md"]
-    assert [name for name in sorted(names) if f"]({name}" not in text] == []
-
-
 def test_every_page_of_the_manual_is_in_the_index_once() -> None:
     docs = ROOT / "docs"
     text = (docs / "index.md").read_text(encoding="utf-8")
-    pages = [*docs.glob("*.md"), *docs.glob("guides/*.md"), docs / "adr" / "README.md"]
+    pages = [page for page in docs.rglob("*.md") if not page.match("adr/0*.md")]
     names = [page.relative_to(docs).as_posix() for page in pages if page.name != "index.md"]
     assert sorted(re.findall(r"(?m)^- \[.+?\]\((\S+\.md)\)", text)) == sorted(names)
 

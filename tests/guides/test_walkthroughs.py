@@ -8,7 +8,9 @@ import pytest
 from click.testing import CliRunner
 
 from kactors.cli.main import main
-from tests.guides.programs import GUIDES, ROOT
+from tests.guides.programs import ROOT, TUTORIAL
+
+FIRST_STEPS = TUTORIAL / "first_steps.md"
 
 
 @pytest.fixture(autouse=True)
@@ -16,8 +18,8 @@ def _in_empty_folder(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
 
 
-def blocks(guide, language):
-    text = (GUIDES / guide).read_text(encoding="utf-8")
+def blocks(page, language):
+    text = page.read_text(encoding="utf-8")
     return re.findall(rf"^```{language}\n(.*?)^```", text, re.DOTALL | re.MULTILINE)
 
 
@@ -31,8 +33,8 @@ def assert_prints_what_is_shown(block):
 
 @pytest.mark.slow
 def test_the_first_scenario_fails_is_explained_and_passes_with_two_replicas():
-    scenario, _ = blocks("first_steps.md", "yaml")
-    run, replay, why, _, fixed = blocks("first_steps.md", "console")
+    scenario, _ = blocks(FIRST_STEPS, "yaml")
+    run, replay, why, _, fixed = blocks(FIRST_STEPS, "console")
     Path("node-down.yaml").write_text(scenario)
     for command in (run, replay, why):
         assert_prints_what_is_shown(command)
@@ -44,15 +46,15 @@ def test_the_scenario_of_the_readme_fails_as_shown():
     example = (ROOT / "examples/node-down.yaml").read_text()
     Path("examples").symlink_to(ROOT / "examples")
 
-    assert blocks(ROOT / "README.md", "yaml") == blocks("first_steps.md", "yaml")[:1] == [example]
+    assert blocks(ROOT / "README.md", "yaml") == blocks(FIRST_STEPS, "yaml")[:1] == [example]
     assert_prints_what_is_shown(blocks(ROOT / "README.md", "console")[2])
 
 
 @pytest.mark.nightly
 def test_shrinking_removes_the_faults_that_the_guide_adds():
-    scenario, faults = blocks("first_steps.md", "yaml")
+    scenario, faults = blocks(FIRST_STEPS, "yaml")
     Path("node-down.yaml").write_text(scenario.replace("\ngoals:", f"\n{faults}goals:"))
 
-    assert_prints_what_is_shown(blocks("first_steps.md", "console")[3])
+    assert_prints_what_is_shown(blocks(FIRST_STEPS, "console")[3])
 
     assert re.findall(r"bounce|loss|pause", Path("small.yaml").read_text()) == ["bounce"]

@@ -17,7 +17,7 @@ from kactors.scenario.reference import TOPICS, ReferenceEntry, as_markdown, entr
 from kactors.scenario.reference_texts import EXAMPLES
 from kactors.scheduler.framework.plugin import Plugin
 
-PAGE = Path(__file__).parents[2] / "docs" / "reference.md"
+PAGE = Path(__file__).parents[2] / "docs" / "reference" / "goals_and_faults.md"
 #: Names that scenarios import to write their own classes, or that stand within others.
 NOT_LISTED = {"Direction", "EtcdStep", "Fault", "FaultPlan", "Messages", "Predicate", "Scenario",
               "History", "Step", "Undecided", "View"}  # fmt: skip

@@ -19,7 +19,7 @@ from tools.real_cluster.scenarios import SCENARIOS, scenario_named
 from tools.real_cluster.simulation import simulate
 from tools.real_cluster.timeline import read
 
-#: The changes whose times are known to differ; docs/fidelity.md lists them.
+#: The changes whose times are known to differ; docs/results/fidelity.md lists them.
 KNOWN = {
     "control-plane-lost": ("is done", "new leader", "is ready"),
     "master-loss": ("number 60", "outage of web ends"),
@@ -84,7 +84,7 @@ def test_the_simulation_does_what_a_real_cluster_did(name):
 @pytest.mark.slow
 @pytest.mark.parametrize("number", usually([306], nightly=[*range(301, 309), 310, 311, 312]))
 def test_no_interval_of_a_generated_scenario_is_far_off(number):
-    """Number 309 is left out, because its steps race; see docs/fidelity.md."""
+    """Number 309 is left out, because its steps race; see docs/results/fidelity.md."""
     scenario, simulated = scenario_named(f"generated-{number}"), []
     real = recorded_runs(scenario.name)
     for seed in SEEDS:

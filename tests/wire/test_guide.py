@@ -8,7 +8,7 @@ import pytest
 from sybil import Sybil
 from sybil.parsers.markdown import PythonCodeBlockParser
 
-GUIDE = Path(__file__).parents[2] / "docs" / "guides" / "messages.md"
+GUIDE = Path(__file__).parents[2] / "docs" / "reference" / "messages.md"
 
 
 def test_every_block_of_the_guide_runs(monkeypatch: pytest.MonkeyPatch) -> None:

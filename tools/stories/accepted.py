@@ -27,7 +27,7 @@ ACCEPTED: Final = {
     "New nodes are noticed every five seconds, which is longer than a step.": (
         r"events/ Node.RegisteredNode"
     ),
-    "What built-in controllers create has no managed fields; see docs/apiserver.md.": (
+    "What built-in controllers create has no managed fields; see docs/reference/apiserver.md.": (
         r"(pods/\S+-(\*|\d+)|replicasets/\S+-#\d+|persistentvolumeclaims/\S+-(data|\d+))/\d+ "
         r"metadata.managedFields.user:Update.*: {} \| null"
     ),

@@ -115,7 +115,7 @@ def _run_of(package: str, result: Catch) -> Run:
 
 
 def as_json(catches: Sequence[Catch], of: int) -> dict[str, Any]:
-    """Return the JSON object of ``--json``; ``docs/json.md`` describes it."""
+    """Return the JSON object of ``--json``; ``docs/reference/json.md`` describes it."""
     return {
         "bugs": [
             {**attrs.asdict(catch), "caught": catch.caught, "cpu_s": round(catch.cpu_s, 1)}

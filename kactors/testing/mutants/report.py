@@ -91,7 +91,7 @@ def is_found(result: Grade) -> bool:
 
 
 def as_json(grades: Sequence[Grade], of: int) -> dict[str, Any]:
-    """Return the JSON object of ``--json``; ``docs/json.md`` describes it."""
+    """Return the JSON object of ``--json``; ``docs/reference/json.md`` describes it."""
     return {
         "mutants": [
             {

@@ -12,7 +12,7 @@ from kactors.cli.main import main
 from kactors.cluster.live.events import EVENT_NAMES
 
 PAGE = Path(__file__).parents[3] / "docs" / "guides" / "live_cluster.md"
-JSON_PAGE = PAGE.parents[1] / "json.md"
+JSON_PAGE = PAGE.parents[1] / "reference" / "json.md"
 
 
 def test_every_block_of_the_page_runs() -> None:

@@ -10,7 +10,9 @@ pytestmark = pytest.mark.slow
 
 
 def test_the_example_of_the_page_runs() -> None:
-    document = Sybil(parsers=[PythonCodeBlockParser()]).parse(ROOT / "docs" / "streams.md")
+    document = Sybil(parsers=[PythonCodeBlockParser()]).parse(
+        ROOT / "docs" / "reference" / "streams.md"
+    )
     (example,) = document.examples()
 
     example.evaluate()

@@ -1,6 +1,6 @@
-# The built-in formats, as mappings; docs/guides/trace_formats.md describes the keys. Only this file
-# may use family, marks, pattern, converter and reads, which layouts.py describes. The first layout
-# that fits a file counts.
+# The built-in formats, as mappings; docs/reference/trace_formats.md describes the keys. Only this
+# file may use family, marks, pattern, converter and reads, which layouts.py describes. The first
+# layout that fits a file counts.
 
 # Source: github.com/alibaba/clusterdata, cluster-trace-v2018/schema.txt and trace_2018.md. Memory
 # is a percentage of the largest machine's, for which 256 GiB is assumed.

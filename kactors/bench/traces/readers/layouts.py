@@ -68,7 +68,7 @@ class Column:
 
 @attrs.frozen(kw_only=True)
 class Layout:
-    """A kind of table; docs/guides/trace_formats.md describes the attributes that users can set.
+    """A kind of table; docs/reference/trace_formats.md describes the attributes that users can set.
 
     Attributes:
         columns: the columns of the fields that are used.

@@ -11,7 +11,7 @@ from kactors.bench.traces.readers.layouts import Layout, plain_field
 KNOWN_FORMATS: Final = (
     "kactors reads CSV, the Standard Workload Format, the output of sacct, the traces of Alibaba, "
     "Google, Helios, Acme, Philly and Tiresias, recordings of kubectl, and SimKube's traces; see "
-    "docs/guides/trace_formats.md"
+    "docs/reference/trace_formats.md"
 )
 _ALIBABA_2018: Final = "Alibaba's trace of 2018: give batch_task and machine_meta instead"
 _ALIBABA_2020: Final = "Alibaba's trace of 2020: give pai_task_table and pai_machine_spec instead"

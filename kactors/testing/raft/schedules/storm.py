@@ -7,7 +7,7 @@ Every choice is a call of `Rng.below`, whose result 0 is always the mildest. Wit
 this generates arbitrary schedules; with hypothesis, the schedules shrink towards no faults, three
 members and one entry per append.
 
-Three rules matter more than the number of runs (see ``docs/planted_bugs.md``): the length of a
+Three rules matter more than the number of runs (see docs/results/planted_bugs.md): the length of a
 schedule is chosen first; each run has only some kinds of faults, and knobs with extreme values
 (swarm testing; Groce et al., ISSTA 2012); and some faults are *scripts*, a few steps like those of
 a known failure, which random faults hardly ever produce. Half of the runs consist of one such
