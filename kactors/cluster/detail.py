@@ -68,10 +68,13 @@ def _strikes_disk(fault: Fault, masters: tuple[str, ...]) -> bool:
     """Return whether a fault may change the disk of a master."""
     from kactors.faults.disk import DiskFault, LoseDisk
 
-    return isinstance(fault, DiskFault | LoseDisk) and (
-        fault.host in masters
-        or (fault.host.startswith(SYMBOL) and not fault.host.startswith("@pod:"))
-    )
+    return isinstance(fault, DiskFault | LoseDisk) and bool(masters_among([fault.host], masters))
+
+
+def masters_among(hosts: list[str], masters: tuple[str, ...]) -> list[str]:
+    """Return the masters that hosts may stand for: any role but a pod's may be any master."""
+    has_role = any(host.startswith(SYMBOL) and not host.startswith("@pod:") for host in hosts)
+    return [master for master in masters if has_role or master in hosts]
 
 
 def _matches_raft(pattern: Messages, masters: tuple[str, ...]) -> bool:

@@ -236,12 +236,12 @@ def call(method, path, body=None):
     request = urllib.request.Request(url, data, {"Content-Type": "application/json"}, method=method)
     return json.load(urllib.request.urlopen(request))
 
-spec = {"holderIdentity": uuid.uuid4().hex, "leaseDurationSeconds": 15}
+spec = {"holderIdentity": uuid.uuid4().hex, "leaseDurationSeconds": LEASE_S}
 lease, began = {"metadata": {"name": "lock"}, "spec": spec}, time.monotonic()
 try:
     call("POST", LEASES, lease)
 except urllib.error.HTTPError:
-    while time.monotonic() < began + 15:
+    while time.monotonic() < began + LEASE_S:
         time.sleep(2)
     call("PUT", f"{LEASES}/lock", {**call("GET", f"{LEASES}/lock"), "spec": spec})
     call("POST", "/api/v1/namespaces/default/secrets", {"metadata": {"name": "taken-over"}})
@@ -250,16 +250,16 @@ time.sleep(1000)
 
 
 @pytest.mark.usefixtures("outcome")
-@pytest.mark.parametrize("away_s", [1, 40])
-def test_settling_waits_until_a_program_has_taken_its_lease_over(tmp_path, away_s):
+@pytest.mark.parametrize(("lease_s", "away_s"), [(15, 1), (15, 40), (90, 1)])
+def test_settling_waits_until_a_program_has_taken_its_lease_over(tmp_path, lease_s, away_s):
     """It only polls meanwhile, and counts the Lease's duration from its own start."""
-    (tmp_path / "candidate.py").write_text(CANDIDATE)
+    (tmp_path / "candidate.py").write_text(f"LEASE_S = {lease_s}{CANDIDATE}")
 
     def story(cluster):
         program = cluster.run_program(f"python {tmp_path}/candidate.py")
         cluster.run_for(3)
         cluster.inject(Bounce(program.host.name, start=At(0), end=For(away_s)))
-        cluster.settle(60)
+        cluster.settle(4 * lease_s)
         return cluster.count("secrets")
 
     assert told(story) == 1

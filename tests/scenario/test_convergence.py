@@ -152,6 +152,8 @@ def test_a_recreate_rollout_may_wait_for_a_pod_on_a_node_that_is_never_healed():
         ("m1", Until(30), True),
         ("m1", For(19), True),
         ("@leader", For(19), True),
+        ("@scheduler", For(19), True),
+        ("@pod:default/app=web", For(19), False),
         ("m1", Until(19), False),
         ("m1", For(18), False),
         ("m2", For(19), False),

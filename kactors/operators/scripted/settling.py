@@ -296,9 +296,11 @@ class Settling:
             yield from delays_of_program(program)
         clock = self._environment.clock
         for key, change in self._locks.items():
-            # A candidate only polls, and counts the duration from its own start.
+            # A candidate only polls, and counts the duration from its own start. So two
+            # durations are awaited, but only one is compared with the longest retry.
             age_s = clock.now_s - max(self._began_s, clock.seconds(change.at_ns))
-            if (left_s := 2 * lease_seconds(change.after or {}) - age_s) > 0:
+            duration_s = lease_seconds(change.after or {})
+            if (left_s := min(duration_s, 2 * duration_s - age_s)) > 0:
                 yield Delay(change, key, left_s, f"the lock {change.name} may get a new holder")
         controllers = self._users_controllers()
         working = {controller.name for _, controller in controllers if _works(controller)}

@@ -137,7 +137,7 @@ class Installation:
 
     @cached_property
     def _cron_jobs(self) -> dict[Workload, bool]:
-        """Whether each simulated CronJob is started: its finished pods count for a budget."""
+        """The simulated CronJobs; true for those whose pods count for a budget, which are run."""
         return {
             job: bool(self.release.budgets_of(job))
             and not job.manifest["spec"].get("suspend")

@@ -22,6 +22,7 @@ from kactors.api.objects import Object, field
 from kactors.api.pods import is_terminal
 from kactors.api.service_addresses import IPV4, family_of
 from kactors.cluster.custom_controllers import controller_hosts
+from kactors.cluster.detail import masters_among
 from kactors.cluster.manifests import takes_pods
 from kactors.controllers.service_endpoints import addresses_of
 from kactors.faults.fault import Fault
@@ -236,13 +237,13 @@ def core_of(scenario: Scenario, seed: int) -> tuple[str, ...]:
     emptied = [fault.host for fault in plan if isinstance(fault, LoseDisk)]
     stalls = (fault for fault in plan if isinstance(fault, StalledDisk))
     hanging = [fault.host for fault in stalls if not _is_over(fault, scenario.chaos_s)]
-    sound = [name for name in masters if name not in emptied and "@leader" not in emptied]
+    sound = [name for name in masters if name not in masters_among(emptied, masters)]
     quorum = len(masters) // 2 + 1
     if len(sound) < quorum:
         return scenario.hosts
     chosen_masters = chance.sample(sound, quorum)
     chosen_masters += [name for name in masters if chance.chance(_MORE)]
-    chosen_masters += [name for name in masters if name in hanging or "@leader" in hanging]
+    chosen_masters += masters_among(hanging, masters)
     half = (len(nodes) + 1) // 2
     chosen_nodes = chance.sample(nodes, chance.randint(half, len(nodes)))
     chosen = (*chosen_masters, *chosen_nodes, *controller_hosts(scenario.controllers))
