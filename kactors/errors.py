@@ -12,7 +12,9 @@ Every error message says what was requested, what was found and what to do next.
 
 import builtins
 from functools import partial
-from typing import Any
+from typing import Any, TypeVar
+
+ErrorT = TypeVar("ErrorT", Exception, BaseException)
 
 
 def reduce_error(error: Any) -> tuple[Any, ...]:
@@ -34,6 +36,13 @@ def _restore_error(cls: Any, *arguments: object) -> Any:
 def _built_in_base(cls: Any) -> Any:
     """Return the base that decides the layout in memory; the ``__new__`` of others may refuse."""
     return cls if cls is getattr(builtins, cls.__name__, None) else _built_in_base(cls.__base__)
+
+
+def ungrouped(error: ErrorT) -> ErrorT:
+    """Return an exception without enclosing groups that contain nothing else."""
+    while isinstance(error, BaseExceptionGroup) and len(error.exceptions) == 1:
+        error = error.exceptions[0]
+    return error
 
 
 class KactorsError(Exception):

@@ -190,7 +190,7 @@ def note_private(files: object) -> None:
 
 
 def say(line: str) -> None:
-    """Print a line about a file to standard error."""
+    """Print a line to standard error."""
     erase = "\r\x1b[K" if sys.stderr.isatty() else ""  # a line of progress may stand there
     sys.stderr.write(f"{erase}{printable(line)}\n")
 

@@ -39,7 +39,7 @@ def printed(value: Any) -> str:
         'map[a:true b:[1 <nil>]]'
     """
     if isinstance(value, dict):
-        return f"map[{' '.join(f'{key}:{printed(value[key])}' for key in sorted(value))}]"
+        return f"map[{' '.join(f'{key}:{printed(value[key])}' for key in sorted(value, key=str))}]"
     if isinstance(value, list):
         return f"[{' '.join(map(printed, value))}]"
     if value is None:

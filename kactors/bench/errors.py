@@ -46,9 +46,3 @@ class WorkloadRefused(BenchError):
 
 class Stuck(BenchError):
     """Pods cannot be scheduled, and no pending event can change that."""
-
-
-def first_problem(group: BaseExceptionGroup[BaseException]) -> BaseException:
-    """Return a single exception from a group, whose others usually have the same cause."""
-    first = group.exceptions[0]
-    return first_problem(first) if isinstance(first, BaseExceptionGroup) else first

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Awaitable, Callable
 from functools import partial
 from pathlib import Path
+from pkgutil import resolve_name
 from typing import TYPE_CHECKING, Any, Final
 
 import attrs
@@ -34,8 +34,10 @@ class Control:
     _client: str | None
     _timeout: float
 
-    def run(self, operation: Callable[..., Awaitable[None]], /, **arguments: Any) -> None:
+    def run(self, operation: str, /, **arguments: Any) -> None:
         """Connect to the cluster, and run an operation of `kactors.etcd.ctl` with its arguments.
+
+        The operation is given by name, such as ``keys.put``, so that the help need not import it.
 
         Raises:
             ClickException: the cluster refused.
@@ -58,7 +60,8 @@ class Control:
             async with connect(self.endpoints, host=name, tls=tls, timeout=self._timeout) as client:
                 addresses = [Address(host, "etcd") for host in self.endpoints]
                 warn = partial(echo, err=True)
-                await operation(Session(client, addresses, self.show, warn), **arguments)
+                function = resolve_name(f"kactors.etcd.ctl.{operation}")
+                await function(Session(client, addresses, self.show, warn), **arguments)
 
         try:
             with client_name(self._certs, self._client) as name:

@@ -23,9 +23,7 @@ def member() -> None:
 @click.pass_obj
 def member_list(control: Control) -> None:
     """List the members of the cluster."""
-    from kactors.etcd.ctl import cluster
-
-    control.run(cluster.member_list)
+    control.run("cluster.member_list")
 
 
 @member.command("add")
@@ -37,9 +35,7 @@ def member_add(control: Control, /, **options: Any) -> None:
 
     Then start it with `kactors etcd --initial-cluster-state existing`.
     """
-    from kactors.etcd.ctl import cluster
-
-    control.run(cluster.member_add, **options)
+    control.run("cluster.member_add", **options)
 
 
 @member.command("promote")
@@ -48,9 +44,7 @@ def member_add(control: Control, /, **options: Any) -> None:
 @click.pass_obj
 def member_promote(control: Control, /, **options: Any) -> None:
     """Promote the learner MEMBER to a voting member."""
-    from kactors.etcd.ctl import cluster
-
-    control.run(cluster.member_promote, **options)
+    control.run("cluster.member_promote", **options)
 
 
 @member.command("remove")
@@ -58,9 +52,7 @@ def member_promote(control: Control, /, **options: Any) -> None:
 @click.pass_obj
 def member_remove(control: Control, /, **options: Any) -> None:
     """Remove MEMBER from the cluster permanently."""
-    from kactors.etcd.ctl import cluster
-
-    control.run(cluster.member_remove, **options)
+    control.run("cluster.member_remove", **options)
 
 
 @member.command("update")
@@ -69,9 +61,7 @@ def member_remove(control: Control, /, **options: Any) -> None:
 @click.pass_obj
 def member_update(control: Control, /, **options: Any) -> None:
     """Change the address of MEMBER."""
-    from kactors.etcd.ctl import cluster
-
-    control.run(cluster.member_update, **options)
+    control.run("cluster.member_update", **options)
 
 
 @click.command("move-leader")
@@ -79,9 +69,7 @@ def member_update(control: Control, /, **options: Any) -> None:
 @click.pass_obj
 def move_leader(control: Control, /, **options: Any) -> None:
     """Transfer leadership to MEMBER."""
-    from kactors.etcd.ctl import cluster
-
-    control.run(cluster.move_leader, **options)
+    control.run("cluster.move_leader", **options)
 
 
 @click.command()
@@ -92,9 +80,7 @@ def status(control: Control) -> None:
     Exit status:
       4  an endpoint did not answer
     """
-    from kactors.etcd.ctl import cluster
-
-    control.run(cluster.status)
+    control.run("cluster.status")
 
 
 @click.command()
@@ -105,18 +91,14 @@ def status(control: Control) -> None:
 @click.pass_obj
 def compact(control: Control, /, **options: Any) -> None:
     """Compact the history before REVISION."""
-    from kactors.etcd.ctl import cluster
-
-    control.run(cluster.compact, **options)
+    control.run("cluster.compact", **options)
 
 
 @click.command()
 @click.pass_obj
 def defrag(control: Control) -> None:
     """Defragment the database of every endpoint."""
-    from kactors.etcd.ctl import cluster
-
-    control.run(cluster.defrag)
+    control.run("cluster.defrag")
 
 
 @click.group()
@@ -128,18 +110,14 @@ def alarm() -> None:
 @click.pass_obj
 def alarm_list(control: Control) -> None:
     """List the active alarms."""
-    from kactors.etcd.ctl import cluster
-
-    control.run(cluster.alarm_list)
+    control.run("cluster.alarm_list")
 
 
 @alarm.command("disarm")
 @click.pass_obj
 def alarm_disarm(control: Control) -> None:
     """Disarm all alarms."""
-    from kactors.etcd.ctl import cluster
-
-    control.run(cluster.alarm_disarm)
+    control.run("cluster.alarm_disarm")
 
 
 @click.group()
@@ -152,9 +130,7 @@ def snapshot() -> None:
 @click.pass_obj
 def snapshot_save(control: Control, /, **options: Any) -> None:
     """Save a snapshot of the first endpoint to FILE."""
-    from kactors.etcd.ctl import cluster
-
-    control.run(cluster.snapshot_save, **options)
+    control.run("cluster.snapshot_save", **options)
 
 
 @snapshot.command("restore")

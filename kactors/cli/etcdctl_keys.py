@@ -22,9 +22,7 @@ SORTED_BY: Final = ("key", "version", "create", "mod", "value")
 @click.pass_obj
 def put(control: Control, /, **options: Any) -> None:
     """Store VALUE under KEY."""
-    from kactors.etcd.ctl import keys
-
-    control.run(keys.put, **options)
+    control.run("keys.put", **options)
 
 
 @click.command()
@@ -44,9 +42,7 @@ def put(control: Control, /, **options: Any) -> None:
 @click.pass_obj
 def get(control: Control, /, **options: Any) -> None:
     """Print KEY, or the keys from KEY up to, but not including, END."""
-    from kactors.etcd.ctl import keys
-
-    control.run(keys.get, **options)
+    control.run("keys.get", **options)
 
 
 @click.command("del")
@@ -57,9 +53,7 @@ def get(control: Control, /, **options: Any) -> None:
 @click.pass_obj
 def delete(control: Control, /, **options: Any) -> None:
     """Delete KEY, or the keys from KEY up to, but not including, END."""
-    from kactors.etcd.ctl import keys
-
-    control.run(keys.delete, **options)
+    control.run("keys.delete", **options)
 
 
 @click.command()
@@ -83,9 +77,7 @@ def delete(control: Control, /, **options: Any) -> None:
 @click.pass_obj
 def watch(control: Control, /, **options: Any) -> None:
     """Watch KEY, or the keys from KEY up to END, until Ctrl-C."""
-    from kactors.etcd.ctl import keys
-
-    control.run(keys.watch, **options)
+    control.run("keys.watch", **options)
 
 
 @click.command()
@@ -133,9 +125,7 @@ def txn(control: Control, /, **options: Any) -> None:
     Examples:
       kactors etcdctl txn --if mod counter = 7 --put counter 8 --else-get counter
     """
-    from kactors.etcd.ctl import keys
-
-    control.run(keys.txn, **options)
+    control.run("keys.txn", **options)
 
 
 COMMANDS: Final[tuple[click.Command, ...]] = (put, get, delete, watch, txn)
@@ -154,9 +144,7 @@ def lease() -> None:
 @click.pass_obj
 def lease_grant(control: Control, /, **options: Any) -> None:
     """Grant a lease with a time to live of TTL seconds."""
-    from kactors.etcd.ctl import keys
-
-    control.run(keys.lease_grant, **options)
+    control.run("keys.lease_grant", **options)
 
 
 @lease.command("revoke")
@@ -164,9 +152,7 @@ def lease_grant(control: Control, /, **options: Any) -> None:
 @click.pass_obj
 def lease_revoke(control: Control, /, **options: Any) -> None:
     """Revoke a lease and delete its keys."""
-    from kactors.etcd.ctl import keys
-
-    control.run(keys.lease_revoke, **options)
+    control.run("keys.lease_revoke", **options)
 
 
 @lease.command("keep-alive")
@@ -175,9 +161,7 @@ def lease_revoke(control: Control, /, **options: Any) -> None:
 @click.pass_obj
 def lease_keep_alive(control: Control, /, **options: Any) -> None:
     """Renew a lease until Ctrl-C."""
-    from kactors.etcd.ctl import keys
-
-    control.run(keys.lease_keep_alive, **options)
+    control.run("keys.lease_keep_alive", **options)
 
 
 @lease.command("timetolive")
@@ -185,15 +169,11 @@ def lease_keep_alive(control: Control, /, **options: Any) -> None:
 @click.pass_obj
 def lease_time_to_live(control: Control, /, **options: Any) -> None:
     """Print the remaining time and the keys of a lease."""
-    from kactors.etcd.ctl import keys
-
-    control.run(keys.lease_time_to_live, **options)
+    control.run("keys.lease_time_to_live", **options)
 
 
 @lease.command("list")
 @click.pass_obj
 def lease_list(control: Control) -> None:
     """List the IDs of all leases."""
-    from kactors.etcd.ctl import keys
-
-    control.run(keys.lease_list)
+    control.run("keys.lease_list")

@@ -14,7 +14,6 @@ from kactors.api.errors import ApiError
 from kactors.api.objects import Object, field
 from kactors.apiserver.authentication.user import ANONYMOUS, User, node_user
 from kactors.apiserver.http.containers import Containers
-from kactors.apiserver.http.front import ungrouped
 from kactors.apiserver.http.kubelet import KubeletFront
 from kactors.apiserver.http.requests import (
     bearer_token_in,
@@ -27,6 +26,7 @@ from kactors.client.errors import ClientError
 from kactors.client.rest import Client
 from kactors.cluster.http_front import serving_context
 from kactors.cluster.plan import Blueprint
+from kactors.errors import ungrouped
 from kactors.node.runtime.pod_networks import Accept
 from kactors.runtime import current_time
 from kactors.transport.http.messages import Request, Response

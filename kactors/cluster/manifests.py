@@ -441,10 +441,20 @@ _ROLE: Final = "ingress-controller"
 _NETWORKING: Final = "networking.k8s.io"
 
 
+def cluster_role_binding(name: str, role: str, account: str, namespace: str) -> Object:
+    """Return a ClusterRoleBinding that gives a ClusterRole to a ServiceAccount."""
+    return {
+        "apiVersion": "rbac.authorization.k8s.io/v1",
+        "kind": "ClusterRoleBinding",
+        "metadata": {"name": name},
+        "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": role},
+        "subjects": [{"kind": "ServiceAccount", "name": account, "namespace": namespace}],
+    }
+
+
 def ingress_manifests(replicas: int = 2) -> tuple[Object, ...]:
     """Return the manifests of an Ingress controller, with the default IngressClass."""
     here: Object = {"name": SERVICE, "namespace": _NAMESPACE}
-    role = {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": _ROLE}
     read = ["get", "list", "watch"]
     main: Any = {"name": "ingress", "image": f"{INGRESS_IMAGE}:1", "ports": [{"containerPort": 80}]}
     return (
@@ -462,13 +472,7 @@ def ingress_manifests(replicas: int = 2) -> tuple[Object, ...]:
                  "verbs": ["patch", "update"]},
             ],
         },
-        {
-            "apiVersion": "rbac.authorization.k8s.io/v1",
-            "kind": "ClusterRoleBinding",
-            "metadata": {"name": _ROLE},
-            "roleRef": role,
-            "subjects": [{"kind": "ServiceAccount", **here}],
-        },
+        cluster_role_binding(_ROLE, _ROLE, SERVICE, _NAMESPACE),
         {
             "apiVersion": f"{_NETWORKING}/v1",
             "kind": "IngressClass",

@@ -30,7 +30,7 @@ from kactors.operators.component import Component
 from kactors.operators.failed_calls import FailedCalls
 from kactors.scenario.manifest_files import leaves_of
 from kactors.scenario.runner.end_state import LEADER_RECORD
-from kactors.scenario.runner.ground_truth import Change
+from kactors.scenario.runner.ground_truth import SIGNS_OF_LIFE, Change
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.why.objects import of_change, thing
 from kactors.transport.envelope import Envelope
@@ -40,8 +40,6 @@ Effect = Literal["created", "changed", "deleted", "gone"]
 """``deleted`` is the beginning of a deletion; ``gone`` is its end, if that comes later."""
 
 _WRITES: Final = ("create", "update", "patch", "delete", "deletecollection")
-#: Objects that nothing depends on.
-_UNIMPORTANT: Final = ("events", "leases", "nodes")
 #: Kinds whose changes follow from others.
 _FOLLOWERS: Final = ("endpointslices", "endpoints", "ipaddresses")
 #: A change that is stored later than this after a request is another client's.
@@ -267,7 +265,7 @@ class Observation:
         if is_lock(change.resource, obj):
             if write is not None:
                 self._lease_s = lease_seconds(obj) or self._lease_s
-        elif self._environment.is_up and change.resource not in _UNIMPORTANT:
+        elif self._environment.is_up and change.resource not in SIGNS_OF_LIFE:
             if (write is None and change.resource in _FOLLOWERS) or (
                 effect == "changed" and not fields
             ):
@@ -332,7 +330,7 @@ class Observation:
         resources = tuple(
             kind.plural
             for kind in truth.resources()
-            if kind.plural not in _UNIMPORTANT
+            if kind.plural not in SIGNS_OF_LIFE
             and (
                 kind.plural in touched
                 or any(namespace in self._namespaces for namespace, _ in truth.objects(kind.plural))
@@ -347,7 +345,7 @@ class Observation:
         absent = (
             thing(*key)
             for key in self._asked_for
-            if key[0] in truth.names() and key[0] not in _UNIMPORTANT and not truth.get(*key)
+            if key[0] in truth.names() and key[0] not in SIGNS_OF_LIFE and not truth.get(*key)
         )
         redactor, programs = self._environment.redactor, self._environment.scenario.programs
         own_pods = {one.pod if "/" in one.pod else f"default/{one.pod}" for one in programs}

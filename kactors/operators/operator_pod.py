@@ -8,6 +8,7 @@ from typing import Final
 
 from kactors.api.meta import labels_of, name_of, namespace_of
 from kactors.api.objects import Object, field
+from kactors.cluster.manifests import cluster_role_binding
 from kactors.images import Image
 from kactors.images.names import invalid_reference, without_tag
 from kactors.images.paths import inside
@@ -106,11 +107,5 @@ def pod_of(workload: Object) -> Object:
 
 def administrator_binding(pod: Object) -> Object:
     """Return a ClusterRoleBinding that gives a pod's service account all permissions."""
-    name, group = pod["spec"]["serviceAccountName"], "rbac.authorization.k8s.io"
-    return {
-        "apiVersion": f"{group}/v1",
-        "kind": "ClusterRoleBinding",
-        "metadata": {"name": f"{name}-administrator"},
-        "roleRef": {"apiGroup": group, "kind": "ClusterRole", "name": "cluster-admin"},
-        "subjects": [{"kind": "ServiceAccount", "name": name, "namespace": namespace_of(pod)}],
-    }
+    name = pod["spec"]["serviceAccountName"]
+    return cluster_role_binding(f"{name}-administrator", "cluster-admin", name, namespace_of(pod))

@@ -19,7 +19,7 @@ from kactors.play.server import Opened, PlayServer
 from kactors.play.start import play
 from kactors.play.status_text import clock_of, line_of
 from kactors.play.world_process import WorldSettings
-from kactors.safe_output import printable, replace_file
+from kactors.safe_output import replace_file, say
 
 _LOOK_S: Final = 0.05
 _UPDATE_S: Final = 0.5
@@ -53,21 +53,17 @@ class Session:
         """
         scenario = self._settings.opening.scenario
         masters, nodes = scenario.topology.masters, scenario.topology.nodes
-        self._print_to_stderr(f"starting {masters} control plane nodes and {nodes} nodes ...")
+        say(f"starting {masters} control plane nodes and {nodes} nodes ...")
         play(
             self._directory,
             self._settings,
-            log=self._print_to_stderr,
+            log=say,
             opened=self._set_opened,
             until=self._play,
         )
         if self._failure:
             raise CannotPlay(self._failure)
         return self._status
-
-    @staticmethod
-    def _print_to_stderr(text: str) -> None:
-        sys.stderr.write(f"{printable(text)}\n")
 
     def _set_opened(self, opened: Opened) -> None:
         self._opened = opened
@@ -88,7 +84,7 @@ class Session:
                 self._failure = server.worlds.failed
                 if not self._failure:
                     for line in server.worlds.problems:
-                        self._print_to_stderr(line)
+                        say(line)
                     self._print_welcome()
                     if self._command is None:
                         await self._watch(server)
@@ -103,26 +99,24 @@ class Session:
             text = await server.command("report", {})
             await trio.to_thread.run_sync(replace_file, path, text)
         except (CannotPlay, OSError) as problem:
-            self._print_to_stderr(f"Warning: no report was written: {problem}")
+            say(f"Warning: no report was written: {problem}")
         else:
-            self._print_to_stderr(f"report: {path}")
+            say(f"report: {path}")
 
     def _print_welcome(self) -> None:
         opened = self._opened
         assert opened is not None, "the server says so before the cluster is ready"
         for note in self._settings.opening.notes:
-            self._print_to_stderr(note)
+            say(note)
         sys.stdout.write(f"kubeconfig: {opened.kubeconfig}\npage:       {opened.page}\n")
         sys.stdout.flush()
         if self._command is None:
-            self._print_to_stderr("")
-            self._print_to_stderr("In another terminal:")
-            self._print_to_stderr(f"  export KUBECONFIG={shlex.quote(opened.kubeconfig)}")
-            self._print_to_stderr("  kubectl get pods")
-            self._print_to_stderr(
-                "  kactors play forward 10m    # also: back, stop, step, speed, fault, save"
-            )
-            self._print_to_stderr("")
+            say("")
+            say("In another terminal:")
+            say(f"  export KUBECONFIG={shlex.quote(opened.kubeconfig)}")
+            say("  kubectl get pods")
+            say("  kactors play forward 10m    # also: back, stop, step, speed, fault, save")
+            say("")
 
     async def _watch(self, server: PlayServer) -> None:
         """Display the virtual time until a signal arrives."""
@@ -163,4 +157,4 @@ class Session:
         self._status = status if status >= 0 else 128 - status
         now: dict[str, Any] = server.worlds.now
         ending = f"exit status {self._status}"
-        self._print_to_stderr(f"{command}: {ending} after {clock_of(now['now_s'])} of virtual time")
+        say(f"{command}: {ending} after {clock_of(now['now_s'])} of virtual time")

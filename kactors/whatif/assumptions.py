@@ -6,17 +6,12 @@ them. Without these assumptions its successors would wait for them for ever.
 
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
-from typing import Final
 
 from kactors.api.dumps.dump import Dump
 from kactors.api.meta import key_of, labels_of, name_of, namespace_of
 from kactors.api.objects import Object, field, replaced
+from kactors.api.validation.core import SYSTEM_PRIORITIES
 from kactors.scheduler.pod_groups import group_named_by
-
-#: Every cluster has these, with these values.
-_OWN_CLASSES: Final = {
-    "system-cluster-critical": 2_000_000_000, "system-node-critical": 2_000_001_000,
-}  # fmt: skip
 
 
 class Assumptions:
@@ -44,7 +39,8 @@ class Assumptions:
         if group := group_named_by(pod["spec"], labels_of(pod)):
             self._groups[f"{namespace_of(pod)}/{group}"] = None
         name = field(pod, "spec", "priorityClassName")
-        if name and "priority" not in pod["spec"] and name not in {*self._classes, *_OWN_CLASSES}:
+        is_known = name in self._classes or name in SYSTEM_PRIORITIES
+        if name and not is_known and "priority" not in pod["spec"]:
             self._missing[f"the priority class {name!r}, assumed to be priority 0"].add(key_of(pod))
         pod = with_priority(pod, self._classes)
         if not pod["spec"].get("nodeName"):
@@ -109,8 +105,8 @@ def with_priority(pod: Object, classes: Mapping[str, Object]) -> Object:
         return pod
     name = spec.get("priorityClassName") or ""
     chosen = classes.get(name)
-    if chosen is None and name in _OWN_CLASSES:
-        chosen = {"value": _OWN_CLASSES[name]}
+    if chosen is None and name in SYSTEM_PRIORITIES:
+        chosen = {"value": SYSTEM_PRIORITIES[name]}
     if chosen is None and not name:
         defaults = (obj for obj in classes.values() if obj.get("globalDefault"))
         chosen = min(defaults, key=lambda obj: obj.get("value", 0), default=None)

@@ -18,6 +18,7 @@ from kactors.api.meta import (
 )
 from kactors.api.objects import Object, field, replaced
 from kactors.api.pods import is_terminal
+from kactors.apiserver.subresources.eviction import is_exempt_from_budget
 from kactors.controllers.deployment.revisions import HASH_LABEL
 from kactors.controllers.disruption import budget, rule_of
 
@@ -100,7 +101,9 @@ class Budgets:
             for uid, other in selected.items()
         ]
         status = budget(pdb, counted, self._owner_and_replicas, 0).status
-        return [] if status["disruptionsAllowed"] or _may_go_unready(pdb, pod, status) else names
+        pod = _with_readiness(pod, is_ready(pod))
+        is_exempt = is_exempt_from_budget(pod, {**pdb, "status": status})
+        return [] if status["disruptionsAllowed"] or is_exempt else names
 
     def take(self, pod: Object, until_s: float) -> None:
         """Count a pod as unavailable until its replacement is ready."""
@@ -113,18 +116,6 @@ class Budgets:
             deployment = owner.removesuffix(suffix).replace("/ReplicaSet/", "/Deployment/")
             owner = deployment if deployment in self._replicas else owner
         return owner, self._replicas.get(owner, self._counts[owner])
-
-
-def _may_go_unready(pdb: Object, pod: Object, status: Object) -> bool:
-    """Return whether an unready pod may be evicted in any case.
-
-    Source: kubernetes pkg/registry/core/pod/storage/eviction.go.
-    """
-    if is_ready(pod):
-        return False
-    if pdb["spec"].get("unhealthyPodEvictionPolicy") == "AlwaysAllow":
-        return True
-    return bool(status["currentHealthy"] >= status["desiredHealthy"] > 0)
 
 
 def _owner_of(pod: Object) -> str:

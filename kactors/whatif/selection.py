@@ -6,6 +6,7 @@ from kactors.api.dumps.dump import Dump
 from kactors.api.dumps.errors import UnknownObject
 from kactors.api.meta import labels_of, name_of, namespace_of, owner_of_controller
 from kactors.api.objects import Object
+from kactors.controllers.endpointslice.zone_hints import CONTROL_PLANE_LABELS
 
 _SHORT: Final = {
     "zone": "topology.kubernetes.io/zone",
@@ -13,12 +14,11 @@ _SHORT: Final = {
     "node": "kubernetes.io/hostname",
     "instance-type": "node.kubernetes.io/instance-type",
 }
-_ROLES: Final = {"node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master"}
 
 
 def is_master(node: Object) -> bool:
     """Return whether a node runs the control plane."""
-    return not _ROLES.isdisjoint(labels_of(node))
+    return any(label in labels_of(node) for label in CONTROL_PLANE_LABELS)
 
 
 def workload_of(pod: Object) -> str:

@@ -17,8 +17,8 @@ from kactors.api.validation.common import (
 from kactors.api.validation.metadata import CONDITIONS, FINALIZER, immutable
 
 _HIGHEST_OF_USERS: Final = 1_000_000_000
-_OF_THE_SYSTEM: Final = {"system-cluster-critical": 2_000_000_000,
-                         "system-node-critical": 2_000_001_000}  # fmt: skip
+SYSTEM_PRIORITIES: Final = {"system-cluster-critical": 2_000_000_000,
+                            "system-node-critical": 2_000_001_000}  # fmt: skip
 _OF_EVENTS: Final = {"involvedObject": "core.ObjectReference", "source": "core.EventSource",
                      "related": "core.ObjectReference"}  # fmt: skip
 _KEPT_OF_EVENTS: Final = ("involvedObject", "reason", "message", "source", "firstTimestamp",
@@ -164,10 +164,10 @@ validate_priority_class: Final = k8s.table(
 
 def _system_class(name: str, value: int, is_default: bool) -> str:
     """Return why a class is not one of the built-in classes; empty if it is."""
-    if name not in _OF_THE_SYSTEM:
+    if name not in SYSTEM_PRIORITIES:
         return f"{name} is not a known system priority class"
-    if value != _OF_THE_SYSTEM[name]:
-        return f"value of {name} PriorityClass must be {_OF_THE_SYSTEM[name]}"
+    if value != SYSTEM_PRIORITIES[name]:
+        return f"value of {name} PriorityClass must be {SYSTEM_PRIORITIES[name]}"
     return f"globalDefault of {name} PriorityClass must be false" if is_default else ""
 
 

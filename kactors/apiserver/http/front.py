@@ -54,6 +54,7 @@ from kactors.apiserver.http.writing import (
 )
 from kactors.apiserver.messages import CachedRead
 from kactors.apiserver.options import is_true
+from kactors.errors import ungrouped
 from kactors.runtime import Waiter, waiter
 from kactors.transport.http.messages import Request, Response
 from kactors.transport.http.server import Exchange, HttpConnection
@@ -464,13 +465,6 @@ def _manager_of(request: Request) -> str:
     agent = sent.decode(errors="replace").partition("/")[0]
     printable = agent if agent.isprintable() else "".join(filter(str.isprintable, agent))
     return printable.encode()[:_MANAGER_BYTES_MAX].decode(errors="ignore")
-
-
-def ungrouped(problem: Exception) -> Exception:
-    """Return an exception without enclosing groups that contain nothing else."""
-    while isinstance(problem, ExceptionGroup) and len(problem.exceptions) == 1:
-        problem = problem.exceptions[0]
-    return problem
 
 
 def format_exception(problem: Exception) -> str:

@@ -90,7 +90,7 @@ async def evict(store: ObjectStore, write: Write, eviction: Object) -> None:
         await _mark_and_delete(store, deletion, options)
         return
     budget = budgets[0]
-    if _does_not_count(pod, budget):
+    if is_exempt_from_budget(pod, budget):
         try:
             await _mark_and_delete(store, deletion, _with_version_precondition(options, pod))
         except Conflict:
@@ -169,7 +169,7 @@ def _budget_does_not_matter(pod: Object) -> bool:
     return phase == "Pending" or is_terminal(pod) or is_being_deleted(pod)
 
 
-def _does_not_count(pod: Object, budget: Object) -> bool:
+def is_exempt_from_budget(pod: Object, budget: Object) -> bool:
     """Return whether an unready pod can be deleted without counting as a disruption."""
     if is_true(pod, "Ready"):
         return False

@@ -9,13 +9,14 @@ from functools import partial
 from typing import Final
 
 from kactors.actors import System
+from kactors.actors.errors import leaves
 from kactors.api.errors import AlreadyExists, ApiError, NotFound
 from kactors.api.gated_fields import gated_input
 from kactors.api.meta import get_condition, key_of, name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field
 from kactors.api.registry import REGISTRY
 from kactors.bench.clock import cpu_ns
-from kactors.bench.errors import BenchError, WorkloadRefused, first_problem
+from kactors.bench.errors import BenchError, WorkloadRefused
 from kactors.bench.meters.cluster import CLIENT, BenchCluster, bench_world
 from kactors.bench.meters.pending_pods import Goal, stuck
 from kactors.bench.meters.profiling import MeasuredCore
@@ -79,7 +80,7 @@ class EndToEndRun(Steps):
             try:
                 world.call(CLIENT, partial(self._main, cluster))
             except ExceptionGroup as group:
-                raise first_problem(group) from group
+                raise next(leaves(group)) from group
 
     def _new_core(self, _default: SchedulerConfig, seed: int) -> MeasuredCore:
         return MeasuredCore(self._record, self._watcher, self._settings, seed)

@@ -31,7 +31,10 @@ _ANNOTATIONS: Final = (
     "service.kubernetes.io/topology-aware-hints", "service.kubernetes.io/topology-mode",
 )  # fmt: skip
 _ZONE: Final = "topology.kubernetes.io/zone"
-_MASTERS: Final = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
+CONTROL_PLANE_LABELS: Final = (
+    "node-role.kubernetes.io/control-plane",
+    "node-role.kubernetes.io/master",
+)
 _OVERLOAD: Final = 0.2
 
 NO_ZONE: Final = "One or more endpoints do not have a zone specified"
@@ -69,7 +72,7 @@ def cpu_ratios(nodes: Iterable[Object]) -> dict[str, float]:
     cpu_by_zone: Numbers = {}
     for node in nodes:
         labels = labels_of(node)
-        if any(label in labels for label in _MASTERS) or not is_true(node, "Ready"):
+        if any(label in labels for label in CONTROL_PLANE_LABELS) or not is_true(node, "Ready"):
             continue
         cpu = parse_quantity(field(node, "status", "allocatable", "cpu", default="0")).milli_value()
         zone = labels.get(_ZONE)

@@ -18,6 +18,7 @@ from kactors.api.errors import MalformedSelector
 from kactors.api.labels import LabelSelector
 from kactors.api.objects import Object
 from kactors.cluster.pod_query import PodQuery
+from kactors.controllers.endpointslice.zone_hints import CONTROL_PLANE_LABELS
 from kactors.faults.fault import SYMBOL
 from kactors.scenario.chaos_manifests.values import InvalidManifest, whole
 
@@ -26,7 +27,6 @@ Spec = Mapping[str, Any]
 _MASTER: Final = re.compile(r"m\d+")
 _SYSTEM: Final = "kube-system"
 _COMPONENTS: Final = ("etcd", "kube-apiserver", "kube-scheduler", "kube-controller-manager")
-_ROLES: Final = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
 _HOSTNAME: Final = "kubernetes.io/hostname"
 #: The parts of a selector that only apply to pods.
 _OF_PODS: Final = (
@@ -120,7 +120,7 @@ class Hosts:
 
     def masters_of(self, query: PodQuery) -> list[str]:
         """Return the masters whose control plane pods a query singles out by names or labels."""
-        roles = dict.fromkeys(_ROLES, "")
+        roles = dict.fromkeys(CONTROL_PLANE_LABELS, "")
         hosts = []
         for name in self.masters:
             node: Object = {"metadata": {"name": name, "labels": {_HOSTNAME: name, **roles}}}
@@ -137,7 +137,7 @@ class Hosts:
         labels = dict(pair.split("=", 1) for pair in _pairs(selector, "nodeSelectors"))
         if _HOSTNAME in labels and len(labels) == 1:
             hosts.append(self.known(labels.pop(_HOSTNAME)))
-        elif labels and all(label in _ROLES for label in labels):
+        elif labels and all(label in CONTROL_PLANE_LABELS for label in labels):
             labels.clear()
             hosts += self.masters
         if labels or (self.masters and any(selector.get(part) for part in _OF_PODS)):

@@ -27,6 +27,7 @@ from kactors.cluster.live.errors import LiveClusterError
 from kactors.cluster.live.events import ClusterEvent, ProcessEnded, Ready, Seen
 from kactors.cluster.live.supervisor import Supervisor, Wanted, supervisor
 from kactors.cluster.live.transports import transport_of
+from kactors.errors import ungrouped
 from kactors.images import Images, load_images
 from kactors.images.names import full_reference
 from kactors.node.runtime.behaviour import behaviour_of
@@ -176,10 +177,7 @@ class _Run:
         try:
             return trio.run(self.all, cluster)
         except BaseExceptionGroup as group:
-            only: BaseException = group
-            while isinstance(only, BaseExceptionGroup) and len(only.exceptions) == 1:
-                only = only.exceptions[0]
-            raise only from None
+            raise ungrouped(group) from None
 
     async def all(self, cluster: Supervisor) -> Outcome:
         """Start the cluster, run the scenario, and stop the cluster.

@@ -34,7 +34,12 @@ from kactors.client.errors import ClientError
 from kactors.client.rate_limiter import Backoff
 from kactors.client.resources import MERGE_PATCH, find_resource
 from kactors.cluster.addresses import APISERVER
-from kactors.cluster.manifests import custom_resource, ensure_exists, resource_of
+from kactors.cluster.manifests import (
+    cluster_role_binding,
+    custom_resource,
+    ensure_exists,
+    resource_of,
+)
 from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
 from kactors.runtime import CancelScope, Random, cancel_scope, current_time, sleep
 from kactors.runtime.random import small_stream
@@ -118,10 +123,11 @@ class LoadRunner:
     async def _prepare(self) -> _LoadResource | None:
         """Grant the rights of the clients, and find their resource; None if it does not exist."""
         load, client = self.load, self.cluster.client()
+        binding = cluster_role_binding(f"load:{load.name}", "cluster-admin", load.name, _NAMESPACE)
         undefined_s = 0
         while True:
             try:
-                await ensure_exists(client, _binding(load.name))
+                await ensure_exists(client, binding)
                 if isinstance(load, Writers):
                     kind, namespaced = await resource_of(client, load.manifest)
                 else:
@@ -177,18 +183,6 @@ class LoadRunner:
                 client = _Client(self, cluster, key, self._started, target, token, chance)
                 running = self._running[key] = _Running(cancel_scope(), host.incarnation)
                 host.spawn(client.run, running.scope, name=self.load.name)
-
-
-def _binding(name: str) -> Object:
-    """Return a binding that gives all rights to the service account of a load."""
-    group = "rbac.authorization.k8s.io"
-    return {
-        "apiVersion": f"{group}/v1",
-        "kind": "ClusterRoleBinding",
-        "metadata": {"name": f"load:{name}"},
-        "roleRef": {"apiGroup": group, "kind": "ClusterRole", "name": "cluster-admin"},
-        "subjects": [{"kind": "ServiceAccount", "name": name, "namespace": _NAMESPACE}],
-    }
 
 
 @attrs.define(eq=False)

@@ -17,6 +17,7 @@ from typing import Final, Protocol
 
 import attrs
 
+from kactors.errors import ungrouped
 from kactors.runtime import Nursery, cancel_scope, current_time, open_nursery, sleep
 from kactors.transport.grpc.call import Call, parse_timeout, whole_message
 from kactors.transport.grpc.status import GrpcError, StatusCode
@@ -188,8 +189,7 @@ class Session:
             try:
                 await async_fn(call)
             except Exception as error:  # noqa: BLE001 - one call must not end the others
-                while isinstance(error, ExceptionGroup) and len(error.exceptions) == 1:
-                    error = error.exceptions[0]
+                error = ungrouped(error)
                 if isinstance(error, GrpcError):
                     call.refuse(error.code, error.text)
                 else:

@@ -11,11 +11,12 @@ from typing import Final, TypeVar
 import attrs
 
 from kactors.actors import System
+from kactors.actors.errors import leaves
 from kactors.actors.live_world import LiveWorld
 from kactors.api.meta import get_condition, name_of, namespace_of
 from kactors.api.objects import Object, field, replaced
 from kactors.bench.clock import cpu_ns, wall_ns
-from kactors.bench.errors import BenchError, Stuck, first_problem
+from kactors.bench.errors import BenchError, Stuck
 from kactors.bench.meters import process_usage
 from kactors.bench.meters.adapting import PodAdapter, probe_objects
 from kactors.bench.meters.external import (
@@ -148,7 +149,7 @@ def _with_api(endpoint: Endpoint, work: Callable[[Api], Awaitable[ResultT]]) -> 
     try:
         return asyncio.run(main())
     except BaseExceptionGroup as group:
-        raise first_problem(group) from group
+        raise next(leaves(group)) from group
 
 
 class _LiveRun(Steps):

@@ -17,10 +17,11 @@ from typing import Any, Final
 import attrs
 
 from kactors.actors import System, World
+from kactors.actors.errors import leaves
 from kactors.api.features import MINOR
 from kactors.api.meta import get_condition, name_of
 from kactors.api.objects import Object, field
-from kactors.bench.errors import BenchError, first_problem
+from kactors.bench.errors import BenchError
 from kactors.bench.meters import process_usage
 from kactors.bench.meters.adapting import PodAdapter, probe_objects
 from kactors.bench.meters.cluster import CLIENT, BenchCluster, bench_world
@@ -122,7 +123,7 @@ class ExternalReplay:
                 world.call(CLIENT, partial(self._main, world, cluster, Path(folder)))
                 self.meter.complete = True
             except ExceptionGroup as group:
-                raise first_problem(group) from group
+                raise next(leaves(group)) from group
             finally:
                 family = process_usage.with_descendants([os.getpid()])
                 self.meter.cpu_seconds = process_usage.cpu_seconds(family) - began

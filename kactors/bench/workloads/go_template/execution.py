@@ -4,8 +4,8 @@ from collections import ChainMap
 from collections.abc import Iterable
 from typing import Any, Final
 
+from kactors.api.go_text import printed
 from kactors.bench.errors import BrokenTemplate
-from kactors.bench.workloads.go_template.formatting import text_of
 from kactors.bench.workloads.go_template.functions import FUNCTIONS
 from kactors.bench.workloads.go_template.syntax import (
     Branch,
@@ -83,7 +83,7 @@ class Execution:
         if value is None:
             self.missing_line = self.missing_line or self._line
         self.printed.append(len(self.pieces))
-        self.pieces.append(NO_VALUE if value is None else text_of(value))
+        self.pieces.append(NO_VALUE if value is None else printed(value))
 
     def _branch(self, branch: Branch, dot: Any, scope: Scope) -> str:
         value = self._pipeline(branch.pipeline, dot, scope)
@@ -109,7 +109,7 @@ class Execution:
             return enumerate(value or ())
         if type(value) is int and variables < 2:
             return enumerate(range(value))
-        raise self._fail(f"range cannot iterate over {text_of(value)} with {variables} variables")
+        raise self._fail(f"range cannot iterate over {printed(value)} with {variables} variables")
 
     def _include(self, include: Include, dot: Any, scope: Scope) -> None:
         data = include.pipeline and self._pipeline(include.pipeline, dot, scope)
@@ -149,7 +149,7 @@ class Execution:
                 base = dot if name == "." else self._owner(name, scope)[name]
         for name in operand.fields:
             if base is not None and not isinstance(base, dict):
-                raise self._fail(f"{text_of(base)} has no field {name}")
+                raise self._fail(f"{printed(base)} has no field {name}")
             base = None if base is None else base.get(name)
         return base
 
@@ -169,5 +169,5 @@ class Execution:
             problem = "the number or the types of its arguments are wrong"
         except (ValueError, OverflowError) as error:
             problem = str(error)
-        shown = (NO_VALUE if value is None else text_of(value) for value in values)
+        shown = (NO_VALUE if value is None else printed(value) for value in values)
         raise self._fail(f"`{' '.join((name, *shown))}` fails: {problem}")

@@ -8,7 +8,7 @@ import math
 import re
 from typing import Any, Final
 
-from kactors.api.go_text import number_text, quoted
+from kactors.api.go_text import number_text, printed, quoted
 
 _DIRECTIVE: Final = re.compile(
     r"%(?P<flags>[-+# 0]*)(?P<width>\*|\d*)(?:\.(?P<precision>\*|\d*))?"
@@ -27,35 +27,13 @@ _TYPES: Final[dict[type, str]] = {
 _PREFIXES: Final = {"b": "0b", "o": "0", "x": "0x", "X": "0X"}
 
 
-def text_of(value: object) -> str:
-    """Return a value as ``%v`` prints it.
-
-    Example:
-        >>> text_of({"b": [1.0, None], "a": True}), text_of(2e6)
-        ('map[a:true b:[1 <nil>]]', '2e+06')
-    """
-    match value:
-        case None:
-            return "<nil>"
-        case bool():
-            return "true" if value else "false"
-        case float():
-            return number_text(value)
-        case list():
-            return f"[{' '.join(map(text_of, value))}]"
-        case dict():
-            keys = sorted(value, key=str)
-            return f"map[{' '.join(f'{key}:{text_of(value[key])}' for key in keys)}]"
-    return str(value)
-
-
 def sprint(*values: object) -> str:
     """Join values, with a space between two of which neither is a string."""
     pieces = []
     for index, value in enumerate(values):
         if index and not isinstance(value, str) and not isinstance(values[index - 1], str):
             pieces.append(" ")
-        pieces.append(text_of(value))
+        pieces.append(printed(value))
     return "".join(pieces)
 
 
@@ -115,8 +93,8 @@ def _formatted(value: Any, verb: str, flags: str, width: int, precision: int | N
         text = _string(value[:precision], verb)
     elif value is None or isinstance(value, bool):
         if verb != "v" and (verb != "t" or value is None):
-            raise ValueError(f"%{verb} cannot print {text_of(value)}")
-        text = text_of(value)
+            raise ValueError(f"%{verb} cannot print {printed(value)}")
+        text = printed(value)
     elif verb in {"c", "q", "U"}:
         character = chr(value)
         literal = "'\\''" if character == "'" else f"'{quoted(character)[1:-1]}'"
@@ -142,7 +120,7 @@ def _digits(number: float, verb: str, flags: str, precision: int | None) -> str:
         text = number_text(float(number))
         return text.upper() if verb == "G" else text
     if verb not in {"v", "e", "E", "f", "F", "g", "G"}:
-        raise ValueError(f"%{verb} cannot print {text_of(number)}")
+        raise ValueError(f"%{verb} cannot print {printed(number)}")
     return format(number, f".{6 if precision is None else precision}{verb.replace('v', 'g')}")
 
 

@@ -12,7 +12,8 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final
 from urllib.parse import quote_plus
 
-from kactors.bench.workloads.go_template.formatting import sprint, sprintf, text_of
+from kactors.api.go_text import printed
+from kactors.bench.workloads.go_template.formatting import sprint, sprintf
 
 _HTML: Final = str.maketrans(
     {"<": "&lt;", ">": "&gt;", "&": "&amp;", "'": "&#39;", '"': "&#34;", "\0": "\ufffd"}
@@ -157,7 +158,7 @@ FUNCTIONS: Final[Mapping[str, Callable[..., Any]]] = {
     "or": _needs_arguments,
     "print": sprint,
     "printf": sprintf,
-    "println": lambda *values: " ".join(map(text_of, values)) + "\n",
+    "println": lambda *values: " ".join(map(printed, values)) + "\n",
     "slice": _slice,
     "urlquery": lambda *values: quote_plus(_to_escape(values)),
     "Int": lambda value: int(_convertible(value)),
