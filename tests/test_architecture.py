@@ -1,4 +1,4 @@
-"""ARCHITECTURE.md names files that exist, and each public name has one meaning."""
+"""The descriptions of the code name files that exist, and each public name has one meaning."""
 
 import re
 from collections.abc import Iterable
@@ -36,7 +36,8 @@ def test_a_missing_file_is_objected_to() -> None:
 
 def test_every_named_file_exists() -> None:
     """Whoever joins or moves modules changes the walks as well."""
-    assert missing((ROOT / "ARCHITECTURE.md").read_text()) == []
+    for page in ("ARCHITECTURE.md", "docs/internals/walks.md", "docs/internals/code_map.md"):
+        assert missing((ROOT / page).read_text()) == []
 
 
 def ambiguous(modules: Iterable[str]) -> list[str]:

@@ -1,4 +1,4 @@
-"""Tests of ARCHITECTURE.md: the files that it names are there."""
+"""The files and folders that the descriptions of the code name are there."""
 
 import re
 from pathlib import Path
@@ -21,7 +21,8 @@ def unknown(text: str) -> list[str]:
 
 
 def test_every_file_that_is_named_is_there() -> None:
-    assert unknown((ROOT / "ARCHITECTURE.md").read_text(encoding="utf-8")) == []
+    for page in ("ARCHITECTURE.md", "docs/internals/walks.md", "docs/internals/code_map.md"):
+        assert unknown((ROOT / page).read_text(encoding="utf-8")) == []
 
 
 @pytest.mark.slow
