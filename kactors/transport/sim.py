@@ -21,6 +21,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable
 from functools import partial
+from operator import itemgetter
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from kactors.evidence.digest import Digest
@@ -85,9 +86,11 @@ class Port:
         deliver: takes messages while the host listens.
         received: the number of messages that it took.
         refuse: takes the messages that are lost because the host does not listen.
+        backlog: the arrivals that wait for the host. After a `Stop`, they still do so for a moment
+            when the host has resumed, and later messages must queue behind them.
     """
 
-    __slots__ = ("_held_arrivals", "deliver", "host", "name", "received", "refuse")
+    __slots__ = ("backlog", "deliver", "host", "name", "received", "refuse")
 
     def __init__(self, name: str) -> None:
         self.name = name
@@ -95,7 +98,7 @@ class Port:
         self.deliver: Deliver | None = None
         self.refuse: Deliver | None = None
         self.received = 0
-        self._held_arrivals: list[Callable[[], None]] = []
+        self.backlog: list[tuple[bool, Callable[[], None]]] = []
 
     @property
     def absence(self) -> str:
@@ -106,20 +109,24 @@ class Port:
             return "no such host"
         return "not listening" if self.host.up else "host down"
 
-    def keep(self, host: NetworkHost, arrival: Callable[[], None]) -> None:
-        """Call ``arrival`` when the host resumes, after earlier ones."""
-        if not self._held_arrivals:
+    def keep(self, host: NetworkHost, arrival: Callable[[], None], *, is_new: bool) -> None:
+        """Call ``arrival`` when the host resumes, after earlier ones.
+
+        Args:
+            is_new: False if the message comes from the hooks, and so arrived before the pause.
+        """
+        if not self.backlog:
             host.when_resumed(self._deliver_held)
-        self._held_arrivals.append(arrival)
+        self.backlog.append((is_new, arrival))
 
     def forget(self) -> None:
         """Discard the postponed arrivals and stop listening, because the host has crashed."""
-        self._held_arrivals.clear()
+        self.backlog.clear()
         self.deliver = self.refuse = None
 
     def _deliver_held(self) -> None:
-        arrivals, self._held_arrivals = self._held_arrivals, []
-        for arrival in arrivals:
+        arrivals, self.backlog = self.backlog, []
+        for _, arrival in sorted(arrivals, key=itemgetter(0)):
             arrival()
 
 
@@ -239,6 +246,7 @@ class Route:
             or network.on_deliver
             or network.on_delivered
             or network.recorder is not None
+            or port.backlog
             or port.host.paused  # type: ignore[union-attr]  # a port that listens has a host
         ):
             self._arrive_with_hooks(envelope)
@@ -313,8 +321,9 @@ class Route:
             if port.refuse is not None:
                 port.refuse(envelope)
             return True
-        if port.host is not None and port.host.paused:
-            port.keep(port.host, partial(again, envelope, flow))
+        if port.host is not None and (port.host.paused or port.backlog):
+            is_new = again != self._deliver_to_host
+            port.keep(port.host, partial(again, envelope, flow), is_new=is_new)
             return True
         return False
 

@@ -6,9 +6,9 @@ from functools import partial
 import pytest
 
 from kactors.actors import Actor, Address, World, handles
-from kactors.faults import At, Bounce, FaultPlan, For, Pause, Stop
+from kactors.faults import At, Bounce, Constant, FaultPlan, For, Hold, Messages, Pause, Stop
 from kactors.faults.vocabulary import VOCABULARY, add_roles, draw_named_fault
-from kactors.runtime import stream
+from kactors.runtime import sleep, stream
 from kactors.testing.maelstrom.messages import Line
 
 
@@ -132,3 +132,24 @@ def test_a_follower_without_a_number_is_the_first():
     add_roles(roles, ["a", "b", "c"], leader=lambda: "a", last_acknowledger=lambda: "a")
 
     assert roles["@follower"]() == "b"
+
+
+@pytest.mark.parametrize("kind", [Pause, Stop])
+@pytest.mark.parametrize("is_held", [False, True])
+def test_no_message_overtakes_those_that_have_waited_for_their_host(kind, is_held):
+    async def send(system):
+        for text in "1234":  # the last one arrives at the instant at which the host resumes
+            await sleep(1)
+            system.ref("a/sleeper").send(Line(text))
+
+    for seed in range(4):
+        events = []
+        with World(seed, latency_of=lambda *_: Constant(0.5)) as world:
+            world.add_host("a").deploy(partial(Sleeper, events), "sleeper")
+            world.add_host("b").spawn(send)
+            world.inject(kind("a", start=At(2), end=For(2.5)))
+            if is_held:
+                world.inject(Hold(Messages(), start=At(0), end=For(3)))
+            world.run_for(5)
+
+        assert events == ["timer", *"1234"]

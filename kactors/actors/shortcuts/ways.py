@@ -79,8 +79,8 @@ class Way:
 
     def is_received(self) -> bool:
         """Return whether a message that arrives now goes straight to the host's actors."""
-        network = self._network
-        if self.route.port.deliver is None or self.machine.paused:
+        network, port = self._network, self.route.port
+        if port.deliver is None or self.machine.paused or port.backlog:
             return False
         if network.on_deliver or network.on_send or network.on_delivered:
             return not network.is_hooked(self.link.source, self.link.target)
