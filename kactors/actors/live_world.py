@@ -17,7 +17,7 @@ from kactors.actors.asyncio_use import with_loop_if_needed
 from kactors.actors.cell import LifecycleListeners
 from kactors.actors.errors import GaveUpError, PolicyError
 from kactors.actors.observation import Observer
-from kactors.actors.shutdown import shut_down
+from kactors.actors.shutdown import SHUTDOWN_SECONDS, shut_down
 from kactors.actors.stream_writer import StreamTiming
 from kactors.actors.system import System
 from kactors.actors.world_host import Injectable, WorldHost
@@ -90,13 +90,13 @@ class LiveWorld:
         stream_timing: StreamTiming | None = None,
         probes: Probes | None = None,
         random_faults: bool = False,
-        shutdown_seconds: float = 20.0,
+        shutdown_seconds: float = SHUTDOWN_SECONDS,
         on_give_up: Callable[[WorldHost, str], object] | None = None,
         observer: Observer | None = None,
     ) -> None:
         if not shutdown_seconds >= 0:
             raise PolicyError(f"shutdown_seconds is {shutdown_seconds!r}: give at least 0")
-        self._shutdown_seconds = shutdown_seconds
+        self.shutdown_seconds = shutdown_seconds
         self._on_give_up = on_give_up
         self._observer = observer
         self.live = live.LiveHostGroup(seed)
@@ -150,7 +150,7 @@ class LiveWorld:
         try:
             for listener in self.on_end:
                 listener(exc_type is not None)
-            if self._shutdown_seconds and not self.live.nursery.cancel_scope.cancel_called:
+            if self.shutdown_seconds and not self.live.nursery.cancel_scope.cancel_called:
                 await self._shut_down()
         except BaseException as error:  # the failure of an actor cancels the shutdown, too
             # A cancellation would be swallowed by its scope, and the body's error with it.
@@ -164,7 +164,7 @@ class LiveWorld:
         hosts = [
             host for host in self.hosts.values() if host.machine.up and not host.machine.paused
         ]
-        await shut_down(hosts, self._shutdown_seconds)
+        await shut_down(hosts, self.shutdown_seconds)
 
     async def wait_for_signal(self) -> signal.Signals:
         """Wait for SIGTERM or SIGINT, and return it; a second signal has its usual effect.

@@ -15,6 +15,9 @@ from kactors.actors.system_messages import SYSTEM
 from kactors.actors.world_host import WorldHost
 from kactors.runtime import current_time, move_on_after, sleep
 
+SHUTDOWN_SECONDS: Final = 20.0
+"""The default time for a shutdown, which fits into the 30 seconds that Kubernetes allows."""
+
 _NAMED_MAX: Final = 20
 """The number of actors that the warning about a late shutdown names."""
 

@@ -223,7 +223,7 @@ class System:
     def _deliver_live(self, envelope: Envelope) -> None:
         if self.host.paused:  # tested here too, because the general call slows each message
             self._after_pause(self.receiver.deliver, envelope)
-        else:
+        elif not self.sender.silent:  # a fault can crash the host in the middle of a batch
             self.receiver.deliver(envelope)
 
     def _after_pause(self, function: Callable[..., None], *args: object) -> None:

@@ -177,6 +177,13 @@ class WorldHost:
         """Return whether an actor of this name exists here, or starts with the host."""
         return name in self.system.cells or name in self._deployments
 
+    def needs_shutdown(self) -> bool:
+        """Return whether the actors form one program, and one of them has an `Actor.on_stop`."""
+        return not (self._processes or self.system.is_down) and any(
+            cell.life is not None and type(cell.life.actor).on_stop is not Actor.on_stop
+            for cell in self.system.cells.values()
+        )
+
     def deployment_numbers(self) -> dict[str, int]:
         """Return the place of each deployed actor in the order of all hosts' deployments."""
         return {name: deployment.number for name, deployment in self._deployments.items()}

@@ -114,7 +114,7 @@ class _ShutDown(Down):
 
     def _end_processes(self) -> bool:
         """Begin to end what runs on the host; return False if it can go down at once."""
-        shut_down = getattr(self._target, "shut_down", None)  # only simulated hosts have programs
+        shut_down = getattr(self._target, "shut_down", None)  # only the worlds of actors have it
         return bool(shut_down and shut_down(self._fault.host, _STOP_NS, self._start_if_over))
 
     def _start_if_over(self) -> None:
@@ -210,8 +210,9 @@ class Reboot(HostFault):
     """A host shuts down cleanly, and starts again when the fault ends; all writes are kept.
 
     Its programs get SIGTERM, and then the components of a cluster: a scheduler releases its Lease,
-    and etcd transfers its leadership. The host goes down with its containers and other actors when
-    these have ended or after 30 seconds, even if the fault is over by then.
+    and etcd transfers its leadership. On a host without components, the actors stop as at the end
+    of a `LiveWorld`, if any has an ``on_stop``. The host goes down with its containers and other
+    actors when these have ended or after 30 seconds, even if the fault is over by then.
     """
 
     live = True

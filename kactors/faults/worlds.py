@@ -8,6 +8,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.actors.errors import NotRunningError
+from kactors.actors.shutdown import SHUTDOWN_SECONDS, shut_down
 from kactors.actors.world import World
 from kactors.actors.world_host import WorldHost
 from kactors.faults.errors import UnsupportedFaultError
@@ -244,7 +245,7 @@ class SimTarget(WorldTarget):
         return Points.of(self._world)
 
     def shut_down(self, host: str, limit_ns: int, is_down: Callable[[], None]) -> bool:
-        """Stop a host's programs, its processes, and then the host; return False if it has none.
+        """Stop a host's programs, its actors, and then the host; return False if none need it.
 
         Args:
             limit_ns: how long the programs may take; those that still run then are killed.
@@ -262,6 +263,8 @@ class SimTarget(WorldTarget):
                 is_down()
 
         async def stop_processes() -> None:
+            if self._hosts[host].needs_shutdown():
+                await shut_down([self._hosts[host]], SHUTDOWN_SECONDS)
             # The last first, so that a scheduler still has its API server, and that its etcd.
             for cell in reversed(self._processes(host)):
                 cell.dismiss(_DRAIN_SECONDS)
@@ -271,12 +274,12 @@ class SimTarget(WorldTarget):
         def after_programs(_: object = None) -> None:
             if self.incarnation(host) != life or any(program.has_process for program in programs):
                 return
-            if self._processes(host):
+            if self._processes(host) or self._hosts[host].needs_shutdown():
                 self._hosts[host].machine.spawn(stop_processes)
             else:
                 go_down()
 
-        if not (programs or self._processes(host)):
+        if not (programs or self._processes(host) or self._hosts[host].needs_shutdown()):
             return False
         limit = kernel.call_at(kernel.now_ns + limit_ns, go_down, None)
         for program in programs:
@@ -388,6 +391,25 @@ class LiveTarget(RealSockets, WorldTarget):
 
         self._world.live.nursery.start_soon(later)
         return later
+
+    def shut_down(self, host: str, limit_ns: int, is_down: Callable[[], None]) -> bool:
+        """Stop a host's actors, and then the host; see `SimTarget.shut_down`."""
+        world_host, life = self._hosts[host], self.incarnation(host)
+
+        def go_down(_: object) -> None:
+            if self.up(host) and self.incarnation(host) == life:
+                self.crash(host, power=False)
+                is_down()
+
+        async def stop_actors() -> None:
+            await shut_down([world_host], self._world.shutdown_seconds)
+            self.call_at(0, go_down, None)
+
+        if not world_host.needs_shutdown():
+            return False
+        self.call_at(self.now_ns() + limit_ns, go_down, None)
+        world_host.machine.spawn(stop_actors)
+        return True
 
     def crash(self, host: str, *, power: bool) -> None:
         """Crash a host of this process."""

@@ -8,8 +8,20 @@ import pytest
 from kactors.actors import Actor, LiveWorld, Request, World, handles, serves
 from kactors.actors.errors import RequestError
 from kactors.actors.system_messages import Inspect
-from kactors.faults import At, Bounce, Fault, FaultPlan, For, Kill, KillActor, Reboot, StopActor
-from kactors.runtime import cancel_scope, fail_after, sleep, sleep_forever
+from kactors.faults import (
+    At,
+    Bounce,
+    Delivered,
+    Fault,
+    FaultPlan,
+    For,
+    Kill,
+    KillActor,
+    Reboot,
+    StopActor,
+    When,
+)
+from kactors.runtime import Event, cancel_scope, fail_after, sleep, sleep_forever
 from kactors.transport.memory import MemoryHub
 from kactors.wire import message
 
@@ -76,7 +88,8 @@ ALL = {f"{name} {verb}" for name in ("top", "top/child") for verb in ("sends", "
         (StopActor("a/top", start=At(1), end=For(0.5)), True, set()),
         (Kill("a", start=At(1), end=For(0.5)), True, set()),
         (Reboot("a", start=At(1), end=For(0.5)), True, ALL),
-        (Reboot("a", start=At(1), end=For(0.5)), False, set()),
+        (Reboot("a", start=At(1), end=For(0.5)), False, ALL),
+        (Kill("a", start=At(1), end=For(0.5)), False, set()),
     ],
 )
 def test_a_killed_process_runs_no_cleanup(
@@ -151,5 +164,34 @@ def test_a_live_process_cleans_up_when_it_is_stopped_but_not_when_it_is_killed()
                 host.undeploy("top")
                 while heard != ALL:
                     await sleep(0.01)
+
+    asyncio.run(main())
+
+
+@pytest.mark.live
+@pytest.mark.parametrize(("kind", "expected"), [(Bounce, {"1"}), (Reboot, {"1", "2", "stop"})])
+def test_a_live_host_finishes_its_work_only_in_a_reboot(
+    kind: type[Bounce | Reboot], expected: set[str]
+) -> None:
+    heard: set[str] = set()
+
+    class TidyListener(Listener):
+        async def on_stop(self) -> None:
+            heard.add("stop")
+
+    async def main() -> None:
+        async with LiveWorld(faults=True) as world:
+            host, restarted = world.add_host("b"), Event()
+            host.deploy(partial(TidyListener, heard), "listener")
+            host.machine.on_change.append(lambda _: restarted.set() if host.machine.up else None)
+            listener = world.add_host("a").system.ref("b/listener")
+            await listener.request(Release(""))
+            heard.clear()
+            world.inject(kind("b", start=When(Delivered("*.farewell")), end=For(0.001)))
+            listener.send(Farewell("1"))
+            listener.send(Farewell("2"))
+            with fail_after(20):
+                await restarted.wait()
+            assert heard == expected
 
     asyncio.run(main())
