@@ -125,3 +125,31 @@ def test_the_end_of_a_process_does_not_call_the_close_of_a_subclass(world: World
         return database.execute("select count(*) from t").fetchone()
 
     assert [on(world, "a", main) for _ in range(2)] == [(1,), (1,)]
+
+
+@pytest.mark.parametrize(
+    ("level", "steps"),
+    [
+        ("", "insert into t values (1)|delete from t|*commit|select 1"),
+        ("", "*create table u (x)|*pragma user_version = 2|pragma user_version"),
+        ("", "*with u as (select 1) insert into t select * from u"),
+        (None, "*/* a */ INSERT into t values (1)|*update t set x = 2"),
+        (None, "begin|delete from t|*end|begin|select replace(x, 1, 2) from t|commit"),
+        (None, "begin|delete from t|rollback|savepoint a|drop table t|*release a"),
+        (None, "select 1;|*select 1; delete from t; drop table t;"),
+    ],
+)
+def test_each_commit_of_changes_is_announced(world: World, level: Any, steps: str) -> None:
+    """A star marks the statements that commit, and a semicolon the scripts."""
+    paths: list[str] = []
+    world.add_host("db").machine.disk.observers.append(lambda _, path: paths.append(path))
+
+    def main() -> None:
+        with closing(sqlite3.connect("/var/lib/db", isolation_level=level)) as database:
+            database.execute("create table t (x)")
+            for step in steps.split("|"):
+                paths.clear()
+                (database.executescript if ";" in step else database.execute)(step.lstrip("*"))
+                assert paths == ["/var/lib/db"] * step.startswith("*"), step
+
+    on(world, "db", main)

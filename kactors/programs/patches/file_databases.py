@@ -16,6 +16,7 @@ from urllib.parse import quote, unquote, urlsplit
 from kactors.programs.files.host_files import HostFiles
 from kactors.programs.files.open_files import on_machine
 from kactors.programs.patches.file_calls import Call
+from kactors.storage.disk_faults import DiskOperation
 
 _BESIDE: Final = ("-journal", "-wal", "-shm", ".db", ".dir", ".pag")
 """The endings of the files that SQLite and dbm create for the path of a database."""
@@ -68,6 +69,8 @@ def connect(call: Call, connection: Any, database: Any, *rest: Any, **options: A
         raise import_module("sqlite3").OperationalError("unable to open database file") from None
     with suppress(TypeError):  # the plain class has no weak references
         call.files.databases.add(connection)
+    if hasattr(type(connection), "announce_write") and (file := call.to_change(path)):
+        connection.announce_write = partial(call.host.mirror.announce, DiskOperation.WRITE, file)
     plain = import_module("sqlite3").Connection  # a user's subclass is not initialized yet
     plain.set_authorizer(connection, None)
     define = partial(plain.create_function, connection)

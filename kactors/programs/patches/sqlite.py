@@ -1,7 +1,8 @@
-"""SQLite's wait for a locked database, in virtual time, and its check of the calling thread.
+"""SQLite's wait for a locked database, in virtual time, its check of the thread, and its commits.
 
 SQLite waits in C and in real time, during which the holder of the lock could not run. So simulated
-connections do not wait there; they sleep here, and try again.
+connections do not wait there; they sleep here, and try again. It also writes in C, so connections
+announce their commits, between which a fault could not strike otherwise.
 """
 
 import re
@@ -21,7 +22,13 @@ _PARAMETERS: Final = (
     "cached_statements", "uri",
 )  # fmt: skip
 _PAUSE_MAX: Final = 0.1
-_COMMITTING: Final = re.compile(r"(?is)(?:\s|--.*?\n|/\*.*?\*/)*+(?:commit|end|release)")
+_START: Final = r"(?is)(?:\s|--.*?\n|/\*.*?\*/)*+"
+_OF_ROWS: Final = "insert|update|delete|replace"
+_COMMITTING: Final = re.compile(rf"{_START}(?:commit|end|release)")
+_WRITING: Final = re.compile(
+    rf"{_START}(?:(?P<rows>{_OF_ROWS})|create|drop|alter|with\b.*\)\s*(?:{_OF_ROWS})\s"
+    r"|pragma\s+user_version\s*=)"
+)
 _CANNOT_WAIT: Final = (
     "in a simulation, only an asyncio task or a thread can wait for SQLite's lock, and not in "
     "`executescript`: use aiosqlite, and begin with `execute('BEGIN IMMEDIATE')`"
@@ -33,6 +40,7 @@ def _patiently(
 ) -> Any:
     """Repeat a call while the database is locked, up to the connection's timeout."""
     connection.check_thread()
+    connection.announce_commit(sql)
     waited, pause = 0.0, 0.001
     while True:
         try:
@@ -82,7 +90,9 @@ def _patient_cursor(base: Any) -> Any:
 
         def executescript(self, script: str, /) -> Any:
             execute = partial(super().executescript, script)
+            self.connection.announce_script(script)
             result = _patiently(self.connection, execute, repeatable=False)
+            self.connection.has_uncommitted_writes = True  # if it has left a transaction open
             self.connection.take_busy_timeout(script)
             return result
 
@@ -94,6 +104,29 @@ def _patient_connection(base: Any, plain_cursor: Any) -> Any:
     class Connection(base):  # type: ignore[misc]  # the base is Any
         busy_seconds = 0.0
         own_thread: int | None = None
+        announce_write: Callable[[], None] | None = None  # only for a file of a program's host
+        has_uncommitted_writes = False
+
+        def announce_commit(self, sql: str) -> None:
+            """Announce a write if a statement is about to commit changes."""
+            if self.announce_write is None or not isinstance(sql, str):
+                return
+            writing = _WRITING.match(sql)
+            if not self.in_transaction:
+                # Python begins a transaction by itself only before a change of rows.
+                is_automatic = self.isolation_level is None or getattr(self, "autocommit", 0) == 1
+                self.has_uncommitted_writes = bool(writing and writing["rows"] and not is_automatic)
+                if writing and not self.has_uncommitted_writes:
+                    self.announce_write()
+            elif writing:
+                self.has_uncommitted_writes = True
+            elif self.has_uncommitted_writes and _COMMITTING.match(sql):
+                self.announce_write()
+
+        def announce_script(self, script: str) -> None:
+            """Announce all writes of a script as one, since it cannot be interrupted."""
+            if self.announce_write and any(map(_WRITING.match, str(script).split(";"))):
+                self.announce_write()
 
         def check_thread(self) -> None:
             """Raise as sqlite3 does, to which all simulated threads are the same."""
