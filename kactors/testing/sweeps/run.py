@@ -170,8 +170,8 @@ class Run:
             result = dict.fromkeys(wanted_parameters(test.check), workload.result)
             check = self._call("check", partial(test.check, **result))
             check.require_success()
-            if check.result is False:
-                raise AssertionError("the check has returned False")
+            if check.result is not None and not check.result:
+                raise AssertionError(f"the check has returned {check.result!r}")
 
     def _call(self, part: str, function: Callable[..., Any], extension: float = 0.0) -> Call:
         self._timeline.remark(CLIENT, f"begins the {part}")

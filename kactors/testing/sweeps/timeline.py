@@ -149,7 +149,7 @@ def _subject_of(operation: Operation) -> str:
     line = _HTTP_LINE.match(subject)
     if line is None and _HEADER.match(subject, 0, 4096):
         return "headers"
-    return _quoted(_printable(line[0] if line else subject))
+    return _quoted(_printable(line[0] if line else subject)) if subject.strip() else "whitespace"
 
 
 def _grpc_text(data: bytes) -> str | None:

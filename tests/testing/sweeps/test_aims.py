@@ -74,6 +74,7 @@ def test_a_token_gives_back_hosts_of_any_name(host, peer):
         (b"Q\0\0\0\x0cCOMMIT;\0", "`Q COMMIT;`"),
         (b"\x17\x03\x03\0\x20abc", "encrypted data"),
         (b"\0\xff", "binary data"),
+        (b"\r\n", "whitespace"),
         (b"x" * 99, f"`{'x' * 48}...`"),
     ],
 )

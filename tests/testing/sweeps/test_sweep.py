@@ -6,6 +6,7 @@ import ctypes
 import os
 import re
 import socket
+import sqlite3
 import sys
 import threading  # noqa: TID251 - a simulated program's
 import time  # noqa: TID251 - a simulated program's
@@ -202,8 +203,26 @@ def test_a_failure_without_faults_says_so():
 
 
 @slow
-def test_a_check_that_returns_false_has_failed():
-    assert "the check has returned False" in failure_of("", check=lambda numbers: not numbers)
+@pytest.mark.parametrize("result", [False, 0, []])
+def test_a_check_that_returns_a_false_value_has_failed(result):
+    assert f"the check has returned {result}" in failure_of("", check=lambda: result)
+
+
+@slow
+@pytest.mark.parametrize("is_atomic", [False, True])
+def test_a_kill_strikes_between_the_commits_of_sqlite(is_atomic):
+    def main():
+        database = sqlite3.connect("/var/lib/db", isolation_level="" if is_atomic else None)
+        database.execute("create table if not exists t as select 0 as x")
+        assert database.execute("select x from t").fetchall() == [(0,)]
+        time.sleep(2)
+        with database:
+            database.execute("update t set x = x - 1")
+            database.execute("update t set x = x + 1")
+
+    failing = pytest.raises(AssertionError, match=r"^a was killed after it wrote /var/lib/db")
+    with contextlib.nullcontext() if is_atomic else failing:
+        sweep(lambda world: world.add_host("a").run_program(main), lambda: None, kinds=[Kill])
 
 
 @slow
