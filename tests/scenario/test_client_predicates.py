@@ -273,6 +273,21 @@ def test_calls_that_hang_beyond_a_goal_or_its_window_are_judged(
 
 
 @pytest.mark.slow
+def test_a_goal_that_is_shorter_than_its_calls_says_so_at_its_own_end() -> None:
+    scenario = tiny(
+        topology=Topology.of(1, 2, detail="fast"),
+        calls=(Calls("web", period_s=0.1, timeout_s=3),),
+        faults=FaultPlan((Cut("n1", "n2", start=At(1), end=For(5)),)),
+        goals=(Always("served", Served("web"), after=2, until=4),),
+    )
+
+    (violation,) = run(scenario, 1)[0].violations
+
+    assert violation.at_s == 4
+    assert violation.text.endswith("web was called for only 1.0 s of the necessary 3 s")
+
+
+@pytest.mark.slow
 def test_a_fault_at_the_end_of_a_goal_is_not_blamed_for_the_calls_under_way() -> None:
     delay = Delay("n1", "n2", Constant(0.05), start=At(0), end=For(4))
     scenario = tiny(

@@ -108,6 +108,22 @@ def test_a_step_that_matches_nothing_gets_a_warning(outcome, kind):
 
 
 @pytest.mark.slow
+def test_a_goal_that_also_counts_the_pods_of_another_workload_gets_a_warning():
+    prefixes = ("web", "web-", "deployment/web", "statefulset/web-db", "statefulset/web")
+    outcome = tiny(
+        workload=(deployment("web", 1), vocabulary.stateful_set("web-db", 2)),
+        calls=(),
+        faults=FaultPlan(),
+        goals=[Always(prefix, vocabulary.Running(prefix, 2)) for prefix in prefixes],
+    ).run(keep_going=True)
+
+    assert [goal.met for goal in outcome.goals] == [True, True, False, True, False]
+    ambiguous, unmatched = outcome.warnings
+    assert ambiguous.startswith("the goal 'web' also counts the pods of statefulset/web-db")
+    assert unmatched.startswith("the goal 'statefulset/web' watched nothing")
+
+
+@pytest.mark.slow
 def test_a_misspelled_field_of_a_patch_and_a_misspelled_reason_get_warnings():
     script = [vocabulary.Patch("web", patch={"spec": {"replica": 0}}, at_s=1)]
     goals = [Always("no crashes", Not(vocabulary.Waiting("web", "CrashloopBackoff")))]

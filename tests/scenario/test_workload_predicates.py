@@ -8,6 +8,7 @@ import pytest
 
 from kactors.api.objects import Object
 from kactors.scenario import Predicate, Ready, RolloutFailed, Undecided, Waiting
+from kactors.scenario.runner.known_objects import KnownObjects
 
 
 class Truth:
@@ -34,7 +35,7 @@ class Truth:
 
 def missing(predicate: Predicate, **objects: list[Object]) -> str:
     """Return what a predicate misses among some objects."""
-    view: Any = SimpleNamespace(truth=Truth(objects), records=None)
+    view: Any = SimpleNamespace(known=KnownObjects(), truth=Truth(objects), records=None)
     return predicate.missing(view)
 
 

@@ -53,8 +53,10 @@ class Served(Predicate):
         if len(calls) < self.least:
             text = f"{self.service} was called {len(calls)} times instead of {self.least}"
             return Undecided(text) if until_s - self.over_s < first_s else text
-        if calls and until_s - since_s < min(self.over_s, traffic.target.timeout_seconds):
-            return Undecided(f"{self.service} was called for only {until_s - since_s:.1f} s")
+        needed_s = min(self.over_s, traffic.target.timeout_seconds)
+        if calls and until_s - since_s < needed_s:
+            text = f"only {until_s - since_s:.1f} s of the necessary {needed_s:g} s"
+            return Undecided(f"{self.service} was called for {text}")
         lost = [call for call in calls if call.outcome is not CallOutcome.SERVED]
         if not lost or (len(calls) - len(lost)) / len(calls) >= self.share:
             return ""
@@ -169,15 +171,19 @@ def _latest_error(view: View, since_s: float) -> str:
     return ""
 
 
-def missing_api_clients(view: View) -> str:
-    """Say so if the scenario has no clients of the API."""
-    if view.api_clients or view.operations:
-        return ""
-    return "there are no clients of the API: add api_clients=ApiClients(3) to the scenario"
+@classes.frozen(repr=False)
+class ApiClientPredicate(Predicate):
+    """A condition on the requests of the API's clients."""
+
+    def unmatched(self, view: View) -> str:
+        """Say so if the scenario has no clients of the API."""
+        if view.api_clients or view.operations:
+            return ""
+        return "there are no clients of the API: add api_clients=ApiClients(3) to the scenario"
 
 
 @classes.frozen(repr=False)
-class ApiAnswers(Predicate):
+class ApiAnswers(ApiClientPredicate):
     """Clients of the API got answers recently.
 
     Attributes:
@@ -192,7 +198,7 @@ class ApiAnswers(Predicate):
 
     def missing(self, view: View) -> str:
         """Describe how many requests were answered, and why not more."""
-        if none := missing_api_clients(view):
+        if none := self.unmatched(view):
             return none
         since_s = max(view.since_s, view.now_s - self.over_s)
         count = sum(
@@ -213,13 +219,9 @@ class ApiAnswers(Predicate):
             text = f"{text}: {error}"
         return Undecided(text) if view.now_s - self.over_s < view.since_s else text
 
-    def unmatched(self, view: View) -> str:
-        """Say so if the scenario has no clients of the API."""
-        return missing_api_clients(view)
-
 
 @classes.frozen(repr=False)
-class NoWriteAcknowledged(Predicate):
+class NoWriteAcknowledged(ApiClientPredicate):
     """No write by a client of the API was acknowledged recently.
 
     Attributes:
@@ -230,7 +232,7 @@ class NoWriteAcknowledged(Predicate):
 
     def missing(self, view: View) -> str:
         """Describe the latest write that was acknowledged."""
-        if none := missing_api_clients(view):
+        if none := self.unmatched(view):
             return none
         for operation in _answered(view, view.now_s - self.over_s):
             if not isinstance(operation.action, Get) and operation.result is not False:
@@ -242,7 +244,3 @@ class NoWriteAcknowledged(Predicate):
         if view.now_s < self.over_s:
             return Undecided(f"the clients have run for only {view.now_s:g} s")
         return ""
-
-    def unmatched(self, view: View) -> str:
-        """Say so if the scenario has no clients of the API."""
-        return missing_api_clients(view)

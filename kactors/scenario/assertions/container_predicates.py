@@ -1,13 +1,14 @@
 """Predicates about what containers do: the lines that they log, and their restarts."""
 
 import re
+from functools import partial
 
 import attrs
 
 from kactors import classes
 from kactors.actors.supervision import at_least
 from kactors.api.meta import uid_of
-from kactors.scenario.assertions.predicates import Predicate
+from kactors.scenario.assertions.predicates import PodPredicate
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.runner.known_objects import did_you_mean
 from kactors.scenario.runner.logs import SourceLog
@@ -19,14 +20,14 @@ _LINE_SHOWN = 200
 
 
 @classes.frozen(repr=False)
-class Logged(Predicate):
+class Logged(PodPredicate):
     """A container or program has printed a matching line during the goal's period.
 
     A goal that begins at time 0 also sees the lines that were printed while the cluster booted. Use
     `Not` to forbid a line.
 
     Attributes:
-        prefix: the beginning of the names of the pods, or the name of a program or client.
+        prefix: as in `Running`, or the name of a program or client.
         pattern: a regular expression that is searched in each line.
         container: the name of the container; any by default.
     """
@@ -48,15 +49,13 @@ class Logged(Predicate):
                 literal=str(value),
             ) from None
 
-    def _selects(self, log: SourceLog) -> bool:
-        return (
-            log.namespace in ("", self.namespace)
-            and log.owner.startswith(self.prefix)
-            and self.container in ("", log.container)
-        )
+    def _selects(self, view: View, log: SourceLog) -> bool:
+        namespace = log.namespace or self.namespace  # a program has none
+        return self._counts(view, namespace, log.owner) and self.container in ("", log.container)
 
     def _first_match(self, view: View) -> tuple[SourceLog, str] | None:
-        return view.logs.search(self, self._selects, self.pattern, view.since_s).first
+        selects = partial(self._selects, view)
+        return view.logs.search(self, selects, self.pattern, view.since_s).first
 
     def missing(self, view: View) -> str:
         """Say that no such line was printed."""
@@ -76,13 +75,13 @@ class Logged(Predicate):
     def unmatched(self, view: View) -> str:
         """Describe a name that nothing has, or containers that have printed nothing at all."""
         logs = view.logs.sources
-        if any(map(self._selects, logs)):
+        if any(self._selects(view, log) for log in logs):
             return ""
         if any(host.startswith(self.prefix) for host in view.cluster.world.hosts):
             return f"`{self.prefix}` has printed nothing"
         if no_pod := view.known.no_pod_named(self.namespace, self.prefix):
             return no_pod
-        containers = [log.container for log in logs if log.owner.startswith(self.prefix)]
+        containers = [log.container for log in logs if self._counts(view, log.namespace, log.owner)]
         if containers:
             return f"no log of a container `{self.container}`" + did_you_mean(
                 self.container, containers
@@ -94,14 +93,14 @@ class Logged(Predicate):
 
 
 @classes.frozen(repr=False)
-class Restarts(Predicate):
+class Restarts(PodPredicate):
     """Containers have been restarted at most a number of times during the goal's period.
 
     The restarts of all the pods are added up. A pod that replaces a deleted one does not count as a
     restart.
 
     Attributes:
-        prefix: the beginning of the names of the pods.
+        prefix: the beginning of the names of the pods, or a workload such as ``statefulset/db``.
         at_most: the highest acceptable number of restarts.
     """
 
@@ -114,7 +113,7 @@ class Restarts(Predicate):
         assert view.records is not None, "every run of a scenario has records"
         count, latest = 0, (0, "")
         for namespace, name in view.known.names("pods"):
-            if namespace != self.namespace or not name.startswith(self.prefix):
+            if not self._counts(view, namespace, name):
                 continue
             counted: dict[tuple[str, str], int] = {}
             for change in view.records.history("pods", namespace, name):
@@ -133,7 +132,3 @@ class Restarts(Predicate):
             f"containers of {self.prefix}* were restarted {times}, and at most {self.at_most} may "
             f"be; the latest was in {latest[1].removesuffix(': ')}"
         )
-
-    def unmatched(self, view: View) -> str:
-        """Describe a prefix that no pod has had."""
-        return view.known.no_pod_named(self.namespace, self.prefix)

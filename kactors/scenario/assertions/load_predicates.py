@@ -5,14 +5,14 @@ import attrs
 from kactors import classes
 from kactors.actors.supervision import above
 from kactors.actors.supervision import share as is_share
-from kactors.scenario.assertions.client_predicates import missing_api_clients
+from kactors.scenario.assertions.client_predicates import ApiClientPredicate
 from kactors.scenario.assertions.predicates import Predicate, Undecided
 from kactors.scenario.runner.known_objects import did_you_mean
 from kactors.scenario.runner.view import View
 
 
 @classes.frozen(repr=False)
-class ApiFasterThan(Predicate):
+class ApiFasterThan(ApiClientPredicate):
     """The latest requests of the API's clients were answered within a time.
 
     A request that failed counts as slow, and so does a period in which no request ended.
@@ -56,10 +56,6 @@ class ApiFasterThan(Predicate):
         parts = [f"{slow} took up to {max(took):.2g} s"] if slow else []
         parts += [f"{failed} failed ({error})"] if failed else []
         return f"of {total} requests to the API in {self.over_s:g} s, {' and '.join(parts)}"
-
-    def unmatched(self, view: View) -> str:
-        """Say so if the scenario has no clients of the API."""
-        return missing_api_clients(view)
 
 
 @classes.frozen(repr=False)

@@ -75,6 +75,21 @@ class Predicate(ABC):
         return bool(self.unmatched(view))
 
 
+class PodPredicate(Predicate):
+    """A condition on the pods that a prefix selects."""
+
+    __slots__ = ()
+    prefix: str
+    namespace: str
+
+    def _counts(self, view: View, namespace: str, pod: str) -> bool:
+        return namespace == self.namespace and view.known.selects(self.prefix, (namespace, pod))
+
+    def unmatched(self, view: View) -> str:
+        """Describe a prefix that no pod has had."""
+        return view.known.no_pod_named(self.namespace, self.prefix)
+
+
 class Undecided(str):
     """The result of a predicate that is neither true nor false yet, with the reason."""
 
@@ -229,11 +244,11 @@ class Ready(Predicate):
 
 
 @classes.frozen(repr=False)
-class Pending(Predicate):
+class Pending(PodPredicate):
     """Pods have not started. In `Always` without `until`, the run does not wait for them.
 
     Attributes:
-        prefix: the beginning of the names of the pods.
+        prefix: the beginning of the names of the pods, or a workload such as ``statefulset/db``.
         pods: the minimum number of pods.
         because: a part of the scheduler's message, such as ``Insufficient cpu``; any by default.
     """
@@ -248,7 +263,7 @@ class Pending(Predicate):
         return [
             pod
             for pod in view.truth.in_namespace("pods", self.namespace)
-            if name_of(pod).startswith(self.prefix)
+            if self._counts(view, self.namespace, name_of(pod))
             and field(pod, "status", "phase", default="Pending") == "Pending"
         ]
 
@@ -262,10 +277,6 @@ class Pending(Predicate):
         text = f"{count} pods named {self.prefix}* are pending{because} instead of {self.pods}"
         other = next((message for message in messages if self.because not in message), "")
         return f"{text}; the scheduler says: {other}" if other else text
-
-    def unmatched(self, view: View) -> str:
-        """Describe a prefix that no pod has had."""
-        return view.known.no_pod_named(self.namespace, self.prefix)
 
 
 def _why_unscheduled(pod: Object) -> str:
@@ -281,11 +292,11 @@ _WAITING_REASONS: Final = (
 
 
 @classes.frozen(repr=False)
-class Waiting(Predicate):
+class Waiting(PodPredicate):
     """A container waits for a reason, such as ``ImagePullBackOff`` or ``CrashLoopBackOff``.
 
     Attributes:
-        prefix: the beginning of the names of the pods.
+        prefix: the beginning of the names of the pods, or a workload such as ``statefulset/db``.
         reason: as ``kubectl get pods`` shows it.
         pods: the minimum number of pods.
     """
@@ -299,7 +310,7 @@ class Waiting(Predicate):
         """Describe how many containers wait for this reason, and other reasons."""
         reasons: list[str] = []
         for pod in view.truth.in_namespace("pods", self.namespace):
-            if name_of(pod).startswith(self.prefix):
+            if self._counts(view, self.namespace, name_of(pod)):
                 own = (field(one, "state", "waiting", "reason") for one in container_statuses(pod))
                 reasons += dict.fromkeys(filter(None, own))
         count = reasons.count(self.reason)
@@ -344,11 +355,11 @@ class RolloutFailed(Predicate):
 
 
 @classes.frozen(repr=False)
-class Running(Predicate):
+class Running(PodPredicate):
     """A number of pods are really running, regardless of their status in the API.
 
     Attributes:
-        prefix: the beginning of the names of the pods.
+        prefix: the beginning of the names of the pods, or a workload such as ``statefulset/db``.
         pods: the minimum number of pods.
     """
 
@@ -361,23 +372,19 @@ class Running(Predicate):
         uids = dict.fromkeys(
             container.pod_uid
             for container in view.running
-            if container.namespace == self.namespace and container.pod.startswith(self.prefix)
+            if self._counts(view, container.namespace, container.pod)
         )
         if len(uids) >= self.pods:
             return ""
         return f"{len(uids)} of {self.pods} pods named {self.prefix}* run on nodes that are up"
 
-    def unmatched(self, view: View) -> str:
-        """Describe a prefix that no pod has had."""
-        return view.known.no_pod_named(self.namespace, self.prefix)
-
 
 @classes.frozen(repr=False)
-class OnePodEach(Predicate):
+class OnePodEach(PodPredicate):
     """No two pods run under one name at the same time.
 
     Attributes:
-        prefix: the beginning of the names of the pods.
+        prefix: the beginning of the names of the pods, or a workload such as ``statefulset/db``.
     """
 
     prefix: str
@@ -387,24 +394,20 @@ class OnePodEach(Predicate):
         """Describe a name that two running pods share, with their nodes."""
         seen: dict[str, tuple[str, str]] = {}
         for container in view.running:
-            if container.namespace == self.namespace and container.pod.startswith(self.prefix):
+            if self._counts(view, container.namespace, container.pod):
                 uid, node = seen.setdefault(container.pod, (container.pod_uid, container.node))
                 if (uid, node) != (container.pod_uid, container.node):
                     places = f"on {node} and on {container.node}"
                     return f"pod {container.pod} runs twice at the same time, {places}"
         return ""
 
-    def unmatched(self, view: View) -> str:
-        """Describe a prefix that no pod has had."""
-        return view.known.no_pod_named(self.namespace, self.prefix)
-
 
 @classes.frozen(repr=False)
-class NoPodsDeleted(Predicate):
+class NoPodsDeleted(PodPredicate):
     """No pod that existed at scenario time 0 has been deleted.
 
     Attributes:
-        prefix: the beginning of the names of the pods.
+        prefix: the beginning of the names of the pods, or a workload such as ``statefulset/db``.
     """
 
     prefix: str = ""
@@ -416,8 +419,7 @@ class NoPodsDeleted(Predicate):
         lost = [
             f"pod {name} {'is being' if uid in now else 'was'} deleted"
             for uid, (namespace, name) in view.first_pods.items()
-            if namespace == self.namespace
-            and name.startswith(self.prefix)
+            if self._counts(view, namespace, name)
             and (uid not in now or is_being_deleted(now[uid]))
         ]
         more = f", and {len(lost) - 3} more" if len(lost) > 3 else ""

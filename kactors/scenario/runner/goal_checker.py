@@ -17,6 +17,7 @@ from kactors.scenario.assertions.predicates import (
     Leads,
     NodesReady,
     Pending,
+    PodPredicate,
     Predicate,
     Ready,
     RolloutFailed,
@@ -211,9 +212,9 @@ class GoalChecker:
         for standing in self._standings:
             goal = standing.goal
             if standing.undecided and isinstance(goal, Always) and self._liveness:
-                standing.broken_at_s = now_s
+                standing.broken_at_s = min(now_s, goal.until or inf)
                 text = f"{goal.name}: it could not be judged: {standing.missing}"
-                self._report_violation(goal, text, now_s)
+                self._report_violation(goal, text, standing.broken_at_s)
             if isinstance(goal, Eventually) and not standing.is_over:
                 standing.missing = standing.missing or "the run ended before it was checked"
                 self._report_late(standing, goal, now_s)
@@ -227,6 +228,11 @@ class GoalChecker:
         """
         for standing in self._standings:
             goal, is_open = standing.goal, standing.unmatched is None
+            for leaf in leaves_of(goal.predicate):
+                if isinstance(leaf, PodPredicate) and (
+                    text := view.known.ambiguity(leaf.namespace, leaf.prefix)
+                ):
+                    yield f"goal {goal.name} {leaf.prefix}", f"the goal {goal.name!r} {text}"
             if is_open and ended_early:
                 continue
             if is_open:
@@ -312,6 +318,7 @@ def _missing_in_late_calls(standing: _Standing, goal: Always, view: View) -> str
                 missing = part.missing(attrs.evolve(view, since_s=goal.after, until_s=end_s))
                 if missing and not isinstance(missing, Undecided):
                     return missing
+                standing.missing = missing or standing.missing
     return ""
 
 

@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from difflib import get_close_matches
 from typing import Final
 
-from kactors.api.meta import kind_of, labels_of
+from kactors.api.meta import kind_of, labels_of, owner_of_controller
 from kactors.api.pods import all_containers
 from kactors.api.registry import REGISTRY
 from kactors.scenario.runner.ground_truth import Change, Name
@@ -35,6 +35,7 @@ class KnownObjects:
         self.images: dict[str, str] = {}
         self.pod_labels: dict[str, None] = {}
         self._names: dict[str, dict[Name, None]] = defaultdict(dict)
+        self._workloads: dict[Name, str] = {}  # of each pod, as ``deployment/web``
         self._kinds = {resource.plural: resource.kind for resource in REGISTRY}
 
     def add(self, change: Change) -> None:
@@ -50,6 +51,23 @@ class KnownObjects:
                 self.images.setdefault(container["image"], change.namespace)
             if before is None or labels_of(before) != labels_of(obj):
                 self.pod_labels |= dict.fromkeys(map("=".join, labels_of(obj).items()))
+            if owner := owner_of_controller(obj):
+                name = owner["name"].removesuffix(f"-{labels_of(obj).get('pod-template-hash')}")
+                kind = owner["kind"].lower() if name == owner["name"] else "deployment"
+                self._workloads[change.namespace, change.name] = f"{kind}/{name}"
+
+    def selects(self, prefix: str, pod: Name) -> bool:
+        """Return whether a goal's prefix begins the name of a pod, or is its workload."""
+        return pod[1].startswith(prefix) or self._workloads.get(pod) == prefix
+
+    def ambiguity(self, namespace: str, prefix: str) -> str:
+        """Describe a prefix that is the name of one workload, but selects pods of others too."""
+        pods = (pod for pod in self._workloads if pod[0] == namespace and self.selects(prefix, pod))
+        workloads = sorted({self._workloads[pod] for pod in pods})
+        meant = next((workload for workload in workloads if workload.endswith(f"/{prefix}")), "")
+        others = ", ".join(workload for workload in workloads if workload != meant)
+        advice = f"write `{meant}` for that workload alone, or `{prefix}-` for all that begin so"
+        return f"also counts the pods of {others}: {advice}" if meant and others else ""
 
     def names(self, resource: str) -> Iterable[Name]:
         """Return the namespaces and names that the objects of a resource have had."""
@@ -83,7 +101,7 @@ class KnownObjects:
             pods: the pods to search; by default all that the run has had.
         """
         known = self.names("pods") if pods is None else pods
-        namespaces = [its_namespace for its_namespace, name in known if name.startswith(prefix)]
+        namespaces = [pod[0] for pod in known if self.selects(prefix, pod)]
         if namespace in namespaces:
             return ""
         text = f"no pod whose name begins with `{prefix}`" if prefix else "no pod"

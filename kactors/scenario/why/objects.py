@@ -15,6 +15,7 @@ from kactors.api.meta import (
     generation_of,
     is_being_deleted,
     kind_of,
+    labels_of,
     name_of,
     namespace_of,
     owner_of_controller,
@@ -218,6 +219,13 @@ def _decisions(records: Records, obj: Object, at_s: float, depth: int) -> list[C
             break
         if after and generation_of(before) != generation_of(after) and not _grows(before, after):
             return _changed(records, change, depth)
+    state = records.state(*_key_of(owner, namespace), at_s)
+    earlier = [labels_of(change.before or {}) for change in history if change.at_ns < created_ns]
+    is_old = owner["kind"] == "StatefulSet" and earlier[-1:] == [labels_of(obj)]  # same revision
+    if is_old and field(state, "spec", "updateStrategy") == {"type": "RollingUpdate"}:
+        reason = f"StatefulSet {owner['name']} has no updateStrategy.rollingUpdate"
+        text = f"it was created from the old template, as {reason}"
+        return [Cause(records.seconds(created_ns), text, "etcd")]
     return []
 
 

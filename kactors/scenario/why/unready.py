@@ -203,11 +203,19 @@ def _current_events(records: Records, pod: Object, until_s: float) -> list[Recor
 
     Those are the Events from before it last became ready, those of earlier pods of its name, those
     about volumes and the sandbox from before the kubelet went on to a container, and failed starts
-    from before a successful one, unless another container is still stuck.
+    from before a successful one, unless another container is still stuck. Failed probes are past
+    once the unready containers have ended, unless a probe has killed them.
     """
     namespace, name, since_s = namespace_of(pod), name_of(pod), -inf
+    ended_s = {
+        status["name"]: -inf for status in container_statuses(pod) if not status.get("ready")
+    }
     for change in records.history("pods", namespace, name):
         after, before = change.after or {}, change.before or {}
+        for old, new in zip(container_statuses(before), container_statuses(after), strict=False):
+            running = field(old, "state", "running")
+            if running and running != field(new, "state", "running") and new["name"] in ended_s:
+                ended_s[new["name"]] = records.seconds(change.at_ns)
         if uid_of(after) == uid_of(pod) and (
             not before or (is_true(after, "Ready") and not is_true(before, "Ready"))
         ):
@@ -225,7 +233,10 @@ def _current_events(records: Records, pod: Object, until_s: float) -> list[Recor
             events = [earlier for earlier in events if earlier.reason not in past]
         if event.at_s >= since_s:
             events.append(event)
-    return events
+    if any(event.reason == "Killing" and "probe" in event.message for event in events):
+        return events
+    past_s = min(ended_s.values(), default=-inf)
+    return [event for event in events if event.reason != "Unhealthy" or event.at_s >= past_s]
 
 
 def _backs_off(status: Object, events: list[RecordedEvent]) -> bool:

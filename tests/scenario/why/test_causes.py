@@ -325,6 +325,27 @@ ENDS = {
         "pod db-0 was deleted at 8.0 s by the StatefulSet controller",
         "the StatefulSet controller deleted pod db-0",
     ),
+    "created from the old template again and again": (
+        fate(
+            "db-0",
+            stateful_set(
+                "db",
+                3,
+                template=template_of("db", container=probe("readiness")),
+                podManagementPolicy="Parallel",
+                updateStrategy={"type": "RollingUpdate"},
+            ),
+            KillContainers("default/db-0", start=At(2), end=For(3)),
+            SetImage("db", kind="statefulsets", image="db:2", at_s=5),
+            index=-3,
+        ),
+        "pod db-0 was deleted at * s by the StatefulSet controller: it was created from the ...",
+        (
+            "it was created from the old template, as StatefulSet db has no "
+            "updateStrategy.rollingUpdate"
+        ),
+        "the StatefulSet controller deleted pod db-0",
+    ),
     "rolled out, and scaled up meanwhile": (
         deletions(
             "web",
@@ -955,6 +976,16 @@ WAITS = {
             "pod db is running and not ready: Unhealthy: Readiness probe failed: HTTP probe "
             "failed with statuscode: 503"
         ),
+    ),
+    "restarted long after a failed readiness probe": (
+        fate(
+            "db",
+            pod(container=probe("readiness", initialDelaySeconds=8, failureThreshold=9)),
+            PodLoss("default/db", 1, start=At(10), end=For(3)),
+            OutOfMemory("default/db", start=At(20)),
+            until=24,
+        ),
+        "pod db is running and not ready: containers with unready status: [db]",
     ),
     "readiness probe, after a restart of a sidecar": (
         fate("db", pod(**NEVER_READY, initContainers=[SIDECAR]), KILLED_SIDECAR),
