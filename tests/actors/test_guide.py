@@ -1,11 +1,11 @@
-"""The guide to actors does what it says."""
+"""The reference of actors does what it says."""
 
 from pathlib import Path
 
 from sybil import Sybil
 from sybil.parsers.markdown import PythonCodeBlockParser
 
-GUIDE = Path(__file__).parents[2] / "docs" / "guides" / "actors.md"
+GUIDE = Path(__file__).parents[2] / "docs" / "reference" / "actors.md"
 
 
 def test_every_block_of_the_guide_runs() -> None:

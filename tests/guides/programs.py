@@ -1,6 +1,7 @@
 """Loads the programs of the guides, which are scripts and not part of the package."""
 
 import importlib
+import re
 import sys
 from pathlib import Path
 from types import ModuleType
@@ -16,3 +17,15 @@ def load(name: str) -> ModuleType:
     if str(GUIDES) not in sys.path:
         sys.path.insert(0, str(GUIDES))
     return importlib.import_module(name)
+
+
+def with_diffs(source: str, page: str) -> str:
+    """Return a program with the changes that the ``diff`` blocks of a page show."""
+    for diff in re.findall(r"```diff\n(.*?)```", page, re.DOTALL):
+        before, after = (
+            "".join(line[1:] for line in diff.splitlines(keepends=True) if line[0] != sign)
+            for sign in "+-"
+        )
+        assert before in source
+        source = source.replace(before, after)
+    return source

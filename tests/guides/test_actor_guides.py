@@ -1,7 +1,9 @@
-"""The guides to asyncio, transports and hypothesis do what they say."""
+"""The pages on actors, asyncio, transports and hypothesis do what they say."""
 
 import re
+import sys
 from functools import cache
+from types import ModuleType
 from typing import Any
 
 import pytest
@@ -9,7 +11,7 @@ from hypothesis import Phase, given, settings
 from hypothesis.stateful import run_state_machine_as_test
 
 from kactors.testing.actors import fault_plans, seeds
-from tests.guides.programs import GUIDES
+from tests.guides.programs import GUIDES, TUTORIAL, with_diffs
 
 pytestmark = pytest.mark.live
 
@@ -47,27 +49,53 @@ class TestZeroMq(names_of("transports")["TestZeroMq"]):
     """The conformance suite, as the guide sets it up."""
 
 
-def plan_test(examples: int) -> Any:
-    body = names_of("hypothesis")["test_no_increment_is_lost"].hypothesis.inner_test
+def test_the_rent_is_paid_twice_until_the_fix(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    page = (TUTORIAL / "actors.md").read_text()
+    bank, test, live = re.findall(r"```python\n(.*?)```", page, re.DOTALL)
+    monkeypatch.setitem(sys.modules, "bank", ModuleType("bank"))
+    names = vars(sys.modules["bank"])
+
+    exec(bank + test, names)
+    with pytest.raises(AssertionError) as failure:
+        names["test_the_rent_is_paid_once"]()
+    assert f"assert {failure.traceback[-1].locals['balance']} == 70" in page
+    assert f"...\n{capsys.readouterr().out}..." in page
+
+    exec(with_diffs(bank, page) + live, names)
+    exec(live.replace("asyncio", "trio").replace("run(main())", "run(main)"), names)
+    assert capsys.readouterr().out == "70\n70\n"
+    names["test_the_rent_is_paid_once"]()
+
+
+def counter(*, fixed: bool) -> dict[str, Any]:
+    """Return what the tutorial on hypothesis defines, before or after its fix."""
+    page = (TUTORIAL / "hypothesis.md").read_text()
+    source = "".join(re.findall(r"```python\n(.*?)```", page, re.DOTALL))
+    names: dict[str, Any] = {"__name__": "tutorial_hypothesis"}
+    exec(with_diffs(source, page) if fixed else source, names)
+    return names
+
+
+def plan_test(names: dict[str, Any], examples: int) -> Any:
+    body = names["test_no_increment_is_lost"].hypothesis.inner_test
     arguments = given(seeds(), fault_plans(["server"], seconds=5))
     return settings(SEARCH, max_examples=examples)(arguments(body))
 
 
 @pytest.mark.slow
 def test_the_counter_passes_both_tests() -> None:
-    plan_test(15)()
-    machine = names_of("hypothesis")["CounterMachine"]
+    names = counter(fixed=True)
+    plan_test(names, 15)()
+    machine = names["CounterMachine"]
     run_state_machine_as_test(machine, settings=settings(SEARCH, max_examples=5))
 
 
 @pytest.mark.slow
-def test_without_syncs_the_plan_shrinks_to_one_power_failure(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    monkeypatch.setattr(names_of("hypothesis")["Counter"], "syncs", False)
-
+def test_without_syncs_the_plan_shrinks_to_one_power_failure() -> None:
     with pytest.raises(AssertionError) as failure:
-        plan_test(200)()
+        plan_test(counter(fixed=False), 200)()
 
     (plan,) = re.findall(r"plan=(.*)", "\n".join(failure.value.__notes__))
     assert re.fullmatch(r"FaultPlan\(\(Bounce\('server', [^,]*, end=For\(0.05\)\),\)\),", plan)

@@ -11,11 +11,11 @@ import pytest
 from kactors import faults
 from kactors.faults import UntestedWarning
 from kactors.programs import ProgramError
-from tests.guides.programs import GUIDES
+from tests.guides.programs import GUIDES, REFERENCE, TUTORIAL, with_diffs
 from tests.seeds import usually
 from tests.testing.sweeps.test_sweep import called_with
 
-TEXT = (GUIDES / "services.md").read_text()
+TEXT = (TUTORIAL / "services.md").read_text() + (REFERENCE / "testing.md").read_text()
 EMPTYING_SEED = 3
 """A seed with which the rename survives the power failure, and the data does not."""
 
@@ -59,15 +59,7 @@ def test_the_sweep_fails_as_the_guide_shows() -> None:
 
 @pytest.mark.slow
 def test_the_fixes_work(examples: tuple[Any, Any]) -> None:
-    source = Path("wallet.py").read_text()
-    for diff in blocks("diff"):
-        before, after = (
-            "".join(line[1:] for line in diff.splitlines(keepends=True) if line[0] != sign)
-            for sign in "+-"
-        )
-        assert before in source
-        source = source.replace(before, after)
-    Path("wallet.py").write_text(source)
+    Path("wallet.py").write_text(with_diffs(Path("wallet.py").read_text(), TEXT))
 
     for example in examples:
         example()

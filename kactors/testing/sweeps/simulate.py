@@ -190,7 +190,7 @@ def simulate(
 
     The test runs on the host ``client`` of a new `World` each time. It gets that ``world`` and the
     host's actor ``system`` if it has parameters with these names; pytest's fixtures are the same
-    for all seeds. A failure is reduced to the delays that it needs; see docs/reference/races.md.
+    for all seeds. A failure is reduced to the delays that it needs; see docs/guides/races.md.
 
     Args:
         seeds: their number; ``--kactors-runs`` wins.

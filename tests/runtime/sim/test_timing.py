@@ -262,6 +262,6 @@ def test_an_unknown_timing_is_refused():
 
 
 def test_the_example_of_the_manual_runs():
-    page = Path(__file__).parents[3] / "docs" / "reference" / "races.md"
+    page = Path(__file__).parents[3] / "docs" / "guides" / "races.md"
     (example,) = Sybil(parsers=[PythonCodeBlockParser()]).parse(page).examples()
     example.evaluate()

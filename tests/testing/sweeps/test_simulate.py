@@ -85,7 +85,7 @@ def test_the_warnings_of_a_test_reach_its_caller():
 
 
 def test_the_example_of_the_manual_fails_as_it_shows():
-    page = (GUIDES.parent / "reference" / "races.md").read_text()
+    page = (GUIDES / "races.md").read_text()
     code, report = re.findall(r"```(?:py|text)\n(.*?)```", page, re.DOTALL)[:2]
     Path("test_cache.py").write_text(code)
 
