@@ -86,6 +86,7 @@ def test_a_rate_limit_for_an_executable_gets_a_warning(workload):
         ([], ("--policy=fill_plugin:Fill", "--share-gpus"), f"fill_plugin mentions {GPU}"),
         ([], ("--policy=first-ties+random-ties",), "two rules for ties"),
         ([], ("--priority=LS=5",), "--priority LS has no effect"),
+        ([], ("--priority=LS=5",), "add --column priority=COLUMN"),
         ([], ("--pods=6",), "--pods has no effect, because the trace has only 5"),
         ([], ("--pods=4", "--speedup=2"), "--speedup has no effect"),
     ],

@@ -154,6 +154,15 @@ def test_a_column_that_would_change_the_meaning_must_be_mapped_or_ignored(tmp_pa
     assert read(tmp_path, content, columns=[f"ignore={column}"])[0][0][2:] == (9, None, 0, 0, 1)
 
 
+def test_one_refusal_has_the_remedies_for_all_columns(tmp_path):
+    content = "starting_time,submission_time,end_time,nprocs,gpu\n3,0,9,2,1\n"
+    remedies = ["scheduled=starting_time", "arrival=submission_time", "cpu=nprocs"]
+
+    with pytest.raises(TraceError, match=".*".join(remedies)):
+        read(tmp_path, content)
+    assert read(tmp_path, content, columns=remedies)[0][0][1:] == (0, 6, None, 2, 0, 1)
+
+
 def test_columns_that_only_describe_a_job_are_ignored_with_a_note(tmp_path):
     others = "gpu_util,max_memory,cpu_limit,worker_name,start_time,member"
 

@@ -124,10 +124,9 @@ def normal_name(header: str) -> str:
         ['memory_gib', 'gang_size', 'example.com/my-fpga']
     """
     header = header.strip()
-    if resource_name(header) == header:
-        return header
-    if resource_name(header.lower()) == header.lower():
-        return header.lower()
+    for spelling in (header, header.lower()):
+        if resource_name(spelling) == spelling:
+            return spelling
     header = re.sub(r"(?<=[a-z]{2})(?=[A-Z])", "_", header)
     return "_".join(re.findall(r"[^\W_]+", header.lower()))
 

@@ -149,7 +149,8 @@ def load_trace(
                 "--nodes with --node-size, or --cluster"
             )
         unused = [
-            f"--priority {name} has no effect, because no row has this name as its priority"
+            f"--priority {name} has no effect, because no row has this name as its priority: "
+            "if an ignored column has it, add --column priority=COLUMN"
             for name in priorities or ()
             if not reading.has_priority(name)
         ]

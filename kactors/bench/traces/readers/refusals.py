@@ -89,14 +89,14 @@ def check_columns(names: Sequence[str], layout: Layout) -> list[str]:
     if "workers" in layout.columns and "replicas" in layout.columns:
         raise ValueError("there are both workers and replicas: use --column ignore=COLUMN for one")
     ignored = [name for name in names if name and name not in used]
-    doubts = {
-        name: doubt
-        for name in ignored
-        if not matches(name, layout.ignore) and (doubt := _doubt(name, layout))
-    }
+    unknown = [name for name in ignored if not matches(name, layout.ignore)]
+    # A start stands for the arrival only if no other column does.
+    arrivals = [*filter(_ARRIVAL.search, unknown)]
+    arrivals = [name for name in arrivals if not _START.search(name)] or arrivals
+    doubts = {name: doubt for name in unknown if (doubt := _doubt(name, layout, arrivals))}
     if doubts:
         raise ValueError(
-            f"{next(iter(doubts.values()))}. Columns that do not matter can be left out with "
+            f"{'; '.join(doubts.values())}. Columns that do not matter can be left out with "
             f"--column ignore={','.join(doubts)}"
         )
     return ignored
@@ -119,7 +119,7 @@ def notes_on_ignored(ignored: Mapping[str, str], layout: Layout) -> Iterator[str
             yield f"if {name} gives the recorded waits, --column {field}={name} shows them"
 
 
-def _doubt(name: str, layout: Layout) -> str | None:
+def _doubt(name: str, layout: Layout, arrivals: Sequence[str]) -> str | None:
     """Return why a column cannot be ignored, with a remedy; None if it can."""
     fields, option = layout.columns, "--column node." if layout.nodes else "--column "
     words = name.split("_")
@@ -153,15 +153,15 @@ def _doubt(name: str, layout: Layout) -> str | None:
                 f"the column {name} seems to count the workers of a job: if so, add "
                 f"{option}workers={name}, and mark totals as in {option}gpu=COLUMN:per-job"
             )
-    return None if layout.nodes or layout.converter else _doubt_about_time(name, layout)
+    return None if layout.nodes or layout.converter else _doubt_about_time(name, layout, arrivals)
 
 
-def _doubt_about_time(name: str, layout: Layout) -> str | None:
+def _doubt_about_time(name: str, layout: Layout, arrivals: Sequence[str]) -> str | None:
     fields = layout.columns.keys()
     has_end = bool(fields & {"finish", "end"})
     counts_from_arrival = has_end and not fields & {"duration", "scheduled", "wait"}
     wanted = {
-        "arrival": "arrival" not in fields and _ARRIVAL.search(name),
+        "arrival": "arrival" not in fields and name in arrivals,
         "scheduled": counts_from_arrival and _START.search(name),
         "duration": not fields & {"duration", "scheduled"} and _DURATION.search(name),
         "finish": not has_end and "duration" not in fields and _FINISH.search(name),
