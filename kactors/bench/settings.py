@@ -114,14 +114,12 @@ class Settings:
         has_gangs = _has_gangs(self.config_for(workload))
         return open_gates({**workload.gates, "GenericWorkload": has_gangs})
 
-    def registry(self) -> Registry | None:
-        """Return the available plugins, or None for the default ones.
+    def registry(self) -> Registry:
+        """Return the available plugins.
 
         Raises:
             BenchError: two plugins have the same name.
         """
-        if not self.plugins:
-            return None
         names = [plugin.name for plugin in dict.fromkeys(self.plugins)]
         if twice := next((name for name in names if names.count(name) > 1), None):
             raise BenchError(f"two plugins are called {twice!r}: give each class its own name")

@@ -334,6 +334,17 @@ class SchedulerCore:
         # Without a back-off the pod would be tried and refused again at once, for ever.
         self.queue.back_off(uid, now_ns)
 
+    def score_warnings(self) -> list[str]:
+        """Return a warning for each user's plugin that has only given equal scores so far."""
+        built_in = default_registry()
+        return [
+            f"{name} never preferred one node to another: if it should, check its names of "
+            "resources, and that its scores are integers from 0 to 100"
+            for framework in self.frameworks.values()
+            for name, differed in framework.plugins.scores_differed.items()
+            if not differed and name not in built_in
+        ]
+
     def next_wake_ns(self) -> int | None:
         """Return the time of the next scheduled action, without further changes; None for none."""
         times = (self.queue.next_flush_ns(), self.cycles.waiting.next_expiry_ns())

@@ -3,7 +3,7 @@
 Source: kubernetes pkg/scheduler/framework/runtime/framework.go.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from kactors import classes
@@ -65,6 +65,8 @@ class PluginTable:
     Attributes:
         score: the score plugins with their weights.
         names: the names of the enabled plugins, by extension point.
+        scores_differed: whether a plugin has ever preferred a node to another, for those that have
+            scored several. The vector form records this only for users' plugins.
     """
 
     def __init__(self, plugins: Mapping[str, Iterable[Plugin]], weights: Mapping[str, int]) -> None:
@@ -109,6 +111,7 @@ class PluginTable:
         self.post_bind = tuple(
             plugin for plugin in at["postBind"] if isinstance(plugin, PostBindPlugin)
         )
+        self.scores_differed: dict[str, bool] = {}
         self._all = {plugin.name: plugin for chosen in at.values() for plugin in chosen}
 
     def __iter__(self) -> Iterator[Plugin]:
@@ -118,6 +121,11 @@ class PluginTable:
     def get(self, name: str) -> Plugin | None:
         """Return a plugin by its name."""
         return self._all.get(name)
+
+    def record_scores(self, plugin: Plugin, scores: Collection[int]) -> None:
+        """Update `scores_differed` with the final scores of the nodes for one pod."""
+        if len(scores) > 1 and not self.scores_differed.get(plugin.name):
+            self.scores_differed[plugin.name] = len(set(scores)) > 1
 
 
 @classes.frozen
@@ -301,6 +309,7 @@ class Framework:
                         f"Score {plugin.name} of {pod.key}: {score} for node "
                         f"{nodes[index].name}, allowed are 0 to {MAX_NODE_SCORE}"
                     )
+            self.plugins.record_scores(plugin, scores)
             by_plugin[plugin.name] = [weight * score for score in scores]
         return by_plugin
 

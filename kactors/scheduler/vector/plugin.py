@@ -10,6 +10,7 @@ from typing import Any, ClassVar
 import numpy as np
 from numpy.typing import NDArray
 
+from kactors.scheduler.errors import CycleError
 from kactors.scheduler.framework.cycle_state import CycleState
 from kactors.scheduler.framework.plugin import Code, FilterPlugin, ScorePlugin, Status
 from kactors.scheduler.node_info import NodeInfo
@@ -80,8 +81,13 @@ class NodeArrays:
                 return columns.ephemeral, columns.used_ephemeral
             case "pods":
                 return columns.pods, columns.used_pods
-            case _:
+            case _ if "/" in resource or resource.startswith(("hugepages-", "attachable-volumes-")):
                 return columns.scalar(resource)
+            case _:
+                raise CycleError(
+                    f"a plugin asks for {resource!r}, which is not a resource: use its name in "
+                    "Kubernetes, such as cpu, memory or nvidia.com/gpu"
+                )
 
 
 class VectorScorePlugin(ScorePlugin):
@@ -96,8 +102,21 @@ class VectorScorePlugin(ScorePlugin):
 
     def score(self, state: CycleState, pod: PodInfo, node: NodeInfo, /) -> int:
         """Return the score of one node."""
-        scores = self.score_nodes(state, pod, NodeArrays.of([node]))
-        return int(np.broadcast_to(scores, 1).astype(np.int64)[0])
+        return int(whole_scores(self, state, pod, NodeArrays.of([node]))[0])
+
+
+def whole_scores(
+    plugin: VectorScorePlugin, state: CycleState, pod: PodInfo, nodes: NodeArrays
+) -> NDArray[np.int64]:
+    """Return a plugin's scores without their fractions; raise `CycleError` if one is not finite."""
+    scores = np.broadcast_to(plugin.score_nodes(state, pod, nodes), len(nodes))
+    if scores.dtype.kind == "f" and not (finite := np.isfinite(scores)).all():
+        index = finite.argmin()
+        raise CycleError(
+            f"Score {plugin.name} of {pod.key}: {scores[index]} for node {nodes.names()[index]}, "
+            "which is not a finite number"
+        )
+    return scores.astype(np.int64)
 
 
 class VectorFilterPlugin(FilterPlugin):

@@ -23,7 +23,12 @@ from kactors.scheduler.framework.plugin import (
 from kactors.scheduler.node_info import NodeInfo
 from kactors.scheduler.pod_info import PodInfo
 from kactors.scheduler.vector.columns import Columns, Rows
-from kactors.scheduler.vector.plugin import NodeArrays, VectorFilterPlugin, VectorScorePlugin
+from kactors.scheduler.vector.plugin import (
+    NodeArrays,
+    VectorFilterPlugin,
+    VectorScorePlugin,
+    whole_scores,
+)
 
 Mask = NDArray[np.bool_]
 
@@ -36,6 +41,7 @@ class UserPlugins:
     filters: tuple[FilterPlugin, ...]
     pre_scores: tuple[PreScorePlugin, ...]
     scores: tuple[tuple[ScorePlugin, int], ...]
+    table: PluginTable
 
     @classmethod
     def of(cls, table: PluginTable, is_users: Callable[[Plugin], bool]) -> "UserPlugins":
@@ -45,6 +51,7 @@ class UserPlugins:
             tuple(filter(is_users, table.filter)),
             tuple(filter(is_users, table.pre_score)),
             tuple(pair for pair in table.score if is_users(pair[0])),
+            table,
         )
 
     def prepare(
@@ -88,8 +95,7 @@ class UserPlugins:
                 continue
             scores: Any
             if isinstance(plugin, VectorScorePlugin):
-                scores = plugin.score_nodes(state, pod, NodeArrays(nodes, columns, rows))
-                scores = np.broadcast_to(scores, len(rows)).astype(np.int64)
+                scores = whole_scores(plugin, state, pod, NodeArrays(nodes, columns, rows))
                 scores = scores if _needs_only_arrays(plugin) else scores.tolist()
             else:
                 score = plugin.score
@@ -102,6 +108,7 @@ class UserPlugins:
                     f"Score {plugin.name} of {pod.key}: {scores[index]} for node "
                     f"{nodes[int(rows[index])].name}, allowed are 0 to {MAX_NODE_SCORE}"
                 )
+            self.table.record_scores(plugin, scores)
             totals = totals + weight * scores
         return totals
 

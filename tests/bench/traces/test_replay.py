@@ -28,6 +28,7 @@ from kactors.scheduler.framework.plugin import (
     Status,
     Wait,
 )
+from kactors.scheduler.vector.plugin import VectorFilterPlugin, VectorScorePlugin
 from tests.bench.traces.helpers import GIB, NODE, facts, read, replayed, written
 from tests.seeds import usually
 
@@ -187,6 +188,55 @@ def test_an_error_of_a_plugin_is_a_problem(tmp_path):
     result = replayed(tmp_path, "arrival,cpu\n0,1\n", nodes=NODES, policy=with_plugin(Wild))
 
     assert "allowed are 0 to 100" in result["problems"][0]
+
+
+def scored_by(tmp_path, scores, nodes=NODES):
+    class Mine(VectorScorePlugin):
+        name = "Mine"
+
+        def score_nodes(self, _state, _pod, nodes, /):
+            return scores(nodes)
+
+    trace = "arrival,duration,gpu\n0,5,1\n1,5,1\n9,5,1\n"
+    return replayed(tmp_path, trace, nodes=nodes, policy=with_plugin(Mine))
+
+
+@pytest.mark.parametrize("memory", [GIB, 2**47], ids=["vector form", "plain form"])
+@pytest.mark.parametrize(("best", "count", "warnings"), [(1, 2, 1), (100, 2, 0), (1, 1, 0)])
+def test_scores_that_never_differ_get_a_warning(tmp_path, memory, best, count, warnings):
+    size = (("memory", memory), ("nvidia.com/gpu", 4))
+    nodes = [make_node(f"n{number}", size) for number in range(count)]
+
+    result = scored_by(tmp_path, lambda it: best * it.requested("nvidia.com/gpu") / 4, nodes)
+
+    assert [note.startswith("Mine never preferred") for note in result["notes"]] == [
+        True
+    ] * warnings
+
+
+@pytest.mark.parametrize(
+    ("scores", "problem"),
+    [
+        (lambda nodes: nodes.free("gpu"), "'gpu', which is not a resource"),
+        (lambda _: math.nan, "nan for node n"),
+        (lambda _: math.inf, "inf for node n"),
+    ],
+)
+def test_a_mistake_in_a_vectorized_score_is_named(tmp_path, scores, problem):
+    assert problem in scored_by(tmp_path, scores)["problems"][0]
+
+
+@pytest.mark.parametrize("resource", ["gpu", "hugepages-2Mi", "amd.com/gpu"])
+def test_a_filter_can_ask_for_an_absent_resource_but_not_for_an_invalid_one(tmp_path, resource):
+    class Unused(VectorFilterPlugin):
+        name = "Unused"
+
+        def filter_nodes(self, _state, _pod, nodes, /):
+            return nodes.requested(resource) == 0
+
+    result = replayed(tmp_path, "arrival,cpu\n0,1\n", policy=with_plugin(Unused))
+
+    assert bool(result["problems"]) == (resource == "gpu")
 
 
 def test_the_meter_objects_to_a_scheduler_that_overfills_a_node():

@@ -77,6 +77,7 @@ class Replay:
         try:
             self._play()
             self.meter.complete = True
+            self.meter.notes += self._core.score_warnings()
         finally:
             self._measure_memory()
             self.meter.cpu_seconds = (cpu_ns() - began_ns - self.meter.overhead_ns) / SECOND
