@@ -1,7 +1,7 @@
 """Container images on this machine: archives, folders, files of commands and stand-ins.
 
 `load_images` reads them for a simulated cluster; `write_archive` makes an archive from a folder.
-See docs/guides/images.md.
+See docs/reference/images.md.
 """
 
 from typing import TYPE_CHECKING

@@ -1,4 +1,4 @@
-"""The guide to scenarios: it runs."""
+"""The guide to scenarios in Python: it runs."""
 
 from pathlib import Path
 
@@ -8,7 +8,7 @@ from sybil.parsers.markdown import PythonCodeBlockParser
 
 pytestmark = pytest.mark.slow
 
-GUIDE = Path(__file__).parents[2] / "docs" / "guides" / "scenarios.md"
+GUIDE = Path(__file__).parents[2] / "docs" / "guides" / "python_scenarios.md"
 
 
 def test_every_block_of_the_guide_runs() -> None:

@@ -2,6 +2,7 @@
 
 import re
 import shlex
+import shutil
 from pathlib import Path
 
 import pytest
@@ -11,6 +12,8 @@ from kactors.cli.main import main
 from tests.guides.programs import ROOT, TUTORIAL
 
 FIRST_STEPS = TUTORIAL / "first_steps.md"
+SCENARIOS = TUTORIAL / "scenarios.md"
+CHARTS = TUTORIAL / "charts.md"
 
 
 @pytest.fixture(autouse=True)
@@ -58,3 +61,34 @@ def test_shrinking_removes_the_faults_that_the_guide_adds():
     assert_prints_what_is_shown(blocks(FIRST_STEPS, "console")[3])
 
     assert re.findall(r"bounce|loss|pause", Path("small.yaml").read_text()) == ["bounce"]
+
+
+@pytest.mark.nightly
+def test_a_hunt_finds_the_lost_call_that_one_run_misses_and_a_longer_hook_prevents():
+    manifests, scenario, _ = blocks(SCENARIOS, "yaml")
+    run, hunt, fixed, _ = blocks(SCENARIOS, "console")
+    Path("shop.yaml").write_text(manifests)
+    Path("rollout.yaml").write_text(scenario)
+    assert_prints_what_is_shown(run)
+    assert_prints_what_is_shown(hunt)
+    Path("shop.yaml").write_text(manifests.replace("seconds: 5", "seconds: 25"))
+    assert_prints_what_is_shown(fixed)
+
+
+@pytest.mark.slow
+def test_the_further_steps_faults_and_goals_of_the_tutorial_hold():
+    manifests, scenario, parts = blocks(SCENARIOS, "yaml")
+    Path("shop.yaml").write_text(manifests)
+    Path("own.yaml").write_text(re.sub(r"(?s)script:.*(?=chaos:)", parts, scenario))
+
+    result = CliRunner().invoke(main, ["run", "own.yaml", "--strict"])
+
+    assert result.exit_code == 0, result.output
+
+
+@pytest.mark.nightly
+@pytest.mark.skipif(not shutil.which("kubectl"), reason="needs kubectl")
+def test_the_chart_check_fails_as_shown_and_passes_with_its_patches():
+    Path("web.yaml").write_text(blocks(CHARTS, "yaml")[0])
+    for command in blocks(CHARTS, "console")[:2]:
+        assert_prints_what_is_shown(command)

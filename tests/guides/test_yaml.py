@@ -1,4 +1,4 @@
-"""Scenarios in YAML: the guide's example runs, and the commands take such files."""
+"""Scenarios in YAML: the reference's example runs, and the commands take such files."""
 
 import json
 import re
@@ -12,8 +12,8 @@ from kactors.cli.main import main
 from kactors.scenario import deployment
 from kactors.scenario.loader import load
 from kactors.search.job_files import yaml_files_of
+from tests.guides.programs import REFERENCE
 
-GUIDES = Path(__file__).parents[2] / "docs" / "guides"
 HEADER = "apiVersion: kactors.dev/v1\nkind: Scenario\n"
 EVENTS = f"""{HEADER}name: dies
 topology: {{masters: 1, nodes: 1, dnsReplicas: 0, detail: fast}}
@@ -26,9 +26,9 @@ chaos: 5s
 """
 
 
-def blocks(guide, language):
+def blocks(page, language):
     return re.findall(
-        rf"^```{language}\n(.*?)^```", (GUIDES / guide).read_text(), re.DOTALL | re.MULTILINE
+        rf"^```{language}\n(.*?)^```", (REFERENCE / page).read_text(), re.DOTALL | re.MULTILINE
     )
 
 

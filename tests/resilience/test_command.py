@@ -16,12 +16,13 @@ from kactors.resilience.patches import as_yaml
 from kactors.resilience.report import page, text
 from kactors.resilience.runs.events import ALL_EVENTS
 from kactors.resilience.terms import Cause, event_name
+from tests.guides.programs import REFERENCE, TUTORIAL
 from tests.resilience.releases import MISTAKES, Web
 from tests.resilience.small_cluster import small_cluster
 from tests.search.test_junit import assert_fits_jenkins
 from tests.seeds import usually
 
-GUIDE = (Path(__file__).parents[2] / "docs" / "guides" / "charts.md").read_text(encoding="utf-8")
+GUIDE = (TUTORIAL / "charts.md").read_text(encoding="utf-8")
 EXAMPLE = re.search(r"^```yaml\n(.*?)^```", GUIDE, re.DOTALL | re.MULTILINE)[1]
 
 
@@ -118,9 +119,10 @@ def test_the_text_of_users_stays_text_in_pages_and_summaries():
     assert "<script>" in assert_fits_jenkins(text.junit(result)).find(".//skipped").get("message")
 
 
-def test_the_help_and_the_guide_know_every_event_and_cause():
+def test_the_help_and_the_reference_know_every_event_and_cause():
     assert tuple(map(event_name, ALL_EVENTS)) == run_release.EVENT_NAMES
-    assert [name for name in (*ALL_EVENTS, *Cause) if f"`{name}`" not in GUIDE] == []
+    reference = (REFERENCE / "charts.md").read_text(encoding="utf-8")
+    assert [name for name in (*ALL_EVENTS, *Cause) if f"`{name}`" not in reference] == []
 
 
 @pytest.mark.slow

@@ -291,7 +291,7 @@ def test_a_wrong_type_in_any_field_of_a_custom_resource_gives_a_result(value):
 
 
 def test_the_table_in_the_guide_adds_a_kind_and_a_later_file_overrides_it(tmp_path):
-    guide = (Path(__file__).parents[2] / "docs/guides/custom_resources.md").read_text()
+    guide = (Path(__file__).parents[2] / "docs/reference/custom_resources.md").read_text()
     first, second = tmp_path / "first.yaml", tmp_path / "second.yaml"
     first.write_text(re.findall(r"(?s)```yaml\n(.*?)```", guide)[0])
     second.write_text("{group: example.com, kind: Database}")

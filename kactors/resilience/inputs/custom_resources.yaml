@@ -1,4 +1,4 @@
-# The effects of common custom resources. docs/guides/custom_resources.md describes the format.
+# The effects of common custom resources. docs/reference/custom_resources.md describes the format.
 # Of several entries that match a kind, the last one counts.
 
 # -- Kinds that produce nothing which a release could name ----------------------------------------

@@ -1,6 +1,6 @@
 """Reads the table of custom resources, and evaluates its paths and templates.
 
-The format is described in docs/guides/custom_resources.md.
+The format is described in docs/reference/custom_resources.md.
 """
 
 import re

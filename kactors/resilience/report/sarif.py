@@ -53,7 +53,7 @@ def _rule(cause: Cause) -> Object:
     name = wording.capitalized(cause.replace("-", " "))
     full = f"kactors installed the release in a simulated cluster, and found the cause {cause}."
     advice = (
-        f"The table of causes in docs/guides/charts.md of kactors explains {cause}. "
+        f"The table of causes in docs/reference/charts.md of kactors explains {cause}. "
         f"If you intend it, run the check with --accept NAME:{cause}."
     )
     return {

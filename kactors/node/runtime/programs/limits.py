@@ -2,7 +2,7 @@
 
 Only limits that can hide a bug are reported: a container that fails because of one is noticed
 anyway. What nearly every manifest has, such as a CPU limit or the default seccomp profile, is left
-to docs/guides/images.md.
+to docs/reference/images.md.
 """
 
 import posixpath
