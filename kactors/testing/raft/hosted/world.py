@@ -212,17 +212,10 @@ class HostedWorld(World):
         if leader and leader.view and leader.view.commit_index == leader.view.last_index:
             self.coverage.moment(Moment.STEADY, leader.member)
 
-    def run_for(self, span_ns: int) -> None:
-        """Run for some time."""
-        self._run(self.now_ns + span_ns, lambda: False)
+    def _run(self, end_ns: int, moment: Moment | None) -> None:
+        def is_done() -> bool:
+            return moment is not None and not self.coverage.is_waiting
 
-    def run_until(self, moment: Moment, limit_ns: int) -> None:
-        """Run until the event that brings ``moment``, or for ``limit_ns`` if none does."""
-        self.coverage.awaited = moment
-        self._run(self.now_ns + limit_ns, lambda: not self.coverage.is_waiting)
-        self.coverage.awaited = None
-
-    def _run(self, end_ns: int, is_done: Callable[[], bool]) -> None:
         def must_stop() -> bool:
             return bool(self.observer.broken or self.is_exhausted or signals or is_done())
 

@@ -171,13 +171,7 @@ class World:
         Raises:
             Broken: a property does not hold.
         """
-        end_ns = self.now_ns + span_ns
-        heap = self._heap
-        while heap and heap[0][0] <= end_ns:
-            self.now_ns, _, action, arguments = heapq.heappop(heap)
-            self.steps += 1
-            action(*arguments)
-        self.now_ns = end_ns
+        self._run(self.now_ns + span_ns, None)
 
     def run_until(self, moment: Moment, limit_ns: int) -> None:
         """Run until the event that brings ``moment``, or for ``limit_ns`` if none does.
@@ -185,16 +179,19 @@ class World:
         Raises:
             Broken: a property does not hold.
         """
-        end_ns = self.now_ns + limit_ns
+        self.coverage.awaited = moment
+        self._run(self.now_ns + limit_ns, moment)
+        self.coverage.awaited = None
+
+    def _run(self, end_ns: int, moment: Moment | None) -> None:
         heap, coverage = self._heap, self.coverage
-        coverage.awaited = moment
         while heap and heap[0][0] <= end_ns:
             self.now_ns, _, action, arguments = heapq.heappop(heap)
             self.steps += 1
             action(*arguments)
-            if not coverage.is_waiting:
+            if moment is not None and not coverage.is_waiting:
                 return
-        coverage.awaited, self.now_ns = None, end_ns
+        self.now_ns = end_ns
 
     # The network
 
