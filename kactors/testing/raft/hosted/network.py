@@ -34,6 +34,7 @@ _FREE_PORTS: Final = 4000
 #: The usual lengths of a header before a message.
 _HEADERS: Final = (0, 4, 8, 2, 10, 12, 16)
 _NOISE: Final = re.compile(r"<[^<>]*>|[^!-~]+")
+_INTERNALS: Final = re.compile(r"__dict__|__pydantic_extra__ None .*?__pydantic_private__ None")
 
 
 @attrs.frozen(eq=False)
@@ -85,12 +86,15 @@ def _grpc_text(data: bytes) -> str | None:
 def _pickled_values(data: bytes) -> list[Any]:
     """Return the names and values in a pickle, which is not loaded: its classes are a member's."""
     constants = {"NONE": "None", "NEWTRUE": "True", "NEWFALSE": "False"}
-    return [
-        constants.get(code.name, value)
-        for code, value, _ in pickletools.genops(data if data[0] == 0x80 else b"")
-        if code.name in constants
-        or (value is not None and not re.search("PROTO|FRAME|PUT|GET", code.name))
-    ]
+    values: list[Any] = []
+    memo: dict[Any, Any] = {}  # a repeated text is only a reference to the first
+    for code, value, _ in pickletools.genops(data if data[0] == 0x80 else b""):
+        if code.name.endswith(("MEMOIZE", "PUT")):
+            memo[len(memo) if value is None else value] = values[-1]
+        elif code.name not in {"PROTO", "FRAME"}:
+            values.append(memo[value] if "GET" in code.name else constants.get(code.name, value))
+    text = " ".join(_printable(value) for value in values if value is not None)
+    return _INTERNALS.sub("", text).split()
 
 
 def _printable(value: Any) -> str:

@@ -2,6 +2,7 @@
 
 import copyreg
 import json
+import pickle
 import re
 import signal
 import sys
@@ -537,3 +538,15 @@ def test_a_command_is_found_in_any_wrapping(number, noise):
 @given(st.binary(max_size=40), st.sampled_from([b"", b"\x80\x04", b"GET / HTTP/1.1", b"\x92"]))
 def test_any_bytes_are_shown_as_one_line_of_text(data, start):
     assert readable(start + data).isprintable()
+
+
+@pytest.mark.parametrize("protocol", [2, 5])
+def test_a_pickle_is_shown_with_its_repeated_texts_and_without_internals(protocol):
+    model = {
+        "__dict__": {"term": 2, "entries": [{"term": 1}]},
+        "__pydantic_extra__": None,
+        "__pydantic_fields_set__": {"term"},
+        "__pydantic_private__": None,
+    }
+
+    assert readable(pickle.dumps(model, protocol)) == "term 2 entries term 1"
