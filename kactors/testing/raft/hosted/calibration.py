@@ -18,6 +18,7 @@ import attrs
 from kactors.checking.raft_view import Role
 from kactors.programs.errors import NotSimulated
 from kactors.search.user_code import located
+from kactors.testing.raft.adapters.class_adapter.names import LOG
 from kactors.testing.raft.adapters.descriptions import describe_exception
 from kactors.testing.raft.hosted.glue import BadGlue, Glue, commands_in
 from kactors.testing.raft.hosted.member import HostedProcess, Life
@@ -29,6 +30,7 @@ from kactors.testing.raft.hosted.state import (
     entries_of,
     follow,
     named_role,
+    plain_name,
     role_key,
     vote_key,
 )
@@ -334,11 +336,16 @@ def _layout_of(samples: Sequence[Sample], latest: Sequence[Sample]) -> Layout:
                 paths["candidacy"] = next(iter(flags))
             break
     terms = _columns(latest, "term").get(paths.get("term", ()), [None])
-    shape = None
-    for path in _columns(latest, "log"):
+    shape, other_logs = None, []
+    # The log that the protocol works on may lie deeper than a copy, such as a cache of the disk.
+    usual = [(*map(plain_name, (paths.get("commit_index") or ())[:-1]), name) for name in LOG]
+    places = _columns(latest, "log")
+    for path in sorted(places, key=lambda path: tuple(map(plain_name, path or ())) not in usual):
         logs = [sample["log", path] for sample in samples if ("log", path) in sample]
-        if shape is None and (shape := LogShape.of(logs, max(terms, key=bool))):
-            paths["log"] = path
+        if (found := LogShape.of(logs, max(terms, key=bool))) and shape is None:
+            paths["log"], shape = path, found
+        elif found and path:
+            other_logs.append(".".join(path))
     if shape is None:
         paths.pop("commit_index", None)
         paths.pop("first_index", None)
@@ -359,6 +366,7 @@ def _layout_of(samples: Sequence[Sample], latest: Sequence[Sample]) -> Layout:
     return Layout(
         paths, roles, no_vote, shape, commit_offset=min(first_offsets, default=0),
         first_index=(first_value("first_index", None) or 0) if "first_index" in paths else 0,
+        other_logs=tuple(other_logs),
     )  # fmt: skip
 
 

@@ -167,7 +167,7 @@ def fields_of(value: Any) -> Mapping[Any, Any]:
     if inspect.ismodule(value) or inspect.isroutine(value) or isinstance(value, type):
         return {}
     slots = (name for kind in type(value).__mro__ for name in getattr(kind, "__slots__", ()))
-    fields = {name: getattr(value, name, None) for name in slots}
+    fields = {name: getattr(value, name, None) for name in slots if name != "__dict__"}
     # Not `getattr`, because a proxy would answer with a remote method.
     with suppress(AttributeError):
         fields.update(object.__getattribute__(value, "__dict__"))

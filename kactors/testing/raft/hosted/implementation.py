@@ -185,6 +185,8 @@ class HostedRaft(Adapter):
         text += places or "no state found"
         if places and self.unobserved:
             text += f"; not observed: {', '.join(self.unobserved).replace('_', ' ')}"
+        if self.layout.other_logs:
+            text += f"; not taken for the log: {', '.join(self.layout.other_logs)}"
         if self.fixed_size:
             text += f"\n{self.fixed_size}"
         if not self.start_ms:

@@ -257,6 +257,7 @@ class Layout:
         no_vote: the `vote_key` of a member that has not voted.
         commit_offset: turns a commit index into a number of entries.
         first_index: the value of ``first_index`` before any compaction.
+        other_logs: the dotted names of further lists that look like the log.
     """
 
     paths: Mapping[str, Path | None] = attrs.field(factory=dict)
@@ -265,6 +266,7 @@ class Layout:
     shape: LogShape | None = None
     commit_offset: int = 0
     first_index: int = 0
+    other_logs: tuple[str, ...] = ()
 
 
 class State(NamedTuple):

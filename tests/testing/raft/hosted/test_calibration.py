@@ -88,6 +88,24 @@ def test_a_copy_of_the_term_that_lags_behind_is_not_chosen(tmp_path, monkeypatch
     assert raft.layout.paths["term"] == ("term",)
 
 
+@pytest.mark.slow
+def test_the_log_beside_the_commit_index_goes_before_a_nearer_copy(tmp_path, monkeypatch):
+    wrapper = "SimpleNamespace(core=node, cached_entries=node.log, put=node.put, get=node.get)"
+    returned = "    return node\n", f"    return {wrapper}\n"
+
+    raft = load_variant(tmp_path, monkeypatch, returned, glue="from types import SimpleNamespace")
+
+    assert raft.layout.paths["log"] == ("core", "log")
+    assert "not taken for the log: cached_entries" in raft.summary
+
+
+def test_an_entry_may_have_its_dictionary_in_a_slot_as_in_pydantic():
+    entry = type("Entry", (), {"__slots__": ("__dict__",)})()
+    entry.term, entry.command = 1, "cmd000001"
+
+    assert LogShape.of([[entry]], 1).term == ("term",)
+
+
 @pytest.mark.parametrize(("entry", "place"), [("SET r1 {} 2", -1), ("2,SET r1 {}", 0)])
 def test_the_term_of_an_entry_may_be_a_word_of_its_text(entry, place):
     log = [entry.format(f"cmd00000{number}") for number in range(3)]
