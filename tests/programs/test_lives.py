@@ -4,6 +4,7 @@ import fcntl
 import importlib
 import os
 import socket
+import subprocess
 import sys
 import time
 import warnings
@@ -234,3 +235,20 @@ def test_an_import_that_waits_holds_up_no_other_program(world: World, tmp_path: 
     world.run_for(1)
 
     assert [program.output for program in programs] == ["began\n"] * 2
+
+
+@pytest.mark.slow
+def test_python_exits_quietly_if_a_world_with_a_pool_was_not_closed():
+    """A time limit or Ctrl-C can interrupt the closing."""
+    script = (
+        "import asyncio, time\n"
+        "from kactors.actors import World\n"
+        "async def main(): await asyncio.to_thread(time.sleep, 100)\n"
+        "world = World().__enter__()\n"
+        "world.add_host('a').run_program(main)\n"
+        "world.run_for(1)\n"
+    )
+
+    done = subprocess.run([sys.executable, "-c", script], capture_output=True, check=True)
+
+    assert done.stderr.decode() == ""

@@ -41,6 +41,15 @@ _UNREGISTERS_WHILE_EXITING: Final[bool] = sys.version_info < (3, 14)
 _WAITS_AFTER_EXIT_FUNCTIONS: Final[bool] = sys.version_info >= (3, 15)
 
 
+def _forget_workers() -> None:
+    """Keep the real interpreter from joining the workers of a world that was never closed."""
+    for thread in [thread for thread in _QUEUES if hasattr(thread, "_is_simulated")]:
+        del _QUEUES[thread]
+
+
+threading._register_atexit(_forget_workers)  # type: ignore[attr-defined]  # `atexit` comes too late
+
+
 class Phase(IntEnum):
     """The stage that a process has reached on the way to its exit."""
 

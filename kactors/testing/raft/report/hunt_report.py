@@ -167,7 +167,8 @@ def as_text(body: dict[str, Any], explanation: str, judgement: Judgement) -> str
         f"Ignored as known in {count:,} of {body['schedules']:,} schedules: {text}"
         for text, count in body["known"].items()
     )
-    lines.append(f"{'FAULT':22}{'PLANNED':>9}{'INJECTED':>10}{'EFFECTIVE':>11}")
+    if any(counts["armed"] for counts in body["faults"].values()):
+        lines.append(f"{'FAULT':22}{'PLANNED':>9}{'INJECTED':>10}{'EFFECTIVE':>11}")
     lines.extend(
         f"{Kind(kind).label:22}{counts['armed']:9}{counts['fired']:10}{counts['felt']:11}"
         for kind, counts in body["faults"].items()
