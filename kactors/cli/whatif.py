@@ -78,13 +78,13 @@ class _ManyFiles(click.Command):
         expanded: list[str] = []
         named = adding = False
         taken = False  # the next word is the value of an option
-        flags = {"--removable", "--load", "--help"}
+        valued = [one for one in self.params if isinstance(one, click.Option) and not one.is_flag]
         for arg in args:
             if taken:
                 taken = False
             elif arg.startswith("-") and arg != "-":
-                adding = arg == "--add" and named
-                taken = "=" not in arg and arg not in flags
+                adding = arg.partition("=")[0] == "--add" and named
+                taken = any(arg in option.opts for option in valued)
             elif adding:
                 expanded.append("--add")
             else:

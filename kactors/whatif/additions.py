@@ -49,7 +49,7 @@ class Extended:
 def read_objects(
     sources: Iterable[str | Path | Object], namespace: str, left_out: Counter[str]
 ) -> list[Object]:
-    """Return the objects in files, and those that are given directly, with their defaults.
+    """Return the objects in files and those given directly, all but workloads with defaults.
 
     Args:
         sources: the files, folders or objects.
@@ -72,7 +72,7 @@ def read_objects(
                 obj = replaced(obj, namespace or "default", "metadata", "namespace")
             if location:
                 _check_acceptable(location, obj)
-            if REGISTRY.find_kind(str(obj.get("apiVersion") or ""), kind):
+            if kind not in WORKLOADS and REGISTRY.find_kind(str(obj.get("apiVersion") or ""), kind):
                 obj = with_defaults(obj)
             if kind == "Node":  # Every kubelet sets this label.
                 obj = replaced(obj, {HOSTNAME: name_of(obj)} | labels_of(obj), "metadata", "labels")
@@ -137,6 +137,7 @@ def extended(dump: Dump, objects: Sequence[Object], notes: Iterable[str] = ()) -
     Raises:
         WhatIfError: the objects ask for more pods than a cluster can have.
     """
+    objects = [_as_applied(obj, dump) if obj["kind"] in WORKLOADS else obj for obj in objects]
     workloads = (obj for obj in objects if obj["kind"] in WORKLOADS)
     if (total := sum(initial_pods(obj, len(dump.of("Node"))) for obj in workloads)) > PODS_MAX:
         raise WhatIfError(
@@ -182,7 +183,10 @@ def extended(dump: Dump, objects: Sequence[Object], notes: Iterable[str] = ()) -
                     f"{new_object['kind']} {name_of(new_object)} is not created: {problem}"
                 )
             else:
-                _add_beside(merged, new_object)
+                if new_object["kind"] == "PersistentVolumeClaim":
+                    volumes = merged.setdefault("PersistentVolume", [])
+                    *_, new_object = bound_at_once(new_object, after.of("StorageClass"), volumes)
+                merged.setdefault(new_object["kind"], []).append(new_object)
     all_notes += admission.notes()
     return Extended(after, tuple(pods), refused, tuple(all_notes))
 
@@ -199,16 +203,12 @@ def _merged(dump: Dump, objects: Sequence[Object]) -> dict[str, list[Object]]:
     return {kind: list(there.values()) for kind, there in by_kind.items()}
 
 
-def _add_beside(merged: dict[str, list[Object]], obj: Object) -> None:
-    """Add the volume of a claim, or the ReplicaSet of a Deployment."""
-    there = merged.setdefault(obj["kind"], [])
-    if obj["kind"] != "PersistentVolumeClaim":
-        there.append(obj)
-        return
-    classes = merged.get("StorageClass", ())
-    for bound in bound_at_once(obj, classes, merged.setdefault("PersistentVolume", [])):
-        if bound["kind"] == "PersistentVolumeClaim":
-            there.append(bound)
+def _as_applied(workload: Object, dump: Dump) -> Object:
+    """Return a workload with its defaults; without ``replicas``, an existing one keeps its own."""
+    for old in dump.of(workload["kind"]) if field(workload, "spec", "replicas") is None else ():
+        if key_of(old) == key_of(workload) and "replicas" in old["spec"]:
+            workload = replaced(workload, old["spec"]["replicas"], "spec", "replicas")
+    return with_defaults(workload)
 
 
 def _daemon_pods(daemon_sets: Iterable[Object], nodes: Sequence[Object]) -> Iterator[Object]:

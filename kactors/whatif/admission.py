@@ -5,6 +5,7 @@ The plugins are those of `kactors.apiserver.admission`, and read the objects of 
 
 from collections import Counter
 from collections.abc import Coroutine, Iterator, Sequence
+from functools import partial
 from types import SimpleNamespace
 from typing import Any, Final, cast
 
@@ -103,9 +104,13 @@ class _DumpedBackend:
         self._dump = dump
         self.caches = self
 
-    def of(self, group: str, plural: str) -> "_Cache":
-        """Return the objects of a resource."""
-        return _Cache(self._dump.of(REGISTRY.get(group, "v1", plural).kind))
+    def of(self, group: str, plural: str) -> SimpleNamespace:
+        """Return the cache of a resource."""
+        return SimpleNamespace(select=partial(self._select, REGISTRY.get(group, "v1", plural).kind))
+
+    def _select(self, kind: str, scope: Scope) -> list[SimpleNamespace]:
+        objects, wanted = self._dump.of(kind), scope.namespace
+        return [SimpleNamespace(object=obj) for obj in objects if wanted in {"", namespace_of(obj)}]
 
     async def find(self, resource: Resource, namespace: str, name: str) -> Object | None:
         """Return an object; None if it does not exist."""
@@ -113,22 +118,6 @@ class _DumpedBackend:
             if name_of(obj) == name and namespace_of(obj) == namespace:
                 return obj
         return None
-
-
-class _Cache:
-    """The objects of one resource, found by their namespace."""
-
-    def __init__(self, objects: Sequence[Object]) -> None:
-        self._objects = objects
-
-    def select(self, scope: Scope) -> list[SimpleNamespace]:
-        """Return entries with the objects of a namespace, or all."""
-        wanted = scope.namespace
-        return [
-            SimpleNamespace(object=obj)
-            for obj in self._objects
-            if not wanted or namespace_of(obj) == wanted
-        ]
 
 
 class _Quota:

@@ -32,6 +32,7 @@ class Assumptions:
         self._devices = {key_of(claim) for claim in dump.of("ResourceClaim")}
         self._missing: defaultdict[str, set[str]] = defaultdict(set)
         self._groups: dict[str, None] = {}
+        self._has_generated_claims = False
         self.schedules_groups = False
 
     def completed(self, pod: Object) -> Object:
@@ -74,6 +75,7 @@ class Assumptions:
             claim.get("resourceClaimName") or generated.get(claim.get("name")) for claim in claims
         ]
         if all(name and f"{namespace_of(pod)}/{name}" in self._devices for name in names):
+            self._has_generated_claims |= bool(generated)
             return pod
         self._missing["resourceclaims, assumed to be available on all nodes"].add(key_of(pod))
         return replaced(pod, [], "spec", "resourceClaims")
@@ -88,6 +90,8 @@ class Assumptions:
                 "feature gate GenericWorkload: to place all or none, enable the plugin "
                 "GangScheduling with --config"
             )
+        if self._has_generated_claims:
+            yield "successors and copies of pods get no new resourceclaims, but use the old devices"
         for description, users in self._missing.items():
             pods = "1 pod uses" if len(users) == 1 else f"{len(users):,} pods use"
             yield f"not in the dump: {pods} {description}"

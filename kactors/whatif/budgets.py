@@ -14,7 +14,6 @@ from kactors.api.meta import (
     labels_of,
     namespace_of,
     owner_of_controller,
-    uid_of,
 )
 from kactors.api.objects import Object, field, replaced
 from kactors.api.pods import is_terminal
@@ -37,10 +36,10 @@ def belongs_to_node(pod: Object) -> bool:
 
 def movable_pods(dump: Dump) -> list[Object]:
     """Return the pods that need a successor if they leave their node."""
-    return [pod for pod in dump.of("Pod") if not _is_over(pod) and not belongs_to_node(pod)]
+    return [pod for pod in dump.of("Pod") if not is_over(pod) and not belongs_to_node(pod)]
 
 
-def _is_over(pod: Object) -> bool:
+def is_over(pod: Object) -> bool:
     """Return whether a pod has ended or is replaced; only a StatefulSet waits until it is gone."""
     return is_terminal(pod) or (is_being_deleted(pod) and owner_kind(pod) != "StatefulSet")
 
@@ -56,17 +55,20 @@ class Budgets:
     """The budgets that cover some pods.
 
     Args:
-        pods: all pods that can be evicted.
         leaving: the pods to evict; budgets without any of them are ignored.
 
     Attributes:
-        time_s: the present moment; pods that were taken come back later.
+        time_s: the present moment.
+        ready_s: when the successor of each evicted pod is ready, by ``namespace/name``.
         never: the budgets that allow no eviction even when all pods are ready, with their rules.
     """
 
-    def __init__(self, dump: Dump, pods: Sequence[Object], leaving: Sequence[Object]) -> None:
+    def __init__(self, dump: Dump, leaving: Sequence[Object]) -> None:
+        pods = movable_pods(dump)
+        unscalable = [pod for pod in dump.of("Pod") if owner_kind(pod) in {"DaemonSet", "Job"}]
+        self._failed: set[str] = set()
         self.time_s = 0.0
-        self._away: dict[str, float] = {}
+        self.ready_s: dict[str, float] = {}
         self._counts = Counter(_owner_of(pod) for pod in pods)
         self._replicas = dict(_replicas(dump))
         self._budgets: dict[str, tuple[Object, dict[str, Object]]] = {}
@@ -74,13 +76,17 @@ class Budgets:
         for pdb in dump.of("PodDisruptionBudget"):
             if not any(selects(pdb, pod) for pod in leaving):
                 continue
-            selected = {uid_of(pod): pod for pod in pods if selects(pdb, pod)}
+            selected = {key_of(pod): pod for pod in pods if selects(pdb, pod)}
             self._budgets[key_of(pdb)] = pdb, selected
             healthy = [_with_readiness(pod, True) for pod in selected.values()]
             status = budget(pdb, healthy, self._owner_and_replicas, 0).status
             has_spare = status["expectedPods"] > status["desiredHealthy"]  # once all are back
             if not status["disruptionsAllowed"] and not has_spare:
                 self.never[key_of(pdb)] = rule_of(pdb)
+            strays = [pod for pod in unscalable if selects(pdb, pod)]
+            if stray := budget(pdb, strays, key_of, 0).problem:  # only if it asks for their scale
+                self._failed.add(key_of(pdb))
+                self.never[key_of(pdb)] = f"it selects {stray}, whose controller has no scale"
         for pod in leaving:
             if len(names := self._covering(pod)) > 1:
                 self.never |= dict.fromkeys(names, f"{key_of(pod)} has several budgets")
@@ -89,7 +95,7 @@ class Budgets:
         """Return the budgets that the eviction of a pod depends on."""
         if is_being_deleted(pod) or field(pod, "status", "phase") == "Pending":
             return []
-        return [name for name, (_, selected) in self._budgets.items() if uid_of(pod) in selected]
+        return [name for name, (_, selected) in self._budgets.items() if key_of(pod) in selected]
 
     def objecting(self, pod: Object) -> list[str]:
         """Return the budgets that forbid the eviction of a pod."""
@@ -97,17 +103,19 @@ class Budgets:
             return names
         pdb, selected = self._budgets[names[0]]
         counted = [
-            _with_readiness(other, is_ready(other) and self._away.get(uid, 0.0) <= self.time_s)
-            for uid, other in selected.items()
+            _with_readiness(other, is_ready(other) and self.ready_s.get(key, 0.0) <= self.time_s)
+            for key, other in selected.items()
         ]
         status = budget(pdb, counted, self._owner_and_replicas, 0).status
         pod = _with_readiness(pod, is_ready(pod))
         is_exempt = is_exempt_from_budget(pod, {**pdb, "status": status})
-        return [] if status["disruptionsAllowed"] or is_exempt else names
+        allows = status["disruptionsAllowed"] and names[0] not in self._failed
+        return [] if allows or is_exempt else names
 
-    def take(self, pod: Object, until_s: float) -> None:
-        """Count a pod as unavailable until its replacement is ready."""
-        self._away[uid_of(pod)] = until_s
+    def lasting_objection(self, pod: Object) -> str:
+        """Return why a pod can never be evicted; empty if it can."""
+        name = next((name for name in self.objecting(pod) if name in self.never), "")
+        return name and f"the budget {name} never allows an eviction ({self.never[name]})"
 
     def _owner_and_replicas(self, pod: Object) -> tuple[str, int]:
         owner = _owner_of(pod)

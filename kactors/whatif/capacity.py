@@ -170,9 +170,10 @@ def _headroom(demand: Demand, plane: _ControlPlane, today: LoadCase) -> Headroom
     spare_bytes = max(0.0, plane.memory_gib - today.memory_gib) * _GIB
     one_list = costs.list_cost(max(1, demand.pods))
     lists_per_second = spare_cores / one_list.seconds
+    per_pod = replacement(demand.nodes, plane.masters, demand.pod_informers)
     return Headroom(
         lists_per_second=lists_per_second,
         concurrent_lists=int(spare_bytes / one_list.memory_bytes),
         agent_period_s=demand.nodes / lists_per_second if lists_per_second else None,
-        pods_per_second=spare_cores / replacement(demand.nodes, plane.masters).cores,
+        pods_per_second=spare_cores / sum(part.cores for part in per_pod),
     )

@@ -8,15 +8,7 @@ from typing import Any, Final
 import attrs
 
 from kactors.api.dumps.dump import Dump
-from kactors.api.meta import (
-    is_being_deleted,
-    key_of,
-    labels_of,
-    name_of,
-    namespace_of,
-    owner_of_controller,
-    uid_of,
-)
+from kactors.api.meta import is_being_deleted, key_of, labels_of, name_of, uid_of
 from kactors.api.objects import Object
 from kactors.api.pods import is_terminal
 from kactors.bench.traces.results.fragmentation import fragmentation
@@ -25,12 +17,12 @@ from kactors.scheduler.config import SchedulerConfig
 from kactors.scheduler.framework.framework import Registry
 from kactors.scheduler.node_info import NodeInfo
 from kactors.scheduler.pod_info import PodInfo
+from kactors.scheduler.requirements import ZONE
 from kactors.whatif.assumptions import Assumptions
-from kactors.whatif.budgets import belongs_to_node
+from kactors.whatif.budgets import belongs_to_node, owner_kind
 from kactors.whatif.scheduling import place, released, scheduler_of, unattempted
+from kactors.whatif.selection import workload_of
 from kactors.whatif.table import Table
-
-ZONE: Final = "topology.kubernetes.io/zone"
 
 
 @attrs.frozen
@@ -85,7 +77,7 @@ class Arrangement:
 
 def arrangement_of(dump: Dump) -> Arrangement:
     """Return the present arrangement."""
-    pods = _unfinished_pods(dump)
+    pods = unfinished_pods(dump)
     nodes = {key_of(pod): pod["spec"]["nodeName"] for pod in pods if pod["spec"].get("nodeName")}
     pending = {key_of(pod): "it is pending" for pod in pods if not pod["spec"].get("nodeName")}
     return measured(dump, pods, nodes, pending, scheduler_of(dump).cache.snapshot().nodes)
@@ -99,7 +91,7 @@ def rearranged(
     Pods of DaemonSets, and those that no scheduler has assigned, stay on their nodes.
     """
     pods = sorted(
-        _unfinished_pods(dump), key=lambda pod: pod["metadata"].get("creationTimestamp") or ""
+        unfinished_pods(dump), key=lambda pod: pod["metadata"].get("creationTimestamp") or ""
     )
     names = {profile.scheduler_name for profile in config.profiles}
     assumptions = Assumptions(dump)
@@ -113,9 +105,6 @@ def rearranged(
     nodes = {key_of(pod): pod["spec"]["nodeName"] for pod in freed if pod["spec"].get("nodeName")}
     pending: dict[str, str] = {}
     for placement in place(core, {uid_of(pod): pod for pod in freed}):
-        for evicted in placement.evicts:
-            if nodes.get(evicted) == placement.node:
-                del nodes[evicted]
         if placement.node:
             nodes[placement.pod] = placement.node
             pending.pop(placement.pod, None)
@@ -133,7 +122,8 @@ def rearranged(
     return attrs.evolve(arrangement, notes=tuple(notes))
 
 
-def _unfinished_pods(dump: Dump) -> list[Object]:
+def unfinished_pods(dump: Dump) -> list[Object]:
+    """Return the pods that have not ended."""
     return [pod for pod in dump.of("Pod") if not is_terminal(pod)]
 
 
@@ -154,8 +144,7 @@ def measured(
         nodes: the nodes of scheduled pods.
         pending: the reasons for which other pods are pending.
     """
-    owners = {key_of(pod): _owner_key(pod) for pod in pods}
-    daemons = {key for key, owner in owners.items() if owner[0] in {"DaemonSet", "Node"}}
+    daemons = {key_of(pod) for pod in pods if belongs_to_node(pod)}
     others = _other_resources(infos)
     amounts = {
         name: [(requested_on(info, name), info.known.allocatable.get(name)) for info in infos]
@@ -171,7 +160,7 @@ def measured(
         cpu_deviation=pstdev([_used_fraction([pair]) for pair in cpu] or [0.0]),
         memory_deviation=pstdev([_used_fraction([pair]) for pair in memory] or [0.0]),
         fragmentation=_fragmentation(infos),
-        zone_skew=_zone_skew(dump, nodes, owners),
+        zone_skew=_zone_skew(dump, nodes, pods),
         requested={name: _used_fraction(amounts[name]) for name in others},
         fragmented=_fragmented(amounts, pods),
     )
@@ -227,21 +216,13 @@ def _fragmentation(infos: Sequence[NodeInfo]) -> float:
     return 1 - fit / at_best if at_best else 0.0
 
 
-def _owner_key(pod: Object) -> tuple[str, str, str]:
-    owner = owner_of_controller(pod)
-    if owner is None:
-        return "", namespace_of(pod), name_of(pod)
-    return str(owner.get("kind")), namespace_of(pod), str(owner.get("name"))
-
-
-def _zone_skew(
-    dump: Dump, nodes: Mapping[str, str], owners: Mapping[str, tuple[str, str, str]]
-) -> float:
+def _zone_skew(dump: Dump, nodes: Mapping[str, str], pods: Sequence[Object]) -> float:
     zones = {name_of(node): labels_of(node).get(ZONE, "") for node in dump.nodes}
     names = {zone for zone in zones.values() if zone}
-    counts: defaultdict[tuple[str, str, str], Counter[str]] = defaultdict(Counter)
-    for pod, node in nodes.items():
-        counts[owners[pod]][zones.get(node, "")] += 1
+    counts: defaultdict[tuple[str, str], Counter[str]] = defaultdict(Counter)
+    for pod in pods:
+        if node := nodes.get(key_of(pod)):
+            counts[owner_kind(pod), workload_of(pod)][zones.get(node, "")] += 1
     skews = [
         max(count[zone] for zone in names) - min(count[zone] for zone in names)
         for count in counts.values()

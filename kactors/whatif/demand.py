@@ -103,13 +103,17 @@ class Demand:
     notes: tuple[str, ...] = ()
 
 
-def replacement(nodes: int, masters: int) -> WorkPart:
-    """Return the work to replace one pod a second, without that for watchers on nodes."""
+def replacement(nodes: int, masters: int, agents: float) -> Iterator[WorkPart]:
+    """Yield the work to replace one pod a second, with that for the watchers on nodes."""
     api_s = (_POD_CHANGES + _POD_OTHER_WRITES) * costs.UPDATE + _POD_EVENTS * costs.WRITE_SMALL
     writes = _POD_CHANGES + _POD_OTHER_WRITES + _POD_EVENTS
     others_s = writes * masters * costs.ETCD_WRITE + _RECONCILES * costs.RECONCILE
     others_s += costs.SCHEDULE + feasible_wanted(nodes, 0) * costs.SCORE_NODE
-    return WorkPart("pods that are replaced", 1.0, api_s, others_s, ("pods",))
+    yield WorkPart("pods that are replaced", 1.0, api_s, others_s, ("pods",))
+    event_s = costs.event_seconds(_SIZES["endpointslices"])
+    yield WorkPart("EndpointSlices sent to kube-proxies", 2 * nodes, event_s, 0, ("nodes", "pods"))
+    sent = _POD_CHANGES * agents
+    yield WorkPart("changes of pods sent to agents", sent, costs.WATCH_EVENT, 0, ("agents", "pods"))
 
 
 def _is_agent(pod: Object) -> bool:
@@ -141,24 +145,13 @@ def guessed_demand(dump: Dump, masters: int) -> Demand:
     nodes, pods = len(dump.nodes), dump.of("Pod")
     agents = sum(map(_is_agent, pods))
     rate, method = _pods_per_second(pods)
+    per_pod = replacement(nodes, masters, agents)
     stored_s = masters * costs.ETCD_WRITE
     parts = (
         WorkPart("idle servers", masters, costs.IDLE),
         WorkPart("Leases of kubelets", nodes / _LEASE_S, costs.WRITE_SMALL, stored_s, ("nodes",)),
         WorkPart("status of nodes", nodes / _STATUS_S, costs.UPDATE, stored_s, ("nodes",)),
-        attrs.evolve(replacement(nodes, masters), per_second=rate),
-        WorkPart(
-            "EndpointSlices sent to kube-proxies",
-            2 * rate * nodes,
-            costs.event_seconds(_SIZES["endpointslices"]),
-            grows_with=("nodes", "pods"),
-        ),
-        WorkPart(
-            "changes of pods sent to agents",
-            _POD_CHANGES * rate * agents,
-            costs.WATCH_EVENT,
-            grows_with=("agents", "pods"),
-        ),
+        *(attrs.evolve(part, per_second=rate * part.per_second) for part in per_pod),
     )
     notes = (
         f"rates are guessed, and operators are left out; --metrics gives real ones: {method}",

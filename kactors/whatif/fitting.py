@@ -21,7 +21,7 @@ from kactors.whatif.selection import find_pod
 from kactors.whatif.storage import bound_at_once
 from kactors.whatif.table import Table
 from kactors.whatif.trial import Trial
-from kactors.whatif.workloads import WORKLOADS, expand
+from kactors.whatif.workloads import WORKLOADS, expand, with_defaults
 
 if TYPE_CHECKING:
     from kactors.whatif.cluster import DumpedCluster
@@ -41,7 +41,7 @@ def count_fitting(cluster: DumpedCluster, source: str | Path | Object, namespace
             raise WhatIfError(f"{source} has {len(asked)} workloads: give one pod or workload")
         beside = [obj for obj in objects if obj is not asked[0]]
         after = extended(dump, beside, not_used(left_out))
-        dump, notes, model = after.dump, list(after.notes), asked[0]
+        dump, notes, model = after.dump, list(after.notes), with_defaults(asked[0])
     else:
         model = find_pod(dump, source, namespace)
     assumptions = Assumptions(dump)
@@ -111,18 +111,15 @@ def added(cluster: DumpedCluster, sources: Sequence[str | Path | Object], namesp
     new = {key_of(pod): pod for pod in after.pods}
     nodes = {node["metadata"]["name"] for node in after.dump.nodes}
     rows: dict[str, dict[str, Any]] = {}
-    for pod in after.pods:
-        if (reason := after.refused.get(uid_of(pod))) is not None:
-            rows[key_of(pod)] = _result_row(key_of(pod), reason=reason)
+    for key, pod in new.items():
+        node, reason = pod["spec"].get("nodeName"), after.refused.get(uid_of(pod))
+        if reason or (node and node not in nodes):
+            reason = reason or f"its spec.nodeName is {node!r}: there is no such node"
+            rows[key] = _result_row(key, reason=reason)
             continue
-        node = pod["spec"].get("nodeName")
         if node:
-            reason = (
-                "" if node in nodes else f"its spec.nodeName is {node!r}: there is no such node"
-            )
-            rows[key_of(pod)] = _result_row(key_of(pod), node if node in nodes else "", reason)
-        if not node or node in nodes:
-            core.pod_changed(None, assumptions.completed(pod), 0)
+            rows[key] = _result_row(key, node)
+        core.pod_changed(None, assumptions.completed(pod), 0)
     others: list[dict[str, Any]] = []
     for placement in place(core, {uid_of(pod): assumptions.completed(pod) for pod in there}):
         row = _result_row(placement.pod, placement.node, placement.reason, placement.evicts)

@@ -27,6 +27,8 @@ from kactors.controllers.node_lifecycle.decisions import (
     zone_state,
 )
 from kactors.controllers.taint_eviction import tolerated_for
+from kactors.plain_text import listed
+from kactors.scheduler.core import SchedulerCore
 from kactors.whatif.assumptions import Assumptions
 from kactors.whatif.budgets import Budgets, is_ready, movable_pods, owner_kind
 from kactors.whatif.reports import DrainReport, OutageReport, WorkloadOutage
@@ -38,7 +40,8 @@ from kactors.whatif.scheduling import (
     successor_of,
     unattempted,
 )
-from kactors.whatif.selection import nodes_of, workload_of
+from kactors.whatif.selection import nodes_of, pods_on, workload_of
+from kactors.whatif.storage import pods_with_attached_disks
 
 #: Time from a pod's creation until it is ready, if its image is present.
 _START_S: Final = 3.0
@@ -67,19 +70,27 @@ def lose(
         for key in sorted(due, key=due.__getitem__)
         if due[key] < seconds and owner_kind(pods[key]) != "StatefulSet"
     ]
-    places = _replacements(dump, lost, UNREACHABLE, evicted, scheduler)
+    core, there = _without_nodes(dump, lost, UNREACHABLE, scheduler)
+    # No kubelet confirms the end of a pod on a lost node, so it repels others and keeps its disks.
+    for pod in evicted:
+        terminating = {"uid": f"{uid_of(pod)}-", "deletionTimestamp": format_time(0)}
+        core.pod_changed(None, replaced(pod, pod["metadata"] | terminating, "metadata"), 0)
+    stuck = pods_with_attached_disks(dump, evicted)
+    places: dict[str, Placement] = {}
+    _replace(core, there, evicted, places)
     for key, placement in places.items():
         since_s = due.get(placement.evicted_for, 0.0)
-        runs = placement.node and placement.node not in lost
+        runs = placement.node and placement.node not in lost and key not in stuck
         missing_s[key] = (due.get(key, since_s) + _START_S if runs else seconds) - since_s
     recovers = all(owner_kind(pod) for key, pod in pods.items() if key in places)
+    notes = [f"the disks of {listed(sorted(stuck))} stay attached to lost nodes"] if stuck else []
     return OutageReport(
         nodes=tuple(lost),
         pods=len(due),
         workloads=_outages([pod for pod in pods.values() if is_ready(pod)], missing_s),
         pending={key: placement.reason for key, placement in places.items() if placement.reason},
         recovered_s=seconds + _START_S if recovers else None,
-        notes=tuple(assumptions.notes()),
+        notes=(*assumptions.notes(), *notes),
     )
 
 
@@ -112,31 +123,28 @@ def _stays_for(pod: Object) -> float:
     return _TOLERATED_S
 
 
-def _replacements(
-    dump: Dump,
-    closed: Container[str],
-    taint_key: str,
-    evicted: Sequence[Object],
-    scheduler: SchedulerFactory,
-) -> dict[str, Placement]:
-    """Return the placement of the successor of each evicted pod, and of each that they preempt."""
+def _without_nodes(
+    dump: Dump, closed: Container[str], taint_key: str, scheduler: SchedulerFactory
+) -> tuple[SchedulerCore, dict[str, Object]]:
+    """Return a scheduler for which some nodes are tainted, and all pods by uid."""
     nodes = [_tainted(node, taint_key) if name_of(node) in closed else node for node in dump.nodes]
-    left = attrs.evolve(dump, objects={**dump.objects, "Node": nodes})
-    places = {key_of(pod): Placement(key_of(pod)) for pod in evicted}
-    completed = Assumptions(dump).completed
-    staying = [completed(pod) for pod in dump.of("Pod") if key_of(pod) not in places]
-    # No kubelet confirms the end of a pod on a lost node, so it still repels others.
-    for pod in evicted if taint_key == UNREACHABLE else ():
-        terminating = {"uid": f"{uid_of(pod)}-", "deletionTimestamp": format_time(0)}
-        staying.append(replaced(pod, pod["metadata"] | terminating, "metadata"))
-    successors = [successor_of(pod) for pod in evicted if owner_kind(pod)]
-    core = scheduler(left, pods=[*staying, *successors])
-    for pod in successors:
-        places[key_of(pod)] = Placement(key_of(pod), reason=unattempted(core, pod))
-    for placement in place(core, {uid_of(pod): pod for pod in staying}):
+    core = scheduler(attrs.evolve(dump, objects={**dump.objects, "Node": nodes}))
+    return core, {uid_of(pod): pod for pod in map(Assumptions(dump).completed, dump.of("Pod"))}
+
+
+def _replace(
+    core: SchedulerCore, there: dict[str, Object], pods: list[Object], places: dict[str, Placement]
+) -> None:
+    """Evict pods; add their successors, and the pods that these preempt, to ``places``."""
+    for pod in pods:
+        core.pod_changed(pod, None, 0)
+        key, successor = key_of(pod), successor_of(there.pop(uid_of(pod)))
+        places[key] = Placement(key, reason=owner_kind(pod) and unattempted(core, successor))
+        if owner_kind(pod):
+            core.pod_changed(None, successor, 0)
+    for placement in place(core, there):
         if placement.pod in places or placement.evicted_for in places:
             places[placement.pod] = placement
-    return places
 
 
 def _tainted(node: Object, key: str) -> Object:
@@ -163,38 +171,33 @@ def drain(
 ) -> DrainReport:
     """Estimate the course of a drain; see `kactors.whatif.simulation.drain`."""
     names = nodes_of(dump, node)
-    drained = set(names)
-    assumptions = Assumptions(dump)
-    pods = [assumptions.completed(pod) for pod in movable_pods(dump)]
-    leaving = [pod for pod in pods if pod["spec"].get("nodeName") in drained]
-    places = _replacements(dump, drained, UNSCHEDULABLE, leaving, scheduler)
-    budgets = Budgets(dump, pods, leaving)
-    blocked: Counter[str] = Counter()
-    time_s, left, starting = 0.0, leaving, [0.0]
-    while left and time_s < patience_s:
-        refused = []
+    left = leaving = pods_on(dump, node)
+    core, there = _without_nodes(dump, set(names), UNSCHEDULABLE, scheduler)
+    budgets = Budgets(dump, leaving)
+    blocked: defaultdict[str, float] = defaultdict(float)
+    places: dict[str, Placement] = {}
+    while left and (time_s := budgets.time_s) < patience_s:
+        evicted, objecting = [], []
         for pod in left:
-            if objecting := budgets.objecting(pod):
-                refused.append((pod, objecting))
-                continue
-            starting.append(time_s + _START_S if places[key_of(pod)].node else inf)
-            budgets.take(pod, starting[-1])
-        left = [pod for pod, _ in refused]
-        if left:
-            later = [start_s for start_s in starting if start_s > time_s and start_s < inf]
-            until = min(time_s + _EVICT_AGAIN_S if later else patience_s, patience_s)
-            for name in dict.fromkeys(name for _, names in refused for name in names):
-                blocked[name] += until - time_s  # type: ignore[assignment]
-            time_s = until
-            budgets.time_s = time_s
-    staying = set(map(key_of, left))
-    moved = [move for key, move in places.items() if staying.isdisjoint((key, move.evicted_for))]
+            objecting += (objections := budgets.objecting(pod))
+            if not objections:
+                evicted.append(pod)
+                budgets.ready_s[key_of(pod)] = inf
+        _replace(core, there, evicted, places)
+        for key, move in places.items():
+            start_s = min(budgets.ready_s.get(key, inf), time_s + _START_S)
+            budgets.ready_s[key] = start_s if move.node else inf
+        if left := [pod for pod in left if key_of(pod) not in places and uid_of(pod) in there]:
+            budgets.time_s = min(time_s + _EVICT_AGAIN_S, patience_s) if evicted else patience_s
+            for name in dict.fromkeys(objecting):
+                blocked[name] += budgets.time_s - time_s
     return DrainReport(
         node=names[0] if len(names) == 1 else node,
         pods=len(leaving),
-        seconds=None if left else time_s + _START_S,
+        seconds=None if left else budgets.time_s + _START_S,
         blocked=dict(blocked),
         left=tuple(key_of(pod) for pod in left),
-        pending={move.pod: move.reason for move in moved if move.reason},
-        moves={move.pod: move.node for move in moved},
+        pending={key: move.reason for key, move in places.items() if move.reason},
+        moves={key: move.node for key, move in places.items()},
+        never={name: rule for name, rule in budgets.never.items() if name in blocked},
     )

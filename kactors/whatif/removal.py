@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, Final
 
 import attrs
 
-from kactors.api.dumps.dump import Dump
 from kactors.api.dumps.errors import WhatIfError
 from kactors.api.errors import ApiError
 from kactors.api.meta import (
@@ -21,18 +20,17 @@ from kactors.api.meta import (
     owner_of_controller,
 )
 from kactors.api.objects import Object, field, replaced
-from kactors.api.pods import is_terminal
 from kactors.client.errors import ClientError
 from kactors.controllers.node_lifecycle.decisions import UNSCHEDULABLE
 from kactors.plain_text import listed
 from kactors.scheduler.node_info import NodeInfo
 from kactors.whatif import forecast, simulation
 from kactors.whatif.assumptions import Assumptions
-from kactors.whatif.budgets import Budgets, is_ready, movable_pods, owner_kind
-from kactors.whatif.comparison import measured
+from kactors.whatif.budgets import Budgets, is_ready, movable_pods
+from kactors.whatif.comparison import measured, unfinished_pods
 from kactors.whatif.reports import DrainReport, EvictedPod, EvictionReport, OutageReport
 from kactors.whatif.scheduling import scheduler_factory, successor_of
-from kactors.whatif.selection import find_pod, is_master, nodes_of
+from kactors.whatif.selection import find_pod, is_master, nodes_of, pods_on
 from kactors.whatif.simulation import Progress
 from kactors.whatif.table import Table
 from kactors.whatif.trial import Trial
@@ -57,13 +55,12 @@ def removable_nodes(cluster: DumpedCluster) -> Table:
     for pod in movable:
         name = pod["spec"].get("nodeName") or trial.placed_before.get(key_of(pod), "")
         pods[name].append(replaced(pod, name, "spec", "nodeName"))
-    never = Budgets(dump, movable, movable)
-    infos = {info.name: info for info in trial.core.cache.snapshot().nodes}
-    load = {name: _utilization(info) for name, info in infos.items()}
+    budgets = Budgets(dump, movable)
+    load = {info.name: _utilization(info) for info in trial.core.cache.snapshot().nodes}
     rows = {}
     for node in sorted(dump.nodes, key=lambda node: (load.get(name_of(node), 0.0), name_of(node))):
         name = name_of(node)
-        obstacle = _obstacle(node, pods[name], never) or _try_to_empty(trial, node, pods, name)
+        obstacle = _obstacle(node, pods[name], budgets) or _try_to_empty(trial, node, pods, name)
         rows[name] = {
             "node": name, "pods": len(pods[name]) if obstacle else 0,
             "requested": f"{load.get(name, 0.0):.0%}", "removable": "no" if obstacle else "yes",
@@ -92,9 +89,8 @@ def _obstacle(node: Object, pods: list[Object], budgets: Budgets) -> str:
             return f"{key_of(pod)} has no controller that would recreate it"
         if annotations_of(pod).get(_SAFE) == "false":
             return f"{key_of(pod)} is annotated as not safe to evict"
-        for name in budgets.objecting(pod):
-            if name in budgets.never:
-                return f"the budget {name} never allows an eviction ({budgets.never[name]})"
+        if objection := budgets.lasting_objection(pod):
+            return objection
     return ""
 
 
@@ -155,7 +151,7 @@ def lost(
             "nodes: if etcd runs on them, no pod is replaced until they are back"
         )
     report = None
-    if _can_be_simulated(cluster, _pods_on(dump, nodes)):
+    if _can_be_simulated(cluster, pods_on(dump, nodes)):
         with _noting_refusal(notes):
             report = simulation.lose(
                 dump, nodes, seconds, seed=cluster.seed, on_progress=on_progress
@@ -170,55 +166,40 @@ def drained(
     """Return the progress of a drain over time; see `DumpedCluster.drain`."""
     dump = cluster.dump
     assumptions = Assumptions(dump)
-    pods = [assumptions.completed(pod) for pod in movable_pods(dump)]
-    leaving = _pods_on(dump, node)
+    for pod in movable_pods(dump):
+        assumptions.completed(pod)
+    leaving = pods_on(dump, node)
     notes = list(drain_notes(leaving))
     report = None
-    if _can_be_simulated(cluster, leaving):
+    if _can_be_simulated(cluster, leaving) and not Budgets(dump, leaving).never:
         with _noting_refusal(notes):
             report = simulation.drain(
                 dump, node, patience_s=patience_s, seed=cluster.seed, on_progress=on_progress
             )
     report = report or forecast.drain(dump, node, scheduler_factory(cluster), patience_s)
-    never = Budgets(dump, pods, leaving).never if report.blocked else {}
-    return attrs.evolve(
-        report,
-        never={name: rule for name, rule in never.items() if name in report.blocked},
-        notes=(*notes, *assumptions.notes()),
-    )
-
-
-def _pods_on(dump: Dump, selector: str) -> list[Object]:
-    nodes = set(nodes_of(dump, selector))
-    return [pod for pod in movable_pods(dump) if pod["spec"].get("nodeName") in nodes]
+    return attrs.evolve(report, notes=(*notes, *assumptions.notes()))
 
 
 def _can_be_simulated(cluster: DumpedCluster, leaving: Sequence[Object]) -> bool:
     """Return whether a simulated copy would behave like the cluster.
 
-    It has the default scheduler and no claims, its nodes and pods all become healthy, and it
-    recreates only pods that run for ever. A pending pod could take the room of one that starts
-    after it.
+    It has the default scheduler and no claims, its nodes and pods all become healthy, and pods
+    that can end do so at once. A pending pod could take the room of one that starts after it.
     """
     dump = cluster.dump
+    pods = unfinished_pods(dump)
+    volumes = (volume for pod in leaving for volume in pod["spec"].get("volumes") or ())
     conditions = (get_condition(node, "Ready") for node in dump.nodes)
     taints = (taint for node in dump.nodes for taint in field(node, "spec", "taints", default=()))
     keys = {str(taint.get("key")) for taint in taints} - {UNSCHEDULABLE}
     return (
         not (cluster.is_large or cluster.config or cluster.registry)
-        and all(is_ready(pod) or is_terminal(pod) for pod in dump.of("Pod"))
+        and all(map(is_ready, pods))
+        and all(pod["spec"].get("restartPolicy", "Always") == "Always" for pod in pods)
         and all(condition.get("status") == "True" for condition in conditions if condition)
         and not any(key.startswith("node.kubernetes.io/") for key in keys)
-        and not any(map(_needs_more_than_stand_in, leaving))
-    )
-
-
-def _needs_more_than_stand_in(pod: Object) -> bool:
-    spec = pod["spec"]
-    return bool(
-        (owner_kind(pod) and spec.get("restartPolicy", "Always") != "Always")
-        or spec.get("resourceClaims")
-        or any("persistentVolumeClaim" in volume for volume in spec.get("volumes") or ())
+        and not any(pod["spec"].get("resourceClaims") for pod in leaving)
+        and not any("persistentVolumeClaim" in volume for volume in volumes)
     )
 
 
@@ -241,16 +222,13 @@ def evicted(cluster: DumpedCluster, named: Sequence[str], namespace: str) -> Evi
     trial = Trial(scheduler_factory(cluster)(dump, assumptions=assumptions))
     nodes = {key_of(pod): pod["spec"]["nodeName"] for pod in running}
     before = measured(dump, running, nodes, {}, trial.core.cache.snapshot().nodes)
-    budgets = Budgets(dump, running, chosen)
+    budgets = Budgets(dump, chosen)
     evicted = []
     for pod in chosen:
         key, here = key_of(pod), pod["spec"].get("nodeName") or ""
-        never = [name for name in budgets.objecting(pod) if name in budgets.never] if here else []
         if key not in nodes:
             evicted.append(EvictedPod(key, here, here, "it belongs to its node, or does not run"))
-        elif never:
-            rule = budgets.never[never[0]]
-            reason = f"the budget {never[0]} never allows an eviction ({rule})"
+        elif reason := budgets.lasting_objection(pod):
             evicted.append(EvictedPod(key, here, here, reason))
         elif owner_of_controller(pod) is None:
             reason = "it has no controller that would recreate it"
@@ -262,7 +240,6 @@ def evicted(cluster: DumpedCluster, named: Sequence[str], namespace: str) -> Evi
             evicted.append(EvictedPod(key, here, placed.node, placed.reason))
             nodes[key] = placed.node
     there = {key: node for key, node in nodes.items() if node}
-    living = [replaced(pod, there.get(key_of(pod), ""), "spec", "nodeName") for pod in running]
-    after = measured(dump, living, there, {}, trial.core.cache.snapshot().nodes)
+    after = measured(dump, running, there, {}, trial.core.cache.snapshot().nodes)
     notes = tuple(assumptions.notes())
     return EvictionReport(tuple(evicted), before.figures(), after.figures(), notes)

@@ -4,7 +4,7 @@ This uses `kactors.scheduler`, with its queue, preemption and messages. Pods tha
 deleted at once, and those with a controller are created again.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
@@ -22,6 +22,7 @@ from kactors.scheduler.effects import EvictPod, PatchPodStatus
 from kactors.scheduler.framework.framework import Registry
 from kactors.scheduler.schedule_one import SchedulingAttempt
 from kactors.whatif.assumptions import Assumptions
+from kactors.whatif.budgets import is_over
 from kactors.whatif.storage import use_capacity
 
 if TYPE_CHECKING:
@@ -120,7 +121,7 @@ def successor_of(pod: Object) -> Object:
     return replaced(released(pod), volumes, "spec", "volumes")
 
 
-def place(core: SchedulerCore, pods: Mapping[str, Object]) -> Iterator[Placement]:
+def place(core: SchedulerCore, there: dict[str, Object]) -> Iterator[Placement]:
     """Yield the placement of every queued pod.
 
     An evicted pod is yielded again with its new node, or without one if no controller creates it
@@ -128,9 +129,8 @@ def place(core: SchedulerCore, pods: Mapping[str, Object]) -> Iterator[Placement
 
     Args:
         core: the result of `scheduler_of`.
-        pods: the scheduled pods by uid, to find preempted ones.
+        there: the scheduled pods by uid, to find preempted ones; it is kept up to date.
     """
-    there = dict(pods)
     now_ns = 0
     evicts: dict[str, tuple[str, ...]] = {}
     evicted_for: dict[str, str] = {}
@@ -153,6 +153,8 @@ def place(core: SchedulerCore, pods: Mapping[str, Object]) -> Iterator[Placement
                 made_room = True
                 core.pod_changed(victim, None, now_ns)
                 evicts[uid] = (*evicts.get(uid, ()), key_of(victim))
+                if is_over(victim):
+                    continue
                 if owner_of_controller(victim) is None:
                     reason = f"it is evicted for {key}"
                     yield Placement(key_of(victim), reason=reason, evicted_for=key)

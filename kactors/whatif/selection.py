@@ -7,6 +7,7 @@ from kactors.api.dumps.errors import UnknownObject
 from kactors.api.meta import labels_of, name_of, namespace_of, owner_of_controller
 from kactors.api.objects import Object
 from kactors.controllers.endpointslice.zone_hints import CONTROL_PLANE_LABELS
+from kactors.whatif.budgets import movable_pods
 
 _SHORT: Final = {
     "zone": "topology.kubernetes.io/zone",
@@ -47,6 +48,12 @@ def nodes_of(dump: Dump, selector: str) -> list[str]:
     if not equals:
         there = f"there are {', '.join(names[:10])}{', ...' if len(names) > 10 else ''}"
     raise UnknownObject(f"no node is {selector!r}: {there}")
+
+
+def pods_on(dump: Dump, selector: str) -> list[Object]:
+    """Return the movable pods on the selected nodes; see `nodes_of`."""
+    nodes = set(nodes_of(dump, selector))
+    return [pod for pod in movable_pods(dump) if pod["spec"].get("nodeName") in nodes]
 
 
 def find_pod(dump: Dump, named: str, namespace: str = "") -> Object:

@@ -24,6 +24,7 @@ from kactors.client.rest import Client
 from kactors.cluster.errors import NotReady
 from kactors.cluster.manifests import apply
 from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
+from kactors.controllers.pods import node_of
 from kactors.scenario.script.steps import Drain
 from kactors.whatif.budgets import belongs_to_node, selects
 from kactors.whatif.reports import DrainReport, OutageReport, WorkloadOutage
@@ -67,7 +68,8 @@ def lose(
             cluster.world.crash(host)
         watch = _Watch(cluster, before, on_progress)
         watch.run("the nodes are lost", start + seconds)
-        pending = _pods_without_node(cluster, stand_ins)
+        unplaced = (pod for pod in cluster.observer.objects("pods") if not node_of(pod))
+        pending = {key_of(pod): _pending_reason(pod) for pod in unplaced}
         for host in hosts:
             cluster.world.hosts[host].machine.restart()
         recovered = watch.run("the nodes are back", cluster.world.time + _RECOVERED_WITHIN_S, True)
@@ -156,10 +158,9 @@ def _running(
         cluster.world.run_for(_STEP_S)  # until each namespace has its service account
         cluster.call(lambda client: apply(client, [*stand_ins.pods, *stand_ins.workloads]))
         until = cluster.world.time + _SETTLED_WITHIN_S
-        placed = {key_of(pod) for pod in stand_ins.pods if _is_placed(pod)}
         while cluster.world.time < until:
             pods = cluster.observer.objects("pods")
-            waiting = sum(not is_true(pod, "Ready") and key_of(pod) in placed for pod in pods)
+            waiting = sum(not is_true(pod, "Ready") for pod in pods)
             if not waiting:
                 break
             if on_progress is not None:
@@ -174,10 +175,6 @@ async def _apply_stand_ins(client: Client, stand_ins: StandIns) -> None:
     for name, patch in stand_ins.node_patches.items():
         await nodes.patch(name, patch)
     await apply(client, stand_ins.surroundings)
-
-
-def _is_placed(pod: Object) -> bool:
-    return bool(pod["spec"].get("nodeName"))
 
 
 # Looking at it -----------------------------------------------------------------------------------
@@ -239,16 +236,14 @@ def _ready_pods_by_workload(cluster: SimulatedCluster) -> dict[str, int]:
     for pod in cluster.observer.objects("pods"):
         if belongs_to_node(pod):
             continue
-        works = is_true(pod, "Ready") and pod["spec"].get("nodeName") not in lost
+        works = is_true(pod, "Ready") and node_of(pod) not in lost
         counts[workload_of(pod)] += works
     return dict(counts)
 
 
 def _on_nodes(cluster: SimulatedCluster, hosts: list[str]) -> list[Object]:
     pods = cluster.observer.objects("pods")
-    return [
-        pod for pod in pods if pod["spec"].get("nodeName") in hosts and not belongs_to_node(pod)
-    ]
+    return [pod for pod in pods if node_of(pod) in hosts and not belongs_to_node(pod)]
 
 
 def _successors(
@@ -275,7 +270,7 @@ def _successors(
         same = [successor for successor in successors if name_of(successor) == name_of(pod)]
         successor = (same or successors)[0]
         successors.remove(successor)
-        host = successor["spec"].get("nodeName") or ""
+        host = node_of(successor)
         moves[key_of(pod)] = names.get(host, host)
         if not host:
             pending[key_of(pod)] = _pending_reason(successor)
@@ -284,16 +279,6 @@ def _successors(
 
 def _controller_uid(pod: Object) -> str:
     return str((owner_of_controller(pod) or {}).get("uid", ""))
-
-
-def _pods_without_node(cluster: SimulatedCluster, stand_ins: StandIns) -> dict[str, str]:
-    """Return the pods that have lost their node, with the scheduler's reason."""
-    before = {key_of(pod) for pod in stand_ins.pods if not _is_placed(pod)}
-    return {
-        key_of(pod): _pending_reason(pod)
-        for pod in cluster.observer.objects("pods")
-        if not _is_placed(pod) and key_of(pod) not in before
-    }
 
 
 def _pending_reason(pod: Object) -> str:

@@ -6,8 +6,9 @@ In a cluster, controllers and drivers do this between two attempts of the schedu
 from collections.abc import Iterable, Iterator
 from typing import Final
 
+from kactors.api.dumps.dump import Dump
 from kactors.api.labels import LabelSelector
-from kactors.api.meta import annotations_of, key_of, name_of
+from kactors.api.meta import annotations_of, key_of, name_of, namespace_of
 from kactors.api.objects import Object, field, replaced
 from kactors.api.quantity import value
 from kactors.api.volume_binding import (
@@ -35,17 +36,17 @@ def bound_at_once(
         volumes: the existing volumes; the one for the claim is updated or added.
     """
     of_class: Object = next((obj for obj in classes if name_of(obj) == class_of(claim)), {})
-    if of_class.get("volumeBindingMode") == _DELAYED:
-        yield claim
-        return
-    volume = find_volume(claim, volumes)
-    if volume is None and has_provisioner(of_class):
-        volume = _made_for(claim, of_class)
-    elif volume is not None:
-        volumes.remove(volume)
+    named, volume = claim["spec"].get("volumeName"), None
+    if named:
+        volume = find_volume(claim, (one for one in volumes if name_of(one) == named))
+    elif of_class.get("volumeBindingMode") != _DELAYED:
+        volume = find_volume(claim, volumes)
+        if volume is None and has_provisioner(of_class):
+            volumes.append(volume := _made_for(claim, of_class))
     if volume is None:
         yield claim
         return
+    volumes.remove(volume)
     volume = replaced(bound_volume(volume, claim) or volume, {"phase": "Bound"}, "status")
     volumes.append(volume)
     yield volume
@@ -77,6 +78,25 @@ def _made_for(claim: Object, of_class: Object) -> Object:
         "kind": "PersistentVolume",
         "metadata": {"name": f"new:{key_of(claim)}"},
         "spec": volume_spec,
+    }
+
+
+def pods_with_attached_disks(dump: Dump, pods: Iterable[Object]) -> set[str]:
+    """Return the pods with a CSI volume that can be attached to only one node at a time."""
+    attaches = {name_of(one): one["spec"].get("attachRequired") for one in dump.of("CSIDriver")}
+    disks = {
+        name_of(volume)
+        for volume in dump.of("PersistentVolume")
+        if (csi := volume["spec"].get("csi")) and attaches.get(csi.get("driver")) is not False
+        if {"ReadOnlyMany", "ReadWriteMany"}.isdisjoint(volume["spec"].get("accessModes") or ())
+    }
+    claims = dump.of("PersistentVolumeClaim")
+    bound = {key_of(claim) for claim in claims if claim["spec"].get("volumeName") in disks}
+    return {
+        key_of(pod)
+        for pod in pods
+        for volume in pod["spec"].get("volumes") or ()
+        if f"{namespace_of(pod)}/{field(volume, 'persistentVolumeClaim', 'claimName')}" in bound
     }
 
 

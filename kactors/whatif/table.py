@@ -32,7 +32,8 @@ class Table(list[dict[str, Any]]):
 
     def cells(self) -> list[list[str]]:
         """Return the rows as text; None and empty values become an empty text."""
-        return [[_cell_text(row.get(column)) for column in self.columns] for row in self]
+        columns = self.columns
+        return [[_cell_text(row.get(column)) for column in columns] for row in self]
 
     def __str__(self) -> str:
         """Return the rows in aligned columns with a header, as kubectl prints them."""

@@ -48,13 +48,13 @@ def expand(obj: Object, nodes: Iterable[Object]) -> Iterator[Object]:
             continue
         pod = with_defaults(expanded)
         pod["metadata"].pop("generateName", None)
-        pod["metadata"].setdefault("uid", f"new/{namespace_of(pod)}/{name_of(pod)}")
+        pod["metadata"]["uid"] = f"new/{namespace_of(pod)}/{name_of(pod)}"
         yield from ephemeral_claims(pod)
         yield pod
 
 
 def _pods_of_deployment(deployment: Object, nodes: Iterable[Object]) -> Iterator[Object]:
-    replicas = _spec_count(deployment, "replicas")
+    replicas = deployment["spec"]["replicas"]
     replica_set = new_replica_set(deployment, 1, limits_of(deployment), replicas)
     replica_set["metadata"]["uid"] = f"ReplicaSet/{namespace_of(deployment)}/{name_of(replica_set)}"
     yield from _pods_of_replica_set(replica_set, nodes, name_of(deployment))
@@ -64,7 +64,7 @@ def _pods_of_replica_set(
     replica_set: Object, _nodes: Iterable[Object], name: str = ""
 ) -> Iterator[Object]:
     yield replica_set
-    for number in range(1, _spec_count(replica_set, "replicas") + 1):
+    for number in range(1, replica_set["spec"]["replicas"] + 1):
         pod = pod_from_template(replica_set["spec"]["template"], replica_set)
         yield _with_name(pod, f"{name or name_of(replica_set)}-{number}")
 
@@ -73,7 +73,7 @@ def _pods_of_stateful_set(stateful_set: Object, _nodes: Iterable[Object]) -> Ite
     yield stateful_set
     revision = new_revision(stateful_set, 1)
     first = first_ordinal(stateful_set)
-    for ordinal in range(first, first + _spec_count(stateful_set, "replicas")):
+    for ordinal in range(first, first + stateful_set["spec"]["replicas"]):
         yield from claims_of(stateful_set, ordinal)
         yield {"apiVersion": "v1", "kind": "Pod", **new_pod(stateful_set, revision, ordinal)}
 
@@ -89,7 +89,7 @@ def _pods_of_daemon_set(daemon_set: Object, nodes: Iterable[Object]) -> Iterator
 
 def _pods_of_job(job: Object, _nodes: Iterable[Object]) -> Iterator[Object]:
     completions = field(job, "spec", "completions")
-    count = _spec_count(job, "parallelism")
+    count = job["spec"]["parallelism"]
     count = count if completions is None else min(count, completions)
     indexed = field(job, "spec", "completionMode") == "Indexed"
     for number in range(0 if field(job, "spec", "suspend") else count):
@@ -111,10 +111,6 @@ def _pods_of_cron_job(cron_job: Object, nodes: Iterable[Object]) -> Iterator[Obj
         "spec": template.get("spec") or {},
     }
     yield from _pods_of_job(with_defaults(job), nodes)
-
-
-def _spec_count(obj: Object, name: str) -> int:
-    return int(field(obj, "spec", name, default=1))
 
 
 def _with_name(pod: Object, name: str) -> Object:

@@ -6,6 +6,7 @@ import attrs
 import pytest
 
 from kactors.api.objects import replaced
+from kactors.cli.whatif import whatif
 from kactors.controllers.daemonset.decisions import fitness
 from kactors.scheduler.config import Profile, SchedulerConfig
 from kactors.whatif import forecast, simulation
@@ -270,6 +271,16 @@ FREE_VOLUME = {
     [
         ([LIMIT_RANGE, with_resources(deployment("web", 3), {})], 2),
         ([FREE_VOLUME, STATEFUL_SET], 1),
+        ([replaced(pod("a"), name, "metadata", "name") for name in "bc"], 2),
+        (
+            [
+                DEFAULT_CLASS | {"volumeBindingMode": "WaitForFirstConsumer"},
+                replaced(FREE_VOLUME, "disks", "spec", "storageClassName"),
+                BOUND_CLAIM | {"metadata": {"name": "data", "namespace": "shop"}, "status": {}},
+                pod("a", volumes=VOLUMES),
+            ],
+            1,
+        ),
         (
             [
                 node("new") | {"metadata": {"name": "new"}},
@@ -358,9 +369,16 @@ PRESSURE = {"key": "node.kubernetes.io/disk-pressure", "effect": "NoSchedule"}
         ([pod("gated", "", "gated", "4", schedulingGates=[{"name": "quota"}])], "west-1"),
         ([daemon("east-1", "2"), daemon("west-1", "2"), pod("big", "", "big", "3")], "west-1"),
         ([node("west-1", "west", taints=[PRESSURE])], ""),
+        ([owned_by("Job", pod("job-0", "west-1", "job", "4", restartPolicy="Never"))], ""),
+        (
+            [pod("db-0", "east-1", "db"), budget("db", 1), pod("big", "west-1", "big", "3")],
+            "west-1",
+        ),
     ],
 )
-def test_pending_pods_and_full_disks_stay_so_in_a_drain(items: list[Object], target: str) -> None:
+def test_pods_and_full_disks_that_stay_are_unchanged_in_a_drain(
+    items: list[Object], target: str
+) -> None:
     assert cluster_of(*NODES, *items, WEB).drain("east-1").moves == {"shop/web-0": target}
 
 
@@ -451,3 +469,60 @@ def test_a_successor_is_not_tied_to_the_ephemeral_volume_of_an_evicted_pod() -> 
     )
 
     assert forecast.drain(cluster.dump, "east-1").moves == {"shop/web-0": "west-1"}
+
+
+@pytest.mark.parametrize(("rule", "blocks"), [("maxUnavailable", True), ("minAvailable", False)])
+def test_a_relative_budget_fails_if_it_selects_the_pod_of_a_job(rule: str, blocks: bool) -> None:
+    pdb = budget("web", 0)
+    pdb["spec"] = {"selector": pdb["spec"]["selector"], rule: 1}
+    job = owned_by("Job", pod("job-0", "west-1", "web", restartPolicy="Never"))
+
+    report = cluster_of(*NODES, WEB, pdb, job).drain("east")
+
+    assert bool(report.left) == ("shop/job-0" in report.never.get("shop/web", "")) == blocks
+
+
+@pytest.mark.parametrize(
+    ("mode", "attaches", "seconds"),
+    [("ReadWriteOnce", True, 3600), ("ReadWriteOnce", False, 353), ("ReadWriteMany", True, 353)],
+)
+def test_a_disk_stays_attached_to_a_lost_node(mode: str, attaches: bool, seconds: int) -> None:
+    volume = FREE_VOLUME | {
+        "spec": {"accessModes": [mode], "csi": {"driver": "d", "volumeHandle": "1"}}
+    }
+    driver = {"kind": "CSIDriver", "metadata": {"name": "d"}, "spec": {"attachRequired": attaches}}
+    db = pod("db-0", "east-1", "db", volumes=VOLUMES)
+
+    report = cluster_of(*NODES, volume, driver, BOUND_CLAIM, db).lose("east", 3600)
+
+    assert report.workloads[0].seconds == seconds
+
+
+def test_a_workload_without_replicas_keeps_those_in_the_dump() -> None:
+    scaled = deployment("web", 1)
+    del scaled["spec"]["replicas"]
+
+    assert len(cluster_of(*NODES, deployment("web", 5)).add(scaled)) == 5
+    assert len(cluster_of(*NODES).add(scaled)) == 1
+
+
+def test_a_preempted_pod_that_was_terminating_gets_no_successor() -> None:
+    (row,) = cluster_of(NODES[1], TERMINATING).add(pod("urgent", cpu="4", priority=5))
+
+    assert row["node"] == "west-1"
+
+
+def test_the_headroom_for_replaced_pods_includes_their_watchers() -> None:
+    agent = replaced(daemon("east-1", "1"), "agent", "spec", "serviceAccountName")
+
+    report = cluster_of(*NODES, agent).control_plane_load(masters=1, cores=8)
+
+    (own,) = (part for part in report.consumers if "replaced" in part.name)
+    cores = own.cores + sum(part.cores for part in report.consumers if "sent" in part.name)
+    needed = report.headroom.pods_per_second * cores / own.per_second
+    assert needed == pytest.approx(8 - report.cases[0].cores)
+
+
+@pytest.mark.parametrize("words", ["- --add=. .", "-nshop - --add . ."])
+def test_further_manifests_are_not_taken_for_dumps(words: str) -> None:
+    assert len(whatif.make_context("whatif", words.split()).params["add"]) == 2
