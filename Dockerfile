@@ -1,4 +1,4 @@
-# kactors with its tracer, helm and kubectl. docs/reference/platforms.md has the options to run it with.
+# kactors with its tracer, helm and kubectl. docs/guides/docker.md has the options to run it with.
 ARG PYTHON=3.13
 
 # This stage has gcc, so the wheel gets a tracer if the processor is supported.

@@ -1,4 +1,4 @@
-# docs/reference/platforms.md has a workflow that checks a chart in each pull request with this action.
+# docs/guides/github_actions.md has a workflow that checks a chart in each pull request with this action.
 name: Set up kactors
 description: Installs kactors into the job's Python.
 inputs:

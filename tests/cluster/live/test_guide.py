@@ -12,18 +12,20 @@ from kactors.cli.main import main
 from kactors.cluster.live.events import EVENT_NAMES
 
 PAGE = Path(__file__).parents[3] / "docs" / "guides" / "live_cluster.md"
+REFERENCE = PAGE.parents[1] / "reference" / "live_cluster.md"
 JSON_PAGE = PAGE.parents[1] / "reference" / "json.md"
 
 
 def test_every_block_of_the_page_runs() -> None:
-    examples = list(Sybil(parsers=[PythonCodeBlockParser()]).parse(PAGE).examples())
+    examples = list(Sybil(parsers=[PythonCodeBlockParser()]).parse(REFERENCE).examples())
     assert len(examples) == 1
     for example in examples:
         example.evaluate()
 
 
 def test_every_command_of_the_page_is_there() -> None:
-    commands = re.findall(r"^\$ kactors (\S+)(.*)$", PAGE.read_text(), re.MULTILINE)
+    text = PAGE.read_text() + REFERENCE.read_text()
+    commands = re.findall(r"^\$ kactors (\S+)(.*)$", text, re.MULTILINE)
     assert {name for name, _ in commands} == {"apply", "delete", "get", "kubeconfig", "run", "up"}
     for name, rest in commands:
         told = CliRunner().invoke(main, [name, "--help"]).output

@@ -351,7 +351,7 @@ class Meter:
         return shares
 
     def result(self) -> dict[str, Any]:
-        """Return all results as plain data; docs/guides/scheduler_traces.md describes them."""
+        """Return all results as plain data; see docs/reference/scheduler_traces.md."""
         intervals = self._curves.intervals()
         ends = [end_ns / SECOND for end_ns, _ in intervals]
         columns = [list(column) for column in zip(*(means for _, means in intervals), strict=True)]
