@@ -1,4 +1,4 @@
-"""``kactors etcdctl``: what it reads and shows; and the example of docs/reference/etcd.md, live."""
+"""``kactors etcdctl``: what it reads and shows; and the example of docs/guides/etcd.md, live."""
 
 import json
 from collections.abc import Iterator

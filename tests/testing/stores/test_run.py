@@ -14,10 +14,12 @@ from kactors.testing.stores import BrokenPromise, Store, StoreError
 from kactors.testing.stores.ready_made import READY_MADE
 from kactors.testing.stores.run import Schedule, StoreSubject, check_store
 from kactors.testing.stores.store import load_store
+from tests.guides.programs import TUTORIAL, with_diffs
 from tests.programs.native.conftest import Compile
 
 DOCS = Path(__file__).parents[3] / "docs"
 GUIDE = DOCS / "guides" / "stores"
+PAGE = (TUTORIAL / "stores.md").read_text(encoding="utf-8")
 CUT = Partition((("m1",), ("m2", "m3")), start=At(1), end=For(5))
 SCHEDULE = Schedule(1, FaultPlan((CUT,)), 4, 6.0)
 
@@ -38,10 +40,8 @@ def replayed() -> tuple[int, str]:
 def servers(go_program: Compile, tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, Path]:
     """Return the server of the guide, and the same one as the guide mends it."""
     source = (GUIDE / "main.go").read_text(encoding="utf-8")
-    wrong = 'if r.Method == "PUT" && !s.agree(proposal) {'
-    assert source.count(wrong) == 1
     mended = tmp_path_factory.mktemp("mended") / "mended.go"
-    mended.write_text(source.replace(wrong, "if !s.agree(proposal) {"), encoding="utf-8")
+    mended.write_text(with_diffs(source, PAGE), encoding="utf-8")
     return go_program(GUIDE / "main.go"), go_program(mended)
 
 
@@ -65,10 +65,29 @@ def test_the_guides_server_answers_stale_reads_until_it_is_mended(
     assert status == 0, output
 
 
+@pytest.mark.slow
+@pytest.mark.nightly
+def test_a_hunt_finds_the_stale_read_and_its_replay_passes_with_the_fix(
+    servers: tuple[Path, Path], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    shutil.copy(servers[0], "server")
+
+    found = CliRunner().invoke(main, ["store", str(GUIDE / "store.py"), "-j1", "--no-shrink"])
+
+    assert found.exit_code == 1
+    assert "not linearizable: no order of the operations explains this answer" in found.output
+
+    shutil.copy(servers[1], "server")
+    (saved,) = Path("replays").glob("*.json")
+
+    assert "No promise was broken." in CliRunner().invoke(main, ["replay", str(saved)]).output
+
+
 def test_the_guide_shows_the_store_file_that_is_tested() -> None:
     source = (GUIDE / "store.py").read_text(encoding="utf-8")
 
-    assert source[source.index("from urllib") :] in GUIDE.with_suffix(".md").read_text("utf-8")
+    assert source[source.index("from urllib") :] in PAGE
 
 
 @pytest.mark.slow
