@@ -15,6 +15,7 @@ from kactors.api.manifest_folders import folder_contents, warn_ignored
 from kactors.api.manifests import MalformedManifest, manifest_entries
 from kactors.api.meta import key_of, labels_of, name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field, replaced
+from kactors.api.patch.three_way import last_applied
 from kactors.api.pod_counts import PODS_MAX, initial_pods
 from kactors.api.redaction import Redactor
 from kactors.api.registry import REGISTRY
@@ -204,9 +205,11 @@ def _merged(dump: Dump, objects: Sequence[Object]) -> dict[str, list[Object]]:
 
 
 def _as_applied(workload: Object, dump: Dump) -> Object:
-    """Return a workload with its defaults; without ``replicas``, an existing one keeps its own."""
+    """Return a workload with its defaults, and the replicas that ``kubectl apply`` leaves."""
     for old in dump.of(workload["kind"]) if field(workload, "spec", "replicas") is None else ():
         if key_of(old) == key_of(workload) and "replicas" in old["spec"]:
+            if field(last_applied(old) or {}, "spec", "replicas") is not None:
+                break  # The field is deleted, and gets its default.
             workload = replaced(workload, old["spec"]["replicas"], "spec", "replicas")
     return with_defaults(workload)
 

@@ -11,6 +11,8 @@ from kactors.api.dumps.dump import Dump
 from kactors.api.meta import key_of, labels_of, name_of, namespace_of
 from kactors.api.objects import Object, field, replaced
 from kactors.api.validation.core import SYSTEM_PRIORITIES
+from kactors.controllers.resourceclaim import claim_names
+from kactors.plain_text import listed
 from kactors.scheduler.pod_groups import group_named_by
 
 
@@ -29,10 +31,10 @@ class Assumptions:
             for claim in dump.of("PersistentVolumeClaim")
             if field(claim, "spec", "volumeName", default="") in volumes
         }
-        self._devices = {key_of(claim) for claim in dump.of("ResourceClaim")}
+        has_devices = dump.of("ResourceSlice") and dump.of("DeviceClass")
+        self._devices = {key_of(claim) for claim in dump.of("ResourceClaim") if has_devices}
         self._missing: defaultdict[str, set[str]] = defaultdict(set)
         self._groups: dict[str, None] = {}
-        self._has_generated_claims = False
         self.schedules_groups = False
 
     def completed(self, pod: Object) -> Object:
@@ -67,31 +69,21 @@ class Assumptions:
         claims = pod["spec"].get("resourceClaims")
         if not claims:
             return pod
-        generated = {
-            status.get("name"): status.get("resourceClaimName")
-            for status in field(pod, "status", "resourceClaimStatuses", default=())
-        }
-        names = [
-            claim.get("resourceClaimName") or generated.get(claim.get("name")) for claim in claims
-        ]
+        names = [dict(claim_names(pod)).get(claim.get("name")) for claim in claims]
         if all(name and f"{namespace_of(pod)}/{name}" in self._devices for name in names):
-            self._has_generated_claims |= bool(generated)
             return pod
-        self._missing["resourceclaims, assumed to be available on all nodes"].add(key_of(pod))
+        kinds = "resourceclaims, resourceslices or deviceclasses"
+        self._missing[f"{kinds}, assumed to be available on all nodes"].add(key_of(pod))
         return replaced(pod, [], "spec", "resourceClaims")
 
     def notes(self) -> Iterator[str]:
         """Yield a sentence for each kind of missing object, and for ignored pod groups."""
         if self._groups and not self.schedules_groups:
-            first, *others = self._groups
-            more = f" and {len(others):,} more" if others else ""
             yield (
-                f"the pods of the pod group {first}{more} are placed one by one, as without the "
-                "feature gate GenericWorkload: to place all or none, enable the plugin "
+                f"the pods of the pod group {listed(self._groups, 1)} are placed one by one, as "
+                "without the feature gate GenericWorkload: to place all or none, enable the plugin "
                 "GangScheduling with --config"
             )
-        if self._has_generated_claims:
-            yield "successors and copies of pods get no new resourceclaims, but use the old devices"
         for description, users in self._missing.items():
             pods = "1 pod uses" if len(users) == 1 else f"{len(users):,} pods use"
             yield f"not in the dump: {pods} {description}"

@@ -19,9 +19,10 @@ from kactors.scheduler.node_info import NodeInfo
 from kactors.scheduler.pod_info import PodInfo
 from kactors.scheduler.requirements import ZONE
 from kactors.whatif.assumptions import Assumptions
-from kactors.whatif.budgets import belongs_to_node, owner_kind
+from kactors.whatif.budgets import belongs_to_node, is_over, owner_kind
 from kactors.whatif.scheduling import place, released, scheduler_of, unattempted
 from kactors.whatif.selection import workload_of
+from kactors.whatif.storage import free_devices
 from kactors.whatif.table import Table
 
 
@@ -103,7 +104,10 @@ def rearranged(
     ]
     core = scheduler_of(dump, config, registry=registry, seed=seed, pods=freed)
     nodes = {key_of(pod): pod["spec"]["nodeName"] for pod in freed if pod["spec"].get("nodeName")}
-    pending: dict[str, str] = {}
+    queued = [pod for pod in freed if key_of(pod) not in nodes]
+    pending = {key_of(pod): unattempted(core, pod) for pod in queued}
+    for pod in queued:
+        free_devices(core, pod)
     for placement in place(core, {uid_of(pod): pod for pod in freed}):
         if placement.node:
             nodes[placement.pod] = placement.node
@@ -112,8 +116,8 @@ def rearranged(
             nodes.pop(placement.pod, None)
             pending[placement.pod] = placement.reason
     for pod in freed:
-        if key_of(pod) not in nodes:
-            pending.setdefault(key_of(pod), unattempted(core, pod))
+        if is_over(pod) and core.cache.pod(uid_of(pod)) is None:  # preempted, without a successor
+            nodes.pop(key_of(pod), None)
     assumptions.schedules_groups = any(profile.gangs for profile in core.frameworks.values())
     arrangement = measured(dump, pods, nodes, pending, core.cache.snapshot().nodes)
     notes = list(assumptions.notes())

@@ -25,6 +25,7 @@ from kactors.scheduler.resources import Resources
 from kactors.whatif.assumptions import Assumptions
 from kactors.whatif.comparison import requested_on
 from kactors.whatif.scheduling import Placement, place, released, scheduler_factory, unattempted
+from kactors.whatif.storage import free_devices
 from kactors.whatif.table import Table
 
 if TYPE_CHECKING:
@@ -112,6 +113,7 @@ def explained(cluster: DumpedCluster, chosen: Object) -> Table:
     ]
     assumptions = Assumptions(cluster.dump)
     core = scheduler_factory(cluster)(cluster.dump, pods=others, assumptions=assumptions)
+    free_devices(core, chosen)
     pod = released(assumptions.completed(chosen))
     name = pod["spec"].get("schedulerName") or "default-scheduler"
     notes = list(assumptions.notes())

@@ -18,7 +18,7 @@ from kactors.whatif.budgets import owner_kind
 from kactors.whatif.reports import FitReport
 from kactors.whatif.scheduling import place, released, scheduler_factory, unattempted
 from kactors.whatif.selection import find_pod
-from kactors.whatif.storage import bound_at_once
+from kactors.whatif.storage import bound_at_once, with_new_claims
 from kactors.whatif.table import Table
 from kactors.whatif.trial import Trial
 from kactors.whatif.workloads import WORKLOADS, expand, with_defaults
@@ -57,7 +57,7 @@ def count_fitting(cluster: DumpedCluster, source: str | Path | Object, namespace
         if reason:
             break
         if obj["kind"] == "Pod":
-            _, placement = trial.put(assumptions.completed(admitted))
+            _, placement = trial.put(with_new_claims(trial.core, assumptions.completed(admitted)))
             if reason := placement.reason:
                 break
             nodes[placement.node] += 1

@@ -41,7 +41,7 @@ from kactors.whatif.scheduling import (
     unattempted,
 )
 from kactors.whatif.selection import nodes_of, pods_on, workload_of
-from kactors.whatif.storage import pods_with_attached_disks
+from kactors.whatif.storage import free_devices, pods_with_attached_disks, with_new_claims
 
 #: Time from a pod's creation until it is ready, if its image is present.
 _START_S: Final = 3.0
@@ -75,6 +75,7 @@ def lose(
     for pod in evicted:
         terminating = {"uid": f"{uid_of(pod)}-", "deletionTimestamp": format_time(0)}
         core.pod_changed(None, replaced(pod, pod["metadata"] | terminating, "metadata"), 0)
+        there[uid_of(pod)] = with_new_claims(core, pod)
     stuck = pods_with_attached_disks(dump, evicted)
     places: dict[str, Placement] = {}
     _replace(core, there, evicted, places)
@@ -182,6 +183,7 @@ def drain(
             objecting += (objections := budgets.objecting(pod))
             if not objections:
                 evicted.append(pod)
+                free_devices(core, pod)
                 budgets.ready_s[key_of(pod)] = inf
         _replace(core, there, evicted, places)
         for key, move in places.items():

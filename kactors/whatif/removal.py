@@ -100,18 +100,16 @@ def _try_to_empty(
     """Move all pods of a node to others; if that is impossible, undo it and return why."""
     # A cordoned node would still take tolerant pods, and count in topology spread constraints.
     trial.core.node_changed(node, None, 0)
-    leaving = pods[name]
-    for pod in leaving:
-        trial.take(pod)
+    taken = [(pod, trial.take(pod)) for pod in pods[name]]
     moved: list[Object] = []
-    for pod in leaving:
+    for pod in pods[name]:
         successor, placement = trial.put(successor_of(pod))
         if not placement.node:
             for moved_pod in moved:
                 trial.take(moved_pod)
             trial.core.node_changed(None, node, 0)
-            for leaving_pod in leaving:
-                trial.put_back(leaving_pod)
+            for taken_pod, claims in reversed(taken):
+                trial.put_back(taken_pod, claims)
             return f"{key_of(pod)} fits nowhere else: {placement.reason}"
         moved.append(successor)
     for moved_pod in moved:

@@ -23,7 +23,7 @@ from kactors.scheduler.framework.framework import Registry
 from kactors.scheduler.schedule_one import SchedulingAttempt
 from kactors.whatif.assumptions import Assumptions
 from kactors.whatif.budgets import is_over
-from kactors.whatif.storage import use_capacity
+from kactors.whatif.storage import free_devices, use_capacity
 
 if TYPE_CHECKING:
     from kactors.whatif.cluster import DumpedCluster
@@ -152,6 +152,7 @@ def place(core: SchedulerCore, there: dict[str, Object]) -> Iterator[Placement]:
             for victim in (there.pop(victim) for victim in victims if victim in there):
                 made_room = True
                 core.pod_changed(victim, None, now_ns)
+                free_devices(core, victim)
                 evicts[uid] = (*evicts.get(uid, ()), key_of(victim))
                 if is_over(victim):
                     continue

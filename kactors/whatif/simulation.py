@@ -26,7 +26,7 @@ from kactors.cluster.manifests import apply
 from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
 from kactors.controllers.pods import node_of
 from kactors.scenario.script.steps import Drain
-from kactors.whatif.budgets import belongs_to_node, selects
+from kactors.whatif.budgets import belongs_to_node, owner_kind, selects
 from kactors.whatif.reports import DrainReport, OutageReport, WorkloadOutage
 from kactors.whatif.selection import nodes_of, workload_of
 from kactors.whatif.stand_ins import StandIns, stand_ins_of
@@ -63,6 +63,7 @@ def lose(
         hosts = [stand_ins.names[name] for name in lost]
         before = _ready_pods_by_workload(cluster)
         pods = len(_on_nodes(cluster, hosts))
+        waiting = {key_of(pod) for pod in stand_ins.pods if not node_of(pod)}
         start = cluster.world.time
         for host in hosts:
             cluster.world.crash(host)
@@ -77,7 +78,7 @@ def lose(
             nodes=tuple(lost),
             pods=pods,
             workloads=watch.outages(),
-            pending=pending,
+            pending={key: reason for key, reason in pending.items() if key not in waiting},
             recovered_s=cluster.world.time - start if recovered else None,
         )
 
@@ -160,7 +161,7 @@ def _running(
         until = cluster.world.time + _SETTLED_WITHIN_S
         while cluster.world.time < until:
             pods = cluster.observer.objects("pods")
-            waiting = sum(not is_true(pod, "Ready") for pod in pods)
+            waiting = sum(not is_true(pod, "Ready") for pod in pods if node_of(pod))
             if not waiting:
                 break
             if on_progress is not None:
@@ -257,13 +258,13 @@ def _successors(
         known: the uids of all pods before the drain.
     """
     names = {host: name for name, host in stand_ins.names.items()}
-    created: defaultdict[str, list[Object]] = defaultdict(list)
+    created: defaultdict[tuple[str, str], list[Object]] = defaultdict(list)
     for pod in cluster.observer.objects("pods"):
         if uid_of(pod) not in known:
-            created[_controller_uid(pod)].append(pod)
+            created[owner_kind(pod), workload_of(pod)].append(pod)
     moves, pending = {}, {}
     for pod in gone:
-        successors = created[_controller_uid(pod)]
+        successors = created[owner_kind(pod), workload_of(pod)]
         if not successors or owner_of_controller(pod) is None:
             moves[key_of(pod)] = ""
             continue
@@ -275,10 +276,6 @@ def _successors(
         if not host:
             pending[key_of(pod)] = _pending_reason(successor)
     return moves, pending
-
-
-def _controller_uid(pod: Object) -> str:
-    return str((owner_of_controller(pod) or {}).get("uid", ""))
 
 
 def _pending_reason(pod: Object) -> str:

@@ -1,4 +1,4 @@
-"""Storage for new claims: immediate binding, and the capacity of storage drivers.
+"""Claims of volumes and devices: their binding and release, and the capacity of storage drivers.
 
 In a cluster, controllers and drivers do this between two attempts of the scheduler.
 """
@@ -8,7 +8,7 @@ from typing import Final
 
 from kactors.api.dumps.dump import Dump
 from kactors.api.labels import LabelSelector
-from kactors.api.meta import annotations_of, key_of, name_of, namespace_of
+from kactors.api.meta import annotations_of, key_of, name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field, replaced
 from kactors.api.quantity import value
 from kactors.api.volume_binding import (
@@ -18,10 +18,13 @@ from kactors.api.volume_binding import (
     class_of,
     find_volume,
 )
+from kactors.controllers.resourceclaim import used_claims
 from kactors.scheduler.core import SchedulerCore
+from kactors.scheduler.devices.claims import deallocated
 from kactors.scheduler.effects import WriteObject
 from kactors.scheduler.plugins.volume_binding import has_provisioner, size_of
 from kactors.scheduler.schedule_one import SchedulingAttempt
+from kactors.whatif.budgets import owner_kind
 
 _DELAYED: Final = "WaitForFirstConsumer"
 
@@ -98,6 +101,29 @@ def pods_with_attached_disks(dump: Dump, pods: Iterable[Object]) -> set[str]:
         for volume in pod["spec"].get("volumes") or ()
         if f"{namespace_of(pod)}/{field(volume, 'persistentVolumeClaim', 'claimName')}" in bound
     }
+
+
+def free_devices(core: SchedulerCore, pod: Object) -> list[Object]:
+    """End a pod's reservations, and deallocate unused claims; return its claims as they were."""
+    found = (core.view.get("ResourceClaim", namespace_of(pod), name) for name in used_claims(pod))
+    claims = [claim for claim in found if claim and field(claim, "status", "reservedFor")]
+    for claim in claims:
+        users = [user for user in claim["status"]["reservedFor"] if user.get("uid") != uid_of(pod)]
+        freed = replaced(claim, users, "status", "reservedFor") if users else deallocated(claim)
+        core.view.remove("ResourceClaim", claim)  # or an assumed version would hide the change
+        core.object_changed("ResourceClaim", claim, freed)
+    return claims
+
+
+def with_new_claims(core: SchedulerCore, pod: Object) -> Object:
+    """Return a pod with unallocated copies of its generated ResourceClaims, which are added."""
+    statuses = [dict(one) for one in field(pod, "status", "resourceClaimStatuses", default=())]
+    for status in statuses:
+        old = core.view.get("ResourceClaim", namespace_of(pod), status.get("resourceClaimName", ""))
+        if old and owner_kind(old) == "Pod":
+            name = status["resourceClaimName"] = f"{uid_of(pod)}-{status['name']}"
+            core.view.put("ResourceClaim", replaced(deallocated(old), name, "metadata", "name"))
+    return replaced(pod, statuses, "status", "resourceClaimStatuses")
 
 
 def use_capacity(core: SchedulerCore, attempt: SchedulingAttempt) -> None:

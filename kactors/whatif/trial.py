@@ -9,6 +9,7 @@ from kactors.api.meta import key_of, name_of, uid_of
 from kactors.api.objects import Object, replaced
 from kactors.scheduler.core import SchedulerCore
 from kactors.whatif.scheduling import Placement, place, unattempted
+from kactors.whatif.storage import free_devices
 
 PREEMPTION_SENTENCE: Final = re.compile(r"\.? (?:no new claims to deallocate, )?preemption: .*")
 
@@ -46,11 +47,14 @@ class Trial:
         self.core.pod_changed(None, pod, 0)
         return pod, placement
 
-    def take(self, pod: Object) -> None:
-        """Remove a pod from its node."""
+    def take(self, pod: Object) -> list[Object]:
+        """Remove a pod from its node; return its ResourceClaims as they were."""
         assert uid_of(pod), f"{name_of(pod)} has a uid"
         self.core.pod_changed(pod, None, 0)
+        return free_devices(self.core, pod)
 
-    def put_back(self, pod: Object) -> None:
-        """Add a scheduled pod to its node."""
+    def put_back(self, pod: Object, claims: list[Object]) -> None:
+        """Undo `take`."""
+        for claim in claims:
+            self.core.view.put("ResourceClaim", claim)
         self.core.pod_changed(None, pod, 0)

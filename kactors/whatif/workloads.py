@@ -4,10 +4,11 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from kactors.api.defaults import default_pod_resources
-from kactors.api.meta import name_of, namespace_of
+from kactors.api.meta import key_of, name_of, namespace_of
 from kactors.api.objects import Object, deep_copy, field
 from kactors.api.registry import REGISTRY
 from kactors.client.control import pod_from_template
+from kactors.controllers.cronjob.decisions import job_of
 from kactors.controllers.daemonset.decisions import fitness, pod_template_for
 from kactors.controllers.deployment.revisions import new_replica_set
 from kactors.controllers.deployment.rolling import limits_of
@@ -98,18 +99,8 @@ def _pods_of_job(job: Object, _nodes: Iterable[Object]) -> Iterator[Object]:
 
 
 def _pods_of_cron_job(cron_job: Object, nodes: Iterable[Object]) -> Iterator[Object]:
-    template = field(cron_job, "spec", "jobTemplate", default={})
-    job: Object = {
-        "apiVersion": "batch/v1",
-        "kind": "Job",
-        "metadata": {
-            **(template.get("metadata") or {}),
-            "name": name_of(cron_job),
-            "namespace": namespace_of(cron_job),
-            "uid": f"Job/{namespace_of(cron_job)}/{name_of(cron_job)}",
-        },
-        "spec": template.get("spec") or {},
-    }
+    job = job_of(cron_job, 0)
+    job["metadata"] |= {"name": name_of(cron_job), "uid": f"Job/{key_of(cron_job)}"}
     yield from _pods_of_job(with_defaults(job), nodes)
 
 

@@ -6,6 +6,7 @@ import attrs
 import pytest
 
 from kactors.api.objects import replaced
+from kactors.api.patch.three_way import with_last_applied
 from kactors.cli.whatif import whatif
 from kactors.controllers.daemonset.decisions import fitness
 from kactors.scheduler.config import Profile, SchedulerConfig
@@ -498,18 +499,103 @@ def test_a_disk_stays_attached_to_a_lost_node(mode: str, attaches: bool, seconds
     assert report.workloads[0].seconds == seconds
 
 
-def test_a_workload_without_replicas_keeps_those_in_the_dump() -> None:
+def test_a_workload_without_replicas_keeps_them_unless_they_were_applied() -> None:
     scaled = deployment("web", 1)
     del scaled["spec"]["replicas"]
 
     assert len(cluster_of(*NODES, deployment("web", 5)).add(scaled)) == 5
     assert len(cluster_of(*NODES).add(scaled)) == 1
+    autoscaled = replaced(with_last_applied(scaled), 5, "spec", "replicas")
+    assert len(cluster_of(*NODES, autoscaled).add(scaled)) == 5
+    assert len(cluster_of(*NODES, with_last_applied(deployment("web", 5))).add(scaled)) == 1
 
 
 def test_a_preempted_pod_that_was_terminating_gets_no_successor() -> None:
-    (row,) = cluster_of(NODES[1], TERMINATING).add(pod("urgent", cpu="4", priority=5))
+    urgent = pod("urgent", cpu="4", priority=5)
+
+    (row,) = cluster_of(NODES[1], TERMINATING).add(urgent)
+    arrangement = cluster_of(NODES[1], TERMINATING, urgent).arrange(SchedulerConfig())
 
     assert row["node"] == "west-1"
+    assert (arrangement.nodes, arrangement.pending) == ({"shop/urgent": "west-1"}, {})
+
+
+@pytest.mark.slow
+def test_a_simulated_loss_is_not_blamed_for_a_pod_that_was_pending() -> None:
+    dump = cluster_of(*NODES, WEB, pod("big", "", "big", "9")).dump
+
+    assert not simulation.lose(dump, "east", 10).pending
+
+
+def device_object(kind: str, name: str, **spec: Any) -> Object:
+    """Return an object of dynamic resource allocation."""
+    metadata = {"name": name, "resourceVersion": "1"}
+    return {"apiVersion": "resource.k8s.io/v1", "kind": kind, "metadata": metadata, "spec": spec}
+
+
+GPUS = [device_object("DeviceClass", "gpu")] + [
+    device_object(
+        "ResourceSlice", name, driver="gpu", nodeName=name, devices=[{"name": "only"}],
+        pool={"name": name, "generation": 1, "resourceSliceCount": 1},
+    )
+    for name in ("east-1", "west-1")
+]  # fmt: skip
+
+
+def gpu_user(name: str, where: str, *, generated: bool = True) -> tuple[Object, Object]:
+    """Return a pod, and its claim that has the GPU of its node."""
+    request = {"name": "gpu", "exactly": {"deviceClassName": "gpu", "count": 1}}
+    claim = device_object("ResourceClaim", name, devices={"requests": [request]})
+    result = {"request": "gpu", "driver": "gpu", "pool": where, "device": "only"}
+    term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [where]}]}
+    allocation = {"devices": {"results": [result]}, "nodeSelector": {"nodeSelectorTerms": [term]}}
+    user, named = {"name": name, "uid": f"uid-{name}"}, [{"name": "gpu", "resourceClaimName": name}]
+    claim["status"] = {"allocation": allocation, "reservedFor": [user | {"resource": "pods"}]}
+    claim["metadata"] |= {"namespace": "shop", "uid": f"claim-{name}"}
+    manifest = pod(name, where, name, resourceClaims=named)
+    if generated:
+        claim["metadata"]["ownerReferences"] = [user | {"kind": "Pod", "controller": True}]
+        manifest["spec"]["resourceClaims"] = [{"name": "gpu", "resourceClaimTemplateName": "gpu"}]
+        manifest["status"]["resourceClaimStatuses"] = named
+    return manifest, claim
+
+
+@pytest.mark.parametrize(("generated", "copies"), [(True, 1), (False, 3)])
+def test_successors_and_copies_get_other_devices(generated: bool, copies: int) -> None:
+    cluster = cluster_of(*NODES, *GPUS, *gpu_user("a", "east-1", generated=generated))
+    urgent = pod("b", cpu="4", priority=5, nodeSelector={"kubernetes.io/hostname": "east-1"})
+
+    assert cluster.drain("east").moves == {"shop/a": "west-1"}
+    assert bool(cluster.lose("east", 3600).pending) != generated
+    assert cluster.fit("a").count == copies
+    assert [row["node"] for row in cluster.add(urgent)] == ["east-1", "west-1"]
+    assert not any(row["reason"] for row in cluster.explain("a"))
+
+
+def test_a_rearranged_pod_is_not_tied_to_its_device() -> None:
+    cluster = cluster_of(*NODES, *GPUS, *gpu_user("a", "east-1"), daemon("east-1", "3"))
+
+    assert cluster.arrange(SchedulerConfig()).nodes["shop/a"] == "west-1"
+
+
+@pytest.mark.parametrize(
+    ("others", "answers"),
+    [
+        ([pod("b", "west-1", "b", "2")], ["yes", "no"]),
+        (gpu_user("b", "west-1"), ["no", "no"]),
+    ],
+)
+def test_a_node_is_removable_if_other_devices_are_free(others: Any, answers: list[str]) -> None:
+    cluster = cluster_of(*NODES, *GPUS, *gpu_user("a", "east-1"), *others)
+
+    assert [row["removable"] for row in cluster.removable()] == answers
+
+
+def test_devices_that_a_dump_lacks_leave_no_pod_pending() -> None:
+    report = cluster_of(*NODES, *gpu_user("a", "east-1")).drain("east")
+
+    assert not report.pending
+    assert "resourceslices" in report.notes[0]
 
 
 def test_the_headroom_for_replaced_pods_includes_their_watchers() -> None:
