@@ -47,7 +47,8 @@ def _forget_workers() -> None:
         del _QUEUES[thread]
 
 
-threading._register_atexit(_forget_workers)  # type: ignore[attr-defined]  # `atexit` comes too late
+with suppress(RuntimeError):  # if the main thread has ended already
+    threading._register_atexit(_forget_workers)  # type: ignore[attr-defined]  # before `atexit`
 
 
 class Phase(IntEnum):
