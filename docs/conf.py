@@ -12,13 +12,13 @@ myst_heading_anchors = 3
 exclude_patterns = ["_build"]
 nitpicky = True
 
-#: The pages whose lists of links are the table of contents.
-CONTENTS = ("index", "adr/README")
+#: The names of the pages whose lists of links are the table of contents.
+CONTENTS = ("index", "README")
 
 
 def add_navigation(_app, page, source):
     """Derive Sphinx's navigation from the lists of links, so that the pages stay plain Markdown."""
-    if page not in CONTENTS:
+    if page.rpartition("/")[2] not in CONTENTS:
         return
     for section in re.split(r"^## ", source[0], flags=re.MULTILINE):
         if names := re.findall(r"^- \[.+?\]\((\S+)\.md\)", section, re.MULTILINE):

@@ -16,12 +16,14 @@ def test_links_lead_somewhere(page: str) -> None:
     assert [link for link in links if not (ROOT / link).exists()] == []
 
 
-def test_every_page_of_the_manual_is_in_the_index_once() -> None:
-    docs = ROOT / "docs"
-    text = (docs / "index.md").read_text(encoding="utf-8")
-    pages = [page for page in docs.rglob("*.md") if not page.match("adr/0*.md")]
-    names = [page.relative_to(docs).as_posix() for page in pages if page.name != "index.md"]
-    assert sorted(re.findall(r"(?m)^- \[.+?\]\((\S+\.md)\)", text)) == sorted(names)
+def test_every_page_of_the_manual_is_in_one_index() -> None:
+    docs = (ROOT / "docs").resolve()
+    listed = [
+        (index.parent / name).resolve()
+        for index in (*docs.rglob("index.md"), docs / "adr" / "README.md")
+        for name in re.findall(r"(?m)^- \[.+?\]\((\S+\.md)\)", index.read_text(encoding="utf-8"))
+    ]
+    assert sorted([docs / "index.md", *listed]) == sorted(docs.rglob("*.md"))
 
 
 @pytest.mark.parametrize("page", ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md"])

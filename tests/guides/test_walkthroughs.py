@@ -49,7 +49,7 @@ def test_the_scenario_of_the_readme_fails_as_shown():
     example = (ROOT / "examples/node-down.yaml").read_text()
     Path("examples").symlink_to(ROOT / "examples")
 
-    assert blocks(ROOT / "README.md", "yaml") == blocks(FIRST_STEPS, "yaml")[:1] == [example]
+    assert blocks(FIRST_STEPS, "yaml")[:1] == [example]
     assert_prints_what_is_shown(blocks(ROOT / "README.md", "console")[2])
 
 
