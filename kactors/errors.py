@@ -12,9 +12,7 @@ Every error message says what was requested, what was found and what to do next.
 
 import builtins
 from functools import partial
-from typing import Any, TypeVar
-
-ErrorT = TypeVar("ErrorT", Exception, BaseException)
+from typing import Any
 
 
 def reduce_error(error: Any) -> tuple[Any, ...]:
@@ -38,7 +36,7 @@ def _built_in_base(cls: Any) -> Any:
     return cls if cls is getattr(builtins, cls.__name__, None) else _built_in_base(cls.__base__)
 
 
-def ungrouped(error: ErrorT) -> ErrorT:
+def ungrouped(error: BaseException) -> Any:
     """Return an exception without enclosing groups that contain nothing else."""
     while isinstance(error, BaseExceptionGroup) and len(error.exceptions) == 1:
         error = error.exceptions[0]
