@@ -184,6 +184,11 @@ class WorldHost:
             for cell in self.system.cells.values()
         )
 
+    def is_shutting_down(self) -> bool:
+        """Return whether the host waits for its programs or actors to stop."""
+        stops_actors = self.machine.up and self.system.shutdown_deadline is not None
+        return stops_actors or any(program.is_stopping for program in self.programs)
+
     def deployment_numbers(self) -> dict[str, int]:
         """Return the place of each deployed actor in the order of all hosts' deployments."""
         return {name: deployment.number for name, deployment in self._deployments.items()}

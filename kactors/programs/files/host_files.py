@@ -18,6 +18,7 @@ import errno
 import fcntl
 import gc
 import os
+import re
 import shutil
 import stat
 import tempfile
@@ -357,6 +358,21 @@ class HostFiles:
         """Record a limit of the simulation that may hide a bug."""
         self.limits[text] = None
         self._host.report_limit(text)
+
+    @on_machine()
+    def report_writes_without_points(self) -> None:
+        """Report a file that code in C has written, except SQLite, whose commits are points."""
+        if not self._root or self._outdated:
+            return
+        self._unobserved |= (changed := self.adopt_changes())
+        for path in changed:
+            content = self.mirror.file(re.sub("-(journal|wal|shm)$", "", path))
+            if content and content.cache and not content.cache.startswith(b"SQLite format 3"):
+                self.report(
+                    f"No fault came between the writes of {self._host.name} to "
+                    f"{os.path.basename(path)}, which code in C (such as dbm or mmap) has made."
+                )
+                return
 
     @on_machine()
     def _lose_power(self) -> None:

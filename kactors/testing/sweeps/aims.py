@@ -104,13 +104,13 @@ class Targets:
         kinds: the names of the classes of faults.
         hosts: all hosts of the world.
         victims: those that may crash and stall.
-        with_programs: those on which SIGTERM reaches a program.
+        with_shutdown: those on which a reboot reaches a program or an `Actor.on_stop`.
     """
 
     kinds: Collection[str]
     hosts: Collection[str]
     victims: Collection[str]
-    with_programs: Collection[str]
+    with_shutdown: Collection[str]
 
     def trials(self, points: Sequence[Event], earlier: tuple[Aim, ...] = ()) -> list[Trial]:
         """Return a trial for each fault that fits each point.
@@ -144,7 +144,7 @@ class Targets:
             if (
                 aim.class_name in self.kinds
                 and (victim in self.victims or (fault in OF_LINKS and point.peer in self.victims))
-                and (fault != "reboot" or victim in self.with_programs)
+                and (fault != "reboot" or victim in self.with_shutdown)
             ):
                 yield aim
 

@@ -109,6 +109,8 @@ class Call:
         """Raise the function's error, or `Unfinished` if `wait` has not seen its end."""
         if self.error is not None:
             raise self.error
+        if inspect.isgenerator(self.result) or inspect.isasyncgen(self.result):
+            raise KactorsError(f"the {self._part} has returned a generator: run it in a loop")
         if not self.is_done:
             lines = self._simulation.waiting()
             lines = [line for line in lines if _IN_KACTORS not in line] or lines

@@ -170,8 +170,11 @@ class Run:
             result = dict.fromkeys(wanted_parameters(test.check), workload.result)
             check = self._call("check", partial(test.check, **result))
             check.require_success()
-            if check.result is not None and not check.result:
+            if _is_false(check.result):
                 raise AssertionError(f"the check has returned {check.result!r}")
+        for aim in self._struck:
+            if aim.fault == "kill" and (host := self._world.hosts[aim.victim]).programs:
+                host.files.report_writes_without_points()
 
     def _call(self, part: str, function: Callable[..., Any], extension: float = 0.0) -> Call:
         self._timeline.remark(CLIENT, f"begins the {part}")
@@ -205,7 +208,7 @@ class Run:
     def _has_faults(self) -> bool:
         """Return whether a fault lasts, or a host has yet to shut down for one."""
         return bool(self._injector and self._injector.active()) or any(
-            program.is_stopping for program in self._programs
+            host.is_shutting_down() for host in self._world.hosts.values()
         )
 
     def _is_recovering(self) -> bool:
@@ -232,6 +235,13 @@ class Run:
             if self._has_faults() or (self._struck and self._is_recovering()):
                 calm_since = world.time
             calm_since = max(calm_since, self._struck_at)  # a reset is over before any look
+
+
+def _is_false(result: Any) -> bool:
+    """Return whether a check's result is false but not None, or an array with a false element."""
+    if hasattr(result, "__array__"):
+        return not result.__array__().all()
+    return result is not None and not result
 
 
 def _awaits_restart(program: Lives) -> bool:

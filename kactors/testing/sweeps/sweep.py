@@ -149,8 +149,10 @@ def _targets(hosts: Iterable[str] | None, kinds: list[str], world: World) -> Tar
         raise KactorsError(f"{listed(unknown)} cannot get faults: name {listed(others, 10)}")
     if odd := [name for name in world.hosts if set(name) & set("*?[/")]:
         raise KactorsError(f"faults take {listed(odd)} for a pattern: use no * ? [ / in host names")
-    with_programs = [name for name, host in world.hosts.items() if host.programs]
-    return Targets(kinds, list(world.hosts), victims, with_programs)
+    with_shutdown = [
+        name for name, host in world.hosts.items() if host.programs or host.needs_shutdown()
+    ]
+    return Targets(kinds, list(world.hosts), victims, with_shutdown)
 
 
 def _repeated(runs: Runs, aims: tuple[Aim, ...], first: Failure, caller: Caller) -> str:

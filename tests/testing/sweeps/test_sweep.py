@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import ctypes
+import mmap
 import os
 import re
 import socket
@@ -13,12 +14,16 @@ import time  # noqa: TID251 - a simulated program's
 from functools import partial
 from pathlib import Path
 
+import numpy as np
 import pytest
 
 from kactors.actors import Actor, Request, message, serves
+from kactors.actors.errors import RequestError
+from kactors.actors.system_messages import SYSTEM, Inspect
 from kactors.errors import KactorsError
 from kactors.faults import Bounce, Cut, Kill, Pause, Reboot, Reset, Stop, UntestedWarning
 from kactors.programs import ProgramError
+from kactors.runtime import sleep
 from kactors.search_options import RUNNING_TEST
 from kactors.testing import sweep
 from kactors.testing.maelstrom.process import why_no_tracer
@@ -203,9 +208,57 @@ def test_a_failure_without_faults_says_so():
 
 
 @slow
-@pytest.mark.parametrize("result", [False, 0, []])
+@pytest.mark.parametrize("result", [False, 0, [], np.array([True, False])])
 def test_a_check_that_returns_a_false_value_has_failed(result):
-    assert f"the check has returned {result}" in failure_of("", check=lambda: result)
+    assert f"the check has returned {result!r}" in failure_of("", check=lambda: result)
+
+
+@slow
+def test_a_check_may_return_an_array_of_true_values():
+    sweep_ledger(check=lambda: np.array([True, True]), kinds=[Stop])
+
+
+@slow
+@pytest.mark.parametrize("part", ["workload", "check"])
+def test_a_returned_generator_is_not_a_success(part):
+    functions = {"check": None, part: lambda: (False for _ in range(2))}
+
+    assert f"the {part} has returned a generator" in failure_of("", kinds=[Stop], **functions)
+
+
+@slow
+def test_a_sweep_warns_that_no_kill_comes_between_writes_through_mmap():
+    def main():
+        time.sleep(2)
+        Path("/var/lib/map").write_bytes(b"0")
+        with Path("/var/lib/map").open("r+b") as file, mmap.mmap(file.fileno(), 1) as memory:
+            memory[:] = b"1"
+
+    with pytest.warns(UntestedWarning, match="between the writes of a to map"):
+        sweep(lambda world: world.add_host("a").run_program(main), lambda: None, kinds=[Kill])
+
+
+@slow
+@pytest.mark.parametrize("is_correct", [False, True])
+def test_a_sweep_reboots_actors_and_checks_after_their_shutdown(is_correct):
+    class Tidy(Actor):
+        async def on_stop(self):
+            await sleep(4)
+            assert is_correct
+
+    def setup(world):
+        world.add_host("a").deploy(Tidy, "tidy")
+
+    async def ask(system):
+        await system.ref(f"a/{SYSTEM}").request(Inspect())
+
+    async def workload(system):
+        with contextlib.suppress(RequestError):
+            await ask(system)
+
+    failing = pytest.raises(AssertionError, match=r"^a got SIGTERM")
+    with contextlib.nullcontext() if is_correct else failing:
+        sweep(setup, workload, ask, kinds=[Reboot], settle=1, second_faults=False)
 
 
 @slow
