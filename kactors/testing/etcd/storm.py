@@ -32,12 +32,12 @@ from kactors.faults import (
     FaultPlan,
     For,
     Isolate,
+    Kill,
     KillActor,
     LoseDisk,
     Loss,
     Partition,
     Pause,
-    Reboot,
     Reorder,
     Restart,
     Ring,
@@ -215,7 +215,7 @@ def _draw_flapping(draw: _Draw) -> tuple[Fault, ...]:
 #: One maker for each sort of trouble.
 FAULTS: Final[tuple[Maker, ...]] = (
     lambda draw: (Bounce(draw.host(), **draw.period()),),
-    lambda draw: (Reboot(draw.host(), **draw.period()),),
+    lambda draw: (Kill(draw.host(), **draw.period()),),
     lambda draw: (Pause(draw.host(), **draw.period()),),
     lambda draw: (Isolate(draw.host(), direction=draw.pick(tuple(Direction)), **draw.period()),),
     _leader_alone,
