@@ -41,6 +41,11 @@ def listed(names: Iterable[object], most: int = 4) -> str:
     return " and ".join(filter(None, (", ".join(unique[:-1]), *unique[-1:])))
 
 
+def counted(count: int, noun: str) -> str:
+    """Return a number with a noun in the singular or the plural."""
+    return f"{count:,} {noun}{'s' * (count != 1)}"
+
+
 def file_and_line(file: str, line: int | None) -> str:
     """Return a short location in source code, with the package if the file's name says nothing."""
     parts = file.split("/")

@@ -15,6 +15,7 @@ from kactors.checking.availability import Availability, merge
 from kactors.evidence.verdict import Coverage, Judgement, judge
 from kactors.faults.fault import SYMBOL, Fault
 from kactors.faults.injector import Counts, Injector, started_injectors
+from kactors.plain_text import counted
 from kactors.runtime.probes import is_rare
 from kactors.safe_output import shell_command
 from kactors.search.cpu_limit import endless_loops_end
@@ -235,11 +236,6 @@ class Failure:
             shell_command("kactors", "replay", source, *self.options) if source else ""
         )
 
-    @property
-    def count_text(self) -> str:
-        """The number of runs as a phrase."""
-        return "1 run" if self.count == 1 else f"{self.count} runs"
-
     def other_runs(self, unit: str) -> Iterator[str]:
         """Yield lines with the seeds of several runs, and with the command for one of them."""
         if len(self.seeds) < 2:
@@ -392,8 +388,8 @@ class Campaign:
     def starts_text(self) -> str:
         """The number of cluster starts without a violation, as a phrase."""
         return (
-            f"{self.starts_held} of {self.starts} cluster boots led to no violation (up to "
-            f"{self.alike} neighbouring seeds share one)"
+            f"{self.starts_held:,} of {counted(self.starts, 'cluster boot')} led to no violation "
+            f"(up to {self.alike} neighbouring seeds share one)"
         )
 
     @property

@@ -11,6 +11,7 @@ import attrs
 
 from kactors.evidence.verdict import Judgement
 from kactors.faults.injector import started_injectors
+from kactors.plain_text import counted
 from kactors.safe_output import shell_command
 from kactors.search.campaign import Campaign, Failure, Run, run_of, run_schedules
 from kactors.search.cpu_limit import EndlessLoop, endless_loops_end
@@ -289,7 +290,7 @@ def failures_text(campaign: Campaign) -> str:
     lines = ["", "", f"{failed} of {campaign.runs} runs failed:"]
     for failure in campaign.failures.values():
         run = failure.run
-        lines.append(f"  schedule {run.seed}, {failure.count_text}: {run.signature}")
+        lines.append(f"  schedule {run.seed}, {counted(failure.count, 'run')}: {run.signature}")
         details = (*run.text.splitlines(), failure.again, *failure.other_runs(campaign.unit))
         lines += [f"    {line}" for line in details if line]
     return "\n".join(lines)

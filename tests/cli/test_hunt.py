@@ -161,8 +161,8 @@ def test_a_hunt_counts_runs_and_starts_of_clusters(tmp_path: Path) -> None:
     assert (found["runs"], found["starts"], found["starts_held"]) == (2, 2, 0)
     assert found["failures"][0]["starts"] == 2
     assert found["scenarios"]["tiny"]["virtual_s"] > json_virtual_s(alike)
-    assert "0 of 1 cluster boots led to no violation" in alike.stdout
-    assert "seed 0, 2 runs from 1 cluster boots: goal: all run" in alike.stdout
+    assert "0 of 1 cluster boot led to no violation" in alike.stdout
+    assert "seed 0, 2 runs from 1 cluster boot: goal: all run" in alike.stdout
 
 
 def json_virtual_s(done: Result) -> float:
@@ -187,7 +187,7 @@ def test_a_directory_that_cannot_be_written_costs_the_files_alone(
                 "--shrink")  # fmt: skip
 
     assert done.exit_code == 1
-    assert "1 runs: 0 held, 1 violated" in done.stdout
+    assert "1 run: 0 held, 1 violated" in done.stdout
     token = re.search(r"kactors replay (kactors-1:\S+)", done.stdout)
     assert token is not None
     assert token[1] in done.stderr  # that of the run which was found, and not of the smaller one
@@ -211,7 +211,7 @@ def make():
                 tmp_path / "replays", "--shrink")  # fmt: skip
 
     assert done.exit_code == 1
-    assert "1 runs: 0 held, 1 violated" in done.stdout
+    assert "1 run: 0 held, 1 violated" in done.stdout
     assert "not all failures were shrunk" in done.stderr
 
 
@@ -223,7 +223,7 @@ def test_shrinking_does_not_begin_after_the_time_limit(tmp_path: Path) -> None:
     done = call("hunt", tmp_path / "failing.py", "--jobs", 1, "--replays", tmp_path / "replays",
                 "--time-limit", "0.001s", "--shrink")  # fmt: skip
 
-    assert "1 runs: 0 held, 1 violated" in done.stdout
+    assert "1 run: 0 held, 1 violated" in done.stdout
     assert "The time limit ended the shrinking" in done.stderr
 
 
@@ -277,7 +277,7 @@ def test_a_budget_of_time_ends_a_hunt(tmp_path: Path) -> None:
     assert "write 90s, 10m or 1h30m" in done.output
     done = call("hunt", tmp_path / "tiny.py", "--budget", "0.1s", "--jobs", 1)
     assert done.exit_code == 0
-    assert "1 runs: 1 held" in done.output
+    assert "1 run: 1 held" in done.output
 
 
 @pytest.mark.usefixtures("jobs_here")

@@ -14,8 +14,8 @@ from kactors.bench.traces.events import SECOND
 from kactors.bench.traces.results.comparing import EXECUTABLE_COST, Comparison, Result
 from kactors.bench.traces.results.job_figures import OTHER_CAUSES
 from kactors.bench.traces.results.meter import PodRecord
-from kactors.bench.traces.results.overview import counted
 from kactors.bench.traces.results.summaries import PERCENTILES
+from kactors.plain_text import counted
 
 #: Tables show this many priorities, the highest ones; JSON and CSV have all.
 _PRIORITIES_SHOWN: Final = 8

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 from functools import reduce
 from typing import Final
 
-from kactors.plain_text import listed
+from kactors.plain_text import counted, listed
 from kactors.resilience.diagnosis.findings import Finding
 from kactors.resilience.fixes.chart_values import joined
 from kactors.resilience.patches import as_yaml
@@ -41,13 +41,13 @@ def answer(result: Result) -> str:
         "accepted" if f.is_accepted else f.category if is_gate else f.severity.value
         for f in entries
     )
-    parts = (_count(n, k) if k in {MISTAKE, "choice"} else f"{n} {k}" for k, n in kinds.items())
-    counts = _count(len(entries), "finding") + f" ({', '.join(parts)})" * bool(entries)
+    parts = (counted(n, k) if k in {MISTAKE, "choice"} else f"{n} {k}" for k, n in kinds.items())
+    counts = counted(len(entries), "finding") + f" ({', '.join(parts)})" * bool(entries)
     if verdict == "inconclusive":
         return f"Not enough was tested for a verdict: {counts} so far."
     if verdict == "violated" and result.regressions is not None:
-        worse = _count(len(result.failing_cells), "worse cell")
-        new = _count(sum(map(result.fails, entries)), "new finding")
+        worse = counted(len(result.failing_cells), "worse cell")
+        new = counted(sum(map(result.fails, entries)), "new finding")
         return f"It is worse than the baseline: {worse}, and {new}."
     if verdict == "violated":
         return _failure(result, counts)
@@ -301,7 +301,3 @@ def title(finding: Finding) -> str:
 def capitalized(text: str) -> str:
     """Return a text with a capital first letter."""
     return text[:1].upper() + text[1:]
-
-
-def _count(number: int, noun: str) -> str:
-    return f"{number} {noun}" + "s" * (number != 1)

@@ -8,6 +8,7 @@ from typing import Final
 from kactors.evidence.verdict import Judgement
 from kactors.faults import FAULTS
 from kactors.faults.injector import Counts
+from kactors.plain_text import counted
 from kactors.runtime.probes import is_rare
 from kactors.scenario.report.availability import availability_table
 from kactors.scenario.report.markup import (
@@ -85,11 +86,11 @@ def _draw_header(campaign: Campaign, held: str, wall_s: float, judgement: Judgem
 
 def _draw_failure(failure: Failure, unit: str) -> str:
     run = failure.run
-    many = failure.count_text
+    many = counted(failure.count, "run")
     if len(failure.starts) < failure.count:
-        many += f" from {len(failure.starts)} cluster boots"
+        many += f" from {counted(len(failure.starts), 'cluster boot')}"
     shrunk = failure.shrunk_faults
-    shrink = "" if shrunk is None else f", {shrunk} {'fault' if shrunk == 1 else 'faults'} left"
+    shrink = "" if shrunk is None else f", {counted(shrunk, 'fault')} left"
     details = f"{run.scenario}, {unit} {run.seed}, {many}{shrink}"
     return tag(
         "li",

@@ -7,6 +7,7 @@ import attrs
 from kactors.checking.availability import Availability
 from kactors.evidence.verdict import Judgement
 from kactors.faults.injector import Counts
+from kactors.plain_text import counted
 from kactors.scenario.report.answer import answer_of, disturbances_of, findings_of, goal_timing
 from kactors.scenario.runner.outcome import Outcome
 from kactors.search.campaign import Campaign
@@ -110,7 +111,7 @@ def availability_lines(rows: Sequence[Availability], names: Sequence[str] = ()) 
 def campaign_lines(campaign: Campaign, wall_s: float, judgement: Judgement) -> Iterator[str]:
     """Yield the result of a hunt: its verdict, its failures, and what it has tested."""
     failed = campaign.runs - campaign.held
-    counts = f"{campaign.runs} runs: {campaign.held} held, {failed} violated"
+    counts = f"{counted(campaign.runs, 'run')}: {campaign.held} held, {failed} violated"
     if judgement.verdict == "inconclusive":
         counts = f"{judgement.headline} ({campaign.runs} runs, none violated)"
     yield ("\n".join((counts, *judgement.warning_lines())))
@@ -119,7 +120,9 @@ def campaign_lines(campaign: Campaign, wall_s: float, judgement: Judgement) -> I
     yield from campaign.detail_lines()
     for failure in campaign.failures.values():
         run = failure.run
-        runs = f"{failure.count} runs from {len(failure.starts)} cluster boots"
+        runs = (
+            f"{counted(failure.count, 'run')} from {counted(len(failure.starts), 'cluster boot')}"
+        )
         yield (f"  {run.scenario}, seed {run.seed}, {runs}: {run.signature}")
         yield (f"    {run.text}")
         for line in run.why.splitlines():

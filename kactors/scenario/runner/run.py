@@ -427,7 +427,8 @@ class Course:
         for step in environment.timeline.steps:
             if not step.done and not step.may_fail:
                 shown = step.step if len(step.step) <= _STEP_MAX else step.summary
-                text = f"{shown} was not carried out in {step.tries} tries: {step.problem}"
+                tries = "1 try" if step.tries == 1 else f"{step.tries} tries"
+                text = f"{shown} was not carried out in {tries}: {step.problem}"
                 signature = f"liveness: step {step.step.partition('(')[0]}"
                 environment.object_to(Violation("liveness", signature, text, step.ended_s))
 

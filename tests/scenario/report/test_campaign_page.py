@@ -64,7 +64,7 @@ def test_failures_are_told_once_each_with_their_replay() -> None:
     page = draw_campaign(made, 10.0)
     assert "✗ violated" in page
     assert "0 of 3 runs held" in page
-    assert "a, seed 1, 2 runs from 1 cluster boots, 1 fault left" in page
+    assert "a, seed 1, 2 runs from 1 cluster boot, 1 fault left" in page
     assert "kactors replay replays/a.py" in page
     assert "b, seed 3, 1 run<" in page
     assert "kactors replay kactors-1:3:b:1:abc" in page

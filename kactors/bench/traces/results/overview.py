@@ -8,6 +8,7 @@ import attrs
 from kactors.bench.traces.cells import GIB, is_in_bytes
 from kactors.bench.traces.events import SECOND, NodeChange, PodArrival, Trace
 from kactors.bench.traces.results.oversized_gangs import OversizedGangs
+from kactors.plain_text import counted
 from kactors.scheduler.node_info import NodeFacts
 from kactors.scheduler.requirements import requirements_of
 from kactors.scheduler.resources import Resources
@@ -89,11 +90,6 @@ class Overview:
                 "a replay applies only if it still has pods."
             )
         return "\n".join(lines)
-
-
-def counted(count: int, noun: str) -> str:
-    """Return a number with a noun in the singular or the plural."""
-    return f"{count:,} {noun}{'s' * (count != 1)}"
 
 
 def _number(value: float) -> str:
