@@ -13,6 +13,11 @@ Object: TypeAlias = dict[str, Any]
 """A Kubernetes object, or a part of one: what JSON calls an object."""
 
 
+def core_object(kind: str, name: str, **metadata: str) -> Object:
+    """Return an object of the core group that has only metadata, such as a Namespace."""
+    return {"apiVersion": "v1", "kind": kind, "metadata": {"name": name, **metadata}}
+
+
 def field(obj: Object, *path: str, default: Any = None) -> Any:
     """Return the value at ``path``, or ``default`` if a part of the path is missing.
 

@@ -1,6 +1,6 @@
 """The fields of faults: their validators with error messages, and how they are printed."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any, TypeAlias
 
 import attrs
@@ -123,6 +123,11 @@ def check_probability(instance: object, field: Field, value: object) -> None:
 def is_number(value: object) -> bool:
     """Return whether a value is a number that is finite even in nanoseconds, and not a bool."""
     return type(value) in {int, float} and abs(value) < 1e299  # type: ignore[arg-type]  # it is a number
+
+
+def name_tuple(names: str | Iterable[str]) -> tuple[str, ...]:
+    """Convert one name, or several, to a tuple."""
+    return (names,) if isinstance(names, str) else tuple(names)
 
 
 def as_tuple(value: Any) -> Any:

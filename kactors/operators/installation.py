@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from kactors.api.meta import annotations_of, kind_of, labels_of, name_of, namespace_of
-from kactors.api.objects import Object, field
+from kactors.api.objects import Object, core_object, field
 from kactors.api.releases import DEFAULT_RELEASE, internal_registry, minor_of
 from kactors.api.resource import Resource
 from kactors.api.volume_binding import default_storage_class as default_class_of
@@ -186,7 +186,7 @@ class Installation:
         classes = [obj for obj in installed if kind_of(obj) == "StorageClass"]
         self.objects = first_of_each_name(
             *installed,
-            *(_new_object("v1", "Namespace", name) for name in sorted(namespaces)),
+            *(core_object("Namespace", name) for name in sorted(namespaces)),
             *([] if default_class_of(classes) else [storage]),
             *self._storage_classes(storage),
         )
@@ -399,7 +399,7 @@ class Installation:
     def _account(self, pod: Object, installed: Sequence[Object]) -> Iterator[Object]:
         """Yield the pod's service account; with all rights, if no manifest gives it any."""
         name = pod["spec"]["serviceAccountName"]
-        yield _new_object("v1", "ServiceAccount", name, namespace=self._namespace)
+        yield core_object("ServiceAccount", name, namespace=self._namespace)
         bindings = (obj for obj in installed if kind_of(obj) in _BINDINGS)
         if any(
             (subject.get("name"), subject.get("namespace") or namespace_of(binding))
@@ -448,10 +448,6 @@ def _refers_to(obj: Object, other: Object) -> bool:
     parts = [obj.get("spec"), dict(labels_of(obj)), dict(annotations_of(obj))]
     paths = (str(path).lower() for path, value in leaves_of(parts) if value == name_of(other))
     return any(name_of(other) != name_of(obj) or kind_of(other).lower() in path for path in paths)
-
-
-def _new_object(version: str, kind: str, name: str, **metadata: str) -> Object:
-    return {"apiVersion": version, "kind": kind, "metadata": {"name": name, **metadata}}
 
 
 def _home_of(workload: Object, manifests: Sequence[Object]) -> str:

@@ -153,7 +153,7 @@ class Steps:
             at_s=at_s,
         )
 
-    def _creation(self, change: SpecChange, at_s: float = 0) -> Apply:
+    def _creation(self, change: SpecChange) -> Apply:
         sample = self.sample
         if sample["apiVersion"] != self.stored["apiVersion"]:  # the changes are for this version
             sample = {**sample, **{key: self.stored.get(key) for key in ("apiVersion", "spec")}}
@@ -162,7 +162,7 @@ class Steps:
         # Whole fields, because the sample may lack defaults that a changed part requires.
         changed = {key: spec.get(key) for key in patch}
         without = apply_merge_patch(sample, {"spec": dict.fromkeys(changed)})
-        return Apply((*self.companions, apply_merge_patch(without, {"spec": changed})), at_s=at_s)
+        return Apply((*self.companions, apply_merge_patch(without, {"spec": changed})), at_s=0)
 
     def experiment(self, probe: Probe) -> Experiment:
         """Return the steps of a probe."""

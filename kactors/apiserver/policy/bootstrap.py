@@ -14,7 +14,7 @@ from kactors.api.errors import AlreadyExists, ApiError, Conflict
 from kactors.api.features import MINOR
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import annotations_of, labels_of, name_of, namespace_of
-from kactors.api.objects import Object, deep_copy
+from kactors.api.objects import Object, core_object, deep_copy
 from kactors.apiserver.authentication.user import LOOPBACK
 from kactors.apiserver.policy import default_objects
 from kactors.apiserver.registry.object_store import ObjectStore
@@ -43,17 +43,13 @@ _OTHERS_SECONDS: Final = 0.1
 def bootstrap_objects(minor: int = MINOR) -> list[Object]:
     """Return all initial objects of a release, in an order in which they can be created."""
     return [
-        *(_namespace_object(name) for name in NAMESPACES),
+        *(core_object("Namespace", name) for name in NAMESPACES),
         *_aggregated(default_objects("ClusterRole", minor)),
         *default_objects("ClusterRoleBinding", minor),
         *default_objects("Role", minor),
         *default_objects("RoleBinding", minor),
         *(_priority_class(name, *row) for name, row in _PRIORITIES.items()),
     ]
-
-
-def _namespace_object(name: str) -> Object:
-    return {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}
 
 
 def _priority_class(name: str, value: int, description: str) -> Object:

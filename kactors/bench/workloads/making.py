@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from kactors.api.meta import annotations_of
-from kactors.api.objects import Object
+from kactors.api.objects import Object, core_object
 from kactors.bench.workloads.operations import (
     CreateAny,
     CreateDriver,
@@ -80,7 +80,7 @@ def namespaces(operation: CreateNamespaces) -> Iterator[Object]:
 
 def namespace(name: str) -> Object:
     """Return a namespace."""
-    return {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}
+    return core_object("Namespace", name)
 
 
 def storage_node(operation: CreateNodes, name: str) -> Object | None:

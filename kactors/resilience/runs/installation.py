@@ -10,7 +10,7 @@ import attrs
 
 from kactors.api.behaviour_annotations import PREFIX, SIMULATED_WEBHOOKS
 from kactors.api.meta import annotations_of, name_of
-from kactors.api.objects import Object, deep_copy, field, put
+from kactors.api.objects import Object, core_object, deep_copy, field, put
 from kactors.cluster.dns import node_local_dns_manifests
 from kactors.plain_text import listed, parse_seconds
 from kactors.resilience.inputs.application import why_not_application
@@ -124,10 +124,7 @@ class Installation:
             workload=(*node_local_dns_manifests(), *storage_for(objects), *objects),
             # Pods without a readiness probe are ready before they listen. Time 0 waits for them,
             # which a scenario can only do after a setup; the Namespace changes nothing.
-            setup=(
-                {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "default"}},
-                *webhooks,
-            ),
+            setup=(core_object("Namespace", "default"), *webhooks),
             setup_s=1 + max(map(self._unnoticed_start_s, self.release.workloads), default=0),
             images=self.images,
             come_up_s=_SPARE_S

@@ -10,7 +10,7 @@ from uuid import UUID  # noqa: TID251 - only for its format
 
 from kactors.api.errors import ApiError, UnknownKind
 from kactors.api.meta import name_of, namespace_of
-from kactors.api.objects import Object, deep_copy, field
+from kactors.api.objects import Object, core_object, deep_copy, field
 from kactors.api.releases import minor_of, public_registry
 from kactors.api.resource import Resource
 from kactors.api.schema.conform import conform
@@ -101,7 +101,7 @@ def _through_api_server(
 
     async def store(client: Client) -> Sequence[Object]:
         names = dict.fromkeys([namespace, *(_key_of(obj)[0] or namespace for obj in given)])
-        namespaces = [_core_object("Namespace", name) for name in names]
+        namespaces = [core_object("Namespace", name) for name in names]
         usual = [obj for obj in _usual_objects(cluster, namespace) if obj["kind"] == kind]
         for obj in (*given, *namespaces) if kind == "Namespace" else (*namespaces, *given, *usual):
             with suppress(ApiError, UnknownKind):
@@ -124,10 +124,6 @@ def _usual_objects(cluster: SimulatedCluster, namespace: str) -> Iterator[Object
     assert signing is not None, "simulated clusters have an authority"
     yield from (dns_service(), default_storage_class(DEFAULT_STORAGE_CLASS))
     for name in dict.fromkeys((namespace, "default", "kube-public", "kube-system")):
-        yield _core_object("ServiceAccount", "default", namespace=name)
-        root = _core_object("ConfigMap", "kube-root-ca.crt", namespace=name)
+        yield core_object("ServiceAccount", "default", namespace=name)
+        root = core_object("ConfigMap", "kube-root-ca.crt", namespace=name)
         yield root | {"data": {"ca.crt": signing.pem}}
-
-
-def _core_object(kind: str, name: str, **metadata: str) -> Object:
-    return {"apiVersion": "v1", "kind": kind, "metadata": {"name": name, **metadata}}

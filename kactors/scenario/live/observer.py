@@ -4,7 +4,7 @@
 apiservers update it; other threads may read it.
 """
 
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection
 from functools import partial
 from math import inf
 from typing import Any, Final
@@ -23,7 +23,7 @@ from kactors.cluster.live.events import Seen
 from kactors.cluster.observer import RunningContainer
 from kactors.runtime import open_nursery
 from kactors.runtime.clock import NANOSECONDS
-from kactors.scenario.runner.ground_truth import SIGNS_OF_LIFE, Change, Contradiction, Name
+from kactors.scenario.runner.ground_truth import SIGNS_OF_LIFE, Change, Name, StoredObjects
 from kactors.transport.envelope import Address
 
 _SYSTEM: Final = "kube-system"
@@ -39,7 +39,7 @@ _RESOURCES: Final = (
 )  # fmt: skip
 
 
-class LiveTruth:
+class LiveTruth(StoredObjects):
     """Watches all objects; see the module.
 
     Args:
@@ -47,37 +47,15 @@ class LiveTruth:
     """
 
     def __init__(self, now_ns: Callable[[], int]) -> None:
-        self.revision = 1
-        self.writes = 0
-        self.contradictions: list[Contradiction] = []
-        self.on_change: list[Callable[[Change], None]] = []
-        self._now_ns = now_ns
-        self._objects: dict[str, dict[Name, Object]] = {name: {} for name in _RESOURCES}
-        self._changed = dict.fromkeys(_RESOURCES, 0)
+        super().__init__(_RESOURCES, now_ns)
 
     def objects(self, resource: str) -> dict[Name, Object]:
         """Return the present objects of a resource. Raises: `KeyError`."""
         return self._objects[resource].copy()
 
-    def get(self, resource: str, namespace: str, name: str) -> Object | None:
-        """Return one object; ``None`` if it does not exist."""
-        return self._objects[resource].get((namespace, name))
-
-    def changed(self, resource: str) -> int:
-        """Return the revision at which an object of a resource changed last."""
-        return self._changed[resource]
-
-    def in_namespace(self, resource: str, namespace: str) -> Iterator[Object]:
-        """Return the objects of a namespace."""
-        return (obj for name, obj in self.objects(resource).items() if name[0] == namespace)
-
     def resources(self) -> tuple[Resource, ...]:
         """Return all watched resources."""
         return tuple(resource for resource in REGISTRY if resource.plural in self._objects)
-
-    def names(self) -> tuple[str, ...]:
-        """Return the names of all watched resources."""
-        return tuple(self._objects)
 
     async def follow(self, informers: SharedInformerFactory, named: Collection[str] = ()) -> None:
         """Start to watch the usual resources and the named ones; return when they were read."""

@@ -9,7 +9,7 @@ Source: etcd's robustness tests validate watches by replaying persisted requests
 """
 
 from collections import OrderedDict
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from typing import Final
 
@@ -69,13 +69,8 @@ class Contradiction:
     text: str
 
 
-class GroundTruth:
-    """The stored objects of a cluster, from the member with the latest revision.
-
-    Create it before the cluster runs.
-
-    Custom resources are followed from their definition on; if their plural is already in use, by a
-    name with their group, such as ``jobs.batch.volcano.sh``.
+class StoredObjects:
+    """The objects of a simulated or a live cluster, which a subclass keeps up to date.
 
     Attributes:
         revision: the revision of the latest change.
@@ -84,27 +79,14 @@ class GroundTruth:
         on_change: called with each change of an object, in order, when it is first applied.
     """
 
-    def __init__(self, cluster: SimulatedCluster) -> None:
+    def __init__(self, resources: Iterable[str], now_ns: Callable[[], int]) -> None:
         self.revision = 1
         self.writes = 0
         self.contradictions: list[Contradiction] = []
         self.on_change: list[Callable[[Change], None]] = []
-        kernel = cluster.world.simulation.kernel
-        self._now_ns: Callable[[], int] = lambda: kernel.now_ns
-        self._prefixes: dict[bytes, Resource] = {
-            prefix_of(resource): resource for resource in REGISTRY
-        }
-        self._objects: dict[str, dict[Name, Object]] = {
-            resource.plural: {} for resource in REGISTRY
-        }
-        self._qualified: dict[bytes, str] = {}  # such names by prefix
-        #: The value written to each key at each revision; none for a deletion.
-        self._written: OrderedDict[tuple[int, bytes], bytes | None] = OrderedDict()
-        self._places: dict[str, tuple[object, int]] = {}
-        self._changed: dict[str, int] = dict.fromkeys(self._objects, 0)
-        cluster.observer.on_made.append(self._on_actor_created)
-
-    # -- reading -------------------------------------------------------------------------
+        self._now_ns = now_ns
+        self._objects: dict[str, dict[Name, Object]] = {name: {} for name in resources}
+        self._changed = dict.fromkeys(self._objects, 0)
 
     def objects(self, resource: str) -> dict[Name, Object]:
         """Return the objects of a resource by namespace and name, which must not be changed.
@@ -128,9 +110,37 @@ class GroundTruth:
 
     def in_namespace(self, resource: str, namespace: str) -> Iterator[Object]:
         """Yield the objects of a namespace."""
-        for (its_namespace, _), obj in self._objects[resource].items():
+        for (its_namespace, _), obj in self.objects(resource).items():
             if its_namespace == namespace:
                 yield obj
+
+    def names(self) -> tuple[str, ...]:
+        """Return the names of all resources, as `objects` takes them."""
+        return tuple(self._objects)
+
+
+class GroundTruth(StoredObjects):
+    """The stored objects of a cluster, from the member with the latest revision.
+
+    Create it before the cluster runs.
+
+    Custom resources are followed from their definition on; if their plural is already in use, by a
+    name with their group, such as ``jobs.batch.volcano.sh``.
+    """
+
+    def __init__(self, cluster: SimulatedCluster) -> None:
+        kernel = cluster.world.simulation.kernel
+        super().__init__((resource.plural for resource in REGISTRY), lambda: kernel.now_ns)
+        self._prefixes: dict[bytes, Resource] = {
+            prefix_of(resource): resource for resource in REGISTRY
+        }
+        self._qualified: dict[bytes, str] = {}  # such names by prefix
+        #: The value written to each key at each revision; none for a deletion.
+        self._written: OrderedDict[tuple[int, bytes], bytes | None] = OrderedDict()
+        self._places: dict[str, tuple[object, int]] = {}
+        cluster.observer.on_made.append(self._on_actor_created)
+
+    # -- reading -------------------------------------------------------------------------
 
     def resources(self) -> tuple[Resource, ...]:
         """Return all resources that are known by their plural, custom ones last."""
@@ -140,10 +150,6 @@ class GroundTruth:
         """Return the resource with one of the `names`."""
         kinds = self._prefixes.items()
         return next(kind for key, kind in kinds if self._qualified.get(key, kind.plural) == name)
-
-    def names(self) -> tuple[str, ...]:
-        """Return the names of all resources, as `objects` takes them."""
-        return tuple(self._objects)
 
     # -- following -----------------------------------------------------------------------
 

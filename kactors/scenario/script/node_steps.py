@@ -1,17 +1,12 @@
 """Steps that concern several nodes."""
 
-from collections.abc import Iterable
-
 import attrs
 
 from kactors import classes
 from kactors.client.rest import Client
+from kactors.faults.checks import name_tuple
 from kactors.scenario.runner.view import View
 from kactors.scenario.script.steps import Drain, Step, Uncordon
-
-
-def _name_tuple(names: str | Iterable[str]) -> tuple[str, ...]:
-    return (names,) if isinstance(names, str) else tuple(names)
 
 
 @classes.frozen(repr=False)
@@ -24,7 +19,7 @@ class DrainInTurn(Step):
         nodes: the nodes, in their order.
     """
 
-    nodes: tuple[str, ...] = attrs.field(converter=_name_tuple)
+    nodes: tuple[str, ...] = attrs.field(converter=name_tuple)
 
     @property
     def summary(self) -> str:

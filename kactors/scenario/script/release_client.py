@@ -9,7 +9,7 @@ import attrs
 from kactors import classes
 from kactors.api.errors import AlreadyExists, ApiError, Invalid, NotFound, UnknownKind
 from kactors.api.meta import generation_of, is_true, name_of, namespace_of, revision_of
-from kactors.api.objects import Object, field
+from kactors.api.objects import Object, core_object, field
 from kactors.api.registry import REGISTRY
 from kactors.client.errors import Unavailable
 from kactors.client.rest import Client
@@ -96,8 +96,7 @@ class ReleaseClient:
     async def prepare(self) -> None:
         """Create the Namespaces and the CRDs, which any other object may need."""
         for name in dict.fromkeys(filter(None, map(namespace_of, self.manifests))):
-            namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}
-            await ensure_exists(self.client, namespace)
+            await ensure_exists(self.client, core_object("Namespace", name))
         for obj in self.manifests:
             if obj["kind"] == "CustomResourceDefinition" and not phases_of(obj):
                 await self.write(obj, self.action)

@@ -5,7 +5,7 @@ are used with which weights, how many faults there are and how strong, and which
 extreme values. The result is an ordinary plan, which can be printed, replayed and shrunk.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from difflib import get_close_matches
 from functools import cache
 from typing import TYPE_CHECKING, Any, Final
@@ -20,7 +20,7 @@ from kactors.cluster.errors import InvalidTopology
 from kactors.cluster.knobs import KNOBS
 from kactors.cluster.plan import Blueprint
 from kactors.cluster.topology import Topology
-from kactors.faults.checks import as_call
+from kactors.faults.checks import as_call, name_tuple
 from kactors.faults.fault import Fault
 from kactors.faults.host import Bounce, Pause, Restart
 from kactors.faults.names import name_of, present_name
@@ -84,10 +84,6 @@ def storm_fault_names() -> tuple[str, ...]:
     return (*_patterns(), OUTAGE, MEMBER_FAULT)
 
 
-def _name_tuple(names: Iterable[str]) -> tuple[str, ...]:
-    return (names,) if isinstance(names, str) else tuple(names)
-
-
 @classes.frozen(repr=False)
 class Storm:
     """Random faults and settings, drawn from the seed of each run.
@@ -102,7 +98,7 @@ class Storm:
         knobs: whether settings of the components are randomized, too.
     """
 
-    patterns: tuple[str, ...] = attrs.field(factory=_usual_patterns, converter=_name_tuple)
+    patterns: tuple[str, ...] = attrs.field(factory=_usual_patterns, converter=name_tuple)
     most: int = attrs.field(default=24, kw_only=True)
     knobs: bool = attrs.field(default=True, kw_only=True)
 

@@ -9,7 +9,7 @@ from typing import Any, Final
 import attrs
 
 from kactors.errors import KactorsError
-from kactors.faults.checks import as_tuple
+from kactors.faults.checks import as_tuple, name_tuple
 from kactors.faults.names import present_name
 from kactors.faults.vocabulary import VOCABULARY
 from kactors.runtime.user_modules import run_file
@@ -70,11 +70,6 @@ def _commands_as_tuples(members: Any) -> Any:
     }
 
 
-def _names_as_tuple(names: Any) -> Any:
-    """Convert one name, or several, to a tuple."""
-    return (names,) if isinstance(names, str) else tuple(names)
-
-
 @attrs.frozen(kw_only=True)
 class Store:
     """A replicated store.
@@ -104,12 +99,12 @@ class Store:
     members: Mapping[str, tuple[str, ...]] = attrs.field(converter=_commands_as_tuples)
     client: Callable[[str], Any]
     promise: str = "linearizable"
-    faults: tuple[str, ...] = attrs.field(default=FAULTS, converter=_names_as_tuple)
+    faults: tuple[str, ...] = attrs.field(default=FAULTS, converter=name_tuple)
     start: float = 5.0
     recovery: float = 30.0
     environment: Mapping[str, str] = attrs.field(factory=dict)
-    operations: tuple[str, ...] = attrs.field(default=(), converter=_names_as_tuple)
-    spares: tuple[str, ...] = attrs.field(default=(), converter=_names_as_tuple)
+    operations: tuple[str, ...] = attrs.field(default=(), converter=name_tuple)
+    spares: tuple[str, ...] = attrs.field(default=(), converter=name_tuple)
     may_exit: bool = True
 
     def __attrs_post_init__(self) -> None:
