@@ -313,7 +313,8 @@ def as_markdown() -> str:
                 cells += ["<br>".join(parameters), f"`{entry.example}`"]
             else:
                 cells.append(entry.text)
-            lines.append(f"| {' | '.join(map(_escape_table_cell, cells))} |")
+            escaped = (cell.replace("|", "\\|") for cell in cells)
+            lines.append(f"| {' | '.join(escaped)} |")
         lines.append("")
     return "\n".join(lines)
 
@@ -328,7 +329,3 @@ def _recurring_phrases(topic: str) -> dict[str, str]:
         if count >= _RECURRING_MIN:
             recurring.setdefault(name, text)
     return recurring
-
-
-def _escape_table_cell(text: str) -> str:
-    return text.replace("|", "\\|")

@@ -55,7 +55,8 @@ def draw_report(
     held = f"{len(groups)} workloads" if len(groups) != 1 else results[0].workload.title
     facts = "".join(tag("p", escape(it), class_="facts") for it in figures.explanations(results))
     drawn = "".join(line for group in groups for line in _draw_workload(group, earlier))
-    keys = [key(look, text) for look, text in _KEYS.items() if _has_shapes(drawn, look)]
+    # Users' text cannot look like an attribute, because its quotation marks are escaped.
+    keys = [key(look, text) for look, text in _KEYS.items() if f'class="{look}"' in drawn]
     return CAMPAIGN_PAGE.substitute(
         verdict_parts(held, facts, problems, complete=complete),
         title=escape(f"kactors bench scheduler: {held}"),
@@ -79,11 +80,6 @@ def verdict_parts(
         "head": tag("header", head + facts, class_=look),
         "failures": wrong and tag("ol", wrong, class_="violations"),
     }
-
-
-def _has_shapes(markup: str, look: str) -> bool:
-    # Users' text cannot look like this, because its quotation marks are escaped.
-    return f'class="{look}"' in markup
 
 
 def _draw_workload(results: Sequence[Rounds], earlier: Earlier) -> Iterator[str]:
