@@ -7,6 +7,7 @@ import signal
 from collections.abc import Awaitable, Callable
 from inspect import isawaitable
 from math import inf
+from os import PathLike
 from threading import current_thread, main_thread  # noqa: TID251 - live-only module
 from types import FrameType, TracebackType
 from typing import TYPE_CHECKING, Any, Final, Self, TypeVar, TypeVarTuple
@@ -209,6 +210,8 @@ class LiveWorld:
             zone: the failure domain it belongs to.
             disk: real files, such as `kactors.storage.live_disk.LiveDisk`.
         """
+        if isinstance(disk, str | PathLike):
+            raise PolicyError(f"disk is a path: give kactors.replication.LiveDisk({str(disk)!r})")
         machine = self.live.add_host(name, zone=zone, disk=disk)
         # Other hosts must be able to distinguish this life from that of an earlier process.
         machine.incarnation = machine.clock.wall_ns() // MILLISECOND

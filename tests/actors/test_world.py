@@ -5,7 +5,8 @@ from contextlib import suppress
 
 import pytest
 
-from kactors.actors import Actor, RestartPolicy, World
+from kactors.actors import Actor, LiveWorld, RestartPolicy, World
+from kactors.actors.errors import PolicyError
 from kactors.actors.system import System
 from kactors.evidence.digest import Digest
 from kactors.programs import ProgramError
@@ -172,3 +173,9 @@ def test_the_cleanup_of_a_crashed_host_deletes_no_file(has_loop: bool, own_call:
 
         assert drive(disk.list()) == ("lock",)
         assert not deletions
+
+
+def test_a_path_is_refused_as_the_disk_of_a_live_host(tmp_path):
+    for path in (tmp_path, str(tmp_path)):
+        with pytest.raises(PolicyError, match="LiveDisk"):
+            LiveWorld().add_host("a", disk=path)
