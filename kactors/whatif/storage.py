@@ -105,8 +105,8 @@ def pods_with_attached_disks(dump: Dump, pods: Iterable[Object]) -> set[str]:
 
 def free_devices(core: SchedulerCore, pod: Object) -> list[Object]:
     """End a pod's reservations, and deallocate unused claims; return its claims as they were."""
-    found = (core.view.get("ResourceClaim", namespace_of(pod), name) for name in used_claims(pod))
-    claims = [claim for claim in found if claim and field(claim, "status", "reservedFor")]
+    used = (core.view.get("ResourceClaim", namespace_of(pod), name) for name in used_claims(pod))
+    claims = [claim for claim in used if claim and field(claim, "status", "reservedFor")]
     for claim in claims:
         users = [user for user in claim["status"]["reservedFor"] if user.get("uid") != uid_of(pod)]
         freed = replaced(claim, users, "status", "reservedFor") if users else deallocated(claim)
