@@ -176,6 +176,13 @@ def test_a_setting_shows_the_form_of_a_value_as_the_default_does(chart):
 
 
 @pytest.mark.slow
+def test_a_value_for_the_type_alone_replaces_recreate(chart):
+    strategy = {"strategy": {"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": 0}}}
+    values, _ = find(*search_in(chart, "server.strategyType=Recreate"), strategy)
+    assert values == {"server": {"strategyType": "RollingUpdate"}}
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("setting", "spare", "rule"),
     [

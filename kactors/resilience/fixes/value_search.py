@@ -81,7 +81,7 @@ def patch_goals(change: Change, before: Release, after: Release) -> Iterator[Goa
     for path, patch in fields:
         old, new = (_field_in(release, target, path) for release in (before, after))
         wanted = patch if isinstance(patch, dict) else new  # a list of values replaces the whole
-        needed = wanted if old is not None else _essence_of(path[-1], wanted)
+        needed = _essence_of(path[-1], wanted, old)
         given = False if patch is False else wanted  # the API server may omit a false field
         guesses = [(_NAMES.get(path[-1], re.escape(path[-1])), given)]
         guesses += [(f"^{re.escape(key[-1])}", part) for key, part in _keys_of(wanted)]
@@ -89,8 +89,12 @@ def patch_goals(change: Change, before: Release, after: Release) -> Iterator[Goa
             yield Goal([change.document], guesses, partial(_has, target, path, needed))
 
 
-def _essence_of(name: str, wanted: Any) -> Any:
-    """Return the part of a new field that matters; a chart knows its probes and labels best."""
+def _essence_of(name: str, wanted: Any, old: Any) -> Any:
+    """Return the part of a change that matters; a chart knows its probes and labels best."""
+    if name == "strategy" and old == {"type": "Recreate"}:  # many charts offer only the type
+        return {"type": wanted["type"]}
+    if old is not None:
+        return wanted
     if name == "topologySpreadConstraints":
         return [{"topologyKey": constraint["topologyKey"]} for constraint in wanted]
     return {} if name == "readinessProbe" else wanted
