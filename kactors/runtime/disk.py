@@ -114,6 +114,6 @@ class NoDisk:
 
     def __getattr__(self, name: str) -> Any:
         raise RuntimeInterfaceError(
-            f"the host has no disk for {name!r}: give it one with add_host(disk=LiveDisk(path)), "
-            "from kactors.replication"
+            f"the host has no disk for {name!r}: give it one with add_host(disk=...); in real "
+            "time, that is a kactors.replication.LiveDisk"
         )

@@ -319,11 +319,16 @@ async def _set_unschedulable(client: Client, node: str, *, unschedulable: bool) 
     await client.resource("nodes").patch(node, patch, field_manager=_KUBECTL)
 
 
+def _check_node_name(_step: Step, _field: object, node: object) -> None:
+    if str(node).startswith("@"):
+        raise InvalidScenario(f"only faults can aim at {node!r}: give a node's name, such as n1")
+
+
 @classes.frozen(repr=False)
 class _OfNode(Step):
     """A step for one node."""
 
-    node: str
+    node: str = attrs.field(validator=_check_node_name)
 
     def unmatched(self, view: View) -> str:
         """Describe a node that has never existed."""

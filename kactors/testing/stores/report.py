@@ -5,6 +5,7 @@ from typing import Any, Final
 import attrs
 
 from kactors.evidence.verdict import Judgement
+from kactors.plain_text import counted
 from kactors.search.campaign import Campaign
 from kactors.search.runner import Runner
 from kactors.search.subject_hunt import untested_faults, verdict_text
@@ -73,7 +74,7 @@ def failure_lines(outcome: StoreOutcome) -> list[str]:
     """Return the faults and the operations of a failing run."""
     schedule = outcome.schedule
     lines = [f"Also: {text}" for text in outcome.further.values()]
-    lines += ["", f"Faults, with {schedule.clients} clients:"]
+    lines += ["", f"Faults, with {counted(schedule.clients, 'client')}:"]
     lines += [f"  {fault!r}" for fault in schedule.plan] or ["  none"]
     if schedule.steps:
         lines += ["Operations:", *(f"  {step}" for step in schedule.steps)]

@@ -43,7 +43,7 @@ def sweep(
     engine: str = "",
     replay: str | None = None,
 ) -> SweepResult | None:
-    """Run a test with each fault at each point where it can matter; see docs/tutorial/services.md.
+    """Run a test with each fault at each point where it can matter; see docs/reference/testing.md.
 
     The workload and the check run on the host ``client``, which never crashes. They may be
     coroutine functions or block, and get the ``world`` and the host's actor ``system`` if they have

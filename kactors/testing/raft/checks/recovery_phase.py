@@ -10,7 +10,7 @@ faults within it end, while the others remain. Within a deadline:
 * and no member campaigns, if heartbeats are not as rare as elections.
 
 Source: two phases as in TigerBeetle's simulator; the bugs that only this finds are those
-that Raft's safety properties permit (raft.md, mutants 19 to 24, 29 and 37).
+that Raft's safety properties permit (tests/mutants/README.md, rows 19 to 24, 29 and 37).
 """
 
 from collections.abc import Callable, Sequence
