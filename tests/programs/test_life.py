@@ -301,3 +301,24 @@ def test_a_redirection_in_a_command_gives_a_warning(tmp_path):
     (script := tmp_path / "empty.py").touch()
     with pytest.warns(UserWarning, match="gets > as an argument"), World() as world:
         world.add_host("a").run_program(f"python {script} > log")
+
+
+def test_tasks_on_a_standard_loop_end_with_their_process(world, caplog):
+    loops = []
+
+    async def serve():
+        try:
+            await asyncio.sleep(10)
+        finally:
+            loops.append(type(asyncio.get_running_loop()))
+
+    def main():
+        with asyncio.Runner(loop_factory=asyncio.SelectorEventLoop) as runner:
+            runner.run(serve())
+
+    program = world.hosts["a"].run_program(main)
+    world.run_for(1)
+    program.signal(signal.SIGKILL)
+    world.run_for(1)
+
+    assert (loops, caplog.text) == ([asyncio.SelectorEventLoop], "")

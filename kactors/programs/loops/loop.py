@@ -240,6 +240,13 @@ class ProgramTask(asyncio.Task[Any]):
         return False
 
 
+def close_standard_loop(loop: Any, run: Callable[[Callable[[], None]], None]) -> None:
+    """Close the remaining coroutines that a killed program has on a loop of asyncio's own class."""
+    loop._check_closed = loop.call_exception_handler = lambda *_: None  # as in `ProgramLoop`
+    for task in asyncio.all_tasks(loop):
+        run(partial(_close_coroutine, task))
+
+
 def _close_coroutine(task: Any) -> None:
     """Close the coroutine of a killed program."""
     task._log_destroy_pending = False

@@ -6,6 +6,7 @@ import os
 import signal
 import threading
 import weakref
+from asyncio.selector_events import BaseSelectorEventLoop
 from collections.abc import Callable, Iterator
 from functools import partial, wraps
 from operator import index
@@ -28,6 +29,7 @@ _open: Final[Any] = io.open
 _register: Final[Any] = atexit.register
 _register_before_threads: Final[Any] = threading._register_atexit  # type: ignore[attr-defined]  # private
 _init_finalizer: Final[Any] = weakref.finalize.__init__
+_init_loop: Final[Any] = BaseSelectorEventLoop.__init__
 
 
 def unless_killed(original: Any, simulated: Callable[..., Any]) -> Any:
@@ -89,6 +91,12 @@ def _new_finalizer(thread: "ProgramThread", finalizer: Any, /, *args: Any, **opt
     interpreter.finalizers.append(finalizer)
 
 
+def _new_loop(thread: "ProgramThread", loop: Any, /, *arguments: Any, **options: Any) -> None:
+    """Note a loop that bypasses the policy, as uvicorn's does, so that its tasks get closed."""
+    _init_loop(loop, *arguments, **options)
+    thread.process.standard_loops[loop] = None
+
+
 def _simulated_open(thread: "ProgramThread", file: Any, *rest: Any, **options: Any) -> Any:
     opened = _open(thread.process.files.real(file), *rest, **options)
     if isinstance(file, int):
@@ -109,6 +117,7 @@ def replacements() -> Iterator[Replacement]:
     # The first finalizer registers the exit function for all, which must not be a program's.
     weakref.finalize(replacements, int).detach()
     yield from replacements_in(weakref.finalize, {"__init__": _new_finalizer})
+    yield from replacements_in(BaseSelectorEventLoop, {"__init__": _new_loop})
     yield from replacements_in(os, {"_exit": _exit, "abort": _abort}, unless_killed)
     yield from replacements_in(threading, {"_register_atexit": _before_threads})
     yield from replacements_in(

@@ -11,11 +11,13 @@ import warnings
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, nullcontext
 from typing import TYPE_CHECKING, Any, NoReturn, Protocol
+from weakref import WeakKeyDictionary
 
 from kactors.programs.current import current
 from kactors.programs.files.open_files import OpenFiles
 from kactors.programs.imports.module_space import ModuleSpace, leave
 from kactors.programs.imports.modules import ModuleGlobals
+from kactors.programs.loops.loop import ProgramLoop, close_standard_loop
 from kactors.programs.network.sockets import Sockets
 from kactors.programs.processes.background_errors import BackgroundErrors
 from kactors.programs.processes.interpreter import Interpreter
@@ -26,7 +28,6 @@ from kactors.runtime import sleep
 from kactors.runtime.clock import NANOSECONDS
 
 if TYPE_CHECKING:
-    from kactors.programs.loops.loop import ProgramLoop
     from kactors.programs.processes.output import Output
     from kactors.runtime.sim import SimHost
     from kactors.transport.streams.sim.tcp_stack import TcpStack
@@ -129,6 +130,7 @@ class Process:
         dead: True if it was killed; then nothing that its code does has an effect.
         holder: the only thread that may run, during its `ProgramThread.hold_process`.
         loops: the event loops that it has created.
+        standard_loops: those of `asyncio.SelectorEventLoop`, which are not among ``loops``.
         random: the stream of chance from which all its random numbers come.
         seeds: the stream for the seeds of generators that its code creates; `random` by default.
         signals: its handlers of signals, and the signals that are pending.
@@ -155,6 +157,7 @@ class Process:
         self.dead = False
         self.holder: ProgramThread | None = None
         self.loops: list[ProgramLoop] = []
+        self.standard_loops = WeakKeyDictionary[asyncio.AbstractEventLoop, None]()
         self.random = self.seeds = host.random("program", name, life)
         self.signals = Signals(self)
         self.status: int | None = None
@@ -282,6 +285,8 @@ class Process:
                 thread.kill()
             self._threads.clear()
             self.close_loops()
+            for loop in tuple(self.standard_loops):
+                close_standard_loop(loop, self._clean_up)
             self.globals.space.end()
             # Later, finalizers would run on the real machine, whenever Python collects. Their
             # thread is never started, because no stack may be left in the middle of a collection.
