@@ -86,16 +86,17 @@ class Limits:
         def look(frame: FrameType | None) -> None:
             is_over = self.left_s < overdrawn_s
             if is_over and is_switching(frame):
-                signal.setitimer(signal.ITIMER_REAL, _SOON_S)
+                signal.setitimer(signal.ITIMER_REAL, _SOON_S, _LOOK_S)
                 return
-            signal.setitimer(signal.ITIMER_REAL, _AGAIN_S if is_over else _LOOK_S)
+            signal.setitimer(signal.ITIMER_REAL, _AGAIN_S if is_over else _LOOK_S, _LOOK_S)
             if is_over:
                 interrupter.interrupt(TimeUp(), frame)
 
         handler = signal.signal(
             signal.SIGALRM, lambda _, frame: outside_of_programs(lambda: look(frame))
         )
-        timer = signal.setitimer(signal.ITIMER_REAL, _LOOK_S)
+        # With an interval, because `setitimer` is ignored while a program is being killed.
+        timer = signal.setitimer(signal.ITIMER_REAL, _LOOK_S, _LOOK_S)
         try:
             yield
         finally:

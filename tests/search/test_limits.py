@@ -96,3 +96,10 @@ def test_no_limit_is_raised_while_a_program_is_being_entered_or_left(monkeypatch
         world.run_for(1.0)
 
     assert seen == {"switch": True, "own": False}
+
+
+def test_the_timer_repeats_because_a_look_during_a_kill_cannot_set_it():
+    with Limits(until=1e12).enforced():
+        assert signal.getitimer(signal.ITIMER_REAL)[1] > 0
+        signal.raise_signal(signal.SIGALRM)
+        assert signal.getitimer(signal.ITIMER_REAL)[1] > 0
