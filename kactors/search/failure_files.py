@@ -19,12 +19,14 @@ if TYPE_CHECKING:
 _LONGEST: Final = 60
 
 
-def file_name(scenario: str, seed: int, signature: str) -> str:
+def file_name(scenario: str, seed: int | str, signature: str) -> str:
     """Return the name of a failure's files, without a suffix."""
     slug = slug_of(signature.lower())
     if len(slug) > _LONGEST:  # a signature names the checker first, and the symptom last
         digest = sha256(signature.encode()).hexdigest()[:6]
-        slug = f"{slug[: _LONGEST // 2]}_{slug[-_LONGEST // 2 :]}_{digest}"
+        first_words = slug[: _LONGEST // 2 + 1].rsplit("_", 1)[0]
+        last_words = slug[-_LONGEST // 2 - 1 :].split("_", 1)[-1]
+        slug = f"{first_words}_{last_words}_{digest}"
     return f"{slug_of(scenario)}_{seed}_{slug}"
 
 

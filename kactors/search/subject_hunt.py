@@ -172,7 +172,8 @@ class SubjectHunt:
         schedule = run.outcome.schedule
         with suppress(TypeError):  # of which `_save` warns
             text = source_text(self.source, schedule, run.signature, run.text)
-            if file := files.write_text(f"{self._name()}_{self.seed}_{run.seed}.json", text):
+            name = f"{self._name()}_{self.seed}_{_label(run.seed)}.json"
+            if file := files.write_text(name, text):
                 for failure in failures:
                     failure.commands[run.seed] = shell_command("kactors", "replay", file)
 
@@ -197,7 +198,7 @@ class SubjectHunt:
         if self.keep_going or (
             other and other.fields.get("signature") != signature and not self._is_own(other)
         ):
-            name = file_name(self._name(), number, signature)
+            name = file_name(self._name(), _label(number), signature)
         key = signature if self.keep_going else ""
         earlier = self._saved.get(key)
         try:
@@ -212,6 +213,11 @@ class SubjectHunt:
             earlier.file.unlink(missing_ok=True)
         self._saved[key] = FailedSchedule(number, schedule, outcome, file)
         return self._saved[key]
+
+
+def _label(number: int) -> str:
+    """Return a schedule's number for a file name; the checks before a series have negative ones."""
+    return f"check_{-number}" if number < 0 else str(number)
 
 
 def run_alone(subject: Subject[Any, Any], schedule: Any, number: int = 0) -> tuple[Campaign, Any]:

@@ -42,6 +42,11 @@ def test_long_signatures_that_differ_at_their_end_have_two_names() -> None:
     assert file_name("zone-loss", 1, "goal: Up!") == "zone_loss_1_goal_up"
 
 
+def test_a_long_signature_is_cut_between_words() -> None:
+    name = file_name("a", 1, "durability: a vote that a member has sent survives its restart")
+    assert name.startswith("a_1_durability_a_vote_that_a_has_sent_survives_its_restart_")
+
+
 def test_a_folder_that_cannot_be_written_costs_one_warning(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -138,6 +138,8 @@ def test_a_hunt_can_keep_going_after_a_failed_first_check() -> None:
     _, body = hunted(Unsaved, "--keep-going", "--runs", "2", "--no-shrink")
 
     assert body["schedules"] == 3
+    assert "_check_" in Path(body["file"]).name
+    assert not list(Path().rglob("*_-*.json"))
 
 
 class Fickle(Plain):  # type: ignore[misc]
