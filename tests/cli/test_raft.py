@@ -102,6 +102,7 @@ def test_faults_that_were_never_felt_are_named() -> None:
 
     assert result.exit_code == 3
     assert "never had an effect, so they were not tested: " in result.stdout.splitlines()[1]
+    assert "not counting setup, shrinking and explanations" in result.stdout
 
 
 @pytest.mark.slow

@@ -31,6 +31,7 @@ from kactors.testing.raft.hosted.state import (
     follow,
     named_role,
     plain_name,
+    plain_number,
     role_key,
     vote_key,
 )
@@ -175,7 +176,8 @@ class _SurveyWorld(HostedWorld):
     def _sample(self, life: Life) -> Sample:
         assert life.glue is not None, "the member has started"
         pointers, sample = life.glue.pointers, {}
-        found = [(part, path) for part, path in candidates(life.node) if part not in pointers]
+        given = {*pointers, "role_value"} if "role" in pointers else {*pointers}
+        found = [(part, path) for part, path in candidates(life.node) if part not in given]
         for part, path in [*((part, None) for part in pointers if pointers[part]), *found]:
             try:
                 value = part == "compaction" or follow(life.node, path or pointers[part])
@@ -211,7 +213,8 @@ def _noticing(world: WorldT) -> Iterator[WorldT]:
 def _copy(part: str, value: Any) -> Any:
     if part == "log":
         return entries_of(value)
-    return {"role": role_key, "vote": vote_key}.get(part, lambda same: same)(value)
+    keys = {"role": role_key, "role_value": role_key, "vote": vote_key}
+    return keys.get(part, plain_number)(value)
 
 
 def learn_imports(implementation: "HostedRaft") -> None:
@@ -335,6 +338,7 @@ def _layout_of(samples: Sequence[Sample], latest: Sequence[Sample]) -> Layout:
             if column[0] in ("True", "False") and (flags := _columns(latest, "candidacy")):
                 paths["candidacy"] = next(iter(flags))
             break
+    paths |= {} if "role" in paths else _role_by_values(samples, latest)
     terms = _columns(latest, "term").get(paths.get("term", ()), [None])
     shape, other_logs = None, []
     # The log that the protocol works on may lie deeper than a copy, such as a cache of the disk.
@@ -368,6 +372,15 @@ def _layout_of(samples: Sequence[Sample], latest: Sequence[Sample]) -> Layout:
         first_index=(first_value("first_index", None) or 0) if "first_index" in paths else 0,
         other_logs=tuple(other_logs),
     )  # fmt: skip
+
+
+def _role_by_values(samples: Sequence[Sample], latest: Sequence[Sample]) -> dict[str, Path | None]:
+    """Return the path of a role with any name; unlike a setting, it has to show an election."""
+    for path, column in _columns(latest, "role_value").items():
+        at_first = (one.get(("role_value", path), "") for one in samples[: len(latest)])
+        if _rank(column) == 0 and Role.LEADER not in map(named_role, at_first):
+            return {"role": path}
+    return {}
 
 
 def _rank(column: list[str]) -> int:

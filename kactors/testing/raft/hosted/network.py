@@ -180,6 +180,11 @@ class HostedNetwork(Network):
             effect.felt = effect.felt or self._rules.felt(owner) > 0
             self._rules.clear(owner)
 
+    def note_effects(self) -> None:
+        """Mark the faults that have affected a connection, including those that still last."""
+        for effect, owner in self._effects.items():
+            effect.felt = effect.felt or self._rules.felt(owner) > 0
+
     def cut(self, effect: Effect, pairs: Iterable[tuple[int, int]]) -> None:
         """Lose all packets on these links until `mend`."""
         links = list(pairs)

@@ -1,14 +1,15 @@
 """Reads the role, term, vote, log and commit index of a member, wherever it keeps them."""
 
 import re
-from collections import deque
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections import UserList, deque
+from collections.abc import Callable, Iterator, Mapping, Sequence, Sized
 from contextlib import suppress
 from copy import copy
 from enum import Enum
 from functools import cache, lru_cache
 from inspect import isroutine
 from itertools import pairwise
+from numbers import Integral
 from operator import attrgetter, is_, methodcaller
 from types import ModuleType
 from typing import Any, Final, NamedTuple
@@ -39,6 +40,7 @@ _SPELLINGS: Final = {
         r"(last_?|latest_)?commit(t?ed)?(_?log)?(_?(index|idx|length|len))?"
     ),
 }
+_ROLE_NAMES: Final = frozenset(role.value for role in Role)
 _LOG_NAME: Final = re.compile(r"log|entries|journal")
 _COMPACTION_NAME: Final = re.compile(r"snapshot|compact|last_included")
 _DEPTH_MAX: Final = 4
@@ -100,6 +102,8 @@ def candidates(member: Any) -> Iterator[tuple[str, Path]]:
                 yield "log", way
             if type(value).__name__.startswith(("Follower", "Candidate", "Leader")):
                 yield "role", way
+            elif isinstance(value, str | Enum) and role_key(value).lower() in _ROLE_NAMES:
+                yield "role_value", way
             is_users = type(value).__module__.partition(".")[0] not in _LIBRARIES
             is_users |= isinstance(value, ModuleType) and is_users_module(vars(value))
             is_open = (is_users or isinstance(value, dict)) and len(way) < _DEPTH_MAX
@@ -142,7 +146,17 @@ def _is_log(value: Any) -> bool:
 
 def entries_of(log: Any) -> list[Any]:
     """Return the entries of a log; those of a dictionary with their keys, which are indexes."""
-    return sorted(log.items()) if isinstance(log, Mapping) else list(log)
+    if isinstance(log, Mapping):
+        return sorted(log.items())
+    entries = list(log.data if isinstance(log, UserList) else log)
+    # Without `__iter__`, Python begins at index 0, where `items[index - 1]` is the last entry.
+    has_extra = isinstance(log, Sized) and 0 < len(log) == len(entries) - 1
+    return entries[1:] if has_extra and entries[0] == entries[-1] else entries
+
+
+def plain_number(value: Any) -> Any:
+    """Return an integer of another class, such as numpy's, as an `int`; other values unchanged."""
+    return int(value) if not isinstance(value, int) and isinstance(value, Integral) else value
 
 
 def numbers_in(entry: Any, depth: int = 0) -> dict[Path, int]:
@@ -154,8 +168,8 @@ def numbers_in(entry: Any, depth: int = 0) -> dict[Path, int]:
     elif hasattr(entry, "SerializeToString"):
         parts = {name: getattr(entry, name) for name in ("term", "index") if hasattr(entry, name)}
     for name, value in parts.items():
-        if isinstance(value, int) and not isinstance(value, bool):
-            numbers[name,] = value
+        if isinstance(value, int | Integral) and not isinstance(value, bool):
+            numbers[name,] = int(value)
         elif not depth and not isinstance(value, str | bytes):
             numbers |= {(name, *path): inner for path, inner in numbers_in(value, 1).items()}
     return numbers
@@ -342,12 +356,12 @@ class StateReader:
             vote = vote_key(self._get("vote"))
         except (AttributeError, KeyError):  # some roles, and some new disks, have none
             vote = None
-        commit = self._get("commit_index")
+        commit = plain_number(self._get("commit_index"))
         if layout.shape is not None:
             self._read_log(layout.shape)
         return State(
             role or (Role.CANDIDATE if layout.roles else Role.FOLLOWER),
-            self._get("term") or 0,
+            plain_number(self._get("term")) or 0,
             None if vote == layout.no_vote else vote,
             0 if commit is None else commit + layout.commit_offset,
             self._dropped,
@@ -388,4 +402,4 @@ class StateReader:
                 first = numbers_in(raw[0]).get(shape.index, shape.first)
                 self._dropped = max(0, first - shape.first)
         if "first_index" in self._pointers:
-            self._dropped = (self._get("first_index") or 0) - self._layout.first_index
+            self._dropped = (plain_number(self._get("first_index")) or 0) - self._layout.first_index

@@ -160,6 +160,7 @@ class HostedWorld(World):
 
     def close(self) -> None:
         """End all programs, and report what was not checked."""
+        self.network.note_effects()
         for process in self.running:
             self.member(process.member).watch.stopped()
             process.core.forget()

@@ -159,6 +159,7 @@ def as_text(body: dict[str, Any], explanation: str, judgement: Judgement) -> str
         f"{body['schedules']:,} schedules, {body['virtual_h']:,} hours of virtual time, "
         f"{body['cpu_s']:,.1f} s of CPU time"
         + (f" ({rate:,} schedules per second)" if rate else "")
+        + ", not counting setup, shrinking and explanations"
     )
     lines.append(
         f"Client requests answered: {body['acknowledged']:,} writes, {body['served']:,} reads"

@@ -1,12 +1,15 @@
 """The first runs find the state of Rafts with common habits, and end soon if they find none."""
 
 import logging
+from collections import UserList
+from collections.abc import Sequence
 
+import attrs
 import pytest
 
-from kactors.testing.raft import Calm, Knobs, Schedule, run
+from kactors.testing.raft import Calm, Fault, Kind, Knobs, Schedule, run
 from kactors.testing.raft.adapters.load import NoImplementation
-from kactors.testing.raft.hosted.state import LogShape
+from kactors.testing.raft.hosted.state import LogShape, entries_of
 from kactors.testing.raft.hosted.world import HostedWorld
 from tests.testing.raft.hosted.variants import load_variant
 
@@ -220,3 +223,53 @@ def test_the_failures_of_a_cluster_that_is_too_small_are_not_held_against_five(
 def test_trio_is_refused_by_name(tmp_path, monkeypatch):
     with pytest.raises(NoImplementation, match="its loop is not simulated"):
         load_variant(tmp_path, monkeypatch, glue="import trio\ntrio.run(trio.sleep, 1)")
+
+
+@pytest.mark.parametrize("base", [UserList, Sequence, object])
+@pytest.mark.parametrize("entries", ["", "a", "ab", "aba"])
+def test_a_log_class_may_count_from_one(base, entries):
+    class Log(base):
+        def __init__(self):
+            self.data = list(entries)
+
+        def __len__(self):
+            return len(self.data)
+
+        def __getitem__(self, number):
+            return self.data[number - 1]
+
+    assert entries_of(Log()) == list(entries)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("glue", "path"), [("", ("office",)), ("STATE = {'role': None}", None)])
+def test_a_role_is_found_by_its_values_unless_they_are_fixed(tmp_path, monkeypatch, glue, path):
+    fixed = "    node.A, node.b = 'leader', 'leader' if address.number == 2 else 'follower'\n"
+    changes = (".role", ".office"), (STARTED, fixed + STARTED)
+
+    raft = load_variant(tmp_path, monkeypatch, *changes, glue=glue)
+
+    assert raft.layout.paths.get("role") == path
+    assert run(CALM, raft).violation is None
+
+
+@pytest.mark.slow
+def test_a_commit_index_may_be_an_integer_of_another_class(tmp_path, monkeypatch):
+    glue = """
+import numbers
+@numbers.Integral.register
+class Number:
+    def __init__(self, value): self.value = value
+    def __int__(self): return self.value
+STATE = {"commit_index": lambda node: Number(node.commit_index)}
+"""
+    outcome = run(CALM, load_variant(tmp_path, monkeypatch, glue=glue))
+
+    assert (outcome.violation, outcome.limits) == (None, ())
+
+
+@pytest.mark.slow
+def test_a_disconnection_that_outlasts_its_run_is_effective(tmp_path, monkeypatch):
+    schedule = attrs.evolve(CALM, faults=(Fault(Kind.ISOLATE, span_ms=9000),), wind_down_ms=500)
+
+    assert run(schedule, load_variant(tmp_path, monkeypatch)).tally.counts[Kind.ISOLATE].felt == 1
