@@ -322,3 +322,22 @@ def test_tasks_on_a_standard_loop_end_with_their_process(world, caplog):
     world.run_for(1)
 
     assert (loops, caplog.text) == ([asyncio.SelectorEventLoop], "")
+
+
+def test_sets_of_tasks_on_a_standard_loop_have_the_same_order_in_each_run():
+    orders = []
+
+    async def note_order():
+        tasks = [asyncio.create_task(asyncio.sleep(1)) for _ in range(20)]
+        orders.append([tasks.index(task) for task in set(tasks)])
+
+    def main():
+        with asyncio.Runner(loop_factory=asyncio.SelectorEventLoop) as runner:
+            runner.run(note_order())
+
+    for _ in range(3):
+        with World() as world:
+            world.add_host("a").run_program(main)
+            world.run_for(1)
+
+    assert orders == [orders[0]] * 3

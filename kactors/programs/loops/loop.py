@@ -243,7 +243,7 @@ class ProgramTask(asyncio.Task[Any]):
 def close_standard_loop(loop: Any, run: Callable[[Callable[[], None]], None]) -> None:
     """Close the remaining coroutines that a killed program has on a loop of asyncio's own class."""
     loop._check_closed = loop.call_exception_handler = lambda *_: None  # as in `ProgramLoop`
-    for task in asyncio.all_tasks(loop):
+    for task in sorted(asyncio.all_tasks(loop), key=hash):
         run(partial(_close_coroutine, task))
 
 

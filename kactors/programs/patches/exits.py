@@ -92,7 +92,8 @@ def _new_finalizer(thread: "ProgramThread", finalizer: Any, /, *args: Any, **opt
 
 
 def _new_loop(thread: "ProgramThread", loop: Any, /, *arguments: Any, **options: Any) -> None:
-    """Note a loop that bypasses the policy, as uvicorn's does, so that its tasks get closed."""
+    """Adopt a loop that bypasses the policy, as uvicorn's does, to number and close its tasks."""
+    loop.next_hash = thread.process.next_hash
     _init_loop(loop, *arguments, **options)
     thread.process.standard_loops[loop] = None
 
