@@ -26,7 +26,7 @@ from kactors.testing.raft.survive import warn_of
 #: Hypothesis rejects slow draws, but here a draw is worth seconds of time.
 _PATIENT = [HealthCheck.too_slow, HealthCheck.data_too_large, HealthCheck.large_base_example]
 
-#: ``ci`` takes less than three minutes, ``deep`` is for nightly runs; use them as decorators.
+#: ``ci`` is for each commit, and ``deep`` for nightly runs; use them as decorators.
 PROFILES: dict[str, settings] = {
     "quick": settings(
         max_examples=60, deadline=None, suppress_health_check=_PATIENT, database=None
