@@ -630,3 +630,16 @@ os.register_at_fork(before=file.flush)  # keeps the file beyond the end of all m
     subprocess.run([sys.executable, "-c", source], check=True, env=environment)
 
     assert Path("results").read_text() == "kept"
+
+
+@pytest.mark.parametrize("path", ["config/.", "new/.", "config/../templates"])
+def test_a_file_has_no_dot_entries(world, path):
+    def main():
+        Path("new").touch()
+        assert not os.access(path, os.F_OK)
+        for call in (os.stat, os.mkdir):
+            with pytest.raises(NotADirectoryError):
+                call(path)
+
+    on(world, "a", main)
+    main()

@@ -159,6 +159,8 @@ class HostFiles:
         done, rest, links = "", path.rstrip("/").split("/")[::-1], 0
         while rest:
             part = rest.pop()
+            if part in {".", ".."} and self._is_file(done):
+                raise os_error(errno.ENOTDIR, path)
             if part == "..":
                 done = done.rpartition("/")[0]
             elif part in {"", "."}:
@@ -171,6 +173,10 @@ class HostFiles:
             else:
                 done = f"{done}/{part}"
         return done or "/"
+
+    @on_machine()
+    def _is_file(self, path: str) -> bool:
+        return os.path.isfile(self._root + path if self.owns(path) else path)
 
     def _target_of(self, path: str) -> str:
         """Return the target of a symbolic link; an empty string for anything else."""

@@ -17,6 +17,14 @@ from kactors.programs.patches.file_calls import OF_LINKS, Call
 from kactors.storage.disk_faults import DiskOperation
 
 
+def access(call: Call, path: Any, *rest: Any, **options: Any) -> Any:
+    """Return whether a path can be used; unlike the other calls, raise no error for a bad one."""
+    try:
+        return call.pass_on(path, *rest, **options)
+    except OSError:
+        return False
+
+
 def look(call: Call, path: Any, *rest: Any, **options: Any) -> Any:
     """Implement functions such as `os.stat`."""
     return call.pass_on(path, *rest, **options)
