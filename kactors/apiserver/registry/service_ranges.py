@@ -285,7 +285,8 @@ class _Gift:
         Raises:
             InternalError: the range is exhausted.
         """
-        ranges, own_ports = self._ranges, node_ports_of(self._service)
+        # The cache of taken ports may not have seen the Service's previous version yet.
+        ranges, own_ports = self._ranges, {*node_ports_of(self._service), self._held_health_port}
         for port in ranges.ports.candidates(ranges.draw):
             if port not in own_ports and self._is_free(_port_key(port), ranges.taken_ports):
                 yield port

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from kactors.api.errors import InternalError, Invalid
@@ -384,6 +384,13 @@ specs = st.fixed_dictionaries(
 
 @settings(deadline=None)
 @given(st.lists(specs, min_size=1, max_size=6), st.integers(0, 2**16))
+@example(
+    [
+        {"type": "LoadBalancer", "ports": [], "externalTrafficPolicy": "Local"},
+        {"type": "NodePort", "ports": [{"port": 1, "protocol": "TCP"}]},
+    ],
+    0,
+)
 def test_what_is_taken_is_what_is_held(history: list[Object], drawn: int) -> None:
     """After any changes of a Service, the keys added and removed add up to those it has."""
     ranges = ServiceRanges(AddressRange("10.0.0.0/24"), PortRange(), lambda below: drawn % below)
