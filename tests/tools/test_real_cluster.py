@@ -120,7 +120,7 @@ def test_calls_are_lost_after_refused_connections_but_not_after_silence(name, lo
             "Ready=Unknown",
             marks=pytest.mark.nightly,
         ),
-        pytest.param("b-drain", "timing.scale", 5, "is ready", marks=pytest.mark.nightly),
+        pytest.param("b-drain", "timing.scale", 10, "is ready", marks=pytest.mark.nightly),
     ],
 )
 def test_the_comparison_objects_to_a_changed_timer(name, knob, value, change):
