@@ -19,7 +19,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
-from benchmarks.raft_load.clusters import Cluster, free_endpoints
+from benchmarks.processes import Cluster, free_endpoints
 from kactors.actors import LiveWorld, Request, System, message, serves
 from kactors.entities import Entity, PostgresStore, deploy_entities
 from kactors.replication import LiveDisk, Replica

@@ -24,8 +24,9 @@ from typing import Final
 
 import attrs
 
+from benchmarks.processes import Cluster, free_endpoints
 from benchmarks.raft_load import grpc_wire, kactors_wire
-from benchmarks.raft_load.clusters import Cluster, Etcd, Kactors, free_endpoints
+from benchmarks.raft_load.clusters import Etcd, Kactors
 from benchmarks.raft_load.loop import Result, closed_loop
 from benchmarks.report import Row, command
 

@@ -29,7 +29,7 @@ import attrs
 import msgpack
 import trio  # noqa: TID251 - the live transports run on trio
 
-from benchmarks.raft_load.clusters import free_endpoints
+from benchmarks.processes import free_endpoints
 from benchmarks.report import Measure, Row, command, compare, cpu_ns_per_call
 from benchmarks.transport_requests import our_requests, request_rows
 from kactors.runtime import live, open_nursery

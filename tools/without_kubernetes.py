@@ -49,8 +49,8 @@ TESTED: Final = (
     "wire",
 )
 
-#: These test the framework's programs as clients of a cluster, and our etcd. Single tests that need
-#: the model have the marker ``kubernetes`` instead.
+#: These test the framework's programs as clients of a cluster, its replay files, and our etcd.
+#: Single tests that need the model have the marker ``kubernetes`` instead.
 IN_CLUSTERS: Final = (
     "programs/native/test_guide.py",
     "programs/native/test_in_cluster.py",
@@ -60,6 +60,7 @@ IN_CLUSTERS: Final = (
     "programs/test_kinds.py",
     "programs/test_kopf.py",
     "programs/test_repeating.py",
+    "search/test_saved_timing.py",
     "testing/etcd",
 )
 

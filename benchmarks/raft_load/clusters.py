@@ -3,16 +3,12 @@
 import contextlib
 import json
 import shutil
-import socket
-import subprocess
 import sys
-import tempfile
 import time  # noqa: TID251 - a benchmark measures the machine
 import urllib.request
-from pathlib import Path
-from types import TracebackType
-from typing import Any, Self
+from typing import Any
 
+from benchmarks.processes import Cluster, free_endpoints
 from benchmarks.raft_load import kactors_wire
 from kactors.etcd.messages import Status, StatusResponse
 from kactors.transport.envelope import Kind
@@ -22,42 +18,6 @@ from kactors.wire import decode
 NAMES = ("m1", "m2", "m3")
 #: For a cluster's start; a busy machine may need most of it.
 _PATIENCE_SECONDS = 120.0
-
-
-def free_endpoints(count: int) -> list[str]:
-    """Return loopback endpoints that nobody listens at."""
-    sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
-    endpoints = [f"127.0.0.1:{sock.getsockname()[1]}" for sock in sockets]
-    for bound in sockets:
-        bound.close()
-    return endpoints
-
-
-class Cluster:
-    """Processes over a directory that goes with them; a context manager."""
-
-    def __init__(self) -> None:
-        self.directory = Path(tempfile.mkdtemp(prefix="kactors-bench-"))
-        self.processes: dict[str, subprocess.Popen[bytes]] = {}
-
-    def __enter__(self) -> Self:
-        return self
-
-    def __exit__(
-        self,
-        exc_type: type[BaseException] | None,
-        exc: BaseException | None,
-        traceback: TracebackType | None,
-    ) -> None:
-        for process in self.processes.values():
-            process.kill()
-            process.wait()
-        shutil.rmtree(self.directory, ignore_errors=True)
-
-    def spawn(self, name: str, command: list[str]) -> None:
-        """Start one process; what it says goes to a file."""
-        with (self.directory / f"{name}.log").open("ab") as log:
-            self.processes[name] = subprocess.Popen(command, stdout=log, stderr=log)  # noqa: S603 - ours
 
 
 class Kactors(Cluster):

@@ -3,11 +3,12 @@
 from pathlib import Path
 
 import pytest
+from click.testing import CliRunner
 
+from kactors.cli.main import main
 from kactors.forks.forked_process import in_copy
 from kactors.search.runner import Group, Runner
 from kactors.search.workers import JobResult
-from tests.cli.test_search_options import call
 
 SUBJECTS = """
 import dataclasses
@@ -43,23 +44,22 @@ def file(tmp_path, monkeypatch, jobs_here):
 
 @pytest.mark.parametrize("name", ["Bare", "Made"])
 def test_a_violation_without_a_text_fails_and_its_dataclass_is_shrunk(file, name):
-    done = call("hunt", f"{file}:{name}", "--runs=1")
+    done = CliRunner().invoke(main, ["hunt", f"{file}:{name}", "--runs=1"], catch_exceptions=False)
 
     assert (done.exit_code, done.stdout[:33]) == (1, "AssertionError()\nSteps(steps=())\n")
 
 
 def test_a_replay_takes_another_file_without_the_name_of_the_subject(file):
-    call("hunt", f"{file}:Bare", "--runs=1")
+    CliRunner().invoke(main, ["hunt", f"{file}:Bare", "--runs=1"], catch_exceptions=False)
     Path("odd_fixed.py").write_text(SUBJECTS.replace("AssertionError()", "None"))
 
-    assert call("replay", *Path("replays").iterdir(), "--subject=odd_fixed.py").exit_code == 0
+    (replay,) = Path("replays").iterdir()
+    assert (
+        CliRunner().invoke(main, ["replay", str(replay), "--subject=odd_fixed.py"]).exit_code == 0
+    )
 
 
 def test_the_end_of_a_file_in_a_subject_is_not_taken_for_ctrl_d(file):
-    from click.testing import CliRunner
-
-    from kactors.cli.main import main
-
     assert "too short" in str(CliRunner().invoke(main, ["hunt", f"{file}:Short"]).exception)
 
 

@@ -6,7 +6,6 @@ from itertools import accumulate, islice
 import pytest
 
 from kactors.actors import World
-from kactors.cluster.connections import carriage_of
 from kactors.faults import (
     At,
     Clog,
@@ -202,7 +201,10 @@ def test_the_end_of_a_program_ends_the_backoff_and_loses_nothing(wire, host):
 
 
 @pytest.mark.parametrize(("actor", "order"), [("counter", [0, 1]), ("kube-apiserver", [1, 0])])
+@pytest.mark.kubernetes
 def test_an_administrator_has_separate_connections_only_to_components(actor, order):
+    from kactors.cluster.connections import carriage_of
+
     with World(1) as world:
         wire = Wire(world, partial(carriage_of, "a"))
         wire.strike(Cut("a", "b", **during(0.05)))
