@@ -632,8 +632,8 @@ os.register_at_fork(before=file.flush)  # keeps the file beyond the end of all m
     assert Path("results").read_text() == "kept"
 
 
-@pytest.mark.parametrize("path", ["config/.", "new/.", "config/../templates"])
-def test_a_file_has_no_dot_entries(world, path):
+@pytest.mark.parametrize("path", ["config/.", "new/.", "config/./page"])
+def test_a_file_has_no_dot_entry(world, path):
     def main():
         Path("new").touch()
         assert not os.access(path, os.F_OK)

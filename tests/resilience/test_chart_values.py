@@ -176,10 +176,12 @@ def test_a_setting_shows_the_form_of_a_value_as_the_default_does(chart):
 
 
 @pytest.mark.slow
-def test_a_value_for_the_type_alone_replaces_recreate(chart):
+def test_a_value_for_the_type_alone_replaces_recreate_if_the_default_limits_do(chart):
     strategy = {"strategy": {"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": 0}}}
     values, _ = find(*search_in(chart, "server.strategyType=Recreate"), strategy)
     assert values == {"server": {"strategyType": "RollingUpdate"}}
+    four = search_in(chart, "server.strategyType=Recreate,server.replicaCount=4")
+    assert find(*four, strategy) is None
 
 
 @pytest.mark.slow

@@ -159,7 +159,8 @@ class HostFiles:
         done, rest, links = "", path.rstrip("/").split("/")[::-1], 0
         while rest:
             part = rest.pop()
-            if part in {".", ".."} and self._is_file(done):
+            # Linux refuses `file/..` too, but SQLite resolves that by itself.
+            if part == "." and self._is_file(done):
                 raise os_error(errno.ENOTDIR, path)
             if part == "..":
                 done = done.rpartition("/")[0]

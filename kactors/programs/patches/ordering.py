@@ -88,7 +88,7 @@ def _hash_by_number(self: Any) -> int:
 
 def _hash_by_loop(future: Any) -> int:
     """Return the hash of a future or a task that was not created through its loop."""
-    is_loop = isinstance(future._loop, asyncio.AbstractEventLoop)  # a mock has all attributes
+    is_loop = issubclass(type(future._loop), asyncio.BaseEventLoop)  # a mock has all attributes
     if not (is_loop and hasattr(future._loop, "next_hash")):
         return _address(future)
     if not hasattr(future, "_hash"):

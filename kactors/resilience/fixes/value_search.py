@@ -17,6 +17,7 @@ import attrs
 
 from kactors.api.meta import name_of
 from kactors.api.objects import Object
+from kactors.controllers.deployment.rolling import limits_of
 from kactors.errors import KactorsError
 from kactors.resilience.diagnosis.causes import evicted_at_once
 from kactors.resilience.fixes.chart_values import ChartValues, Key, joined, parse_values, prefix_of
@@ -81,20 +82,19 @@ def patch_goals(change: Change, before: Release, after: Release) -> Iterator[Goa
     for path, patch in fields:
         old, new = (_field_in(release, target, path) for release in (before, after))
         wanted = patch if isinstance(patch, dict) else new  # a list of values replaces the whole
-        needed = _essence_of(path[-1], wanted, old)
+        needed = wanted if old is not None else _essence_of(path[-1], wanted)
         given = False if patch is False else wanted  # the API server may omit a false field
         guesses = [(_NAMES.get(path[-1], re.escape(path[-1])), given)]
         guesses += [(f"^{re.escape(key[-1])}", part) for key, part in _keys_of(wanted)]
+        is_met = partial(_has, target, path, needed)
+        if path == ("spec", "strategy") and old == {"type": "Recreate"}:
+            is_met = partial(_rolls_as, target, after)  # many charts offer only the type
         if old != new:
-            yield Goal([change.document], guesses, partial(_has, target, path, needed))
+            yield Goal([change.document], guesses, is_met)
 
 
-def _essence_of(name: str, wanted: Any, old: Any) -> Any:
-    """Return the part of a change that matters; a chart knows its probes and labels best."""
-    if name == "strategy" and old == {"type": "Recreate"}:  # many charts offer only the type
-        return {"type": wanted["type"]}
-    if old is not None:
-        return wanted
+def _essence_of(name: str, wanted: Any) -> Any:
+    """Return the part of a new field that matters; a chart knows its probes and labels best."""
     if name == "topologySpreadConstraints":
         return [{"topologyKey": constraint["topologyKey"]} for constraint in wanted]
     return {} if name == "readinessProbe" else wanted
@@ -102,6 +102,12 @@ def _essence_of(name: str, wanted: Any, old: Any) -> Any:
 
 def _has(target: Identity, path: Key, wanted: Any, release: Release) -> bool:
     return _contains(_field_in(release, target, path), wanted)
+
+
+def _rolls_as(target: Identity, patched: Release, release: Release) -> bool:
+    """Return whether a Deployment's limits come to the same numbers of pods in both releases."""
+    wanted, actual = (_field_in(one, target, ()) for one in (patched, release))
+    return actual is not None and limits_of(actual) == limits_of(wanted)
 
 
 def _fields(patch: Object, path: Key = ()) -> Iterator[tuple[Key, Any]]:

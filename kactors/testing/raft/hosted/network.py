@@ -177,7 +177,7 @@ class HostedNetwork(Network):
 
     def _remove_rules(self, effect: Effect) -> None:
         if (owner := self._effects.get(effect)) is not None:
-            effect.felt = effect.felt or self._rules.felt(owner) > 0
+            self.note_effects()
             self._rules.clear(owner)
 
     def note_effects(self) -> None:
