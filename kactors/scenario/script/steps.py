@@ -319,7 +319,7 @@ async def _set_unschedulable(client: Client, node: str, *, unschedulable: bool) 
     await client.resource("nodes").patch(node, patch, field_manager=_KUBECTL)
 
 
-def _check_node_name(_step: Step, _field: object, node: object) -> None:
+def _check_node_name(_step: Step, _field: object, node: str) -> None:
     if str(node).startswith("@"):
         raise InvalidScenario(f"only faults can aim at {node!r}: give a node's name, such as n1")
 

@@ -213,8 +213,9 @@ def _noticing(world: WorldT) -> Iterator[WorldT]:
 def _copy(part: str, value: Any) -> Any:
     if part == "log":
         return entries_of(value)
-    keys = {"role": role_key, "role_value": role_key, "vote": vote_key}
-    return keys.get(part, plain_number)(value)
+    if part in {"role", "role_value"}:
+        return role_key(value)
+    return vote_key(value) if part == "vote" else plain_number(value)
 
 
 def learn_imports(implementation: "HostedRaft") -> None:
