@@ -177,8 +177,8 @@ class _SurveyWorld(HostedWorld):
         assert life.glue is not None, "the member has started"
         pointers, sample = life.glue.pointers, {}
         given = {*pointers, "role_value"} if "role" in pointers else {*pointers}
-        found = [(part, path) for part, path in candidates(life.node) if part not in given]
-        for part, path in [*((part, None) for part in pointers if pointers[part]), *found]:
+        guesses = [(part, path) for part, path in candidates(life.node) if part not in given]
+        for part, path in [*((part, None) for part in pointers if pointers[part]), *guesses]:
             try:
                 value = part == "compaction" or follow(life.node, path or pointers[part])
                 sample[part, path] = _copy(part, value)
