@@ -64,6 +64,7 @@ busybox mount -t proc proc /proc
 busybox mount -t sysfs sys /sys
 busybox mount -t devtmpfs dev /dev
 mkdir -p /dev/shm /dev/pts
+ln -s /proc/self/fd /dev/fd
 busybox mount -t tmpfs shm /dev/shm
 busybox mount -t devpts pts /dev/pts
 busybox mount -t tmpfs tmp /tmp
