@@ -7,8 +7,8 @@ in turn by this tree and by the other one, with the same seed and budget, in pro
 * a bug of a cluster with storms: in its scenario, a storm takes the place of faults that were
   written for the bug. A run counts if it breaks the promise of the bug, and does not without it.
 
-The other tree is a checkout with an environment in ``.venv``. Finished tries are kept in a file, so
-that a measurement that was ended goes on from it.
+The other tree is a checkout, whose ``.venv`` is used if it has one. Finished tries are kept in a
+file, so that a measurement that was ended goes on from it.
 """
 
 import json
@@ -24,6 +24,7 @@ from typing import Any, Final
 import attrs
 import click
 
+from benchmarks.scale import Checkout
 from kactors.runtime.random import stream
 from kactors.scenario.corpus.planted_bugs import load_planted
 from kactors.testing.mutants.corpus import load_corpus
@@ -76,7 +77,7 @@ class Tree:
 def hunt(kind: str, bug: str, tree: Tree, seed: int, budget_s: float) -> tuple[bool, int, float]:
     """Hunt a bug in a tree; return whether it was found, the runs and the CPU seconds."""
     with TemporaryDirectory() as replays:
-        command = [str(tree.path / ".venv/bin/python"), "-P"]
+        command = [str(Checkout.at(tree.path).python), "-P"]
         if kind == "mutants":
             options = f"--seed {seed} --cpu-time-per-try {budget_s} --tries 1 --no-shrink"
             options += " --jobs 1 --json -"
