@@ -10,15 +10,13 @@ names, with the members of a class after it::
 
 An argument with ``=`` has a default; ``*`` and ``/`` are those of Python. A module with ``~``
 before it was not shown itself, but programs were given objects of its classes. It is named as it is
-today: change the line when the class moves. To write the file, have today's code on the path and
-give the releases' source trees: ``python tests/released_api.py TREE ... > tests/released_api.txt``.
+today: change the line when the class moves. ``python tests/released_api.py`` adds what this
+checkout shows to ``released_api.txt``.
 """
 
 import ast
 import inspect
-import os
 import re
-import subprocess
 import sys
 import typing
 from collections.abc import Iterable, Iterator, Mapping
@@ -61,7 +59,8 @@ class Shown:
         for module, name in sorted(named):
             self._add_path(module, name)
         for module in _packages():
-            for name in getattr(module, "__all__", ()) or _exported(module):
+            # The `__all__` that is computed for deprecated names has internal submodules, too.
+            for name in vars(module).get("__all__") or _exported(module):
                 self._add(module.__name__, name, whole=True)
         for module_name, names in self.modules.items():
             for name in names:
@@ -216,20 +215,14 @@ def merged(releases: Iterable[str]) -> Iterator[str]:
         section = place = name = ""
         for line in _one_member_a_line(release):
             if line.startswith("  "):
-                if place:
-                    modules[place][name].add(line)
+                modules[place][name].add(line)
                 continue
             if not line.startswith(" "):
                 section = place = line
                 continue
             name = line
             if section.startswith("~"):
-                try:
-                    value = getattr(import_module(ROOT + section[1:]), line[1:])
-                except (ImportError, AttributeError):
-                    sys.stderr.write(f"{section[1:]}.{line[1:]} has moved: add it by hand\n")
-                    place, name = "", ""
-                    continue
+                value = getattr(import_module(ROOT + section[1:]), line[1:])
                 place, name = f"~{value.__module__.removeprefix(ROOT)}", f" {value.__name__}"
             modules.setdefault(place, {}).setdefault(name, set())
     for module, names in sorted(modules.items()):
@@ -386,18 +379,7 @@ def _differences(
 
 
 if __name__ == "__main__":
-    if sys.argv[1] == "--one":
-        sys.stdout.writelines(f"{line}\n" for line in Shown(Path(sys.argv[2])).lines())
-    else:
-        parts = [
-            subprocess.run(
-                [sys.executable, __file__, "--one", tree],
-                env={**os.environ, "PYTHONPATH": tree},
-                capture_output=True,
-                text=True,
-                check=True,
-            ).stdout
-            for tree in sys.argv[1:]
-        ]
-        sys.stdout.write("# What the releases showed; see released_api.py.\n")
-        sys.stdout.writelines(f"{line}\n" for line in merged(parts))
+    record = Path(__file__).with_suffix(".txt")
+    heading, earlier = record.read_text().split("\n", 1)
+    release = "\n".join(Shown(record.parents[1]).lines())
+    record.write_text("\n".join((heading, *merged((earlier, release)), "")))
