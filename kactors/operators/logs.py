@@ -23,7 +23,10 @@ _LOG_START_S: Final = 3.0
 _GO_FRAME: Final = re.compile(r"\t\S+\.go:\d+")
 #: The time and the place in lines of logfmt, behind which a report would cut off the message.
 _LOG_PREFIX: Final = re.compile(r'\b(?:ts|time|caller|source)=(?:"[^"]*"|\S+) (?=.*\bmsg=)')
-_LOG_FIELDS: Final = ("level", "log.level", "msg", "message", "error")
+_LOG_FIELDS: Final = (
+    *("level", "log.level", "levelname", "severity"),
+    *("msg", "message", "error", "err"),
+)
 #: Lines with the level of errors, in the formats of zap, logfmt and klog.
 _ERROR: Final = re.compile(r"^error: |\bERROR\b|level=error|^E\d{4} ")
 #: The end of a handler of kopf, with its name and its object. After a failure it waits a minute.

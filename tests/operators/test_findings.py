@@ -3,9 +3,11 @@
 import json
 from types import SimpleNamespace
 
+import pytest
+
 from kactors.operators import command
 from kactors.operators.findings import Evidence, Found, _history, _step_summary
-from kactors.operators.logs import last_panic, lines_around, panic_place, readable
+from kactors.operators.logs import is_error, last_panic, lines_around, panic_place, readable
 from kactors.operators.observation import ObjectEvent, Observed
 from kactors.scenario import Patch, Scenario
 from kactors.search.failure_files import FailureFiles
@@ -31,6 +33,16 @@ def test_the_message_of_a_line_in_logfmt_comes_early() -> None:
     line = 'ts=2026-01-01T00:01:03Z level=info caller=pkg/operator.go:11 msg="sync" time=3 key=db'
 
     assert readable([(1.0, line)]) == [(1.0, 'level=info msg="sync" time=3 key=db')]
+
+
+@pytest.mark.parametrize("level", ["level", "log.level", "levelname", "severity"])
+@pytest.mark.parametrize("cause", ["error", "err"])
+def test_an_error_in_json_keeps_its_level_and_its_cause(level, cause):
+    line = json.dumps({"ts": 1, level: "ERROR", "message": "sync failed", cause: "no such kind"})
+    ((_, text),) = readable([(1.0, line)])
+
+    assert text == "ERROR: sync failed: no such kind"
+    assert is_error(text)
 
 
 def test_a_panic_is_shown_with_the_places_of_its_calls() -> None:
