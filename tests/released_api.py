@@ -164,12 +164,13 @@ def _exported(package: ModuleType) -> list[str]:
 
 
 def _assigned(kind: type) -> dict[str, Any]:
-    """Return the attributes that a constructor sets, each with its class where that is written."""
+    """Return the attributes that are declared or that a constructor sets, with classes if known."""
     found: dict[str, Any] = {}
     for owner in reversed(kind.__mro__):
-        if not owner.__module__.startswith(ROOT) or not inspect.isfunction(
-            make := vars(owner).get("__init__")
-        ):
+        if not owner.__module__.startswith(ROOT):
+            continue
+        found = dict.fromkeys(inspect.get_annotations(owner)) | found
+        if not inspect.isfunction(make := vars(owner).get("__init__")):
             continue
         scope = dict(vars(sys.modules[owner.__module__]))
         with suppress(NameError):
