@@ -23,4 +23,5 @@ def test_a_simulated_run_warns_of_heavy_loss(probability, warns):
 def test_a_live_run_without_machines_says_that_faults_affect_whole_messages(kind):
     scenario, left_out = live_scenario(scenario_with(kind, 0.1), containers=False)
     assert len(scenario.plan) == 1
+    assert left_out[0].startswith(f"the exact effect of {kind.__name__}(")
     assert "whole messages" in left_out[0]

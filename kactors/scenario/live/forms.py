@@ -111,12 +111,12 @@ def live_scenario(scenario: Scenario, *, containers: bool) -> tuple[Scenario, li
     left_out = []
     faults = []
     for fault in initial_plan(scenario):
-        why = _why_no_fault(fault, scenario.topology, containers=containers)
-        if not why:
-            faults.append(fault)
-            why = _what_is_missing(fault, containers=containers)
-        if why:
+        if why := _why_no_fault(fault, scenario.topology, containers=containers):
             left_out.append(f"{fault!r}: {why}")
+            continue
+        faults.append(fault)
+        if why := _what_is_missing(fault, containers=containers):
+            left_out.append(f"the exact effect of {fault!r}: {why}")
     made = [calls for calls in scenario.calls if containers and _can_be_made(calls, scenario)]
     goals, called = [], [calls.service for calls in made]
     for goal in scenario.goals:
