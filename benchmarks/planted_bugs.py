@@ -12,9 +12,7 @@ file, so that a measurement that was ended goes on from it.
 """
 
 import json
-import os
 import statistics
-import subprocess
 import sys
 from collections.abc import Iterator
 from pathlib import Path
@@ -77,25 +75,18 @@ class Tree:
 def hunt(kind: str, bug: str, tree: Tree, seed: int, budget_s: float) -> tuple[bool, int, float]:
     """Hunt a bug in a tree; return whether it was found, the runs and the CPU seconds."""
     with TemporaryDirectory() as replays:
-        command = [str(Checkout.at(tree.path).python), "-P"]
         if kind == "mutants":
             options = f"--seed {seed} --cpu-time-per-try {budget_s} --tries 1 --no-shrink"
             options += " --jobs 1 --json -"
-            command += ["-m", "kactors", "mutants", "--only", bug, "--replays", replays]
+            command = ["-m", "kactors", "mutants", "--only", bug, "--replays", replays]
             command += options.split()
         else:
-            command += [str(_TRY), bug, str(seed), str(budget_s), str(tree.futures)]
-        done = subprocess.run(  # noqa: S603 - our own programs
-            command,
-            cwd=tree.path,
-            env={**os.environ, "PYTHONPATH": str(tree.path)},
-            stdout=subprocess.PIPE,
-            text=True,
-            check=False,
-        )
-    if done.returncode not in (0, 1) or not done.stdout:
-        raise click.ClickException(f"{' '.join(command)} ended with {done.returncode}")
-    answer: dict[str, Any] = json.loads(done.stdout)
+            command = [str(_TRY), bug, str(seed), str(budget_s), str(tree.futures)]
+        with Checkout.at(tree.path).start(*command) as process:
+            output, _ = process.communicate()
+    if process.returncode not in (0, 1) or not output:
+        raise click.ClickException(f"{' '.join(process.args)} ended with {process.returncode}")
+    answer: dict[str, Any] = json.loads(output)
     if kind == "mutants":
         (answer,) = answer["mutants"]
         return answer["found"], int(answer["schedules_median"]), answer["cpu_s_median"]
