@@ -32,6 +32,8 @@ from typing import Any, Final
 
 import attrs
 
+from kactors.exports import exported_names
+
 ROOT: Final = "kactors."
 _BY_POSITION: Final = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
 _VARIABLE: Final = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
@@ -59,9 +61,9 @@ class Shown:
         for module, name in sorted(named):
             self._add_path(module, name)
         for module in _packages():
-            # The `__all__` that is computed for deprecated names has internal submodules, too.
-            for name in vars(module).get("__all__") or _exported(module):
-                self._add(module.__name__, name, whole=True)
+            for name in exported_names(module.__name__):
+                if hasattr(module, name):  # some packages import names only for annotations
+                    self._add(module.__name__, name, whole=True)
         for module_name, names in self.modules.items():
             for name in names:
                 value = getattr(import_module(module_name), name)
@@ -148,19 +150,6 @@ def _packages() -> Iterator[ModuleType]:
     for found in walk_packages(import_module("kactors").__path__, ROOT):
         if found.ispkg:
             yield import_module(found.name)
-
-
-def _exported(package: ModuleType) -> list[str]:
-    """Return what a package without ``__all__`` exports: what it imports ``as`` itself."""
-    assert package.__file__ is not None
-    nodes = ast.walk(ast.parse(Path(package.__file__).read_text()))
-    return [
-        alias.name
-        for node in nodes
-        if isinstance(node, ast.ImportFrom)
-        for alias in node.names
-        if alias.asname == alias.name
-    ]
 
 
 def _assigned(kind: type) -> dict[str, Any]:
