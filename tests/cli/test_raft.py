@@ -338,7 +338,7 @@ def test_a_file_that_cannot_be_written_costs_the_file_and_not_the_result(tmp_pat
     file = str(tmp_path / "nowhere" / "hunt.json")
     result = run("hunt", "--schedules", "1", "--jobs", "1", "--json", file)
 
-    assert result.stdout.startswith("No violation in 1 schedules.")
+    assert result.stdout.startswith("No violation in 1 schedule.")
     assert "there is no directory" in " ".join(result.stderr.split())
 
 

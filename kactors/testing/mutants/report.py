@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Any, Final
 
+from kactors.plain_text import counted
 from kactors.safe_output import shell_command
 from kactors.search.campaign import Run
 from kactors.search.failure_files import FailureFiles
@@ -62,7 +63,7 @@ def _run_of(package: str, result: Try) -> Run:
         scenario=result.mutant,
         seed=result.seed,
         signature=missed,
-        text=missed and f"not found by {result.trials} schedules",
+        text=missed and f"not found by {counted(result.trials, 'schedule')}",
         command=_rerun_command(result, package),
         wall_s=result.cpu_s,
     )

@@ -60,7 +60,8 @@ def judge_store(runner: Runner, campaign: Campaign, *, enough_answers: bool) -> 
 
 def as_text(body: dict[str, Any], failure: StoreOutcome | None, judgement: Judgement) -> str:
     """Return the text for the JSON object of a hunt."""
-    result = body["violation"] or f"No promise was broken in {body['schedules']} schedules."
+    schedules = counted(body["schedules"], "schedule")
+    result = body["violation"] or f"No promise was broken in {schedules}."
     lines = [verdict_text(judgement, result)]
     if failure is not None:
         lines += failure_lines(failure)

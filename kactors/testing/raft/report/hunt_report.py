@@ -9,6 +9,7 @@ import attrs
 from kactors.evidence.acceptance import unmatched
 from kactors.evidence.verdict import Judgement
 from kactors.faults.injector import Counts
+from kactors.plain_text import counted
 from kactors.search.campaign import Campaign
 from kactors.search.runner import Runner
 from kactors.search.subject_hunt import untested_faults, verdict_text
@@ -156,7 +157,7 @@ def as_text(body: dict[str, Any], explanation: str, judgement: Judgement) -> str
     lines.append("")
     rate = body["schedules_per_cpu_s"]
     lines.append(
-        f"{body['schedules']:,} schedules, {body['virtual_h']:,} hours of virtual time, "
+        f"{counted(body['schedules'], 'schedule')}, {body['virtual_h']:,} hours of virtual time, "
         f"{body['cpu_s']:,.1f} s of CPU time"
         + (f" ({rate:,} schedules per second)" if rate else "")
         + ", not counting setup, shrinking and explanations"
@@ -165,7 +166,7 @@ def as_text(body: dict[str, Any], explanation: str, judgement: Judgement) -> str
         f"Client requests answered: {body['acknowledged']:,} writes, {body['served']:,} reads"
     )
     lines.extend(
-        f"Ignored as known in {count:,} of {body['schedules']:,} schedules: {text}"
+        f"Ignored as known in {count:,} of {counted(body['schedules'], 'schedule')}: {text}"
         for text, count in body["known"].items()
     )
     if any(counts["armed"] for counts in body["faults"].values()):
@@ -181,7 +182,7 @@ def as_text(body: dict[str, Any], explanation: str, judgement: Judgement) -> str
 
 def _verdict(body: dict[str, Any]) -> str:
     """Return the verdict if no schedule has failed."""
-    count = body["schedules"]
+    schedules = counted(body["schedules"], "schedule")
     if body["out_of_time"]:
-        return f"The time limit ended the hunt after {count:,} schedules: no violation until then."
-    return f"No violation in {count:,} schedules."
+        return f"The time limit ended the hunt after {schedules}: no violation until then."
+    return f"No violation in {schedules}."
