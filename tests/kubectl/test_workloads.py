@@ -1,7 +1,6 @@
 """Workloads, containers and nodes with kubectl."""
 
 import json
-import socket
 import subprocess
 import urllib.request
 from pathlib import Path
@@ -83,15 +82,15 @@ def test_port_forward(kubectl: Program) -> None:
     """To a pod's port; several requests, one after the other."""
     kubectl("apply", "-f", "-", given=POD)
     kubectl("wait", "pod/p", "--for=condition=Ready", f"--timeout={PATIENCE}s")
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        port = free.getsockname()[1]
-    command = [str(kubectl.path), *kubectl.options, "port-forward", "pod/p", f"{port}:80"]
+    command = [str(kubectl.path), *kubectl.options, "port-forward", "pod/p", ":80"]
     forward = subprocess.Popen(command, env=dict(kubectl.environment), stdout=subprocess.PIPE)
     try:
         assert forward.stdout is not None
-        assert b"Forwarding from" in forward.stdout.readline()
+        line = forward.stdout.readline().decode()
+        assert line.startswith("Forwarding from ")
+        address = line.split()[2]
         for _ in range(2):
-            with urllib.request.urlopen(f"http://127.0.0.1:{port}/", timeout=PATIENCE) as answer:
+            with urllib.request.urlopen(f"http://{address}/", timeout=PATIENCE) as answer:
                 assert answer.read() == b"it works\n"
     finally:
         forward.terminate()

@@ -12,6 +12,8 @@ import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
+from tests.etcd.processes import held_port
+
 INSTALLED = shutil.which("etcdctl") is not None
 WHY_NOT = "needs etcdctl: apt-get install etcd-client"
 
@@ -48,13 +50,19 @@ def blocks(session: str) -> dict[str, str]:
 
 
 def run_session(endpoint: str, typed: list[str], directory: Path) -> str:
-    """Type commands, one after the other, and return the session."""
-    return "".join(_run(endpoint, typed, directory))
+    """Type commands, one after the other, and return the session.
+
+    Nobody listens at ``$PORT1`` to ``$PORT3``. A fixed number could be the port of a member.
+    """
+    with held_port() as first, held_port() as second, held_port() as third:
+        ports = [held.getsockname()[1] for held in (first, second, third)]
+        return "".join(_run(endpoint, typed, directory, ports))
 
 
-def _run(endpoint: str, typed: list[str], directory: Path) -> Iterator[str]:
+def _run(endpoint: str, typed: list[str], directory: Path, ports: list[int]) -> Iterator[str]:
     environment = {**os.environ, "ETCDCTL_API": "3", "ETCDCTL_ENDPOINTS": endpoint}
     environment |= {"D": str(directory), "LEASE": "", "LEARNER": ""}
+    environment |= {f"PORT{number}": str(port) for number, port in enumerate(ports, 1)}
     environment |= {"ETCDCTL_DIAL_TIMEOUT": "60s", "ETCDCTL_COMMAND_TIMEOUT": "60s"}
     for command in typed:
         done = subprocess.run(
