@@ -12,6 +12,7 @@ from kactors.cli.options import POSITIVE_DURATION, fault_plan_option
 from kactors.cli.output import writable_directory
 from kactors.cli.searching import Search, all_failures_option, search_options, shrink_option
 from kactors.cli.shared_options import spelling_of, warn_given
+from kactors.plain_text import counted
 from kactors.search_options import MAX_TIME, RUNS
 
 if TYPE_CHECKING:
@@ -275,7 +276,7 @@ def maelstrom(
                 f"the test ran in real time, and may differ when it is repeated: {why_no_tracer()}"
             )
     judgement = search.runner.judge(campaign, (*warnings, *untested_faults(campaign)))
-    lines = [verdict_text(judgement, f"No violation in {campaign.runs} runs.")]
+    lines = [verdict_text(judgement, f"No violation in {counted(campaign.runs, 'run')}.")]
     if outcome is not None:
         lines = [report.as_text(outcome, campaign.runs, judgement)]
         lines += [f"History, results and logs: {outcome.settings.folder}"] * (folder == store)

@@ -30,6 +30,7 @@ from kactors.cli.scenarios import (
     write_report,
 )
 from kactors.cli.shared_options import max_time_option, refuse_given, report_option, shared_option
+from kactors.plain_text import counted
 from kactors.safe_output import (
     PRIVATE,
     note_private,
@@ -138,7 +139,8 @@ def shrink(
         smallest = attrs.evolve(smallest, source="")
     write_json({**attrs.asdict(smallest), "file": str(path) if is_written else None}, json_file)
     if prints_text():
-        echo(f"{smallest.signature}: after {smallest.runs} runs, faults left: {smallest.faults}")
+        runs = counted(smallest.runs, "run")
+        echo(f"{smallest.signature}: after {runs}, faults left: {smallest.faults}")
         echo(f"  {smallest.text}")
         again = shell_command("kactors", "replay", path)
         unwritten = smallest.source or "The file has Secrets, and is not shown: give another --out."

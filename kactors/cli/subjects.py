@@ -12,6 +12,7 @@ from kactors.cli.interrupts import inconclusive_if_interrupted
 from kactors.cli.output import echo
 from kactors.cli.searching import Search, all_failures_option, search_options, shrink_option
 from kactors.evidence.supervision_log import quiet_supervisors
+from kactors.plain_text import counted
 from kactors.safe_output import shell_command
 from kactors.search_options import MAX_TIME, RUNS
 
@@ -57,7 +58,7 @@ def hunt_subject(
         keep_going=keep_going,
     )
     campaign, failed = hunt.run(runs)
-    text = f"No violation in {campaign.runs} runs."
+    text = f"No violation in {counted(campaign.runs, 'run')}."
     if failed is not None:
         command = failed.command or command_of(failed.number)
         for failure in campaign.failures.values():

@@ -22,6 +22,7 @@ from kactors.operators.scripted.records import Run
 from kactors.operators.scripted.schedule import Aim, Replay
 from kactors.operators.scripted.seed_search import SeedSearch
 from kactors.operators.scripted.source import PytestSource
+from kactors.plain_text import counted
 from kactors.pytest_plugin.caller import node_id_of
 from kactors.pytest_plugin.examples import has_examples
 from kactors.pytest_plugin.progress import Progress, say_first
@@ -234,7 +235,7 @@ class _MarkedTest:
         description = f"seed {seed} of {len(seeds)}, the first that fails"
         if isinstance(self._options.seeds, tuple):
             description = f"seed {seed}, the first of {len(seeds)} that fails"
-        description += f"; shrunk in {result.shrinking_runs} runs"
+        description += f"; shrunk in {counted(result.shrinking_runs, 'run')}"
         if case := self._search.aim.case(seed):
             description += f"\n{case.text}"
         return self.failed(result.run, description, result.repeated)

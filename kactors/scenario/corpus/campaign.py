@@ -9,6 +9,7 @@ from typing import Any, Final
 
 import attrs
 
+from kactors.plain_text import counted
 from kactors.safe_output import shell_command
 from kactors.scenario.campaigns.planted_marks import with_mark
 from kactors.scenario.campaigns.shrink import RUNS_MAX
@@ -108,7 +109,7 @@ def _run_of(package: str, result: Catch) -> Run:
         scenario=result.id,
         seed=result.seed or 0,
         signature=missed,
-        text=missed and f"not caught by {result.runs} runs: {result.breaks}",
+        text=missed and f"not caught by {counted(result.runs, 'run')}: {result.breaks}",
         command=shell_command("kactors", "corpus", "--corpus", package, "--only", result.id),
         wall_s=result.cpu_s,
     )

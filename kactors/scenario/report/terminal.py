@@ -113,7 +113,7 @@ def campaign_lines(campaign: Campaign, wall_s: float, judgement: Judgement) -> I
     failed = campaign.runs - campaign.held
     counts = f"{counted(campaign.runs, 'run')}: {campaign.held} held, {failed} violated"
     if judgement.verdict == "inconclusive":
-        counts = f"{judgement.headline} ({campaign.runs} runs, none violated)"
+        counts = f"{judgement.headline} ({counted(campaign.runs, 'run')}, none violated)"
     yield ("\n".join((counts, *judgement.warning_lines())))
     if campaign.starts:
         yield (campaign.starts_text)

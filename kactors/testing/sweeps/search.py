@@ -18,7 +18,7 @@ import attrs
 
 from kactors.errors import KactorsError
 from kactors.forks.forked_process import Death
-from kactors.plain_text import listed
+from kactors.plain_text import counted, listed
 from kactors.search.runner import Group, Runner
 from kactors.testing.sweeps.aims import OF_LINKS, Aim, Targets, Trial, in_turns, recovery_of
 from kactors.testing.sweeps.calls import CLIENT
@@ -65,8 +65,8 @@ class SweepResult:
     def __str__(self) -> str:
         if not self.faults:
             return "tried no fault"
-        kinds = f"{len(self.kinds)} kind{'s' * (len(self.kinds) != 1)} of fault"
-        text = f"tried all {self.points:,} points with {kinds} in {self.faults:,} runs"
+        kinds = f"{counted(len(self.kinds), 'kind')} of fault"
+        text = f"tried all {self.points:,} points with {kinds} in {counted(self.faults, 'run')}"
         if self.faults_tried < self.faults:
             share = f"{self.faults_tried:,} of the {self.faults:,} faults"
             text = f"tried {share} that fit {self.points:,} points"
