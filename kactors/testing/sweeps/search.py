@@ -66,13 +66,15 @@ class SweepResult:
         if not self.faults:
             return "tried no fault"
         kinds = f"{counted(len(self.kinds), 'kind')} of fault"
-        text = f"tried all {self.points:,} points with {kinds} in {counted(self.faults, 'run')}"
+        points, runs = counted(self.points, "point"), counted(self.faults, "run")
+        text = f"tried {'all ' * (self.points > 1)}{points} with {kinds} in {runs}"
         if self.faults_tried < self.faults:
             share = f"{self.faults_tried:,} of the {self.faults:,} faults"
-            text = f"tried {share} that fit {self.points:,} points"
+            text = f"tried {share} that fit {points}"
         if self.second_faults:
             text += f", and {self.second_faults_tried:,} of {self.second_faults:,} second faults"
-        return text + f"; {self.unchecked:,} runs were not checked" * bool(self.unchecked)
+        unchecked = "1 run was" if self.unchecked == 1 else f"{self.unchecked:,} runs were"
+        return text + f"; {unchecked} not checked" * bool(self.unchecked)
 
 
 class Runs:

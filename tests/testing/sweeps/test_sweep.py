@@ -28,6 +28,7 @@ from kactors.search_options import RUNNING_TEST
 from kactors.testing import sweep
 from kactors.testing.maelstrom.process import why_no_tracer
 from kactors.testing.sweeps.caller import Caller
+from kactors.testing.sweeps.search import SweepResult
 from tests.search.test_dask_workers import dask_cluster
 from tests.seeds import usually
 from tests.testing.sweeps import ledger
@@ -580,3 +581,11 @@ def test_an_error_after_a_fault_names_its_package_and_the_seed_of_the_sweep():
 
     with pytest.warns(UntestedWarning, match=r"at shop/__init__.py:1 .*\n.* with seed 0:"):
         sweep(setup, ledger.workload, ledger.check, kinds=[Bounce], second_faults=False)
+
+
+def test_the_summary_of_one_run_is_in_the_singular():
+    ones = dict.fromkeys(["points", "faults", "faults_tried", "unchecked"], 1)
+    result = SweepResult(
+        kinds=("kill",), second_faults=0, second_faults_tried=0, warnings=(), **ones
+    )
+    assert str(result) == "tried 1 point with 1 kind of fault in 1 run; 1 run was not checked"
