@@ -79,7 +79,7 @@ class Postgres(Cluster):
 
     def __init__(self) -> None:
         super().__init__()
-        [self._endpoint] = free_endpoints(1)
+        [self._endpoint] = free_endpoints(1, self.ports)
         self.dsn = f"postgresql://postgres@{self._endpoint}/postgres"
         self._user = 65534 if os.geteuid() == 0 else None  # the server refuses to run as root
         if self._user:
@@ -125,7 +125,7 @@ class EntityHosts(Cluster):
 
     def __init__(self, dsn: str | None = None, *, bare: bool = False) -> None:
         super().__init__()
-        self._endpoints = dict(zip(HOSTS, free_endpoints(len(HOSTS)), strict=True))
+        self._endpoints = dict(zip(HOSTS, free_endpoints(len(HOSTS), self.ports), strict=True))
         settings = {"endpoints": self._endpoints, "dsn": dsn, "bare": bare}
         (self.directory / "settings.json").write_text(json.dumps(settings))
         for name in MEMBERS:

@@ -141,8 +141,8 @@ def against_pysyncobj(scale: Scale) -> Iterator[Row]:
 
 def pysyncobj(seconds: float) -> dict[str, dict[str, float]]:
     """Return what a cluster of PySyncObj measures of itself, by requests in flight."""
-    places = free_endpoints(3)
     with Cluster() as cluster:
+        places = free_endpoints(3, cluster.ports)
         for number, own in enumerate(places):
             others = [endpoint for endpoint in places if endpoint != own]
             module = "benchmarks.raft_load.pysyncobj_member"

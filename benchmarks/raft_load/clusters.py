@@ -31,7 +31,7 @@ class Kactors(Cluster):
     def __init__(self, *options: str, count: int = 3) -> None:
         super().__init__()
         names = NAMES[:count]
-        places = free_endpoints(2 * count)
+        places = free_endpoints(2 * count, self.ports)
         self.endpoints = dict(zip(names, places[:count], strict=True))
         self.clients = dict(zip(names, places[count:], strict=True))
         self._options = options
@@ -90,8 +90,8 @@ class Etcd(Cluster):
 
     def __init__(self) -> None:
         super().__init__()
-        self.endpoints = dict(zip(NAMES, free_endpoints(3), strict=True))
-        peers = dict(zip(NAMES, free_endpoints(3), strict=True))
+        self.endpoints = dict(zip(NAMES, free_endpoints(3, self.ports), strict=True))
+        peers = dict(zip(NAMES, free_endpoints(3, self.ports), strict=True))
         cluster = ",".join(f"{name}=http://{peer}" for name, peer in peers.items())
         for name in NAMES:
             client, peer = f"http://{self.endpoints[name]}", f"http://{peers[name]}"

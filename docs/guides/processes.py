@@ -13,6 +13,7 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Callable, Collection
+from contextlib import ExitStack
 from datetime import UTC, datetime
 from pathlib import Path
 from types import TracebackType
@@ -63,6 +64,7 @@ class Processes:
         self._hosts = tuple(hosts)
         self._directory = tempfile.TemporaryDirectory(prefix="kactors-")
         self._running: dict[str, subprocess.Popen[bytes]] = {}
+        self._ports = ExitStack()
 
     @property
     def directory(self) -> Path:
@@ -76,7 +78,7 @@ class Processes:
         everybody = (*self._hosts, self._client)
         for host in everybody:
             authority.issue(host, now=now).save(self.directory)
-        book = dict(zip(everybody, free_endpoints(len(everybody)), strict=True))
+        book = dict(zip(everybody, free_endpoints(len(everybody), self._ports), strict=True))
         (self.directory / "book.json").write_text(json.dumps(book))
         for host in self._hosts:
             self.start(host)
@@ -90,6 +92,7 @@ class Processes:
     ) -> None:
         for host in self._running:
             self.kill(host)
+        self._ports.close()
         self._directory.cleanup()
 
     def start(self, host: str) -> None:
@@ -150,12 +153,19 @@ class Processes:
         self.start(host)
 
 
-def free_endpoints(count: int) -> list[str]:
-    """Return loopback endpoints with unused ports."""
-    sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
+def free_endpoints(count: int, holder: ExitStack | None = None) -> list[str]:
+    """Return loopback endpoints with unused ports, which ``holder`` keeps reserved."""
+    sockets = [socket.socket() for _ in range(count)]
+    for sock in sockets:
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        sock.bind(("127.0.0.1", 0))
     endpoints = [f"127.0.0.1:{sock.getsockname()[1]}" for sock in sockets]
-    for bound in sockets:
-        bound.close()
+    for sock in sockets:
+        # Linux lets a server listen at a port that we hold, but does not pick it for anybody else.
+        if holder is not None and sys.platform == "linux":
+            holder.enter_context(sock)
+        else:
+            sock.close()
     return endpoints
 
 

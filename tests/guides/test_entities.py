@@ -54,7 +54,7 @@ def test_a_cart_expires_when_the_clocks_jump():
 def test_the_shop_survives_a_kill_and_takes_a_fourth_host(tmp_path):
     (tmp_path / "carts.py").write_text(CARTS)
     (tmp_path / "shop.py").write_text(SHOP)
-    first, processes = free_ports(16, above=23_000), {}
+    first, processes = free_ports(16, above=17_000), {}
     # The retries are those of connecting, to a process that is still starting.
     http = httpx.Client(transport=httpx.HTTPTransport(retries=8), timeout=60)
 

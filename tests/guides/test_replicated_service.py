@@ -70,8 +70,8 @@ def test_hypothesis_finds_a_snapshot_that_forgets_the_counter(tmp_path: Path) ->
     assert re.search(r"ReplicasDiffer: .* self.count is 1 on \w, but 0", done.stdout), done.stdout
 
 
-def free_ports(number: int, above: int = 21_000) -> int:
-    """Return the first of some consecutive free ports, below those that the kernel gives out."""
+def free_ports(number: int, above: int = 18_000) -> int:
+    """Return the first of some consecutive free ports, below those of the kernel and clusters."""
     for first in range(above, above + 1000, number):
         with suppress(OSError), ExitStack() as stack:
             for port in range(first, first + number):
