@@ -4,6 +4,7 @@ They are not part of `kactors.search`, because every run of pytest imports this 
 not wait for the engine.
 """
 
+from codecs import BOM_UTF16_BE, BOM_UTF16_LE
 from collections.abc import Callable
 from contextvars import ContextVar
 from pathlib import Path
@@ -27,6 +28,17 @@ class SearchOption(NamedTuple):
     metavar: str
     help: str
     parse: Callable[[str], Any]
+
+
+class AcceptFile(NamedTuple):
+    """A value of ``--accept-file``.
+
+    Attributes:
+        entries: each id, with its file and line for messages.
+    """
+
+    path: Path
+    entries: tuple[tuple[str, str], ...]
 
 
 def parse_count(text: str) -> int:
@@ -78,6 +90,29 @@ def _parse_file(text: str) -> Path:
     return Path(text)
 
 
+def _parse_id(text: str) -> str:
+    if not text.strip():
+        raise ValueError("give the id of a finding or a warning, as its report shows it")
+    return text.strip()
+
+
+def _read_ids(path: str) -> AcceptFile:
+    """Read a file with an id on each line, in which ``#`` begins a comment."""
+    try:
+        data = Path(path).read_bytes()
+    except OSError as problem:
+        raise ValueError(f"{path}: {problem.strerror}") from None
+    is_utf16 = data.startswith((BOM_UTF16_LE, BOM_UTF16_BE))  # as PowerShell writes it
+    text = data.decode("utf-16" if is_utf16 else "utf-8-sig", errors="replace")
+    entries = []
+    for number, line in enumerate(text.splitlines(), 1):
+        words = line.partition("#")[0].split()
+        if len(words) > 1:
+            raise ValueError(f"{path}:{number}: write one id on a line, and # before a comment")
+        entries += [(word, f"{path}:{number}:") for word in words]
+    return AcceptFile(Path(path), tuple(entries))
+
+
 RUNS: Final = SearchOption("runs", "N", "Maximum number of runs.", parse_count)
 SEED: Final = SearchOption("seed", "N", "Random seed with which the search begins.", _parse_seed)
 MAX_TIME: Final = SearchOption(
@@ -98,5 +133,14 @@ RESUME: Final = SearchOption(
 )
 REPORT: Final = SearchOption("report", "FILE", "Write an HTML report to FILE.", Path)
 JUNIT: Final = SearchOption("junit", "FILE", "Write the runs as JUnit XML to FILE.", Path)
+ACCEPT: Final = SearchOption(
+    "accept",
+    "ID",
+    "Accept a known finding or warning by its id, in which * matches any text. Can be repeated.",
+    _parse_id,
+)
+ACCEPT_FILE: Final = SearchOption(
+    "accept-file", "FILE", "Accept the ids in FILE, one on each line. Can be repeated.", _read_ids
+)
 
 SEARCH_OPTIONS: Final = (RUNS, SEED, MAX_TIME, FAULT, JOBS, REPLAYS, RESUME, REPORT, JUNIT)

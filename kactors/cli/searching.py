@@ -17,6 +17,7 @@ from kactors.cli.options import json_option, strict_option
 from kactors.cli.output import echo, prints_text
 from kactors.cli.progress import Terminal
 from kactors.cli.shared_options import (
+    accept_options,
     fault_option,
     is_given,
     junit_option,
@@ -28,6 +29,7 @@ from kactors.cli.shared_options import (
     warn_given,
 )
 from kactors.errors import KactorsError
+from kactors.evidence.acceptance import Acceptance
 from kactors.safe_output import printable, write_baseline, write_json, write_text
 from kactors.search.cpu_limit import EndlessLoop
 from kactors.search.dask_workers import DaskWorkers, EngineError, Workers
@@ -66,12 +68,17 @@ class Search:
     junit: IO[str] | None = None
     report: IO[str] | None = None
     strict: bool = False
+    acceptance: Acceptance = attrs.field(factory=Acceptance)
     runner: Runner = attrs.field(init=False)
     files: FailureFiles = attrs.field(init=False)
 
     def __attrs_post_init__(self) -> None:
         self.runner = Runner(
-            jobs=self.jobs, resume=self.resume, strict=self.strict, display=Terminal()
+            jobs=self.jobs,
+            resume=self.resume,
+            strict=self.strict,
+            acceptance=self.acceptance,
+            display=Terminal(),
         )
         self.runner.limit(self.max_time)
         self.files = FailureFiles(self.replays)
@@ -156,7 +163,7 @@ def search_options(
         runs: the default of ``--runs``; None for no limit.
         runs_text, faults_text: describe the defaults in the help.
         earlier: the spellings that the command has had for these options.
-        has_verdict: whether to offer ``--strict``.
+        has_verdict: whether to offer ``--strict`` and ``--accept``.
         has_engine: whether to show ``--engine``; otherwise the command has to refuse it.
     """
     spellings = {option.name: names for option, names in (earlier or {}).items()}
@@ -180,8 +187,9 @@ def search_options(
             help="Run on the workers of this Dask cluster instead of local processes.",
         ),
         replays_option, shared_option(RESUME), report_option, junit_option, json_option,
-        *[strict_option] * has_verdict,
     ]  # fmt: skip
+    if has_verdict:
+        options += [strict_option, accept_options]
 
     def add_options(command: CommandT) -> CommandT:
         @wraps(command)

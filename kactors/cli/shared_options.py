@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
-from functools import partial
+from functools import partial, wraps
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
@@ -11,7 +11,17 @@ import click
 from click.core import ParameterSource
 
 from kactors.cli.output import OutputPath, warn
-from kactors.search_options import FAULT, JUNIT, MAX_TIME, REPLAYS, REPORT, SearchOption
+from kactors.evidence.acceptance import Acceptance
+from kactors.search_options import (
+    ACCEPT,
+    ACCEPT_FILE,
+    FAULT,
+    JUNIT,
+    MAX_TIME,
+    REPLAYS,
+    REPORT,
+    SearchOption,
+)
 
 if TYPE_CHECKING:
     _AnyType = click.ParamType[Any]
@@ -144,6 +154,19 @@ def shared_option(
         **settings,
         **({} if default is None else {"default": default}),
     )
+
+
+def accept_options(command: Callable[..., Any]) -> Callable[..., Any]:
+    """Add ``--accept`` and ``--accept-file``, which the command receives as ``acceptance``."""
+
+    @shared_option(ACCEPT, multiple=True)
+    @shared_option(ACCEPT_FILE, multiple=True)
+    @wraps(command)
+    def call(*arguments: Any, **values: Any) -> Any:
+        acceptance = Acceptance.of(values.pop("accept"), values.pop("accept_file"))
+        return command(*arguments, acceptance=acceptance, **values)
+
+    return call
 
 
 def _flattened(

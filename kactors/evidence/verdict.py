@@ -1,7 +1,8 @@
 """The verdict of a command: held, violated or inconclusive. Every command decides it here.
 
-A result has two halves: what was found, and what was tested. `Coverage` is the second half, and
-`judge` combines both, so that no command can say "held" about something that it never tested.
+A result has two halves: what was found, and what was tested. `Coverage` is the second half, with
+the `Evidence` that a pass needs. `judge` combines both, so that no command can say "held" about
+something that it never tested (ADR 53).
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -10,6 +11,8 @@ from typing import Any, Final, Literal
 import attrs
 
 from kactors import classes
+from kactors.evidence.acceptance import Acceptance
+from kactors.evidence.notice import Notice, as_warning
 
 Verdict = Literal["held", "violated", "inconclusive"]
 
@@ -17,12 +20,46 @@ Verdict = Literal["held", "violated", "inconclusive"]
 EXIT_STATUS: Final[Mapping[Verdict, int]] = {"held": 0, "violated": 1, "inconclusive": 3}
 
 
-def _distinct(warnings: Iterable[str]) -> tuple[str, ...]:
+def _distinct(warnings: Iterable[str]) -> tuple[Notice, ...]:
     """Return one warning for each first line; further lines are details that differ by seed."""
-    first: dict[str, str] = {}
-    for text in warnings:
-        first.setdefault(text.partition("\n")[0], text)
+    first: dict[tuple[str, str], Notice] = {}
+    for warning in map(as_warning, warnings):
+        first.setdefault((warning.id, warning.partition("\n")[0]), warning)
     return tuple(first.values())
+
+
+@classes.frozen
+class Evidence:
+    """Something that a test must observe in order to pass.
+
+    Attributes:
+        code: its stable name, such as ``fault-took-effect``.
+        lack: the reason for the inconclusive verdict, if it was not observed.
+        in_every_run: whether each run must observe it; otherwise one run is enough.
+        can_be_waived: whether its lack is a warning, too, which ``--accept`` can accept.
+    """
+
+    code: str
+    lack: str
+    observed: bool
+    in_every_run: bool = attrs.field(default=False, kw_only=True)
+    can_be_waived: bool = attrs.field(default=False, kw_only=True)
+
+    @property
+    def warning(self) -> Notice:
+        """The lack of this evidence as a warning."""
+        return Notice("missing-evidence", self.lack, evidence=self.code)
+
+
+def _merged(evidence: Iterable[Evidence]) -> tuple[Evidence, ...]:
+    """Return the evidence of several runs: for each code, that of the first run that decides it."""
+    merged: dict[str, Evidence] = {}
+    for later in evidence:
+        earlier = merged.setdefault(later.code, later)
+        is_open = earlier.observed if earlier.in_every_run else not earlier.observed
+        if is_open and later.observed != earlier.observed:
+            merged[later.code] = later
+    return tuple(merged.values())
 
 
 @classes.frozen(kw_only=True)
@@ -35,11 +72,12 @@ class Coverage:
         random_faults: whether the seed chose the faults, so that a single run may have none.
         goals_listed, goals_judged: the goals, and those that were checked against something.
         idle: why the program under test did nothing; empty if it worked.
-        untested: a sentence for each part that was not tested, by a key that names the part; it
-            is empty if that is worth a warning only together with runs that have a sentence.
-        limits: a sentence for each limit of the simulation or of a checker that was met.
+        untested: a warning for each part that was not tested, by a key that names the part; it
+            is None if that is worth a warning only together with runs that have one.
+        limits: a warning for each limit of the simulation or of a checker that was met.
         ended_early: whether a violation or an interruption ended the runs, so that their
             ``untested`` is incomplete.
+        evidence: what this kind of test needs for a pass, besides what every test needs.
     """
 
     runs: int = 1
@@ -49,15 +87,17 @@ class Coverage:
     goals_listed: int = 0
     goals_judged: int = 0
     idle: str = ""
-    untested: dict[str, str] = attrs.field(factory=dict)
-    limits: tuple[str, ...] = ()
+    untested: Mapping[str, Notice | None] = attrs.field(factory=dict)
+    limits: tuple[Notice, ...] = ()
     ended_early: bool = False
+    evidence: tuple[Evidence, ...] = ()
 
     def combined(self, other: "Coverage") -> "Coverage":
         """Return the coverage of these runs and of further ones.
 
         A part is tested if any run has tested it, and a limit is met if any run has met it.
         """
+        untested: Mapping[str, Notice | None]
         if self.ended_early == other.ended_early:
             untested = {
                 key: text or other.untested[key]
@@ -77,26 +117,33 @@ class Coverage:
             untested=untested,
             limits=_distinct((*self.limits, *other.limits)),
             ended_early=self.ended_early and other.ended_early,
+            evidence=_merged((*self.evidence, *other.evidence)),
         )
 
-    @property
-    def nothing_tested(self) -> str:
-        """The reason why these runs have tested nothing; empty if they have tested something."""
-        if self.idle:
-            return self.idle
-        if not self.runs:
-            return "no run finished"
-        may_have_none = self.random_faults and self.runs == 1
-        if self.faults_listed and not self.faults_started and not may_have_none:
-            return "none of the faults started"
-        if self.goals_listed and not self.goals_judged:
-            return "none of the goals was judged"
-        return ""
+    def requiring(self, *evidence: Evidence) -> "Coverage":
+        """Return the coverage with further evidence, such as about a search as a whole."""
+        return attrs.evolve(self, evidence=_merged((*self.evidence, *evidence)))
 
     @property
-    def warnings(self) -> tuple[str, ...]:
-        """The sentences about untested parts, and then those about limits."""
-        return (*filter(None, self.untested.values()), *self.limits)
+    def required(self) -> tuple[Evidence, ...]:
+        """All evidence that a pass needs, the most basic first."""
+        required = []
+        if self.idle:
+            required.append(Evidence("program-worked", self.idle, observed=False))
+        required.append(Evidence("run-finished", "no run finished", self.runs > 0))
+        may_have_no_fault = self.random_faults and self.runs == 1
+        if self.faults_listed and not may_have_no_fault:
+            has_started = self.faults_started > 0
+            required.append(Evidence("fault-started", "none of the faults started", has_started))
+        if self.goals_listed:
+            was_judged = self.goals_judged > 0
+            required.append(Evidence("goal-judged", "none of the goals was judged", was_judged))
+        return (*required, *self.evidence)
+
+    @property
+    def warnings(self) -> tuple[Notice, ...]:
+        """The warnings about untested parts, and then those about limits."""
+        return tuple(map(as_warning, (*filter(None, self.untested.values()), *self.limits)))
 
 
 @classes.frozen
@@ -105,12 +152,18 @@ class Judgement:
 
     Attributes:
         reason: why the verdict is ``inconclusive``; empty for the other verdicts.
-        warnings: the parts that were not tested, and the limits that were met.
+        warnings: the parts that were not tested, and the limits that were met, unless accepted.
+        findings: one for each cause of failures that is not accepted.
+        evidence: what a pass needs, observed or not, by the name of the scenario.
     """
 
     verdict: Verdict
     reason: str = ""
-    warnings: tuple[str, ...] = ()
+    warnings: tuple[Notice, ...] = ()
+    findings: tuple[Notice, ...] = ()
+    accepted_findings: tuple[Notice, ...] = ()
+    accepted_warnings: tuple[Notice, ...] = ()
+    evidence: Mapping[str, tuple[Evidence, ...]] = attrs.field(factory=dict, eq=False)
 
     @property
     def exit_status(self) -> int:
@@ -124,60 +177,134 @@ class Judgement:
         return f"{word}: {self.reason}" if self.reason else word
 
     def warning_lines(self) -> Iterator[str]:
-        """Yield the lines that a terminal shows directly below the verdict."""
-        return (f"  warning: {warning}" for warning in self.warnings)
+        """Yield the lines directly below the verdict: the warnings, and the accepted findings."""
+        for warning in self.warnings:
+            yield f"  warning: {warning.with_id}"
+        for finding in self.accepted_findings:
+            yield f"  accepted: {finding.with_id.splitlines()[0]}"
+
+    def accept_lines(self, option: str = "--accept") -> Iterator[str]:
+        """Yield a line with the id of each finding, for a report that has not named them."""
+        return (accept_line(finding, option) for finding in self.findings)
 
     def as_json(self) -> dict[str, Any]:
         """Return the fields that the JSON of every testing command has."""
+        groups = (
+            (self.findings, {"kind": "finding", "accepted": False}),
+            (self.accepted_findings, {"kind": "finding", "accepted": True}),
+            (self.warnings, {"kind": "warning", "accepted": False}),
+            (self.accepted_warnings, {"kind": "warning", "accepted": True}),
+        )
         return {
             "verdict": self.verdict,
             "inconclusive": self.reason or None,
-            "warnings": list(self.warnings),
+            "warnings": list(map(str, self.warnings)),
+            "notices": [
+                notice.as_json() | group for notices, group in groups for notice in notices
+            ],
+            "evidence": [
+                {"code": evidence.code, "scenario": name or None, "observed": evidence.observed}
+                for name, required in self.evidence.items()
+                for evidence in required
+            ],
         }
+
+
+def accept_line(finding: Notice, option: str = "--accept") -> str:
+    """Return the line that tells a user the id of a finding."""
+    return f"To accept it as known: {option} {finding.id}"
 
 
 def judge(
     coverage: Coverage | Mapping[str, Coverage],
     *,
-    violated: bool,
+    findings: Iterable[Notice] = (),
+    warnings: Iterable[Notice] = (),
+    acceptance: Acceptance = Acceptance(),  # noqa: B008 - it is frozen
     interrupted: bool = False,
     lost: int = 0,
-    warnings: Sequence[str] = (),
     strict: bool = False,
-    accepted: Sequence[str] = (),
+    reports_unused: bool = True,
+    violated: bool = False,  # TRANSITION
+    accepted: Sequence[str] = (),  # TRANSITION
 ) -> Judgement:
     """Decide the verdict of a command.
 
-    A violation stands whatever else happened. Without one, the command is inconclusive if it did
-    not get to its end, or if it has tested nothing as a whole.
+    A finding that is not accepted stands whatever else happened. Without one, the command is
+    inconclusive if it did not get to its end, or if any evidence is missing.
 
     Args:
         coverage: what was tested; by name, if the command ran several scenarios.
-        violated: whether any run violated a goal or an invariant.
+        findings: the violations of all runs; the first with each id stands for its cause.
+        warnings: further warnings, about the command as a whole.
         interrupted: whether the command was ended before its work was done.
         lost: the number of runs whose process died, so that their result is unknown.
-        warnings: further warnings, about the command as a whole.
-        strict: whether any warning makes the command inconclusive.
-        accepted: the warnings to leave out.
+        strict: whether any warning that is not accepted makes the command inconclusive.
+        reports_unused: whether to warn of what is accepted but did not occur. That means nothing
+            if a search has stopped at a failure, or if other tests share the acceptance.
     """
-    parts = {"": coverage} if isinstance(coverage, Coverage) else coverage
-    reasons = {name: part.nothing_tested for name, part in sorted(parts.items())}
-    texts = list(warnings)
-    for name, reason in reasons.items():
-        prefix = f"{name}: " if len(parts) > 1 else ""
-        if reason and prefix and not parts[name].ended_early:
-            texts.append(f"{prefix}nothing was tested, because {reason}")
-        texts += [prefix + warning for warning in parts[name].warnings]
-    shown = tuple(text for text in _distinct(texts) if text not in accepted)
-    if violated:
-        return Judgement("violated", warnings=shown)
-    reason = ""
-    if interrupted:
+    parts = {"": coverage} if isinstance(coverage, Coverage) else dict(sorted(coverage.items()))
+    parts = parts or {"": Coverage(runs=0)}
+    first_by_id: dict[str, Notice] = {}
+    for finding in findings:
+        first_by_id.setdefault(finding.id, finding)
+    causes = list(first_by_id.values())
+    new_findings = tuple(cause for cause in causes if not acceptance.accepts(cause))
+
+    all_warnings, lacks = list(_distinct(warnings)), []
+    for name, part in parts.items():
+        own_warnings, lack = _review(part, name if len(parts) > 1 else "", acceptance)
+        all_warnings += own_warnings
+        lacks += lack
+    if reports_unused and not interrupted and not lost and not lacks:
+        all_warnings += acceptance.unused(causes, all_warnings)
+    distinct = _distinct(all_warnings)
+    shown = tuple(warning for warning in distinct if not acceptance.accepts(warning, "warning"))
+    shown = tuple(warning for warning in shown if warning not in accepted)  # TRANSITION
+
+    verdict: Verdict = "inconclusive"
+    if new_findings or violated:
+        verdict, reason = "violated", ""
+    elif interrupted:
         reason = "it was interrupted"
-    elif all(reasons.values()):
-        reason = "; ".join(dict.fromkeys(reasons.values())) or "no run finished"
+    elif lacks:
+        reason = "; ".join(lacks)
     elif lost:
         reason = "a run is missing" if lost == 1 else f"{lost} runs are missing"
     elif strict and shown:
         reason = "there are warnings, and strict mode allows none"
-    return Judgement("inconclusive" if reason else "held", reason, shown)
+    else:
+        verdict, reason = "held", ""
+    return Judgement(
+        verdict,
+        reason,
+        warnings=shown,
+        findings=new_findings,
+        accepted_findings=tuple(filter(acceptance.accepts, causes)),
+        accepted_warnings=tuple(one for one in distinct if acceptance.accepts(one, "warning")),
+        evidence={name: part.required for name, part in parts.items()},
+    )
+
+
+def _review(part: Coverage, name: str, acceptance: Acceptance) -> tuple[list[Notice], list[str]]:
+    """Return the warnings of a part, and its first lack of evidence, from which others follow.
+
+    Args:
+        name: that of a scenario among several, any of whose evidence can be waived; else empty.
+    """
+    warnings, lacks = [], []
+    for evidence in part.required:
+        if evidence.observed:
+            continue
+        warning = evidence.warning.within(scenario=name) if name else evidence.warning
+        # A run that a violation has ended says nothing about what it would have tested.
+        if (name or evidence.can_be_waived) and not part.ended_early:
+            warnings.append(warning)
+            if acceptance.accepts(warning, "warning"):
+                continue
+        lacks.append(f"{name}: {evidence.lack}" if name else evidence.lack)
+        break
+    warnings += part.warnings
+    if name:
+        warnings = [warning.reworded(f"{name}: {warning}") for warning in warnings]
+    return warnings, lacks

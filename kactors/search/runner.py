@@ -13,6 +13,8 @@ from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
 
 import attrs
 
+from kactors.evidence.acceptance import Acceptance
+from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Judgement, judge
 from kactors.plain_text import listed
 from kactors.search.dask_workers import SchedulerLost, Workers
@@ -94,6 +96,7 @@ class Runner(Limits):
     forks: bool = False
     names_uncounted: bool = True
     strict: bool = False
+    acceptance: Acceptance = attrs.field(factory=Acceptance)
     wanted: int | None = None
     display: Display = attrs.field(factory=Display)
     interrupted: bool = False

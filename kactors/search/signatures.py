@@ -1,4 +1,4 @@
-"""Helpers for signatures, the texts by which the runs with the same failure are recognized.
+"""Helpers for signatures, the texts by which shrinking and replay files recognize a failure.
 
 A signature must tell different bugs apart, and yet be equal for all runs with one bug. It goes from
 the general to the particular, with colons between the parts.
@@ -9,28 +9,11 @@ import traceback
 from collections.abc import Callable
 from typing import Final
 
-_WORDS_MAX: Final = 14
-_LENGTH_MAX: Final = 1000
-#: Values in quotes or brackets, and the end of a shortened list.
-_VALUES: Final = re.compile(r"""(?<!\w)b?('[^']*'|"[^"]*")|\[.*\]|\{.*\}|<.*>|and [\d,]+ more""")
-_WORD: Final = re.compile(r"[^\W\d]+(?:['-][^\W\d]+)*")
 #: The line with which Go, Rust, Java or Python say why a program ends.
 LAST_WORDS: Final = re.compile(
     r"^ *(?:panic: |fatal error: |thread .* panicked at .*\n|Exception in |[\w.]+Error(?:: |$)).*",
     re.MULTILINE,
 )
-
-
-def without_details(message: str) -> str:
-    """Return the first words of a message, without the names and values that differ between runs.
-
-    Example:
-        >>> without_details("order o-17 of 'ann' was charged 2 times: [4, 4]")
-        'order of was charged times'
-    """
-    line = _VALUES.sub(" ", message[:_LENGTH_MAX].strip().partition("\n")[0])
-    words = (word.strip(".,:;!?()") for word in line.split())
-    return " ".join([word for word in words if _WORD.fullmatch(word)][:_WORDS_MAX])
 
 
 def place_of(error: BaseException, is_wanted: Callable[[str], bool]) -> str:

@@ -10,6 +10,7 @@ import attrs
 
 from kactors.checking.availability import Availability, most_frequent
 from kactors.checking.operation import Operation
+from kactors.evidence.notice import without_details
 from kactors.plain_text import file_and_line
 from kactors.scenario.application_clients import Clients, History, RunPhase
 from kactors.scenario.runner.availability import row_of_operations
@@ -17,7 +18,7 @@ from kactors.scenario.runner.convergence import unsettled
 from kactors.scenario.runner.outcome import Violation
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.runner.view import View
-from kactors.search.signatures import place_of, refined, without_details
+from kactors.search.signatures import place_of, refined
 
 if TYPE_CHECKING:
     from kactors.checking.linearizability import Failure

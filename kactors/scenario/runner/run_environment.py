@@ -29,6 +29,7 @@ from kactors.cluster.manifests import DEFAULT_STORAGE_CLASS, default_storage_cla
 from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
 from kactors.cluster.traffic import JointTraffic, Traffic
 from kactors.evidence.digest import Digest
+from kactors.evidence.notice import without_details
 from kactors.faults.fault import FaultTarget
 from kactors.faults.injector import Injector
 from kactors.faults.worlds import SimTarget
@@ -59,7 +60,7 @@ from kactors.scenario.why.pods import Explanation, explain, pods_named
 from kactors.scenario.why.records import FaultPeriod, Records
 from kactors.scenario.why.unready import not_created, problem_of
 from kactors.scenario.zones import can_grow
-from kactors.search.signatures import refined, without_details
+from kactors.search.signatures import refined
 
 if TYPE_CHECKING:
     from kactors.scenario.load.log import LoadLog

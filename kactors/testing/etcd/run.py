@@ -10,11 +10,12 @@ import attrs
 from kactors.actors import System
 from kactors.actors.requester import HostRequester
 from kactors.etcd.client import EtcdClient
+from kactors.evidence.notice import without_details
 from kactors.faults import DiskFull, DiskReadError, DiskSyncError, DiskWriteError, KillActor
 from kactors.faults.injector import Counts, Injector
 from kactors.faults.worlds import SimTarget
 from kactors.runtime import sleep
-from kactors.search.signatures import refined, without_details
+from kactors.search.signatures import refined
 from kactors.testing.etcd.answers import Answers
 from kactors.testing.etcd.cluster import Cluster
 from kactors.testing.etcd.schedule import CLIENT_HOST, Schedule

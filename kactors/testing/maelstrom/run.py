@@ -11,12 +11,13 @@ from typing import TYPE_CHECKING, Any
 import attrs
 import orjson
 
+from kactors.evidence.notice import without_details
 from kactors.evidence.verdict import Coverage
 from kactors.faults import FaultPlan, to_yaml
 from kactors.runtime.random import stream
 from kactors.safe_output import NewFile, replace_files, warns_unwritten
 from kactors.search import Subject, items_of
-from kactors.search.signatures import LAST_WORDS, refined, without_details
+from kactors.search.signatures import LAST_WORDS, refined
 from kactors.testing.maelstrom.cluster import Cluster
 from kactors.testing.maelstrom.messages import json_text
 from kactors.testing.maelstrom.workloads import WORKLOADS

@@ -11,12 +11,13 @@ from kactors.actors import World
 from kactors.checking import Get, Operation, Put, Verdict
 from kactors.checking.linearizability import UNDECIDED
 from kactors.errors import KactorsError
+from kactors.evidence.notice import without_details
 from kactors.evidence.verdict import Coverage
 from kactors.faults import FaultPlan
 from kactors.faults.injector import Counts
 from kactors.faults.vocabulary import add_roles, damaged_hosts
 from kactors.search import Subject, items_of, milder
-from kactors.search.signatures import LAST_WORDS, refined, without_details
+from kactors.search.signatures import LAST_WORDS, refined
 from kactors.search.subject import with_ideal_timing
 from kactors.testing.stores.clients import PAUSE_S, Clients
 from kactors.testing.stores.history import check_history
