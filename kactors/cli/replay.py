@@ -23,10 +23,11 @@ from kactors.cli.scenarios import (
     write_logs,
     write_report,
 )
-from kactors.cli.shared_options import refuse_given, report_option, warn_given
+from kactors.cli.shared_options import accept_options, refuse_given, report_option, warn_given
 from kactors.safe_output import write_json
 
 if TYPE_CHECKING:
+    from kactors.evidence.acceptance import Acceptance
     from kactors.search.replay_file import SavedFailure
 
 __all__ = ["replay"]
@@ -48,6 +49,7 @@ __all__ = ["replay"]
 @report_option
 @logs_option
 @strict_option
+@accept_options
 @keep_going_option
 @why_option
 @click.pass_context
@@ -63,6 +65,7 @@ def replay(
     pods: tuple[str, ...],
     *,
     strict: bool,
+    acceptance: Acceptance,
     keep_going: bool,
 ) -> None:
     """Repeat a failure that a search has saved, or any run by token.
@@ -87,7 +90,9 @@ def replay(
     """
     if saved := saved_failure_in(Path(source), subject):
         refuse_given(["folder", "images", "keep_going", "pods"], "is only for scenarios")
-        context.exit(_replay_saved(saved, json_file, report, logs, strict=strict))
+        context.exit(
+            _replay_saved(saved, json_file, report, logs, strict=strict, acceptance=acceptance)
+        )
 
     from kactors.scenario.campaigns.seed_runs import of_file
     from kactors.scenario.replaying import Repetition
@@ -118,18 +123,19 @@ def _replay_saved(
     logs: Path | None,
     *,
     strict: bool,
+    acceptance: Acceptance,
 ) -> int:
     """Repeat the failure of a subject that is not a scenario; return the exit status."""
     from kactors.search.campaign import Campaign
     from kactors.search.replay_file import Explanation
     from kactors.search.runner import Runner
     from kactors.search.saved_runs import Replayed, replay_saved
-    from kactors.search.subject_hunt import verdict_text
+    from kactors.search.subject_hunt import failures_text, verdict_text
 
-    runner = Runner(strict=strict)
+    runner = Runner(strict=strict, acceptance=acceptance)
     try:
         with opened(saved) as (source, schedule):
-            replayed = replay_saved(saved, source, schedule)
+            replayed = replay_saved(saved, source, schedule, runner)
     except KeyboardInterrupt:
         runner.interrupted = True
         replayed = Replayed(Campaign(complete=False), Explanation(""), ())
@@ -142,5 +148,5 @@ def _replay_saved(
     if logs is not None:
         write_log_files(logs, explanation.logs, "this subject keeps none")
     if prints_text():
-        echo(verdict_text(judgement, explanation.text))
+        echo(verdict_text(judgement, explanation.text + failures_text(replayed.campaign)))
     return judgement.exit_status

@@ -29,8 +29,10 @@ from kactors.cli.scenarios import (
     write_report,
 )
 from kactors.cli.shared_options import (
+    accept_options,
     given_options,
     junit_option,
+    max_time_option,
     replays_option,
     report_option,
     warn_given,
@@ -38,6 +40,7 @@ from kactors.cli.shared_options import (
 from kactors.safe_output import shell_command, write_json, write_text
 
 if TYPE_CHECKING:
+    from kactors.evidence.acceptance import Acceptance
     from kactors.scenario.loader import LoadedScenario
     from kactors.scenario.runner.outcome import Outcome
 
@@ -64,6 +67,8 @@ if TYPE_CHECKING:
 @junit_option
 @logs_option
 @strict_option
+@accept_options
+@max_time_option()
 @click.option(
     "--paranoid",
     is_flag=True,
@@ -108,6 +113,8 @@ def run(
     pods: tuple[str, ...],
     *,
     strict: bool,
+    acceptance: Acceptance,
+    max_time: float | None,
     paranoid: bool,
     reference: bool,
     keep_going: bool,
@@ -142,7 +149,7 @@ def run(
       2  usage error, or an invalid file; or the faults of --fault-plan hit nothing
       3  inconclusive: nothing was tested, or the run was interrupted
     """
-    run_if_release(context, scenario)
+    run_if_release(context, scenario, acceptance=acceptance)
 
     from kactors.scenario import run_files
     from kactors.scenario.campaigns.seed_runs import of_file

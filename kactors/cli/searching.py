@@ -71,6 +71,7 @@ class Search:
     acceptance: Acceptance = attrs.field(factory=Acceptance)
     runner: Runner = attrs.field(init=False)
     files: FailureFiles = attrs.field(init=False)
+    _has_written: bool = attrs.field(default=False, init=False)
 
     def __attrs_post_init__(self) -> None:
         self.runner = Runner(
@@ -98,6 +99,7 @@ class Search:
             text: the result for people; may be empty.
             judgement: the verdict, which is added to every format but the text.
         """
+        self._has_written = True
         write_json(body if judgement is None else body | judgement.as_json(), self.json_file)
         if self.junit is not None:
             from kactors.search.junit import as_junit
@@ -111,16 +113,27 @@ class Search:
         if text and prints_text():
             echo(text)
 
-    def end_without_runs(self, problem: TimeUp) -> NoReturn:
-        """End a command whose time was up before it had a result, such as during an import."""
+    def end_early(self, problem: KeyboardInterrupt) -> NoReturn:
+        """End a command that a limit or Ctrl-C has cut off outside its runs, as in an import."""
         from kactors.search.campaign import Campaign
+        from kactors.search.subject_hunt import failures_text
 
-        campaign = Campaign(complete=False)
-        judgement = self.runner.judge(campaign, [cut_off_text("the command", problem)])
-        text = "\n".join((judgement.headline, *judgement.warning_lines()))
-        baseline = click.get_current_context().params.get("baseline")
-        write_baseline(judgement.as_json(), self.json_file, baseline, lack="no run was made")
-        attrs.evolve(self, json_file=None).write(campaign, {}, text, judgement)
+        runner = self.runner
+        campaign = runner.campaign or Campaign()
+        campaign.complete = False
+        if isinstance(problem, TimeUp):
+            runner.cut_off.append(cut_off_text("the command", problem))
+        elif campaign.runs:
+            runner.interrupted = True
+        else:  # there is nothing to keep, and earlier results stay
+            raise problem
+        judgement = runner.judge(campaign)
+        if not self._has_written:  # a pipe gets one document
+            lines = (judgement.headline, *judgement.warning_lines(), *judgement.findings)
+            text = "\n".join(lines) + failures_text(campaign)
+            baseline = click.get_current_context().params.get("baseline")
+            write_baseline(judgement.as_json(), self.json_file, baseline, lack="no run was made")
+            attrs.evolve(self, json_file=None).write(campaign, {}, text, judgement)
         raise click.exceptions.Exit(judgement.exit_status)
 
 
@@ -202,8 +215,8 @@ def search_options(
             with search_errors(), killed_if_stuck(search.runner):
                 try:
                     return command(*arguments, search=search, **values)
-                except TimeUp as problem:
-                    search.end_without_runs(problem)
+                except KeyboardInterrupt as problem:
+                    search.end_early(problem)
 
         decorated: Any = call
         for option in reversed(options):

@@ -12,6 +12,7 @@ from kactors.cli.interrupts import inconclusive_if_interrupted
 from kactors.cli.output import echo
 from kactors.cli.searching import Search, all_failures_option, search_options, shrink_option
 from kactors.evidence.supervision_log import quiet_supervisors
+from kactors.evidence.verdict import Coverage, judge
 from kactors.plain_text import counted
 from kactors.safe_output import shell_command
 from kactors.search_options import MAX_TIME, RUNS
@@ -58,7 +59,8 @@ def hunt_subject(
         keep_going=keep_going,
     )
     campaign, failed = hunt.run(runs)
-    text = f"No violation in {counted(campaign.runs, 'run')}."
+    violation = "new violation" if campaign.failures else "violation"
+    text = f"No {violation} in {counted(campaign.runs, 'run')}."
     if failed is not None:
         command = failed.command or command_of(failed.number)
         for failure in campaign.failures.values():
@@ -68,7 +70,8 @@ def hunt_subject(
         text = str(failed.outcome.violation)
         with in_time(runner, "the explanation of the failure"):
             text = source.explain(failed.schedule, failed.outcome).text
-        text += f"\nAgain: {command}" * bool(command) + failures_text(campaign)
+        text += f"\nAgain: {command}" if command else ""
+    text += failures_text(campaign)
     judgement = runner.judge(campaign, untested_faults(campaign))
     body = campaign.as_json(runner.wall_s)
     search.write(campaign, body, verdict_text(judgement, text), judgement)
@@ -100,13 +103,17 @@ def hunt_command(make: Callable[[], Subject[Any, Any]]) -> click.Command:
         keep_going: bool,
     ) -> None:
         from kactors.search.python_source import PythonSource
+        from kactors.search.subject import findings_of
 
         source = PythonSource(make, search.faults)
         if replay is not None:
             subject = source.subject()
             outcome = subject.run(subject.draw(search.seed, replay))
             echo(source.explain(outcome.schedule, outcome).text)
-            context.exit(0 if outcome.violation is None else 1)
+            findings = findings_of(subject, outcome).values()
+            context.exit(
+                judge(Coverage(), findings=findings, acceptance=search.acceptance).exit_status
+            )
         context.with_resource(quiet_supervisors())  # only a replay shows the crashes of actors
 
         def command_of(number: int) -> str:

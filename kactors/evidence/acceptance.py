@@ -4,7 +4,7 @@ from collections.abc import Iterable, Sequence
 from difflib import get_close_matches
 from fnmatch import fnmatchcase
 from shlex import quote
-from typing import Literal, Self
+from typing import Final, Literal, Self
 
 from kactors import classes
 from kactors.evidence.notice import Notice
@@ -78,6 +78,9 @@ class Acceptance:
                 text = f"{rule.origin} {quote(rule.value)} matches no {rule.noun}"
                 unused.append(Notice("unused-accept", text, value=rule.value))
         return unused
+
+
+NOTHING_ACCEPTED: Final = Acceptance()
 
 
 def has_text(message: str, text: str) -> bool:

@@ -106,6 +106,13 @@ def as_warning(text: str) -> Notice:
     return Notice("custom-warning", text, message=without_details(text))
 
 
+def as_finding(text: str, subject: str, signature: str) -> Notice:
+    """Return a violation from users' code, which may be a plain string, as a notice."""
+    if isinstance(text, Notice):
+        return text
+    return Notice("violation", text, subject=subject, signature=signature)
+
+
 def without_details(message: str) -> str:
     """Return the first words of a message, without the names and values that differ between runs.
 

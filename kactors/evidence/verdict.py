@@ -11,7 +11,7 @@ from typing import Any, Final, Literal
 import attrs
 
 from kactors import classes
-from kactors.evidence.acceptance import Acceptance
+from kactors.evidence.acceptance import NOTHING_ACCEPTED, Acceptance
 from kactors.evidence.notice import Notice, as_warning
 
 Verdict = Literal["held", "violated", "inconclusive"]
@@ -220,7 +220,7 @@ def judge(
     *,
     findings: Iterable[Notice] = (),
     warnings: Iterable[Notice] = (),
-    acceptance: Acceptance = Acceptance(),  # noqa: B008 - it is frozen
+    acceptance: Acceptance = NOTHING_ACCEPTED,
     interrupted: bool = False,
     lost: int = 0,
     strict: bool = False,

@@ -1,8 +1,8 @@
-"""The combined results of many runs of any subject: failures by signature, faults, probes, sums."""
+"""The combined results of many runs of any subject: failures by cause, faults, probes, sums."""
 
 import os
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import reduce
 from pathlib import Path
 from time import perf_counter, process_time  # noqa: TID251 - how long a run takes, which it cannot see
@@ -12,14 +12,16 @@ import attrs
 
 from kactors import classes
 from kactors.checking.availability import Availability, merge
-from kactors.evidence.verdict import Coverage, Judgement, judge
+from kactors.evidence.acceptance import Acceptance
+from kactors.evidence.notice import Notice, as_finding
+from kactors.evidence.verdict import Coverage, Evidence, Judgement, accept_line, judge
 from kactors.faults.fault import SYMBOL, Fault
 from kactors.faults.injector import Counts, Injector, started_injectors
 from kactors.plain_text import counted
 from kactors.runtime.probes import is_rare
 from kactors.safe_output import shell_command
 from kactors.search.cpu_limit import endless_loops_end
-from kactors.search.subject import Subject, plus, violation_text
+from kactors.search.subject import Subject, findings_of, plus
 
 #: The number of a failure's seeds that a terminal shows.
 _SEEDS_SHOWN: Final = 20
@@ -43,7 +45,7 @@ class Run:
         scenario: name of the scenario, or of what else was tested.
         seed: random seed, or the number of the schedule in its series.
         signature: the signature of the failure; empty if there is none.
-        text: the text of the first violation.
+        text: the first violation; see `finding`.
         why: lines that explain the pods that the text names, from the fault to the pod.
         replay: token of a scenario's run.
         command: command that repeats the run; empty if ``kactors replay`` does.
@@ -57,6 +59,7 @@ class Run:
         detail: the level of detail of a cluster, such as ``fast, lean``; empty for other subjects.
         exact_because: why the run was exact although ``fast`` was asked for.
         further: the first violation with each other signature.
+        size: the measures by which one failing run is smaller than another, such as its faults.
         page: HTML page of a run that failed; empty if all held, or if it was not asked for.
         outcome: the whole outcome, if the run failed, to be shrunk and explained.
     """
@@ -81,13 +84,41 @@ class Run:
     detail: str = ""
     exact_because: str = ""
     further: tuple[FurtherViolation, ...] = ()
+    size: tuple[int, ...] = ()
     page: str = attrs.field(default="", eq=False, repr=False)
     outcome: Any = attrs.field(default=None, eq=False, repr=False)
 
+    @property
+    def finding(self) -> Notice:
+        """The first violation of a failed run."""
+        return as_finding(self.text, self.scenario, self.signature)
+
+    @property
+    def cause(self) -> tuple[str, str]:
+        """The key by which failed runs are grouped: their scenario, and the id of their finding."""
+        return self.scenario, self.finding.id
+
     def by_failure(self) -> list["Run"]:
-        """Return the run once for each of its failures, with that one in the place of the first."""
-        others = [attrs.evolve(self, further=(), **attrs.asdict(other)) for other in self.further]
-        return [self, *others] if self.signature else []
+        """Return the run once for each cause of its failures, which takes the first place."""
+        if not self.signature:
+            return []
+        runs = {self.cause: self}
+        for other in self.further:
+            failed = attrs.evolve(self, further=(), **attrs.asdict(other))
+            runs.setdefault(failed.cause, failed)
+        return list(runs.values())
+
+    def fails(self, acceptance: Acceptance) -> bool:
+        """Return whether the run has a violation that is not accepted."""
+        return not all(acceptance.accepts(failed.finding) for failed in self.by_failure())
+
+    def until_it_fails(self, acceptance: Acceptance) -> "Run":
+        """Return the run without the violations after the first one that is not accepted."""
+        for kept in range(len(self.further)):
+            shorter = attrs.evolve(self, further=self.further[:kept])
+            if shorter.fails(acceptance):
+                return shorter
+        return self
 
 
 def run_schedules(
@@ -136,7 +167,8 @@ def run_of(
         injectors: those of the run. They say what was tested if the outcome does not.
     """
     failed = outcome.violation is not None
-    text = violation_text(outcome.violation) if failed else ""
+    violations = [FurtherViolation(*pair) for pair in findings_of(subject, outcome).items()]
+    first, *further = violations or [FurtherViolation("", "")]
     faults: dict[str, Counts] = getattr(outcome, "faults", {})
     roles: dict[str, int] = {}
     if injectors is not None and not hasattr(outcome, "faults"):
@@ -153,11 +185,10 @@ def run_of(
     return Run(
         scenario=subject.name,
         seed=number,
-        signature=(str(subject.signature(outcome)) or text) if failed else "",
-        text=text,
-        further=tuple(
-            FurtherViolation(*pair) for pair in subject.further_violations(outcome).items()
-        ),
+        signature=first.signature,
+        text=first.text,
+        further=tuple(further),
+        size=subject.size(outcome.schedule) if failed else (),
         virtual_s=getattr(outcome, "virtual_s", 0.0),
         faults=faults,
         roles=roles,
@@ -166,6 +197,15 @@ def run_of(
         sums={name: getattr(outcome, name) for name in subject.sums},
         outcome=outcome if failed or subject.returns_outcomes else None,
     )
+
+
+def fault_evidence(faults: Mapping[str, Counts]) -> tuple[Evidence, ...]:
+    """Return the evidence that a fault has taken effect; a test that plans none needs none."""
+    if not any(counts.armed for counts in faults.values()):
+        return ()
+    was_felt = any(counts.felt for counts in faults.values())
+    lack = "none of the faults had an effect"
+    return (Evidence("fault-took-effect", lack, was_felt, can_be_waived=True),)
 
 
 def _effects(
@@ -189,8 +229,8 @@ class Result:
     Attributes:
         signature: the signature of the failure; empty if there is none.
         virtual_s, wall_s: the virtual duration, and the real one.
-        text: the text of the first violation.
-        detail, exact_because, further: as in `Run`; the last without explanations and sources.
+        findings: its violations, one for each cause.
+        detail, exact_because: as in `Run`.
     """
 
     scenario: str
@@ -198,18 +238,17 @@ class Result:
     signature: str
     virtual_s: float
     wall_s: float
-    text: str = ""
+    findings: tuple[Notice, ...] = ()
     detail: str = ""
     exact_because: str = ""
-    further: tuple[FurtherViolation, ...] = ()
 
 
 @classes.define
 class Failure:
-    """Runs that failed in the same way.
+    """Runs that failed for the same cause.
 
     Attributes:
-        run: the first of them, in the order of the campaign.
+        run: the smallest of them; among equals, the first in the order of the campaign.
         count: the number of these runs.
         starts: numbers of the different starts of the cluster among them.
         file: the replay file; None if it is not written.
@@ -227,6 +266,7 @@ class Failure:
     seeds: list[int] = attrs.field(factory=list)
     commands: dict[int, str] = attrs.field(factory=dict)
     options: tuple[str, ...] = ()
+    is_accepted: bool = False
 
     @property
     def again(self) -> str:
@@ -235,6 +275,12 @@ class Failure:
         return self.run.command or (
             shell_command("kactors", "replay", source, *self.options) if source else ""
         )
+
+    @property
+    def id_line(self) -> str:
+        """The line with its id, and whether that is accepted."""
+        finding = self.run.finding
+        return f"Accepted as known: {finding.id}" if self.is_accepted else accept_line(finding)
 
     def other_runs(self, unit: str) -> Iterator[str]:
         """Yield lines with the seeds of several runs, and with the command for one of them."""
@@ -251,6 +297,9 @@ class Failure:
     def as_json(self) -> dict[str, Any]:
         """Return the JSON object of one failure."""
         return {
+            "id": self.run.finding.id,
+            "code": self.run.finding.code,
+            "accepted": self.is_accepted,
             "scenario": self.run.scenario,
             "seed": self.run.seed,
             "signature": self.run.signature,
@@ -276,7 +325,7 @@ class Campaign:
         alike: the number of neighbouring seeds that share the start of their cluster.
         unit: the meaning of the runs' numbers, if they are not seeds.
         results: a line for each run.
-        failures: the failures by scenario and signature.
+        failures: the failures by `Run.cause`, including the accepted ones.
         faults: the faults of all runs together, by kind.
         probes, roles, sums: the probes, roles and sums of all runs together.
         complete: whether it was not interrupted, and no run was lost.
@@ -295,19 +344,19 @@ class Campaign:
     availability: dict[tuple[str, str], Availability] = attrs.field(factory=dict)
     coverage: dict[str, Coverage] = attrs.field(factory=dict)
     roles: dict[str, int] = attrs.field(factory=dict)
+    acceptance: Acceptance = attrs.field(factory=Acceptance)
 
     def add(self, run: Run) -> Failure | None:
-        """Add a run; return its first failure with a new signature."""
+        """Add a run; return its first failure with a new cause."""
         line = Result(
             run.scenario,
             run.seed,
             run.signature,
             run.virtual_s,
             run.wall_s,
-            run.text,
+            tuple(failed.finding for failed in run.by_failure()),
             run.detail,
             run.exact_because,
-            tuple(FurtherViolation(other.signature, other.text) for other in run.further),
         )
         self.results.append(line)
         self.faults = plus(self.faults, run.faults)
@@ -324,11 +373,14 @@ class Campaign:
             self.availability[key] = merge([before_it, seeded] if before_it else [seeded])
         new = []
         for failed in run.by_failure():
-            key = run.scenario, failed.signature
+            key = failed.cause
             if key not in self.failures:
-                self.failures[key] = Failure(failed, count=0)
+                is_accepted = self.acceptance.accepts(failed.finding)
+                self.failures[key] = Failure(failed, count=0, is_accepted=is_accepted)
                 new.append(self.failures[key])
             failure = self.failures[key]
+            if failed.size < failure.run.size:
+                failure.run = failed
             failure.count += 1
             failure.starts.add(run.seed // self.alike)
             failure.seeds.append(run.seed)
@@ -342,17 +394,33 @@ class Campaign:
         untested = {key: text for key, text in coverage.untested.items() if key not in self.roles}
         for role, started in sorted(self.roles.items()):
             if not started:
-                untested[role] = f"no fault of {role!r} ever started"
+                text = f"no fault of {role!r} ever started"
+                untested[role] = Notice("fault-never-started", text, fault=role)
         return attrs.evolve(coverage, untested=untested)
 
     def failures_of(self, run: Run) -> list[Failure]:
         """Return the failures of a run that was added."""
-        return [self.failures[run.scenario, failed.signature] for failed in run.by_failure()]
+        return [self.failures[failed.cause] for failed in run.by_failure()]
+
+    @property
+    def findings(self) -> list[Notice]:
+        """One finding for each cause, accepted or not."""
+        return [failure.run.finding for failure in self.failures.values()]
+
+    @property
+    def new_failures(self) -> list[Failure]:
+        """The failures that are not accepted."""
+        return [failure for failure in self.failures.values() if not failure.is_accepted]
 
     @property
     def judgement(self) -> Judgement:
         """The verdict by the runs alone; a command also knows why runs are missing."""
-        return judge(self.coverage, violated=bool(self.failures), interrupted=not self.complete)
+        return judge(
+            self.coverage,
+            findings=self.findings,
+            acceptance=self.acceptance,
+            interrupted=not self.complete,
+        )
 
     @property
     def faults_without_effect(self) -> list[str]:

@@ -43,7 +43,7 @@ class FailureFiles:
 
     Attributes:
         folder: the folder for the files, which is created if necessary.
-        found: for each scenario and signature, the seed of the run that was written and its replay
+        found: for each scenario and cause, the seed of the run that was written and its replay
             file; None if it could not be written.
     """
 
@@ -54,21 +54,21 @@ class FailureFiles:
 
     def add(self, run: Run) -> bool:
         """Write the files of a new kind of failure; return False if it is known."""
-        if not run.signature or (run.scenario, run.signature) in self.found:
+        if not run.signature or run.cause in self.found:
             return False
         self.write(run)
         return True
 
     def keep(self, run: Run) -> Path | None:
         """Replace the files of an equal failure by those of this run; return the replay file."""
-        known = self.found.get((run.scenario, run.signature))
+        known = self.found.get(run.cause)
         if known is None:
             return self.write(run)
         seed, path = known
         if seed == run.seed:
             return path
         if (new := self.write(run)) is None:
-            self.found[run.scenario, run.signature] = known
+            self.found[run.cause] = known
             return path
         if path is not None:
             for old in (path, path.with_suffix(".html")):
@@ -77,20 +77,32 @@ class FailureFiles:
 
     def write(self, run: Run) -> Path | None:
         """Write the replay file and the report of a failure; see `write_source`."""
-        return self.write_source(run.scenario, run.seed, run.signature, run.source, run.page)
+        return self.write_source(
+            run.scenario, run.seed, run.signature, run.source, run.page, cause=run.finding.id
+        )
 
     def write_source(
-        self, scenario: str, seed: int, signature: str, source: str, page: str = ""
+        self,
+        scenario: str,
+        seed: int,
+        signature: str,
+        source: str,
+        page: str = "",
+        *,
+        cause: str = "",
     ) -> Path | None:
         """Write a replay file and an optional report, replacing earlier ones of the same run.
 
         Return the replay file; None if it cannot be written.
+
+        Args:
+            cause: the id of the finding, if the signature does not identify it.
         """
         name = file_name(scenario, seed, signature) + suffix_for(source)
         path = self.write_text(name, source, private=True)
         if path is not None and page:
             self.write_text(path.with_suffix(".html").name, page)
-        self.found[scenario, signature] = (seed, path)
+        self.found[scenario, cause or signature] = (seed, path)
         return path
 
     def write_text(self, name: str, text: str, *, private: bool = False) -> Path | None:

@@ -6,7 +6,7 @@ line with each state lists these files as ``inputs``. A run is made anew if one 
 """
 
 import json
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from hashlib import sha256
 from pathlib import Path
 from typing import Any, Final, Generic, TypeVar
@@ -16,6 +16,7 @@ import cattrs
 from cattrs.errors import BaseValidationError
 
 from kactors.errors import KactorsError
+from kactors.evidence.notice import Notice
 from kactors.plain_text import listed
 from kactors.safe_output import append_line, warns_unwritten
 from kactors.search.inputs import COMMAND, Digests
@@ -122,7 +123,7 @@ class Journal(Generic[T]):
             self._is_writable = False
             with warns_unwritten(self.path):
                 is_private = private or bool(values.get("source"))
-                append_line(self.path, json.dumps(record, default=_plain), private=is_private)
+                append_line(self.path, json.dumps(record), private=is_private)
                 self._is_writable = True
 
     def _key_of(self, arguments: tuple[Any, ...]) -> str:
@@ -144,6 +145,7 @@ class Journal(Generic[T]):
         is_old = text.startswith(_OLD_HEADER)
         converter = cattrs.Converter()
         converter.register_structure_hook(float, lambda value, _: +value)  # a count stays an int
+        converter.register_structure_hook(str, _parse_text)
         for number, line in enumerate(text.split("\n"), 1):
             if not line.strip() or (is_old and not line.startswith(_BEGIN)):
                 continue
@@ -173,10 +175,20 @@ class Journal(Generic[T]):
 
 
 def _plain(value: Any) -> Any:
-    """Return an instance of attrs or a set for JSON; a field such as a page is not needed again."""
-    if not attrs.has(type(value)):
-        return list(value)
-    return attrs.asdict(value, recurse=False, filter=lambda field, _value: bool(field.eq))
+    """Return a result for JSON; a field such as a page is not needed again."""
+    if isinstance(value, Notice):
+        return value.as_json()
+    if attrs.has(type(value)):
+        value = attrs.asdict(value, recurse=False, filter=lambda field, _value: bool(field.eq))
+    if isinstance(value, Mapping):
+        return {key: _plain(item) for key, item in value.items()}
+    if isinstance(value, Iterable) and not isinstance(value, str):
+        return [_plain(item) for item in value]
+    return value
+
+
+def _parse_text(value: object, _kind: type) -> str:
+    return Notice.from_json(value) if isinstance(value, dict) else str(value)
 
 
 def _text_of(argument: object) -> object:

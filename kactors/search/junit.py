@@ -11,7 +11,7 @@ from xml.etree import ElementTree as ET
 
 import attrs
 
-from kactors.evidence.verdict import Judgement
+from kactors.evidence.verdict import Judgement, accept_line
 from kactors.safe_output import printable
 from kactors.search.campaign import Campaign, Result
 
@@ -45,9 +45,13 @@ def junit_xml(
     """Return JUnit XML for suites, each of which is a name and its tests.
 
     If there are warnings, or the verdict is inconclusive, a last suite named ``not tested`` has a
-    skipped test for each warning and an error for the verdict.
+    skipped test for each warning and an error for the verdict. Accepted findings are the skipped
+    tests of a suite named ``accepted``.
     """
     suites = list(suites)
+    if judgement is not None and judgement.accepted_findings:
+        accepted = [Case(known.id, "skipped", known) for known in judgement.accepted_findings]
+        suites.append(("accepted", accepted))
     if judgement is not None and (untested := _untested(judgement)):
         suites.append(("not tested", untested))
     counts = _counts([case for _, cases in suites for case in cases])
@@ -72,9 +76,11 @@ def junit_xml(
 def _untested(judgement: Judgement) -> list[Case]:
     # Properties and system-out would also hold the warnings, but most CI systems hide both.
     reason = f"inconclusive: {judgement.reason}"
-    warnings = (f"warning: {warning}" for warning in judgement.warnings)
-    errors = [Case(reason, "error", reason)] if judgement.reason else []
-    return errors + [Case(warning, "skipped", warning) for warning in warnings]
+    cases = [Case(reason, "error", reason)] if judgement.reason else []
+    for warning in judgement.warnings:
+        text = f"warning: {warning}"
+        cases.append(Case(text, "skipped", text, accept_line(warning)))
+    return cases
 
 
 def _counts(cases: Sequence[Case]) -> dict[str, str]:
@@ -111,12 +117,15 @@ def _case_of(campaign: Campaign, result: Result) -> Case:
     name = f"{campaign.unit} {result.seed}"
     facts = {"detail": result.detail, "exact_because": result.exact_because}
     output = "\n".join(f"{key}: {value}" for key, value in facts.items() if value)
-    if not result.signature:
+    new = [finding for finding in result.findings if not campaign.acceptance.accepts(finding)]
+    if not new:
         return Case(name, output=output, seconds=result.wall_s)
-    failure = campaign.failures[result.scenario, result.signature]
-    parts = [result.text, failure.run.why, failure.again]
+    first, *further = new
+    failure = campaign.failures[result.scenario, first.id]
+    parts = [first, failure.run.why, failure.again]
     if result.seed != failure.run.seed:
         parts[1:] = [f"{campaign.unit} {failure.run.seed} fails in the same way: {failure.again}"]
-    parts += (f"Also: {other.text}" for other in result.further)
+    parts.append(failure.id_line)
+    parts += (f"Also: {other.with_id}" for other in further)
     details = "\n".join(filter(None, parts))
-    return Case(name, "failure", result.signature, details, output, result.wall_s)
+    return Case(name, "failure", failure.run.signature, details, output, result.wall_s)

@@ -12,6 +12,7 @@ from math import inf
 from time import sleep  # noqa: TID251 - a limit is real time, which no run sees
 from typing import TYPE_CHECKING, Final
 
+from kactors.evidence.notice import Notice
 from kactors.search.display import Display
 from kactors.search.limits import Limits, TimeUp
 from kactors.search.runner import Runner
@@ -27,15 +28,16 @@ _LOOKS: Final = 4
 _LOOK_S: Final = 0.5
 
 
-def cut_off_text(activity: str, problem: TimeUp) -> str:
+def cut_off_text(activity: str, problem: TimeUp) -> Notice:
     """Return a warning about work that a limit has ended, with the user's line if there is one."""
     line = users_line(problem)
-    return f"the time limit cut off {activity}" + f" (in {line})" * bool(line)
+    place = f" (in {line})" if line else ""
+    return Notice("cut-off", f"the time limit cut off {activity}{place}")
 
 
 @contextmanager
 def in_time(runner: Runner, activity: str) -> Iterator[None]:
-    """Return a context for work that a search can do without; a limit ends it with a warning."""
+    """Return a context for work that a search can do without, which a limit or Ctrl-C ends."""
     try:
         with runner.enforced():
             yield
@@ -43,6 +45,9 @@ def in_time(runner: Runner, activity: str) -> Iterator[None]:
         runner.out_of_time = True
         if (text := cut_off_text(activity, problem)) not in runner.skipped:
             runner.skipped.append(text)
+    except KeyboardInterrupt:
+        runner.interrupted = True
+        runner.display.say(f"Interrupted: {activity} was not finished.")
 
 
 @contextmanager

@@ -15,7 +15,7 @@ import attrs
 
 from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.notice import Notice
-from kactors.evidence.verdict import Judgement, judge
+from kactors.evidence.verdict import Evidence, Judgement, judge
 from kactors.plain_text import listed
 from kactors.search.dask_workers import SchedulerLost, Workers
 from kactors.search.display import Display
@@ -89,6 +89,8 @@ class Runner(Limits):
         lost: the runs whose workers have died.
         cut_off: sentences about the runs that a limit has ended, and that may be endless.
         skipped: sentences about other work that the time limit has prevented.
+        campaign: the results so far, for a command that is ended before it has reported them.
+        has_stopped: whether it has ended at a failure, with runs left.
     """
 
     jobs: Workers = 1
@@ -103,8 +105,10 @@ class Runner(Limits):
     out_of_time: bool = False
     shrinking_cut_short: bool = False
     lost: list[tuple[Group, int]] = attrs.field(factory=list)
-    cut_off: list[str] = attrs.field(factory=list)
-    skipped: list[str] = attrs.field(factory=list)
+    cut_off: list[Notice] = attrs.field(factory=list)
+    skipped: list[Notice] = attrs.field(factory=list)
+    campaign: Campaign | None = None
+    has_stopped: bool = False
     _under_way: dict[str, tuple[str, float]] = attrs.field(factory=dict, init=False)
     _lines: dict[str, str] = attrs.field(factory=dict, init=False)
     _longest_s: dict[str, float] = attrs.field(factory=dict, init=False)
@@ -145,7 +149,8 @@ class Runner(Limits):
                 place = f" (in {line})" if line else ""
                 is_suspect = subject in self._longest_s or wall_s > _FIRST_RUN_S
                 texts = self.cut_off if is_suspect else self.skipped
-                texts.append(f"the time limit cut off {name} after {wall_s:.0f} s{place}")
+                text = f"the time limit cut off {name} after {wall_s:.0f} s{place}"
+                texts.append(Notice("cut-off", text))
             else:
                 usual.append(name)
         if usual and self.names_uncounted:
@@ -283,32 +288,41 @@ class Runner(Limits):
             runs.add_rest()
             self.lost += runs.lost.values()
 
-    def judge(self, campaign: Campaign, warnings: Sequence[str] = ()) -> Judgement:
+    def judge(
+        self, campaign: Campaign, warnings: Sequence[Notice] = (), evidence: Sequence[Evidence] = ()
+    ) -> Judgement:
         """Return the verdict of the search.
 
         Args:
             warnings: further parts that were not tested.
+            evidence: what the search as a whole needs for a pass.
         """
-        unfinished = () if campaign.failures else self.unfinished(campaign.runs)
+        has_failed = not all(map(self.acceptance.accepts, campaign.findings))
+        unfinished = () if has_failed else self.unfinished(campaign.runs)
         return judge(
-            campaign.coverage,
-            violated=bool(campaign.failures),
+            {name: part.requiring(*evidence) for name, part in campaign.coverage.items()},
+            findings=campaign.findings,
+            warnings=(*self.missing(), *unfinished, *warnings),
+            acceptance=self.acceptance,
             interrupted=self.interrupted,
             lost=len(self.lost) + len(self.cut_off),
-            warnings=(*self.missing(), *unfinished, *warnings),
             strict=self.strict,
+            reports_unused=not self.has_stopped,
         )
 
-    def missing(self) -> list[str]:
-        """Return sentences about the work that a limit has ended, and about lost runs."""
-        runs = listed((group.run_name(number) for group, number in self.lost), 3)
-        lost = [f"these runs are missing, because their process died: {runs}"] * bool(runs)
-        return [*self.skipped, *self.cut_off, *lost]
+    def missing(self) -> list[Notice]:
+        """Return warnings about the work that a limit has ended, and about lost runs."""
+        warnings = [*self.skipped, *self.cut_off]
+        if runs := listed((group.run_name(number) for group, number in self.lost), 3):
+            text = f"these runs are missing, because their process died: {runs}"
+            warnings.append(Notice("runs-lost", text))
+        return warnings
 
-    def unfinished(self, runs: int) -> tuple[str, ...]:
-        """Return a sentence if the time limit has left fewer runs than were wanted."""
+    def unfinished(self, runs: int) -> tuple[Notice, ...]:
+        """Return a warning if the time limit has left fewer runs than were wanted."""
         if self.out_of_time and runs < (self.wanted or 0):
-            return (f"the time limit ended the search after {runs:,} of {self.wanted:,} runs",)
+            text = f"the time limit ended the search after {runs:,} of {self.wanted:,} runs"
+            return (Notice("runs-left", text),)
         return ()
 
 
@@ -388,9 +402,10 @@ class _Runs(Generic[T]):
         result = done.result
         if result is not None:
             result, inputs = (result, ()) if self._journal is None else result
-            self._at_once(group, result)
-            if is_last:
+            if is_last:  # before it is announced, which is when a user may press Ctrl-C
+                self._early[index] = result
                 self.lost.pop(group.run_name(number), None)
+            self._at_once(group, result)
             if is_last and self._journal is not None:
                 self._journal.add(group.arguments, number, result, inputs)
         elif is_last:

@@ -5,7 +5,9 @@ from typing import Any
 
 import attrs
 
+from kactors.evidence.notice import Notice
 from kactors.search.campaign import Campaign
+from kactors.search.overruns import in_time
 from kactors.search.replay_file import Explanation, SavedFailure, SubjectSource, source_text
 from kactors.search.runner import Runner
 from kactors.search.subject_hunt import run_alone, shrink_in_time
@@ -47,7 +49,7 @@ class Replayed:
 
     campaign: Campaign
     explanation: Explanation
-    warnings: tuple[str, ...]
+    warnings: tuple[Notice, ...]
 
     def as_json(self, saved: SavedFailure) -> dict[str, Any]:
         """Return the JSON object of ``kactors replay --json``."""
@@ -56,26 +58,32 @@ class Replayed:
             "subject": saved.kind,
             "file": str(saved.path),
             "signature": (result and result.signature) or None,
-            "text": (result and result.text) or None,
+            "text": result.findings[0] if result and result.findings else None,
             "explanation": self.explanation.text,
         }
 
 
-def replay_saved(saved: SavedFailure, source: SubjectSource, schedule: Any) -> Replayed:
+def replay_saved(
+    saved: SavedFailure, source: SubjectSource, schedule: Any, runner: Runner
+) -> Replayed:
     """Run the schedule of a replay file.
 
     Raises:
         KactorsError: the subject cannot run it.
     """
     subject = source.subject()
-    campaign, outcome = run_alone(subject, schedule)
+    campaign, outcome = run_alone(subject, schedule, acceptance=runner.acceptance)
     warnings = []
     for failure in campaign.failures.values():
         failure.file = saved.path
         earlier = saved.fields.get("signature")
         if earlier is not None and not subject.has_failure(outcome, str(earlier)):
-            warnings.append(f"this failure differs from the saved one, which was: {earlier}")
-    return Replayed(campaign, source.explain(schedule, outcome), tuple(warnings))
+            text = f"this failure differs from the saved one, which was: {earlier}"
+            warnings.append(Notice("other-failure", text))
+    explanation = Explanation("\n".join(campaign.findings))
+    with in_time(runner, "the explanation of the run"):
+        explanation = source.explain(schedule, outcome)
+    return Replayed(campaign, explanation, tuple(warnings))
 
 
 def shrink_saved(

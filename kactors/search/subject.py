@@ -10,6 +10,7 @@ from typing import Any, Generic, Protocol, Self, TypeAlias, TypeVar
 import attrs
 
 from kactors import classes
+from kactors.evidence.notice import Notice, as_finding, without_details
 from kactors.search.cpu_limit import EndlessLoop
 from kactors.search.delta_debugging import Search
 from kactors.search.signatures import is_covered_by
@@ -96,6 +97,22 @@ class Subject(ABC, Generic[ScheduleT, OutcomeT]):
         """Return the signature of a failure, which smaller schedules must keep; else None."""
         return None if outcome.violation is None else violation_text(outcome.violation)
 
+    def finding(self, outcome: OutcomeT) -> Notice:
+        """Return the first violation of a failed run, whose id groups and accepts failures.
+
+        The id has the `signature` that a subclass defines. Otherwise it has the statement that has
+        raised the violation, or else its text without numbers and quoted values.
+        """
+        from kactors.search.statements import exception_fields  # --help must not load the runtime
+
+        violation, signature = outcome.violation, str(self.signature(outcome))
+        text = violation_text(violation)
+        if type(self).signature is Subject.signature:
+            if isinstance(violation, BaseException):
+                return Notice("exception", text, subject=self.name, **exception_fields(violation))
+            signature = without_details(text)
+        return as_finding(text, self.name, signature or text)
+
     def further_violations(self, outcome: OutcomeT) -> Mapping[str, str]:
         """Return the texts of a run's violations besides the first, by their other signatures."""
         del outcome
@@ -123,6 +140,17 @@ class Subject(ABC, Generic[ScheduleT, OutcomeT]):
         """Return a function that shortens schedules, if the failure does not need the rest."""
         del outcome
         return lambda schedule: schedule
+
+
+def findings_of(subject: Subject[Any, Any], outcome: Any) -> dict[str, Notice]:
+    """Return all violations of a run by their signatures, beginning with the first."""
+    if outcome.violation is None:
+        return {}
+    first = subject.finding(outcome)
+    findings = {str(subject.signature(outcome)) or str(first): first}
+    for signature, text in subject.further_violations(outcome).items():
+        findings.setdefault(signature, as_finding(text, subject.name, signature))
+    return findings
 
 
 def violation_text(violation: object) -> str:
@@ -250,6 +278,7 @@ def shrink_schedule(
     interrupted: Callable[[], None] | None = None,
     is_late: Callable[[], bool] = lambda: False,
     further: str = "",
+    cause: str = "",
     each_run: Callable[[], AbstractContextManager[object]] = nullcontext,
 ) -> tuple[ScheduleT, OutcomeT]:
     """Return the smallest schedule that fails in the same way, with its outcome.
@@ -265,6 +294,7 @@ def shrink_schedule(
             smallest so far.
         is_late: asked after each try; the search ends if it returns True.
         further: the signature of a further violation, which is kept instead of the first.
+        cause: the id of a finding that has to stay, too; one signature may have several.
         each_run: returns a context for each try, such as a limit of its CPU time.
     """
     wanted = subject.signature(outcome)
@@ -286,6 +316,8 @@ def shrink_schedule(
         fails = signature == wanted
         if further:
             fails = further in {str(signature), *subject.further_violations(outcome)}
+        if fails and cause:
+            fails = any(finding.id == cause for finding in findings_of(subject, outcome).values())
         fruitless += 1
         if fails and subject.size(schedule) < size:
             size, fruitless = subject.size(schedule), 0

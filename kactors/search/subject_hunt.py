@@ -9,11 +9,13 @@ from typing import Any, Final
 
 import attrs
 
+from kactors.evidence.acceptance import NOTHING_ACCEPTED, Acceptance
+from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Judgement
 from kactors.faults.injector import started_injectors
 from kactors.plain_text import counted
 from kactors.safe_output import shell_command
-from kactors.search.campaign import Campaign, Failure, Run, run_of, run_schedules
+from kactors.search.campaign import Campaign, Failure, Run, fault_evidence, run_of, run_schedules
 from kactors.search.cpu_limit import EndlessLoop, endless_loops_end
 from kactors.search.failure_files import FailureFiles, file_name, slug_of
 from kactors.search.limits import TimeUp
@@ -35,12 +37,14 @@ class FailedSchedule:
         number: its place in the series.
         schedule: the smallest that fails in the same way.
         file: its replay file; None if that could not be written.
+        further: the signature of the failure, if it is not the first violation of its run.
     """
 
     number: int
     schedule: Any
     outcome: Any
     file: Path | None = None
+    further: str = ""
 
     @property
     def command(self) -> str:
@@ -55,7 +59,7 @@ class SubjectHunt:
     Attributes:
         seed: the seed of the series of schedules.
         shrinks: whether the failing schedule is shrunk.
-        keep_going: whether to go on after a failure, and to group the failures by signature.
+        keep_going: whether to go on after a failure, and to group the failures by their cause.
         on_run: called with each run, in their order.
         on_found: called with a failure as soon as it is saved, before it is shrunk.
         subject: the one that the source has created.
@@ -70,7 +74,7 @@ class SubjectHunt:
     on_run: Callable[[Run], object] = lambda _: None
     on_found: Callable[[FailedSchedule], object] = lambda _: None
     subject: Subject[Any, Any] = attrs.field(init=False)
-    #: The saved failures by signature; the only one has the key "" unless the hunt keeps going.
+    #: The saved failures by id; the one at which a hunt stops has the key "".
     _saved: dict[str, FailedSchedule] = attrs.field(init=False, factory=dict)
 
     def __attrs_post_init__(self) -> None:
@@ -83,7 +87,7 @@ class SubjectHunt:
         """Run schedules until one fails and all before it have passed; then shrink that one.
 
         With `keep_going`, all schedules are run, and one is shrunk for each different failure. The
-        first of them is returned beside the campaign.
+        first of them is returned beside the campaign. An accepted failure is only saved.
 
         Args:
             runs: the number of schedules; None to go on until the time is over.
@@ -93,7 +97,8 @@ class SubjectHunt:
         Raises:
             EndlessLoop: a schedule never ends.
         """
-        campaign, subject, runner = Campaign(unit="schedule"), self.subject, self.runner
+        subject, runner, acceptance = self.subject, self.runner, self.runner.acceptance
+        campaign = runner.campaign = Campaign(unit="schedule", acceptance=acceptance)
         runner.wanted, total = runs, runs or UNLIMITED
 
         all_runs = FailureFiles(self.files.folder / "runs")
@@ -106,12 +111,13 @@ class SubjectHunt:
                     outcome = subject.run(subject.draw(self.seed, run.seed))
                 run = run_of(subject, run.seed, outcome, injectors)
             if not self.keep_going:
-                run = attrs.evolve(run, further=())
+                run = run.until_it_fails(acceptance)
             campaign.add(run)
             self.on_run(run)
             if self.keep_going and run.signature:
                 self._save_run(all_runs, run, campaign.failures_of(run))
-            return bool(run.signature) and not self.keep_going
+            runner.has_stopped = run.fails(acceptance) and not self.keep_going
+            return runner.has_stopped
 
         size, arguments = runner.group_size(total, subject.together), self.source.job()
         groups = (
@@ -122,50 +128,60 @@ class SubjectHunt:
         is_over = False
         if failed_check is not None:
             check = run_of(subject, *failed_check)
-            self.on_found(self._save(check.seed, check.outcome.schedule, check.outcome))
             is_over = add_run(check)
+            self._save_at_once(None, check)
         if not is_over:
             runner.make_runs(
                 run_schedules, groups, add_run, kind=Run, total=total, at_once=self._save_at_once,
                 preload=self.source.modules(),
             )  # fmt: skip
         campaign.complete = runner.complete
-        failed = [self._conclude(failure) for failure in campaign.failures.values()]
-        return campaign, failed[0] if failed else None
+        for name, coverage in campaign.coverage.items():
+            campaign.coverage[name] = coverage.requiring(*fault_evidence(campaign.faults))
+        concluded = [(failure, self._conclude(failure)) for failure in campaign.failures.values()]
+        new = (failed for failure, failed in concluded if not failure.is_accepted)
+        return campaign, next(new, None)
 
     def _conclude(self, failure: Failure) -> FailedSchedule:
-        """Shrink the first schedule with a failure, and save it."""
-        subject, runner, number = self.subject, self.runner, failure.run.seed
+        """Shrink the smallest schedule with a failure, and save it."""
+        subject, runner, run = self.subject, self.runner, failure.run
         # A journal has no outcomes. This run has ended before, so no limit needs to cut it off.
-        outcome = failure.run.outcome or subject.run(subject.draw(self.seed, number))
-        schedule, signature = outcome.schedule, failure.run.signature
-        further = signature if signature in subject.further_violations(outcome) else ""
+        outcome = run.outcome or subject.run(subject.draw(self.seed, run.seed))
+        schedule = outcome.schedule
+        further = run.signature if run.signature in subject.further_violations(outcome) else ""
         is_over = runner.interrupted or runner.shrinking_cut_short
-        if self.shrinks and not is_over and subject.can_shrink(outcome):
+        if self.shrinks and not (is_over or failure.is_accepted) and subject.can_shrink(outcome):
             runs = self.source.shrinking_runs
-            schedule, outcome = shrink_in_time(runner, subject, outcome, runs, further=further)
+            schedule, outcome = shrink_in_time(
+                runner, subject, outcome, runs, further=further, cause=run.finding.id
+            )
             failure.shrunk_faults = subject.faults(schedule)
-        failed = self._save(number, schedule, outcome, further)
+        failed = self._save(run, schedule, outcome)
         failure.file = failed.file
         return failed
 
     def run_one(self, schedule: Any, number: int = 0) -> tuple[Campaign, Any]:
         """Run one schedule and save it if it fails; return it as a campaign, and its outcome."""
         with self.runner.enforced():
-            campaign, outcome = run_alone(self.subject, schedule, number)
+            campaign, outcome = run_alone(self.subject, schedule, number, self.runner.acceptance)
+        self.runner.campaign = campaign
         for failure in campaign.failures.values():
-            failure.file = self._save(number, schedule, outcome).file
+            failure.file = self._save(failure.run, schedule, outcome).file
         return campaign, outcome
 
-    def _save_at_once(self, _group: Group, run: Run) -> None:
+    def _save_at_once(self, _group: Group | None, run: Run) -> None:
         """Save a failure that comes before all known ones, while earlier runs may still go on."""
         if run.outcome is None:
             return
-        for failed in run.by_failure()[: None if self.keep_going else 1]:
-            known = self._saved.get(failed.signature if self.keep_going else "")
-            if known is None or run.seed < known.number:
-                further = "" if failed is run else failed.signature
-                self.on_found(self._save(run.seed, run.outcome.schedule, run.outcome, further))
+        accepts = self.runner.acceptance.accepts
+        for failed in run.by_failure():
+            known = self._saved.get(self._key_of(failed))
+            if not accepts(failed.finding) and (known is None or run.seed < known.number):
+                self.on_found(self._save(failed, run.outcome.schedule, run.outcome))
+
+    def _key_of(self, run: Run) -> str:
+        is_one_of_many = self.keep_going or self.runner.acceptance.accepts(run.finding)
+        return run.finding.id if is_one_of_many else ""
 
     def _save_run(self, files: FailureFiles, run: Run, failures: Sequence[Failure]) -> None:
         """Write the replay file of any failing run, and note it with each of its failures."""
@@ -183,23 +199,19 @@ class SubjectHunt:
     def _is_own(self, saved: SavedFailure) -> bool:
         return any(failed.file == saved.path for failed in self._saved.values())
 
-    def _save(self, number: int, schedule: Any, outcome: Any, further: str = "") -> FailedSchedule:
-        """Write the replay file of a failure, in the place of the one before.
-
-        Args:
-            further: the signature of the failure, if it was not the first of its run.
-        """
-        signature = further or str(self.subject.signature(outcome))
+    def _save(self, run: Run, schedule: Any, outcome: Any) -> FailedSchedule:
+        """Write the replay file of a run's failure or of a smaller one, replacing the one before."""
+        number, signature, key = run.seed, run.signature, self._key_of(run)
+        further = signature if signature in self.subject.further_violations(outcome) else ""
         violation = self.subject.further_violations(outcome).get(further, str(outcome.violation))
         seed = getattr(schedule, "seed", f"{self.seed}_{number}")
         name = f"{self._name()}_{slug_of(str(seed))}"
         # Hunts with other options may have saved another failure of the same schedule.
         other = SavedFailure.read(self.files.folder / f"{name}.json")
-        if self.keep_going or (
+        if key or (
             other and other.fields.get("signature") != signature and not self._is_own(other)
         ):
             name = file_name(self._name(), _label(number), signature)
-        key = signature if self.keep_going else ""
         earlier = self._saved.get(key)
         try:
             text = source_text(self.source, schedule, signature, violation)
@@ -211,7 +223,7 @@ class SubjectHunt:
             file = self.files.write_text(f"{name}.json", text)
         if file is not None and earlier is not None and earlier.file and earlier.file != file:
             earlier.file.unlink(missing_ok=True)
-        self._saved[key] = FailedSchedule(number, schedule, outcome, file)
+        self._saved[key] = FailedSchedule(number, schedule, outcome, file, further)
         return self._saved[key]
 
 
@@ -220,7 +232,12 @@ def _label(number: int) -> str:
     return f"check_{-number}" if number < 0 else str(number)
 
 
-def run_alone(subject: Subject[Any, Any], schedule: Any, number: int = 0) -> tuple[Campaign, Any]:
+def run_alone(
+    subject: Subject[Any, Any],
+    schedule: Any,
+    number: int = 0,
+    acceptance: Acceptance = NOTHING_ACCEPTED,
+) -> tuple[Campaign, Any]:
     """Run one schedule in this process; return it as a campaign, and its outcome.
 
     Raises:
@@ -228,8 +245,8 @@ def run_alone(subject: Subject[Any, Any], schedule: Any, number: int = 0) -> tup
     """
     with endless_loops_end(subject.limit_s), started_injectors() as injectors:
         outcome = subject.run(schedule)
-    campaign = Campaign(unit="schedule")
-    campaign.add(attrs.evolve(run_of(subject, number, outcome, injectors), further=()))
+    campaign = Campaign(unit="schedule", acceptance=acceptance)
+    campaign.add(run_of(subject, number, outcome, injectors).until_it_fails(acceptance))
     return campaign, outcome
 
 
@@ -240,13 +257,14 @@ def shrink_in_time(
     runs: int | None = None,
     on_try: Callable[[Any], object] = lambda _: None,
     further: str = "",
+    cause: str = "",
 ) -> tuple[Any, Any]:
     """Return the smallest failing schedule and its outcome, until Ctrl-C or the time limit.
 
     Args:
         runs: the maximum number of runs.
         on_try: called after each run with the smallest schedule so far.
-        further: as in `shrink_schedule`.
+        further, cause: as in `shrink_schedule`.
     """
 
     def note_interrupt() -> None:
@@ -267,7 +285,8 @@ def shrink_in_time(
             on_try(best)
 
         smallest = shrink_schedule(
-            subject, outcome, further=further, each_run=partial(endless_loops_end, subject.limit_s),
+            subject, outcome, further=further, cause=cause,
+            each_run=partial(endless_loops_end, subject.limit_s),
             runs=runs, progress=note_try, interrupted=note_interrupt, is_late=runner.is_late,
         )  # fmt: skip
     if runner.is_late():
@@ -276,29 +295,30 @@ def shrink_in_time(
     return smallest
 
 
-def untested_faults(campaign: Campaign, kinds: Sequence[str] | None = None) -> list[str]:
-    """Return a warning about the kinds of faults that had no effect, unless the hunt ended early.
+def untested_faults(campaign: Campaign, kinds: Sequence[str] | None = None) -> list[Notice]:
+    """Return a warning for each kind of fault that had no effect, unless the hunt ended early.
 
     Args:
         kinds: these kinds; by default those that were planned in some schedule.
     """
     kinds = campaign.faults_without_effect if kinds is None else kinds
-    if campaign.failures or not campaign.runs or not campaign.complete or not kinds:
+    if campaign.new_failures or not campaign.runs or not campaign.complete:
         return []
-    return [f"these faults never had an effect, so they were not tested: {', '.join(kinds)}"]
+    text = "this kind of fault never had an effect, so it was not tested"
+    return [Notice("fault-without-effect", f"{text}: {kind}", fault=kind) for kind in kinds]
 
 
 def failures_text(campaign: Campaign) -> str:
-    """Return a paragraph with each failure and its runs; empty unless there are several."""
+    """Return a paragraph with each failure and its runs; of a single one, only its id."""
     failed = campaign.runs - campaign.held
     if failed < 2 and len(campaign.failures) < 2:
-        return ""
+        return "".join(f"\n{failure.id_line}" for failure in campaign.new_failures)
     lines = ["", "", f"{failed} of {campaign.runs} runs failed:"]
     for failure in campaign.failures.values():
         run = failure.run
         lines.append(f"  schedule {run.seed}, {counted(failure.count, 'run')}: {run.signature}")
         details = (*run.text.splitlines(), failure.again, *failure.other_runs(campaign.unit))
-        lines += [f"    {line}" for line in details if line]
+        lines += [f"    {line}" for line in (*details, failure.id_line) if line]
     return "\n".join(lines)
 
 

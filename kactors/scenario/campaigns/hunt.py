@@ -118,7 +118,7 @@ class ScenarioHunt:
         self._campaign.add(run)
         for failure in self._campaign.failures_of(run):
             failure.commands[run.seed] = self._command_for(paths[run.scenario], run.seed)
-            if failure.count == 1:  # the first of several that fail alike is kept
+            if failure.run.seed == run.seed:  # the smallest of those that fail alike is kept
                 failure.file = self.files.keep(failure.run)
                 failure.options = _replay_options(failure.run)
 
@@ -143,7 +143,7 @@ class ScenarioHunt:
         if self.shrinks and runner.until == until < inf:
             runner.until -= _FOR_SHRINKING * (runner.wall_s + until - monotonic())
         # The file may yet be replaced by that of a lower seed, so the token is shown as well.
-        file = self.files.found[run.scenario, run.signature][1]
+        file = self.files.found[run.cause][1]
         saved = "" if file is None else f"  saved: {file}\n"
         again = replay_command(run.replay, run.scenario, Path(group.name), self.images)
         again = " ".join((again, *_replay_options(run)))
@@ -155,17 +155,22 @@ class ScenarioHunt:
         runner = self.runner
         groups = {
             Group(
-                signature,
-                (str(files[name]), failure.run.replay, further_signature(failure.run.source)),
+                failure.run.signature,
+                (
+                    str(files[failure.run.scenario]),
+                    failure.run.replay,
+                    further_signature(failure.run.source),
+                ),
                 (failure.run.seed,),
             ): failure
-            for (name, signature), failure in self._campaign.failures.items()
+            for failure in self._campaign.new_failures
         }
 
         def replace_with_smaller(group: Group, smaller: Smaller) -> None:
             failure = groups[group]
             # The token stays, because the scenario's own file cannot repeat the smaller run.
-            failure.run = attrs.evolve(failure.run, text=smaller.text, source=smaller.source)
+            text = failure.run.finding.reworded(smaller.text)
+            failure.run = attrs.evolve(failure.run, text=text, source=smaller.source)
             failure.shrunk_faults = smaller.faults
             failure.file = self.files.write(failure.run)
 
