@@ -98,7 +98,7 @@ def replace_files(files: Iterable[NewFile]) -> None:
             path, target = file.path, Path(os.path.realpath(file.path))
             if file.mode is None and path.exists() and not os.access(path, os.W_OK):
                 raise PermissionError(errno.EACCES, os.strerror(errno.EACCES), str(path))
-            if _is_stream(path) or not os.access(target.parent, os.W_OK):
+            if is_stream(path) or not os.access(target.parent, os.W_OK):
                 direct.append(file)
             else:
                 tag = zlib.crc32(bytes(target))  # containers on one volume have equal process IDs
@@ -120,7 +120,8 @@ def replace_files(files: Iterable[NewFile]) -> None:
             temporary.unlink(missing_ok=True)
 
 
-def _is_stream(path: Path) -> bool:
+def is_stream(path: Path) -> bool:
+    """Return whether a path is a pipe, a device or an open file, which cannot be replaced."""
     return bool(_DESCRIPTOR.fullmatch(str(path))) or (path.exists() and not path.is_file())
 
 
@@ -144,7 +145,7 @@ def _write_temporary(file: NewFile, temporary: Path) -> None:
 
 def _overwrite(file: NewFile) -> None:
     """Write to a file itself, which first grows to its new size in case the disk is full."""
-    if _is_stream(file.path):
+    if is_stream(file.path):
         with file.path.open("ab") as stream:
             file.write_to(stream)
         return
@@ -205,6 +206,27 @@ class OutputFile(StringIO):
     def write(self, text: str, /) -> int:
         """Refuse a part of the contents."""
         raise AssertionError(f"{self.name} needs write_text, not a part such as {text[:20]!r}")
+
+
+class HeldOutput(StringIO):
+    """Keeps the latest result for a pipe, which cannot take an earlier one back."""
+
+    def __init__(self, stream: IO[str]) -> None:
+        super().__init__()
+        self.name = stream.name
+        self._stream = stream
+        self._latest = ""
+
+    def write(self, text: str, /) -> int:
+        """Replace the result."""
+        self._latest = text
+        return len(text)
+
+    def release(self) -> None:
+        """Write the result to the stream, if there is one."""
+        if self._latest:
+            write_text(self._latest, self._stream)
+            self._stream.flush()
 
 
 def warn_unwritten(path: Path | str, problem: OSError | str) -> None:

@@ -19,7 +19,7 @@ from kactors.scheduler.framework.framework import EXTENSION_POINTS, Registry
 from kactors.scheduler.framework.plugin import Plugin
 from kactors.scheduler.plugins.gang_scheduling import GangScheduling
 from kactors.scheduler.plugins.registry import default_registry
-from kactors.search.user_code import CannotLoad, load_named
+from kactors.search.user_code import CannotLoad, load, subclass_of
 
 if TYPE_CHECKING:
     from kactors.bench.meters.live.target import LiveTarget
@@ -34,13 +34,13 @@ class ReplayPlugin(Plugin):
 
 
 def load_plugin(text: str) -> type[Plugin]:
-    """Import the plugin class ``module:Class``.
+    """Import the plugin class ``FILE.py``, ``FILE.py:Class`` or ``module:Class``.
 
     Raises:
         BenchError: the class does not exist, or is not a plugin.
     """
     try:
-        attribute = load_named(text)
+        attribute = load(text, "plugin, such as a ScorePlugin", subclass_of(Plugin))
     except CannotLoad as problem:
         raise BenchError(f"the plugin {text!r} cannot be imported: {problem}") from problem
     if not (isinstance(attribute, type) and issubclass(attribute, Plugin)):

@@ -9,7 +9,7 @@ import click
 
 from kactors import __version__, platforms
 from kactors.cli.interrupts import inconclusive_if_interrupted
-from kactors.cli.output import echo, refuse_replaced_inputs, warn_of_mixed_results
+from kactors.cli.output import echo
 from kactors.errors import KactorsError
 from kactors.evidence.supervision_log import quiet_supervisors
 from kactors.garbage import collect_rarely_in_command, loading_modules
@@ -44,38 +44,6 @@ COMMANDS: Final[Mapping[str, str]] = {
 _SUMMARY_MAX: Final = 70
 
 
-class _Formatter(click.HelpFormatter):
-    """A help formatter that preserves paragraphs with indented lines."""
-
-    def write_text(self, text: str) -> None:
-        """Write paragraphs, preserving lists."""
-        paragraphs = text.split("\n\n")
-        super().write_text(
-            "\n\n".join(
-                f"\b\n{paragraph}" if "\n  " in paragraph else paragraph for paragraph in paragraphs
-            )
-        )
-
-
-class _Context(click.Context):
-    formatter_class = _Formatter
-
-    def invoke(self, callback: Any, /, *args: Any, **kwargs: Any) -> Any:
-        """Call a command, whose parameters have been parsed."""
-        refuse_replaced_inputs(self)
-        warn_of_mixed_results(self)
-        return super().invoke(callback, *args, **kwargs)
-
-
-def keep_lists(command: click.Command) -> click.Command:
-    """Make a command and its subcommands preserve lists in their help texts."""
-    command.context_class = _Context
-    if isinstance(command, click.Group):
-        for subcommand in command.commands.values():
-            keep_lists(subcommand)
-    return command
-
-
 class LazyGroup(click.Group):
     """A group whose commands are imported one by one, so that each starts fast."""
 
@@ -96,9 +64,11 @@ class LazyGroup(click.Group):
         collect_rarely_in_command()
         module, _, name = reference.partition(":")
         with loading_modules():
+            from kactors.cli.frame import framed  # --help does without it
+
             command = getattr(import_module(module), name)
         assert isinstance(command, click.Command), f"{reference} is not a command"
-        return keep_lists(command)
+        return framed(command)
 
     def invoke(self, ctx: click.Context) -> Any:
         """Call a command; SIGTERM ends it as Ctrl-C does."""

@@ -38,10 +38,10 @@ class OutputPath(_FileType):
         if not isinstance(value, str | os.PathLike):
             opened: IO[str] = value
             return opened
-        if os.fspath(value) == "-":
+        if os.fspath(value) in {"-", "/dev/stdout", "/dev/fd/1"}:
             return sys.stdout
         path = Path(value)
-        if problem := _problem(path):
+        if problem := why_unwritable(path):
             warn_unwritten(path, problem)
         return OutputFile(path)
 
@@ -65,55 +65,6 @@ def warn_of_mixed_results(context: click.Context) -> None:
 def prints_text() -> bool:
     """Return whether the command may print its text: no option has taken standard output."""
     return not _printed_results(click.get_current_context())
-
-
-def refuse_replaced_inputs(context: click.Context) -> None:
-    """End a command that would write a result over its input, or over another result.
-
-    Raises:
-        UsageError: an output option names such a file.
-    """
-    inputs: list[Path] = []
-    outputs: dict[str, Path] = {}
-    for parameter in context.command.params:
-        given = context.params.get(parameter.name or "")
-        for value in given if isinstance(given, tuple) else (given,):
-            if isinstance(value, OutputFile):
-                outputs[parameter.opts[-1]] = Path(value.name)
-            elif value and (parameter.name == "out" or getattr(parameter.type, "writable", False)):
-                outputs[parameter.opts[-1]] = Path(value)
-            elif isinstance(parameter.type, click.Path | click.File) and value:
-                # A baseline is an earlier result, and is meant to be renewed.
-                name = value.name if isinstance(parameter.type, click.File) else value
-                inputs += [Path(name)] * (parameter.name != "baseline")
-            elif isinstance(parameter, click.Argument) and isinstance(value, str):
-                inputs.append(Path(value))  # a file or something else, such as a token
-    written: dict[Path, str] = {}
-    for option, path in outputs.items():
-        if _problem(path) or (path.exists() and not path.is_file()):  # nothing is replaced there
-            continue
-        is_read = path.exists() and any(
-            path.samefile(other) for other in filter(os.path.isfile, inputs)
-        )
-        if is_read and option != "--out":  # a file may be shrunk in place
-            problem = f"{option} would replace {path}, which this command reads"
-        elif _is_manifest(path):  # a scenario may read it
-            problem = f"{option} would replace {path}, which has manifests"
-        elif (earlier := written.setdefault(path.resolve(), option)) != option:
-            problem = f"{earlier} and {option} would both write {path}"
-        else:
-            continue
-        raise click.UsageError(f"{problem}: give another file.", context)
-
-
-def _is_manifest(path: Path) -> bool:
-    if path.suffix not in {".yaml", ".yml"} or not path.exists():
-        return False
-    # These are slow to import, and results are rarely named so.
-    from kactors.api.manifest_folders import is_manifest
-    from kactors.scenario.yaml_format.files import is_scenario_file
-
-    return is_manifest(path) and not is_scenario_file(path)  # such as that of --write-events
 
 
 def echo(text: object = "", *, err: bool = False) -> None:
@@ -167,7 +118,7 @@ def writable_directory(path: Path) -> Iterator[Path]:
         yield Path(elsewhere)
 
 
-def _problem(path: Path) -> str:
+def why_unwritable(path: Path) -> str:
     """Return why a file is not writable; empty if it seems to be."""
     try:
         if path.is_dir():

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, redirect_stdout
 from pathlib import Path
 from typing import IO, TYPE_CHECKING, Any
 
@@ -91,7 +92,8 @@ def _unpack_images(
         from kactors.images import ImageError, load_images
 
         try:
-            load_images(paths, lambda line: echo(line, err=True))
+            with redirect_stdout(sys.stderr):  # stubs may print, and --json is not parsed yet
+                load_images(paths, lambda line: echo(line, err=True))
         except ImageError as problem:
             raise click.BadParameter(str(problem), context, parameter) from problem
     return paths

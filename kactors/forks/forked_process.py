@@ -15,15 +15,19 @@ from copy import copy as shallow_copy
 from functools import partial
 from multiprocessing.connection import Connection, wait
 from multiprocessing.reduction import ForkingPickler
-from typing import Any, Generic, TypeVar
+from typing import Any, Final, Generic, TypeVar
 
 import attrs
 
 from kactors import platforms
 from kactors.forks.stack_probe import OnUnfinished, StackProbe
+from kactors.plain_text import file_and_line
 from kactors.preloading import preload
 
 T = TypeVar("T")
+
+#: The attribute in which an exception keeps its `users_lines`, because pickle drops tracebacks.
+_LINES: Final = "_kactors_lines"
 
 
 @attrs.frozen
@@ -151,7 +155,24 @@ def send(pipe: Connection, function: Callable[[], Iterable[Any]]) -> None:
                 pipe.send_bytes(_Pickler.dumps((result, None)))
         except Exception as problem:  # noqa: BLE001 - raised again by the receiving process
             problem.add_note("in a worker:\n" + traceback.format_exc())
+            vars(problem)[_LINES] = users_lines(problem)
             pipe.send_bytes(_Pickler.dumps((None, problem)))
+        except SystemExit as problem:
+            if lines := users_lines(problem):
+                why = f"called sys.exit({problem.code!r}) in {file_and_line(*lines[-1])}"
+                pipe.send_bytes(_Pickler.dumps((Death(why), None)))
+            raise
+
+
+def users_lines(problem: BaseException) -> list[tuple[str, int]]:
+    """Return the user's files and lines that an exception has passed, also in other processes."""
+    from kactors.runtime.frames import is_users  # --help must not load the runtime
+
+    calls = traceback.walk_tb(problem.__traceback__)
+    lines = [(frame.f_code.co_filename, line) for frame, line in calls if is_users(frame)]
+    # Generated code, such as the methods of a dataclass, has no file to look at.
+    in_files = [(file, line) for file, line in lines if not file.startswith("<")]
+    return [*(in_files or lines), *vars(problem).get(_LINES, ())]
 
 
 def receive(pipe: Connection) -> Any:

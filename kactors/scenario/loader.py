@@ -17,22 +17,33 @@ from contextlib import contextmanager
 from difflib import get_close_matches
 from importlib.util import decode_source
 from pathlib import Path
+from types import ModuleType
 
 import attrs
 
 from kactors import classes
 from kactors.errors import KactorsError
-from kactors.runtime.user_modules import empty_module
 from kactors.scenario.errors import BrokenFile, InvalidScenario
 from kactors.scenario.manifest_files import UnrepeatableChart
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.shipped import find_scenario
 from kactors.search.job_files import YAML_SUFFIXES, split_selector, suffix_for
+from kactors.search.user_code import Reference, run_as_module
 from kactors.wire.documents import MalformedDocument, decoded
 
 _UNEXPECTED = re.compile(r"\b(\w+)\.__init__\(\) got an unexpected keyword argument '(\w+)'")
 #: Older replay files have no REFERENCE, but name their failure in a comment.
 _DIFFERS = re.compile(r"\n# (the end differs from that|The cluster did not end as it does) ")
+#: The source for ``module:NAME``. Its replay files import the module, because a copy of it would
+#: not be part of its package.
+_IMPORTS = """from pathlib import Path
+
+from kactors.search.user_code import import_from
+
+import_from(Path({folder!r}))
+
+from {module} import {name}
+"""
 
 
 @classes.frozen
@@ -176,13 +187,18 @@ def load(path: Path, images: Sequence[str] = (), text: str | None = None) -> Loa
 def _load(path: Path, images: Sequence[str], text: str | None) -> LoadedScenario:
     if _is_yaml(path):
         return _load_yaml(path, images, text)
+    file, name = split_selector(path)
+    reference = Reference.parse(str(path))
+    if name and not reference.is_file and text is None:
+        text = _IMPORTS.format(folder=str(Path.cwd()), module=reference.place, name=name)
+        file = path
     try:
-        data = path.read_bytes() if text is None else text.encode()
+        data = file.read_bytes() if text is None else text.encode()
         if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):  # which Python refuses
-            data = _text_of_file(path).encode()
+            data = _text_of_file(file).encode()
         if _is_yaml(path, decoded(data, lenient=True)):  # written with --out small.py
             return _load_yaml(path, images, text)
-        code = compile(data, str(path), "exec")  # Python finds out the encoding
+        code = compile(data, str(file), "exec")  # Python finds out the encoding
         source = decode_source(data)
     except OSError as problem:
         raise BrokenFile(path, 0, f"{problem.strerror}: give a scenario file") from problem
@@ -190,21 +206,16 @@ def _load(path: Path, images: Sequence[str], text: str | None) -> LoadedScenario
         hint = f" (column {problem.offset})" if problem.offset else ""  # the line may be a secret
         if b"\0" in data or re.search("codec can't|unknown encoding|Non-UTF-8", problem.msg):
             raise BrokenFile(path, 0, "this text is not UTF-8: save it as UTF-8") from problem
-        raise BrokenFile(path, problem.lineno or 0, f"{problem.msg}{hint}") from problem
+        raise BrokenFile(file, problem.lineno or 0, f"{problem.msg}{hint}") from problem
     except ValueError as problem:  # null bytes, before Python 3.12
         raise BrokenFile(path, 0, "this text is not UTF-8: save it as UTF-8") from problem
-    module = empty_module(f"kactors_scenario_{path.stem}", path)
-    sys.modules[module.__name__] = module  # classes that are defined there are looked up by module
-    _allow_imports_from(path.resolve().parent)
+    _allow_imports_from(file.resolve().parent)
     with located(path, source):
-        try:
-            exec(code, vars(module))  # noqa: S102 - scenario files are their users' own programs
-        except SystemExit as problem:  # its status would pass for a verdict
-            raise InvalidScenario("the file exits while it is loaded: remove that") from problem
-    declared = getattr(module, "SCENARIO", None)
-    if not isinstance(declared, Scenario):
-        have = "SCENARIO is not a Scenario" if declared is not None else "there is no SCENARIO"
-        raise BrokenFile(path, 0, f"{have}: end the file with SCENARIO = Scenario(...)")
+        module = run_as_module(f"kactors_scenario_{file.stem}", file, code)
+    variable = _variable_of_scenario(module, file, name)
+    declared: Scenario = getattr(module, variable)
+    if variable != "SCENARIO":  # which the end of a replay file refers to
+        source += f"\nSCENARIO = {variable}\n"
     seed = getattr(module, "SEED", None)
     if seed is not None and not isinstance(seed, int):
         raise BrokenFile(path, _line_of(source, "SEED"), f"SEED is {seed!r}: give a number")
@@ -213,6 +224,16 @@ def _load(path: Path, images: Sequence[str], text: str | None) -> LoadedScenario
     # A scenario may use the name REFERENCE for something else.
     compared = getattr(module, "REFERENCE", None) is True or bool(build and _DIFFERS.search(source))
     return LoadedScenario(path, source, scenario, seed, build, images_digest, compared)
+
+
+def _variable_of_scenario(module: ModuleType, file: Path, name: str) -> str:
+    """Return the given name or else ``SCENARIO``, after a check that it holds a scenario."""
+    name = name or "SCENARIO"
+    declared = getattr(module, name, None)
+    if not isinstance(declared, Scenario):
+        have = f"there is no {name}" if declared is None else f"{name} is not a Scenario"
+        raise BrokenFile(file, 0, f"{have}: end the file with {name} = Scenario(...)")
+    return name
 
 
 _scenario_folders: list[str] = []
@@ -260,8 +281,9 @@ def located(path: Path, source: str) -> Iterator[None]:
         yield
     except BrokenFile:
         raise
-    except Exception as problem:
-        line = _line_in(problem, path)
+    except (Exception, SystemExit) as problem:  # the status of an exit would pass for a verdict
+        file = split_selector(path)[0]
+        line = _line_in(problem, file)
         literal = getattr(problem, "literal", "")
         step = problem.step if isinstance(problem, InvalidScenario) else None
         if _is_yaml(path, source):
@@ -271,12 +293,12 @@ def located(path: Path, source: str) -> Iterator[None]:
             line = line_of(source, knob[1] if knob else literal) if literal or knob else 0
             if step is not None:
                 line = line_of_step(path, source, step) or line
-            raise BrokenFile(split_selector(path)[0], line, _remedy(problem)) from problem
+            raise BrokenFile(file, line, _remedy(problem)) from problem
         if step is not None:
             line = _line_of_step(source, step) or line
         if literal:
             line = _line_of(source, literal, after=line) or line
-        raise BrokenFile(path, line, _remedy(problem)) from problem
+        raise BrokenFile(file, line, _remedy(problem)) from problem
 
 
 def _line_in(problem: BaseException, path: Path) -> int:
@@ -319,7 +341,7 @@ def _text_of(node: ast.AST) -> str | None:
     return node.id if isinstance(node, ast.Name) else None
 
 
-def _remedy(problem: Exception) -> str:
+def _remedy(problem: BaseException) -> str:
     """Return the error and its remedy, for the author of a scenario."""
     unexpected = _UNEXPECTED.search(str(problem))
     if isinstance(problem, TypeError) and unexpected is not None:
@@ -327,6 +349,8 @@ def _remedy(problem: Exception) -> str:
         return f"{kind} has no field {name!r}: {_suggestion(kind, name)}"
     if isinstance(problem, KactorsError):
         return str(problem)
+    if isinstance(problem, SystemExit):
+        return "the file exits while it is loaded or run: remove that"
     if isinstance(problem, ImportError):
         return f"{problem}: import what kactors.scenario has, or install it"
     return f"{type(problem).__name__}: {problem}: correct this line"

@@ -1,24 +1,28 @@
 """A user's own `Subject` as the source of a hunt and of its replay files."""
 
+import os
 import re
 import sys
 from collections.abc import Callable, Sequence
 from functools import partial
 from importlib import import_module
-from importlib.util import module_from_spec, spec_from_file_location
-from inspect import isabstract
 from pathlib import Path
-from types import ModuleType
 from typing import Any, Self
 
 import attrs
 
-from kactors.plain_text import listed
-from kactors.search.failure_files import slug_of
 from kactors.search.plain_values import as_plain, from_plain_value
 from kactors.search.replay_file import SavedFailure, SubjectSource, relative_to_here
 from kactors.search.subject import Subject
-from kactors.search.user_code import CannotLoad, import_from, load_named, located
+from kactors.search.user_code import (
+    CannotLoad,
+    Reference,
+    choose_name,
+    described,
+    import_from,
+    load_module,
+    subclass_of,
+)
 
 
 @attrs.frozen
@@ -28,7 +32,8 @@ class PythonSource(SubjectSource):
     Attributes:
         make: the class or function, at the top level of a module or a script.
         faults: the names of the only faults to inject; empty for all.
-        file, name: where it was loaded from; empty if it was imported as usual.
+        file, name: the file or module that it was loaded from, and its name there;
+            empty if it was imported as usual.
     """
 
     kind = "python"
@@ -40,25 +45,23 @@ class PythonSource(SubjectSource):
 
     @classmethod
     def in_file(cls, reference: str, faults: tuple[str, ...] = ()) -> Self:
-        """Return the subject ``FILE.py:NAME``, or the only one that ``FILE.py`` defines.
+        """Return the subject that a `Reference` names.
 
         Raises:
             CannotLoad: the file cannot be imported, or has no such subject.
         """
-        file, _, name = reference.rpartition(".py")
-        module = _import_file(Path(f"{file}.py"))
-        names = [name[1:]] if name else [
-            name for name, value in vars(module).items()
-            if isinstance(value, type) and issubclass(value, Subject)
-            and value.__module__ == module.__name__ and not isabstract(value)
-        ]  # fmt: skip
-        if len(names) != 1:
-            raise CannotLoad(
-                f"{file}.py defines {listed(names)}: choose one with {file}.py:NAME"
-                if names
-                else f"{file}.py has neither a SCENARIO nor a Subject with draw() and run()"
-            )
-        return cls(_load_subject(f"{module.__name__}:{names[0]}"), faults, f"{file}.py", names[0])
+        parsed = Reference.parse(reference)
+        module = load_module(parsed)
+        noun = "SCENARIO, and no Subject with draw() and run()"
+        name = choose_name(module, parsed, noun, subclass_of(Subject))
+        make, label = getattr(module, name), Reference(parsed.place, name)
+        try:
+            subject = make()
+        except (Exception, SystemExit) as problem:  # whatever a user's class raises
+            raise CannotLoad(f"{label}() creates no subject: {described(problem)}") from problem
+        if not isinstance(subject, Subject):
+            raise CannotLoad(f"{label} is not a subclass of kactors.testing.Subject")
+        return cls(make, faults, parsed.place, name)
 
     def job(self) -> tuple[Callable[..., Subject[Any, Any]], tuple[Any, ...]]:
         """Return the function that creates the subject, and its arguments."""
@@ -79,74 +82,36 @@ class PythonSource(SubjectSource):
     def from_saved(cls, saved: SavedFailure, scratch: Path) -> tuple[Self, Any]:
         """Import the subject, and return it with the schedule."""
         del scratch
-        place, _, name = (saved.other_subject or saved.fields["make"]).rpartition(":")
-        if saved.other_subject.endswith(".py"):
-            place, name = saved.other_subject, saved.fields["make"].rpartition(":")[2]
+        place, name = Reference.parse(saved.other_subject or saved.fields["make"])
+        reference = Reference(place, name or Reference.parse(saved.fields["make"]).name)
         import_from(saved.directory)
-        if place.endswith(".py"):
-            place = _import_file(Path(saved.locate(place))).__name__
-        make = _load_subject(f"{place}:{name}")
-        return cls(make), from_plain_value(saved.fields["schedule"], import_module(make.__module__))
+        source = cls.in_file(reference.moved(saved.locate))
+        home = import_module(source.make.__module__)
+        return source, from_plain_value(saved.fields["schedule"], home)
 
 
 def names_subject(path: Path) -> bool:
-    """Return whether a path is ``FILE.py:NAME``, or a file with a subject and no scenario."""
-    if re.search(r"\.py:\w+$", str(path)):
-        return not path.exists()
-    try:
-        source = path.read_bytes() if path.suffix == ".py" else b""
-    except OSError:
+    """Return whether a path names a subject, and not a scenario.
+
+    The code is only read, because no time limit is in force yet.
+    """
+    reference = Reference.parse(str(path))
+    file = reference.file
+    if file is None or file.suffix != ".py" or not os.access(file, os.R_OK):
         return False
-    has_subject = re.search(rb"(?m)^class \w+\([^)]*Subject\b", source)
+    source = file.read_bytes()
+    if reference.name:
+        # A subject is made by a class or a function, and a scenario is a value.
+        if re.search(rb"(?m)^(class|def) %b\b" % reference.name.encode(), source):
+            return True
+        return not re.search(rb"Scenario|SCENARIO|(from|import) .*scenario", source)
+    has_subject = reference.is_file and re.search(rb"(?m)^class \w+\([^)]*Subject\b", source)
     return bool(has_subject) and not re.search(rb"\bSCENARIO\b", source)
 
 
-def _load_subject(name: str) -> Callable[[], Subject[Any, Any]]:
-    """Return the class or function ``MODULE:NAME``, if it creates a subject without arguments."""
-    make: Callable[[], Any] = load_named(name)
-    try:
-        subject = make()
-    except Exception as problem:  # whatever a user's class raises
-        kind = type(problem).__name__
-        raise CannotLoad(f"{name}() creates no subject: {kind}: {located(problem)}") from problem
-    if not isinstance(subject, Subject):
-        raise CannotLoad(f"{name} is not a subclass of kactors.testing.Subject")
-    return make
-
-
 def _subject_in_file(file: str, name: str, faults: Sequence[str]) -> Subject[Any, Any]:
-    return _with_faults(getattr(_import_file(Path(file)), name), faults)
+    return _with_faults(getattr(load_module(Reference(file, name)), name), faults)
 
 
 def _with_faults(make: Callable[[], Subject[Any, Any]], names: Sequence[str]) -> Subject[Any, Any]:
     return make().with_faults(names) if names else make()
-
-
-def _import_file(path: Path) -> ModuleType:
-    """Import a script under the name of its file, so that its main part does not run.
-
-    Raises:
-        CannotLoad: the file is missing, or raises an exception.
-    """
-    if not path.is_file():
-        raise CannotLoad(f"there is no file {str(path)!r}")
-    # A script may be called like a module of Python, such as queue.py.
-    is_taken = path.stem in sys.stdlib_module_names or not path.stem.isidentifier()
-    name = f"subject_{slug_of(path.stem)}" if is_taken else path.stem
-    known = sys.modules.get(name)
-    if known is not None and Path(getattr(known, "__file__", "")).resolve() == path.resolve():
-        return known
-    import_from(path.resolve().parent)
-    spec = spec_from_file_location(name, path.resolve())
-    assert spec is not None, "the file ends with .py"
-    assert spec.loader is not None, "the file ends with .py"
-    module = sys.modules[name] = module_from_spec(spec)
-    try:
-        spec.loader.exec_module(module)
-    except (Exception, SystemExit) as problem:  # whatever a user's script raises
-        del sys.modules[name]
-        reason = f"{type(problem).__name__}: {located(problem)}"
-        if isinstance(problem, SystemExit):
-            reason = "it exits; start its hunt only below `if __name__ == '__main__':`"
-        raise CannotLoad(f"{path} cannot be imported: {reason}") from problem
-    return module

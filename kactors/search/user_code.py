@@ -1,22 +1,26 @@
-"""Loads classes of users by name, and locates errors in their code."""
+"""Loads the code of users, and locates errors in it."""
 
 import linecache
 import re
 import sys
 import traceback
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
 from difflib import get_close_matches
 from functools import lru_cache
 from importlib import import_module
+from importlib.machinery import PathFinder
+from importlib.util import find_spec
+from inspect import isabstract
 from pathlib import Path
-from types import FrameType
-from typing import Any, Final
+from types import CodeType, FrameType, ModuleType
+from typing import Any, Final, NamedTuple
 
 from kactors.errors import KactorsError
-from kactors.plain_text import file_and_line
+from kactors.plain_text import file_and_line, listed
 
 #: In the default text of an object; it differs from run to run.
-ADDRESS: Final = re.compile(r" at 0x[0-9a-fA-F]+(?=>)")
+ADDRESS: Final = re.compile(r" at 0x[0-9a-fA-F]+(?=[>;,]| [^<>]*[<>])")
 _INTERRUPTING: Final = ("/search/cpu_limit.py", "/search/limits.py", "/sim/watchdog.py")
 _STANDARD_LIBRARY: Final = f"{Path(traceback.__file__).parent}/"
 _KACTORS: Final = f"{Path(__file__).parents[1]}/"
@@ -38,31 +42,170 @@ def import_from(*directories: Path) -> None:
     sys.path.extend(directory for directory in absolute if directory not in sys.path)
 
 
-def load_named(text: str) -> Any:
-    """Return the object ``MODULE:NAME``.
+class Reference(NamedTuple):
+    """The name of a user's code: ``FILE.py``, ``FILE.py:NAME`` or ``module:NAME``.
+
+    Attributes:
+        place: the file or the module.
+        name: that of the object; empty for the only one of its kind.
+    """
+
+    place: str
+    name: str = ""
+
+    @classmethod
+    def parse(cls, text: str) -> "Reference":
+        """Split a text at the colon before a name; a path may have other colons."""
+        place, _, name = text.rpartition(":")
+        return cls(place, name) if place and name.isidentifier() else cls(text)
+
+    def __str__(self) -> str:
+        return f"{self.place}:{self.name}" if self.name else self.place
+
+    @property
+    def is_file(self) -> bool:
+        """Whether the place is a file, and not the name of a module."""
+        if self.place.endswith(".py") or "/" in self.place:
+            return True
+        return not self.name and Path(self.place).is_file()
+
+    @property
+    def file(self) -> Path | None:
+        """The file with the code, which is found without running any; None if there is none."""
+        with suppress(OSError, ValueError):  # the text may be anything, such as a long token
+            path = Path(self.place) if self.is_file else _file_of_module(self.place)
+            if path is not None and path.is_file():
+                return path
+        return None
+
+    def moved(self, new_path: Callable[[str], str]) -> str:
+        """Return the text with a function applied to the path, if the place is a file."""
+        return str(self._replace(place=new_path(self.place)) if self.is_file else self)
+
+
+def _file_of_module(name: str) -> Path | None:
+    package, *parts = name.split(".")
+    spec = PathFinder.find_spec(package, [str(Path.cwd()), *sys.path]) or find_spec(package)
+    for part in parts:
+        if spec is not None:
+            spec = PathFinder.find_spec(part, list(spec.submodule_search_locations or ()))
+    return Path(spec.origin) if spec and spec.origin else None
+
+
+def load(text: str, noun: str, fits: Callable[[Any], bool], *, afresh: bool = False) -> Any:
+    """Return the object that a `Reference` names.
+
+    Args:
+        noun: what is wanted, for messages.
+        fits: recognizes the object if the text has no name; the caller checks a named one.
+        afresh: whether to run a file again, so that nothing remains of its earlier use.
 
     Raises:
-        CannotLoad: there is none, or the module cannot be imported.
+        CannotLoad: there is none, there are several, or the code raises an exception or exits.
     """
-    module, _, name = text.partition(":")
-    if not module or not name:
-        raise CannotLoad(f"{text!r} names no object: write MODULE:NAME")
+    reference = Reference.parse(text)
+    module = load_module(reference, afresh=afresh)
+    return getattr(module, choose_name(module, reference, noun, fits))
+
+
+def load_module(reference: Reference, *, afresh: bool = False) -> ModuleType:
+    """Return the module of a reference; see `load`."""
+    place = reference.place
+    if reference.is_file and reference.file is None:
+        raise CannotLoad(f"there is no file {place!r}")
     try:
-        imported = import_module(module)
-    except ModuleNotFoundError as problem:
-        if problem.name is None or not f"{module}.".startswith(f"{problem.name}."):
-            raise CannotLoad(f"{module} cannot be imported: {located(problem)}") from problem
-        raise CannotLoad(
-            f"there is no module {problem.name!r} in this directory or among the installed packages"
-        ) from problem
-    except Exception as problem:  # whatever a user's module raises
-        kind = type(problem).__name__
-        raise CannotLoad(f"{module} cannot be imported: {kind}: {located(problem)}") from problem
-    if not hasattr(imported, name):
-        near = get_close_matches(name, dir(imported), n=1)
+        if reference.is_file:
+            return _import_file(Path(place).resolve(), afresh=afresh)
+        import_from()
+        return import_module(place)
+    except (Exception, SystemExit) as problem:  # whatever a user's module raises
+        missing = problem.name if isinstance(problem, ModuleNotFoundError) else None
+        if missing and f"{place}.".startswith(f"{missing}."):
+            raise CannotLoad(
+                f"there is no module {missing!r} in this directory or among the installed packages"
+            ) from problem
+        reason = described(problem)
+        if isinstance(problem, SystemExit):
+            reason += "; it exits, so move its main part below `if __name__ == '__main__':`"
+        raise CannotLoad(f"{place} cannot be imported: {reason}") from problem
+
+
+def _import_file(path: Path, *, afresh: bool) -> ModuleType:
+    """Import a script under the name of its file, by which other processes find its classes."""
+    import_from(path.parent)
+    name = path.stem
+    if afresh or not name.isidentifier() or _hides_library(path):
+        name = "kactors_file_" + re.sub(r"\W", "_", name)
+    known = getattr(sys.modules.get(name), "__file__", None)
+    if known and Path(known).resolve() == path and not afresh:
+        return sys.modules[name]
+    return run_as_module(name, path, path.read_bytes())
+
+
+def _hides_library(path: Path) -> bool:
+    """Return whether a script is called like a library, such as queue.py or redis.py."""
+    installed = [folder for folder in sys.path if folder.endswith("-packages")]
+    return path.stem in sys.stdlib_module_names or bool(PathFinder.find_spec(path.stem, installed))
+
+
+def run_as_module(name: str, path: Path, source: bytes | CodeType) -> ModuleType:
+    """Run the code of a file as a new module, and let its exceptions pass."""
+    from kactors.runtime.user_modules import empty_module  # --help must not load the runtime
+
+    code = compile(source, str(path), "exec") if isinstance(source, bytes) else source
+    module = sys.modules[name] = empty_module(name, path)  # pickle and dataclasses look there
+    try:
+        exec(code, vars(module))  # noqa: S102 - the file is the user's own program
+    except BaseException:
+        sys.modules.pop(name, None)
+        raise
+    return module
+
+
+def importable_name(reference: Reference) -> str:
+    """Return the name by which simulated programs import a module, each for itself.
+
+    Raises:
+        CannotLoad: the file is missing, or its name leads to another module.
+    """
+    if not reference.is_file or (file := reference.file) is None or file.suffix != ".py":
+        if "/" in reference.place:
+            raise CannotLoad(f"there is no file {reference.place!r} with Python code")
+        return reference.place.removesuffix(".py")
+    import_from(file.parent)
+    found = _file_of_module(file.stem)
+    if found is None or not found.is_file() or not found.samefile(file):
+        raise CannotLoad(f"`import {file.stem}` does not lead to {file}: rename the file")
+    return file.stem
+
+
+def choose_name(
+    module: ModuleType, reference: Reference, noun: str, fits: Callable[[Any], bool]
+) -> str:
+    """Return the name in a reference, or else that of the only object that fits; see `load`."""
+    place, name = reference
+    if name and not hasattr(module, name):
+        near = get_close_matches(name, dir(module), n=1)
         remedy = f": did you mean {near[0]!r}?" if near else ""
-        raise CannotLoad(f"the module {module!r} has no {name!r}{remedy}")
-    return getattr(imported, name)
+        raise CannotLoad(f"the module {place!r} has no {name!r}{remedy}")
+    if name:
+        return name
+    names: dict[int, str] = {}
+    for variable, value in vars(module).items():
+        is_imported = isinstance(value, type) and value.__module__ != module.__name__
+        if not is_imported and not isabstract(value) and fits(value):
+            names.setdefault(id(value), variable)
+    if not names:
+        raise CannotLoad(f"{place} has no {noun}")
+    if len(names) > 1:
+        choices = listed(list(names.values()))
+        raise CannotLoad(f"{place} defines {choices}: choose one with {place}:NAME")
+    return names.popitem()[1]
+
+
+def subclass_of(base: type) -> Callable[[Any], bool]:
+    """Return a function that recognizes the subclasses of a class, for `load`."""
+    return lambda value: isinstance(value, type) and issubclass(value, base)
 
 
 def is_standard(file: str) -> bool:
@@ -97,8 +240,15 @@ def lines_text(lines: Sequence[Line], *, with_source: bool = False) -> str:
     return f"{text}:\n    {source}" if source else text
 
 
+def described(problem: BaseException) -> str:
+    """Return the class of an exception, and its `located` message."""
+    return f"{type(problem).__name__}: {located(problem)}"
+
+
 def located(problem: BaseException) -> str:
     """Return the message of an exception, without memory addresses, and its `location_of`."""
+    if isinstance(problem, SyntaxError) and _is_foreign_file(file := problem.filename or "<"):
+        return f"{problem.msg} (in {file_and_line(file, problem.lineno or 0)})"
     return f"{ADDRESS.sub('', str(problem))} (in {location_of(problem)})".lstrip()
 
 
@@ -108,17 +258,15 @@ def location_of(problem: BaseException) -> str:
     for frame, line in traceback.walk_tb(problem.__traceback__):
         file = frame.f_code.co_filename
         # An interrupt of an endless loop has the frames of its handler on top.
-        if not file.endswith(_INTERRUPTING) and not is_standard(file):
+        if not (file.endswith(_INTERRUPTING) or file.startswith("<") or is_standard(file)):
             other = file_and_line(file, line)
     return users_line(problem) or other or "unknown"
 
 
 def users_line(problem: BaseException) -> str:
     """Return the innermost file and line of the user in a traceback; empty if it has none."""
-    from kactors.runtime.frames import is_users  # --help must not load the runtime
+    # Only now, because --help must not load the runtime.
+    from kactors.forks.forked_process import users_lines
 
-    own = ""
-    for frame, line in traceback.walk_tb(problem.__traceback__):
-        if is_users(frame) and not is_standard(file := frame.f_code.co_filename):
-            own = file_and_line(file, line)
-    return own
+    lines = [line for line in users_lines(problem) if not is_standard(line[0])]
+    return lines_text(lines[-1:])

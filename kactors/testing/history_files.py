@@ -29,7 +29,7 @@ from kactors.checking.operation import Operation
 from kactors.checking.transactions import transactions_of
 from kactors.garbage import paused_collector
 from kactors.search.cpu_limit import interrupted_after
-from kactors.search.user_code import CannotLoad, import_from, load_named
+from kactors.search.user_code import CannotLoad, import_from, load, subclass_of
 
 #: The exit status for each verdict; 2 is left to wrong usage and unreadable histories.
 EXIT_STATUS = {Verdict.LINEARIZABLE: 0, Verdict.NOT_LINEARIZABLE: 1, Verdict.UNKNOWN: 3}
@@ -69,7 +69,7 @@ def _model_of(name: str) -> Model[Any] | None:
         raise CannotLoad(f"there is no model {name!r}: use {known}, or MODULE:CLASS")
     import_from()
     try:
-        model_class = load_named(name)
+        model_class = load(name, "model", subclass_of(Model))
     except CannotLoad as problem:
         raise CannotLoad(f"--model: {problem}") from problem
     if not (isinstance(model_class, type) and issubclass(model_class, Model)):

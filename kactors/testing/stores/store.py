@@ -1,7 +1,6 @@
 """The description of a store: commands, client and consistency model."""
 
 import inspect
-import sys
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 from typing import Any, Final
@@ -12,8 +11,7 @@ from kactors.errors import KactorsError
 from kactors.faults.checks import as_tuple, name_tuple
 from kactors.faults.names import present_name
 from kactors.faults.vocabulary import VOCABULARY
-from kactors.runtime.user_modules import run_file
-from kactors.search.user_code import located
+from kactors.search.user_code import CannotLoad, load
 
 #: The properties that a store can promise.
 PROMISES: Final = ("linearizable", "durable")
@@ -168,26 +166,17 @@ def _problems_of_methods(client: type, operations: tuple[str, ...]) -> Iterator[
                 yield f"client: {name}.{method} has to take ({', '.join(parameters)})"
 
 
-def load_store(path: Path) -> Store:
-    """Return the store in a Python file, whichever variable contains it.
+def load_store(path: Path | str) -> Store:
+    """Return the store ``FILE.py:NAME`` or ``module:NAME``, or the only one of ``FILE.py``.
 
     Raises:
         StoreError: the file cannot be run, or has no store, or several.
     """
-    if (folder := str(path.resolve().parent)) not in sys.path:
-        sys.path.append(folder)  # for modules beside the file, such as a shared client
+    noun = "store: write one, as STORE = Store(members=..., client=...)"
     try:
-        namespace = run_file(path.stem, path)
-    except StoreError as problem:
-        raise StoreError(f"{path}: {problem}") from problem
-    except SyntaxError as problem:
-        raise StoreError(f"{path}, line {problem.lineno}: {problem.msg}") from problem
-    except (Exception, SystemExit) as problem:  # whatever a user's module raises
-        raise StoreError(f"{path}: {type(problem).__name__}: {located(problem)}") from problem
-    stores = {id(value): value for value in namespace.values() if isinstance(value, Store)}
-    if len(stores) != 1:
-        count_text = f"{len(stores)} stores" if stores else "no store"
-        raise StoreError(
-            f"{path} has {count_text}: write one, as STORE = Store(members=..., client=...)"
-        )
-    return next(iter(stores.values()))
+        store = load(str(path), noun, lambda value: isinstance(value, Store), afresh=True)
+    except CannotLoad as problem:
+        raise StoreError(str(problem)) from problem
+    if not isinstance(store, Store):
+        raise StoreError(f"{path} is not a {noun}")
+    return store

@@ -199,17 +199,17 @@ def _read_policy(text: str, base: Settings, ties: str | None) -> Policy:
             packs |= part == BIN_PACKING
         elif part in _TIES:
             ties = _TIES[part]
-        elif Path(part).is_file():
+        elif Path(part).is_file() and not part.endswith(".py"):
             if settings.config is not None:
                 notes.append(f"{part} replaces the configuration before it; they are not merged")
             config = read_scheduler_config(Path(part))
             settings = attrs.evolve(settings, config=config, notes=ignored_settings(Path(part)))
-        elif ":" in part:
+        elif ":" in part or part.endswith(".py"):
             settings = attrs.evolve(settings, plugins=(*settings.plugins, load_plugin(part)))
         else:
             raise BenchError(
                 f"the policy {part!r} is unknown: write {DEFAULT}, {BIN_PACKING}, "
                 f"{', '.join(_TIES)}, the path of an existing KubeSchedulerConfiguration, or a "
-                "plugin as module:Class"
+                "plugin as FILE.py or module:Class"
             )
     return Policy(name or parts, settings, packs, ties=ties, notes=tuple(notes))
