@@ -50,4 +50,10 @@ class KactorsError(Exception):
 
 
 class UntestedWarning(KactorsError, UserWarning):
-    """A simulation has left something untested, such as a fault that has had no effect."""
+    """A simulation has left something untested, such as a fault that has had no effect.
+
+    Its arguments are warnings with codes, each of which begins on a new line of its text.
+    """
+
+    def __str__(self) -> str:
+        return "\n".join(map(str, self.args))

@@ -28,6 +28,9 @@ from kactors.errors import KactorsError
 #: Maximum characters of causes in an error message: a request may have any number.
 _SHOWN_MAX = 1 << 20
 
+#: Upstream's ``Status`` has no field that marks a refusal by a webhook; its message begins so.
+BY_WEBHOOK = "admission webhook"
+
 
 @classes.frozen
 class Cause:

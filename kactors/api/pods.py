@@ -1,8 +1,10 @@
 """Readers of pod specs: total resources, restart policies and host ports."""
 
+import re
 from collections.abc import Callable, Mapping
 from typing import Final, Protocol, Self, TypeVar
 
+from kactors.api.meta import labels_of, name_of, namespace_of, owner_of_controller
 from kactors.api.objects import Object, field
 from kactors.api.quantity import Quantity, milli_value, parse_quantity, value
 
@@ -267,3 +269,14 @@ def ports_conflict(port: HostPort, other: HostPort) -> bool:
     if protocol != other_protocol or number != other_number:
         return False
     return address == other_address or ANY_ADDRESS in (address, other_address)
+
+
+def workload_of(pod: Object) -> str:
+    """Return the kind and name of a pod's workload, which are the same for all of its pods."""
+    owner = owner_of_controller(pod) or {"kind": "Pod", "name": name_of(pod)}
+    kind, name = owner["kind"], owner["name"]
+    if kind == "ReplicaSet" and (revision := labels_of(pod).get("pod-template-hash")):
+        kind, name = "Deployment", name.removesuffix(f"-{revision}")
+    elif kind == "Job" and (scheduled := re.fullmatch(r"(.+)-[0-9]{8}", name)):
+        kind, name = "CronJob", scheduled[1]  # its Jobs are named after their minute
+    return f"{kind} {namespace_of(pod)}/{name}"

@@ -8,6 +8,7 @@ from typing import IO, TYPE_CHECKING
 import attrs
 import click
 
+from kactors.cli.interrupts import interrupts
 from kactors.cli.options import json_option, strict_option
 from kactors.cli.output import echo, prints_text, warn
 from kactors.cli.saved_failures import opened, saved_failure_in, subject_option, write_explanation
@@ -104,8 +105,11 @@ def replay(
         if repetition.token is None:
             warn_given(["folder"], "with a file, which contains its scenario")
         warn(repetition.warnings_before())
-        options = Options(reference=loaded.reference, keep_going=keep_going, why=pods)
+        options = Options(
+            reference=loaded.reference, keep_going=keep_going, acceptance=acceptance, why=pods
+        )
         outcome, _ = run_with_progress(loaded, seed, options)
+    context.with_resource(interrupts())  # a first Ctrl-C would now only lose the result
     outcome = attrs.evolve(of_file(repetition.with_token(outcome), loaded), strict=strict)
     warn(repetition.warnings_after(outcome))
     write_logs(outcome, logs)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from functools import partial
 from pathlib import Path
 from typing import IO, TYPE_CHECKING
 
@@ -28,6 +29,7 @@ from kactors.cli.scenarios import (
     write_logs,
     write_report,
 )
+from kactors.cli.searching import Search
 from kactors.cli.shared_options import (
     accept_options,
     given_options,
@@ -37,12 +39,15 @@ from kactors.cli.shared_options import (
     report_option,
     warn_given,
 )
+from kactors.evidence.notice import Notice
 from kactors.safe_output import shell_command, write_json, write_text
+from kactors.search.limits import BUDGET_GRACE_S, Limits
 
 if TYPE_CHECKING:
     from kactors.evidence.acceptance import Acceptance
     from kactors.scenario.loader import LoadedScenario
     from kactors.scenario.runner.outcome import Outcome
+    from kactors.scenario.runner.run import Options
 
 
 @click.command(cls=RunCommand)
@@ -132,7 +137,7 @@ def run(
     standard input). These go through rollouts, drains, and the loss of a node, a zone and the
     control plane. The result is a table of outages, and a verified fix for each of their causes.
 
-    Ctrl-C, or --max-time for manifests, ends the command with the results so far.
+    Ctrl-C or --max-time ends the command with the results so far.
 
     Examples:
       kactors run ./chart --values production.yaml --report report.html
@@ -156,13 +161,23 @@ def run(
     from kactors.scenario.loader import load
     from kactors.scenario.replaying import image_warnings
     from kactors.scenario.runner.run import Options
-    from kactors.search.failure_files import FailureFiles
 
-    files = FailureFiles(replays)
-    with broken_files_end(context):
+    search = Search(
+        max_time=max_time,
+        replays=replays,
+        json_file=json_file,
+        junit=junit,
+        report=report,
+        strict=strict,
+        acceptance=acceptance,
+    )
+    runner, files = search.runner, search.files
+    if live:
+        runner.grace_s = BUDGET_GRACE_S  # the cluster has to be taken down
+    with search.guarded(), broken_files_end(context), runner.enforced():
         loaded = at_detail(load(scenario, images), detail, lean)
         warn(image_warnings(loaded))
-        left_out: list[str] = []
+        left_out: list[Notice] = []
         if faults is not None:
             loaded, left_out = run_files.with_fault_plan(loaded, faults.read())
         chosen = seed if seed is not None else loaded.seed or 0
@@ -171,16 +186,24 @@ def run(
             trace=trace is not None,
             reference=reference or loaded.reference,
             keep_going=keep_going,
+            acceptance=acceptance,
+            each_second=partial(run_files.keep_violations, runner),
             why=pods,
         )
         if live:
             unused = given_options(["paranoid", "trace", "reference", "pods", "detail", "lean"])
-            left_out += [f"{option} has no effect with --live" for option in unused]
+            left_out += [
+                Notice("ignored-input", f"{option} has no effect with --live", input=option)
+                for option in unused
+            ]
             runtime = runtime or ("containerd" if loaded.scenario.images else "simulated")
-            outcome, recorder = _run_live(loaded, chosen, runtime, keep_going=keep_going), None
+            outcome, recorder = _run_live(loaded, chosen, runtime, options, runner), None
         else:
             warn_given(["runtime"], "without --live")
             outcome, recorder = run_with_progress(loaded, chosen, options, files)
+    context.with_resource(interrupts())  # a first Ctrl-C would now only lose the result
+    if outcome.interrupted and runner.is_late():
+        left_out.append(Notice("cut-off", "the time limit cut off the run"))
     outcome = attrs.evolve(of_file(outcome, loaded), strict=strict).with_warnings(left_out)
     if faults is not None:
         command = _command_of(scenario, chosen, faults.name, images, detail)
@@ -199,13 +222,17 @@ def run(
         show(outcome)
         if saved is not None:
             echo(f"  saved: {saved} and {saved.with_suffix('.html')}")
+    context.exit(_exit_status(outcome, faults))
+
+
+def _exit_status(outcome: Outcome, faults: IO[str] | None) -> int:
     coverage = outcome.coverage
     # A file of faults that does not fit the scenario is a broken file, not only an untested part.
     if faults and coverage.faults_listed and not (coverage.faults_started or coverage.ended_early):
         why = "no pod matched them, or the run ended before their start"
         echo(f"Error: the faults of {faults.name} affected nothing: {why}", err=True)
-        context.exit(BROKEN)
-    context.exit(outcome.judgement.exit_status)
+        return BROKEN
+    return outcome.judgement.exit_status
 
 
 def _command_of(
@@ -218,7 +245,9 @@ def _command_of(
     return shell_command(*words, *[f"--detail={detail}"] * bool(detail))
 
 
-def _run_live(loaded: LoadedScenario, seed: int, runtime: str, *, keep_going: bool) -> Outcome:
+def _run_live(
+    loaded: LoadedScenario, seed: int, runtime: str, options: Options, limits: Limits
+) -> Outcome:
     """Run a scenario on a new live cluster, after printing the parts that are impossible there."""
     from tempfile import TemporaryDirectory
 
@@ -233,14 +262,14 @@ def _run_live(loaded: LoadedScenario, seed: int, runtime: str, *, keep_going: bo
         def look(progress: str) -> bool:
             """Display the progress; return whether the run was interrupted."""
             line.show(f"{loaded.scenario.name}, live: {progress}")
-            return interrupted()
+            return interrupted() or limits.is_late()
 
         try:
             if real:
                 check_tools()
             live_options = LiveOptions(
-                data=Path(directory), runtime=runtime if real else "", keep_going=keep_going,
-                progress=look,
+                data=Path(directory), runtime=runtime if real else "", progress=look,
+                keep_going=options.keep_going, acceptance=options.acceptance,
                 without=lambda part: echo(f"not supported in a live run: {part}", err=True),
             )  # fmt: skip
             return run_live(loaded.scenario, seed, live_options)

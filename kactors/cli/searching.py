@@ -13,6 +13,7 @@ import attrs
 import click
 
 from kactors import platforms
+from kactors.cli.interrupts import interrupts
 from kactors.cli.options import json_option, strict_option
 from kactors.cli.output import echo, prints_text
 from kactors.cli.progress import Terminal
@@ -89,6 +90,7 @@ class Search:
         """The number of runs; None if only the time is limited."""
         return self.runs if self.max_time is None or is_given("runs") else None
 
+    @interrupts()  # the work is done, so a first Ctrl-C would only lose its result
     def write(
         self, campaign: Campaign, body: Any, text: str, judgement: Judgement | None = None
     ) -> None:
@@ -112,6 +114,15 @@ class Search:
             write_text(draw_campaign(campaign, self.runner.wall_s, judgement), self.report)
         if text and prints_text():
             echo(text)
+
+    @contextmanager
+    def guarded(self) -> Iterator[None]:
+        """Return the context of a command's work, which keeps its results however it is ended."""
+        with search_errors(), killed_if_stuck(self.runner):
+            try:
+                yield
+            except KeyboardInterrupt as problem:
+                self.end_early(problem)
 
     def end_early(self, problem: KeyboardInterrupt) -> NoReturn:
         """End a command that a limit or Ctrl-C has cut off outside its runs, as in an import."""
@@ -180,7 +191,7 @@ def search_options(
         has_engine: whether to show ``--engine``; otherwise the command has to refuse it.
     """
     spellings = {option.name: names for option, names in (earlier or {}).items()}
-    options = [
+    options: list[Callable[[Any], Any]] = [
         shared_option(
             RUNS,
             default=runs,
@@ -212,11 +223,8 @@ def search_options(
             _keep_earlier_meaning(search)
             if not isinstance(search.jobs, int):
                 warn_given(["jobs"], "with --engine, whose workers have their own numbers of cores")
-            with search_errors(), killed_if_stuck(search.runner):
-                try:
-                    return command(*arguments, search=search, **values)
-                except KeyboardInterrupt as problem:
-                    search.end_early(problem)
+            with search.guarded():
+                return command(*arguments, search=search, **values)
 
         decorated: Any = call
         for option in reversed(options):

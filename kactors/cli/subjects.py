@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import click
 
+from kactors.cli.frame import framed
 from kactors.cli.interrupts import inconclusive_if_interrupted
 from kactors.cli.output import echo
 from kactors.cli.searching import Search, all_failures_option, search_options, shrink_option
@@ -129,4 +130,4 @@ def hunt_command(make: Callable[[], Subject[Any, Any]]) -> click.Command:
             )
         )
 
-    return hunt
+    return framed(hunt)

@@ -44,6 +44,7 @@ from kactors.client.errors import ClientError, NotLeading
 from kactors.client.events import NORMAL, EventRecorder
 from kactors.client.resources import GroupVersionResource
 from kactors.client.rest import Client
+from kactors.evidence.notice import Notice
 from kactors.runtime import (
     CancelScope,
     current_host,
@@ -231,7 +232,8 @@ class LeaderElector:
         with move_on_after(self.config.renew_deadline):
             while not await self._try_acquire_or_renew():
                 if self.leader not in {"", self.identity}:
-                    current_host().report_limit(_FORMER_LEADER)
+                    warning = Notice("not-simulated", _FORMER_LEADER, feature="two-leaders")
+                    current_host().report_limit(warning)
                     break
                 # A ticker keeps one tick, so a slow attempt is repeated at once.
                 tick += period * max(1.0, (current_time() - tick) // period)

@@ -51,6 +51,12 @@ class Evidence:
         return Notice("missing-evidence", self.lack, evidence=self.code)
 
 
+def fault_took_effect(*, observed: bool) -> Evidence:
+    """Return the evidence that a test with faults needs; not every effect can be seen."""
+    lack = "none of the faults had an effect"
+    return Evidence("fault-took-effect", lack, observed, can_be_waived=True)
+
+
 def _merged(evidence: Iterable[Evidence]) -> tuple[Evidence, ...]:
     """Return the evidence of several runs: for each code, that of the first run that decides it."""
     merged: dict[str, Evidence] = {}
@@ -130,7 +136,10 @@ class Coverage:
         required = []
         if self.idle:
             required.append(Evidence("program-worked", self.idle, observed=False))
-        required.append(Evidence("run-finished", "no run finished", self.runs > 0))
+        finished = Evidence("run-finished", "no run finished", self.runs > 0)
+        if not self.runs:  # the test's own evidence may say why
+            return (*required, *self.evidence, finished)
+        required.append(finished)
         may_have_no_fault = self.random_faults and self.runs == 1
         if self.faults_listed and not may_have_no_fault:
             has_started = self.faults_started > 0
@@ -253,7 +262,7 @@ def judge(
 
     all_warnings, lacks = list(_distinct(warnings)), []
     for name, part in parts.items():
-        own_warnings, lack = _review(part, name if len(parts) > 1 else "", acceptance)
+        own_warnings, lack = _review(part, name, acceptance, is_alone=len(parts) == 1)
         all_warnings += own_warnings
         lacks += lack
     if reports_unused and not interrupted and not lost and not lacks:
@@ -286,25 +295,27 @@ def judge(
     )
 
 
-def _review(part: Coverage, name: str, acceptance: Acceptance) -> tuple[list[Notice], list[str]]:
+def _review(
+    part: Coverage, name: str, acceptance: Acceptance, *, is_alone: bool
+) -> tuple[list[Notice], list[str]]:
     """Return the warnings of a part, and its first lack of evidence, from which others follow.
 
     Args:
-        name: that of a scenario among several, any of whose evidence can be waived; else empty.
+        is_alone: whether it is the only part. Of one among several, a user can waive anything.
     """
+    prefix = "" if is_alone else f"{name}: "
     warnings, lacks = [], []
     for evidence in part.required:
         if evidence.observed:
             continue
         warning = evidence.warning.within(scenario=name) if name else evidence.warning
-        # A run that a violation has ended says nothing about what it would have tested.
-        if (name or evidence.can_be_waived) and not part.ended_early:
-            warnings.append(warning)
-            if acceptance.accepts(warning, "warning"):
+        if evidence.can_be_waived or not is_alone:
+            is_waived = acceptance.accepts(warning, "warning")
+            # A run that a violation has ended says nothing about what it would have tested.
+            if is_waived or not part.ended_early:
+                warnings.append(warning)
+            if is_waived:
                 continue
-        lacks.append(f"{name}: {evidence.lack}" if name else evidence.lack)
+        lacks.append(prefix + evidence.lack)
         break
-    warnings += part.warnings
-    if name:
-        warnings = [warning.reworded(f"{name}: {warning}") for warning in warnings]
-    return warnings, lacks
+    return [warning.reworded(prefix + warning) for warning in (*warnings, *part.warnings)], lacks

@@ -247,5 +247,6 @@ class LoseDisk(HostFault):
     Finds members that vote twice in a term because they have lost their first vote.
     """
 
+    stops_host: ClassVar[bool] = True
     live = True
     effect = _DownWithoutDisk

@@ -308,6 +308,8 @@ class Fault:
     """
 
     lasting: ClassVar[bool] = True
+    #: Whether its effect is that a host was down or stood still, whatever ran there.
+    stops_host: ClassVar[bool] = False
     """True if the fault lasts until its end; False if it happens at one instant."""
 
     live: ClassVar[bool] = False

@@ -130,6 +130,7 @@ class Crash(HostFault):
     The host stays down until a `Restart`, or until all faults are ended.
     """
 
+    stops_host: ClassVar[bool] = True
     lasting: ClassVar[bool] = False
     live = True
     effect = Down
@@ -156,6 +157,7 @@ class _Start(Effect[HostFault]):
 class Restart(HostFault):
     """A host that is down starts again from its disk; no effect on a host that is up."""
 
+    stops_host: ClassVar[bool] = True
     lasting: ClassVar[bool] = False
     live = True
     effect = _Start
@@ -169,6 +171,7 @@ class Bounce(HostFault):
     Finds acknowledged data that was never synced.
     """
 
+    stops_host: ClassVar[bool] = True
     live = True
     effect = Down
 
@@ -200,6 +203,7 @@ class Kill(HostFault):
     work that is acknowledged too early, and files that are changed in several steps.
     """
 
+    stops_host: ClassVar[bool] = True
     live = True
     effect = _ProcessesKilled
 
@@ -215,6 +219,7 @@ class Reboot(HostFault):
     actors when these have ended or after 30 seconds, even if the fault is over by then.
     """
 
+    stops_host: ClassVar[bool] = True
     live = True
     effect = _ShutDown
 
@@ -270,6 +275,7 @@ class Pause(HostFault):
     Finds programs that act on stale state after the pause, an expired lease for instance.
     """
 
+    stops_host: ClassVar[bool] = True
     live = True
     effect = _Paused
 
@@ -283,6 +289,7 @@ class Stop(HostFault):
     processes wake, and race with their expired timers. Finds a former leader that answers them.
     """
 
+    stops_host: ClassVar[bool] = True
     live = True
     effect = _Paused
 

@@ -3,7 +3,7 @@
 from collections.abc import Collection, Mapping, Sequence
 from difflib import get_close_matches
 from fnmatch import fnmatchcase
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 import attrs
 
@@ -26,18 +26,11 @@ if TYPE_CHECKING:
     from kactors.faults.injector import WithoutEffect
     from kactors.faults.message import Drop
 
-_OF_HOSTS: Final = ("Bounce", "Crash", "Kill", "LoseDisk", "Pause", "Reboot", "Restart", "Stop")
-"""Faults whose effect is that a host was down or stood still, whatever ran there."""
 
-
-def is_of_host(fault: Fault) -> bool:
-    """Return whether a fault takes a host down or lets it stand still."""
-    return any(kind.__name__ in _OF_HOSTS for kind in type(fault).__mro__)
-
-
-def has_struck(kind: str, *, felt: bool) -> bool:
-    """Return whether a fault of some kind that has begun has tested anything."""
-    return felt or kind in _OF_HOSTS
+def fault_name(fault: Fault) -> str:
+    """Return the kind and the targets of a fault, by which the id of a warning names it."""
+    selectors = (getattr(fault, field, "") for field in ("pods", "claim"))
+    return " ".join((fault.kind, *fault.hosts(), *filter(None, selectors)))
 
 
 def worth_a_warning(
@@ -55,7 +48,7 @@ def worth_a_warning(
     return [
         entry
         for entry in missed
-        if not (entry.began and (is_of_host(entry.fault) or _is_part_of(entry.fault, drops)))
+        if not (entry.began and (entry.fault.stops_host or _is_part_of(entry.fault, drops)))
     ]
 
 
@@ -127,7 +120,7 @@ def why_not_started(missed: "WithoutEffect", hosts: Mapping[str, WorldHost]) -> 
         case Restart(host=host):
             is_down = host in hosts and not hosts[host].machine.up
             return f"{opening} when {host} was up" + ", or switched off by a cloud" * is_down
-        case _ if is_of_host(fault):
+        case _ if fault.stops_host:
             return f"{opening} when {fault.hosts()[0]} was down"
         case ServiceFault():
             return f"{opening} when there was nothing that it could affect"

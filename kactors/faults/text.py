@@ -22,6 +22,7 @@ import attrs
 import yaml
 
 from kactors.errors import KactorsError, UntestedWarning
+from kactors.evidence.notice import Notice
 from kactors.faults import disk, host, message, network, pod_network, services  # noqa: F401 - fills KINDS
 from kactors.faults.errors import InvalidFaultError, SchemaError
 from kactors.faults.fault import KIND_MODULES, KINDS, Fault
@@ -246,7 +247,8 @@ def _json_object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     for key, count in Counter(key for key, _ in pairs).items():
         if count > 1:
             problem = f"a fault plan repeats the key {key!r}, and only the last counts: keep one"
-            warnings.warn(problem, UntestedWarning, stacklevel=1)
+            warning = Notice("ignored-input", problem, input=key, of="fault-plan")
+            warnings.warn(UntestedWarning(warning), stacklevel=1)
     return dict(pairs)
 
 

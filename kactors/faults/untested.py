@@ -23,9 +23,10 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kactors.errors import UntestedWarning
+from kactors.evidence.notice import Notice
 from kactors.faults.fault import Fault
 from kactors.faults.host import ClockDrift, ClockJump
-from kactors.faults.reasons import why_missed, worth_a_warning
+from kactors.faults.reasons import fault_name, why_missed, worth_a_warning
 from kactors.faults.when import Point, ProbeHit
 
 if TYPE_CHECKING:
@@ -50,9 +51,11 @@ class Place(NamedTuple):
     module: str
     in_search: bool = False
 
-    def warn(self, text: str) -> None:
-        """Issue a warning as if this line had done so."""
-        warnings.warn_explicit(text, UntestedWarning, self.file, self.line, self.module)
+    def warn(self, untested: Sequence[Notice]) -> None:
+        """Warn as if this line had done so; once, since a warning may be raised as an error."""
+        if untested:
+            warning = UntestedWarning(*untested)
+            warnings.warn_explicit(warning, UntestedWarning, self.file, self.line, self.module)
 
 
 def users_place() -> Place | None:
@@ -90,7 +93,7 @@ class _Tally:
             if fault not in missed:
                 self._effective.update(_classes_of(fault))
 
-    def warnings(self, drawn: Collection[str]) -> Iterator[str]:
+    def warnings(self, drawn: Collection[str]) -> Iterator[Notice]:
         """Yield a sentence for each kind of fault and each target that has never had an effect.
 
         Args:
@@ -98,7 +101,8 @@ class _Tally:
         """
         for name in self._offered:
             if name not in drawn and name not in self._effective:
-                yield f"no {name} was ever drawn; allow more examples, or more faults in each"
+                text = f"no {name} was ever drawn; allow more examples, or more faults in each"
+                yield Notice("fault-never-started", text, fault=name)
         classes: dict[str, list[Fault]] = {}
         for fault in self._reasons:
             for name in _classes_of(fault):
@@ -111,10 +115,16 @@ class _Tally:
             if len(untold) >= (_MISSES_MIN if self._effective else 1):
                 told.update(faults)
                 example = f"{untold[0]!r} {self._reasons[untold[0]]}"
-                yield f"no {name} ever had an effect; for example, {example}"
+                text = f"no {name} ever had an effect; for example, {example}"
+                yield Notice("fault-without-effect", text, fault=name)
         for fault, count in self._misses.items():
             if count == self._plans >= _MISSES_MIN and fault not in told:  # so it was not drawn
-                yield f"in all {count} runs, the fault {fault!r} {self._reasons[fault]}"
+                warning = _without_effect(fault, self._reasons[fault])
+                yield warning.reworded(f"in all {count} runs, {warning}")
+
+
+def _without_effect(fault: Fault, reason: str) -> Notice:
+    return Notice("fault-without-effect", f"the fault {fault!r} {reason}", fault=fault_name(fault))
 
 
 def _classes_of(fault: Fault) -> tuple[str, ...]:
@@ -174,11 +184,8 @@ class InjectionReport:
                 missed[fault] += "; give the world `probes=kactors.runtime.probes.Probes(seed)`"
         if self._is_random:
             _tallies.setdefault(self._place, _Tally()).add(faults, missed)
-        elif missed:
-            # One warning, because the first one ends the report if warnings are errors.
-            self._place.warn(
-                "\n".join(f"the fault {fault!r} {reason}" for fault, reason in missed.items())
-            )
+        else:
+            self._place.warn([_without_effect(fault, reason) for fault, reason in missed.items()])
 
 
 @atexit.register
@@ -196,5 +203,4 @@ def report_random_faults() -> None:
     _tallies.clear()
     _draws.clear()
     for place, tally in tallies.items():
-        if text := "\n".join(tally.warnings(drawn)):
-            place.warn(text)
+        place.warn(list(tally.warnings(drawn)))

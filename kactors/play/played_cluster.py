@@ -14,7 +14,7 @@ import attrs
 
 from kactors.api.redaction import Redactor
 from kactors.evidence.digest import Digest, Name
-from kactors.evidence.verdict import Coverage
+from kactors.evidence.verdict import Coverage, Evidence
 from kactors.faults.errors import FaultError
 from kactors.faults.injector import Counts, FiredFault, Injector
 from kactors.faults.plan import FaultPlan
@@ -407,4 +407,4 @@ class PlayedCluster:
             own_faults=self._injectors_by_hand(),
         )
         # Unlike a run, a session has no oracles and need not settle, so only goals can hold.
-        return coverage if self.scenario.goals else attrs.evolve(coverage, idle=_NO_GOALS)
+        return coverage.requiring(Evidence("goal-given", _NO_GOALS, bool(self.scenario.goals)))

@@ -133,8 +133,10 @@ def parse(line: str) -> Command:
     return Command(tuple(words), lambda: sys.exit(command.load()()))
 
 
-def apply_variables(environment: Mapping[str, str], *, is_command: bool) -> Iterator[str]:
-    """Extend the search path by ``PYTHONPATH``; yield Python's variables that are ignored."""
+def apply_variables(
+    environment: Mapping[str, str], *, is_command: bool
+) -> Iterator[tuple[str, str]]:
+    """Extend the search path by ``PYTHONPATH``; yield Python's ignored variables, and why."""
     for name, value in environment.items():
         if name == "PYTHONPATH" and is_command and value:
             sys.path[:0] = folders = [str(Path(path).resolve()) for path in value.split(os.pathsep)]
@@ -142,9 +144,9 @@ def apply_variables(environment: Mapping[str, str], *, is_command: bool) -> Iter
                 loaded = getattr(sys.modules.get(module.name), "__file__", None)
                 places = tuple(f"{folder}/{module.name}" for folder in folders)
                 if loaded and not loaded.startswith(places) and not _is_copy(module, Path(loaded)):
-                    yield f"{name}, but shares the {module.name} that was imported before"
+                    yield name, f"but shares the {module.name} that was imported before"
         elif value and re.fullmatch("PYTHON[A-Z0-9]+", name) and name not in _HARMLESS_VARIABLES:
-            yield f"{name}, which only a new interpreter reads"
+            yield name, "which only a new interpreter reads"
 
 
 @on_machine()

@@ -10,6 +10,7 @@ from typing import Any, Final, Protocol
 
 import attrs
 
+from kactors.evidence.notice import Notice
 from kactors.runtime import sleep
 from kactors.runtime.clock import NANOSECONDS
 
@@ -128,7 +129,7 @@ class Lives(ABC):
         """Return sentences about the program that may explain why a test has failed."""
         return []
 
-    def limits(self) -> list[str]:
+    def limits(self) -> list[Notice]:
         """Return sentences about what the simulation has left untested."""
         return []
 

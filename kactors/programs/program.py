@@ -12,6 +12,7 @@ from contextlib import suppress
 from traceback import clear_frames
 from typing import TYPE_CHECKING, Any, Final
 
+from kactors.evidence.notice import Notice
 from kactors.programs import patches
 from kactors.programs.command import (
     apply_variables,
@@ -113,21 +114,23 @@ class Program(Lives):
             for port in (self.process.sockets.local_ports if self.process else ())
         ]
 
-    def limits(self) -> list[str]:
+    def limits(self) -> list[Notice]:
         """Return sentences about what the simulation has left untested."""
         if self.process:
             self.process.globals.space.review()
         limits = [*files_of(self.host).limits]
         if self.process and self.process.globals.environ.get(b"TZ", b"").lstrip(b":") not in _UTC:
-            limits.append(
+            text = (
                 f"{self.name} has the variable TZ, but the local time of a simulated host is UTC: "
                 "use `zoneinfo`, or run it as an executable, as in `env python3 service.py`."
             )
+            limits.append(Notice("ignored-input", text, input="TZ", of=self.name))
         if stuck := deadlocked(self.process.threads if self.process else []):
             places = "".join(f"\n    {place(calling(thread.frame))}" for thread in stuck)
-            limits.append(
+            text = (
                 f"threads of {self.name} on {self.host.name} wait for each other's locks:{places}"
             )
+            limits.append(Notice("deadlock", text, program=self.name))
         return limits + [
             f"{library} is written in C, so it uses the machine's real files instead of its "
             "host's: run the program as an executable, as in `env python3 service.py`."
@@ -188,11 +191,13 @@ class Program(Lives):
         thread = current.thread
         assert thread is not None, "this is the function of a thread"
         failure = None
-        for ignored in apply_variables(self._environment, is_command=self._script):
-            files_of(self.host).report(
-                f"{self.name} has the variable {ignored}: run it as an executable, as in "
-                "`env python3 service.py`."
+        for variable, reason in apply_variables(self._environment, is_command=self._script):
+            text = (
+                f"{self.name} has the variable {variable}, {reason}: run it as an executable, as "
+                "in `env python3 service.py`."
             )
+            warning = Notice("ignored-input", text, input=variable, of=self.name)
+            files_of(self.host).report(warning)
         try:
             if inspect.iscoroutine(result := self._main()):
                 asyncio.run(result)
@@ -280,10 +285,11 @@ def make_program(
             raise ProgramError(f"the variable {variable} of {name} is {value!r}: give a string")
     environment = {variable: os.fsdecode(value) for variable, value in environment.items()}
     if isinstance(program, str) and (operators := shell_operators(program)):
-        files_of(host).report(
+        text = (
             f"{name} gets {operators[0]} as an argument, because no shell reads its command: "
             "use `sh -c '...'`, or quote the argument."
         )
+        files_of(host).report(Notice("ignored-input", text, input="shell-operator", of=name))
     if isinstance(program, str) and not is_python(program):
         from kactors.programs.native import NativeProgram
 

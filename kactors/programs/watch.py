@@ -15,6 +15,7 @@ from textwrap import indent
 from typing import TYPE_CHECKING, Final
 
 from kactors.errors import UntestedWarning
+from kactors.evidence.notice import Notice
 from kactors.programs.errors import ProgramError
 from kactors.runtime.clock import NANOSECONDS
 
@@ -78,8 +79,9 @@ class ProgramWatch:
                     error.add_note(hint)
             return
         limits = (text for program in self._programs for text in program.limits())
-        if text := "\n".join((*map(_describe, failed), *dict.fromkeys(limits))):
-            warnings.warn(text, UntestedWarning, stacklevel=4)
+        exits = (Notice("program-exited", _describe(one), program=one.name) for one in failed)
+        if untested := (*exits, *dict.fromkeys(limits)):
+            warnings.warn(UntestedWarning(*untested), stacklevel=4)
 
     def _limit_waits(self, program: Lives) -> None:
         if _cannot_start(program):

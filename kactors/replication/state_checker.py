@@ -27,6 +27,7 @@ import attrs
 
 from kactors.actors.errors import text_of
 from kactors.errors import UntestedWarning
+from kactors.evidence.notice import Notice
 from kactors.raft.messages import Entry
 from kactors.replication.canonical import (
     Canonicalizer,
@@ -371,7 +372,8 @@ class StateChecker:
 
     def _warn(self, text: str) -> None:
         name = type(self._state.machine).__name__
-        warnings.warn(f"the state of {name} {text}", UntestedWarning, stacklevel=1)
+        warning = Notice("state-not-compared", f"the state of {name} {text}", machine=name)
+        warnings.warn(UntestedWarning(warning), stacklevel=1)
 
     def _against(self, host: str, difference: tuple[str, str, str]) -> str:
         place, own, other = difference

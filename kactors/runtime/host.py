@@ -2,6 +2,7 @@
 
 from typing import Protocol
 
+from kactors.evidence.notice import Notice
 from kactors.runtime.clock import Clock
 from kactors.runtime.disk import Disk
 from kactors.runtime.hardware import Hardware
@@ -56,7 +57,7 @@ class Host(Protocol):
         """The length of the latest pause that has ended; 0 if there was none."""
         ...
 
-    def report_limit(self, text: str) -> None:
+    def report_limit(self, text: Notice) -> None:
         """Warn that a limit of the simulation was met. Only simulated hosts keep the warning."""
         ...
 

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from contextvars import ContextVar
 from typing import TYPE_CHECKING
 
+from kactors.evidence.notice import Notice
 from kactors.runtime.hardware import UNLIMITED_HARDWARE
 from kactors.runtime.random import Random, small_stream
 
@@ -70,7 +71,7 @@ class HostState(ABC):
         """Return a random stream for ``key`` and this incarnation, from its beginning."""
         return small_stream(self.seed, "host", self.name, self.incarnation, *key)
 
-    def report_limit(self, text: str) -> None:
+    def report_limit(self, text: Notice) -> None:
         """Ignore a limit of the simulation; `SimHost` keeps it as a warning."""
         del text
 

@@ -16,9 +16,11 @@ class InvalidScenario(ScenarioError, ValueError):
         literal: the invalid value in the scenario's source, such as the name of a host; empty if
             there is no single one.
         step: the index in the script of the step that is invalid, if it is one.
+        refusal: the summary of a step that the API server has refused, and its reason.
     """
 
     step: int | None = None
+    refusal: tuple[str, str] | None = None
 
     def __init__(self, problem: str, *, literal: str = "") -> None:
         super().__init__(problem)

@@ -12,6 +12,8 @@ import attrs
 from kactors import classes
 from kactors.checking.operation import Operation
 from kactors.cluster.simulated import SimulatedCluster
+from kactors.evidence.notice import Notice
+from kactors.evidence.verdict import Evidence
 from kactors.scenario.runner.ground_truth import GroundTruth
 
 
@@ -43,7 +45,8 @@ class Scene:
         core: the hosts that must be well in the end; others may stay broken for good. It is drawn
             when the cluster has come up.
         operations: the operations of API clients so far.
-        limits_met: sentences about checks that could not be completed, which become warnings.
+        limits_met: warnings about checks that could not be completed.
+        evidence: what the checks need for a pass.
     """
 
     cluster: SimulatedCluster
@@ -51,12 +54,19 @@ class Scene:
     report: Callable[[Finding], None]
     core: Sequence[str]
     operations: list[Operation] = attrs.field(factory=list)
-    limits_met: list[str] = attrs.field(factory=list)
+    limits_met: list[Notice] = attrs.field(factory=list)
+    evidence: list[Evidence] = attrs.field(factory=list)
 
     @property
     def now_ns(self) -> int:
         """True time."""
         return self.cluster.world.simulation.kernel.now_ns
+
+    def note_history(self, *, is_decided: bool) -> None:
+        """Note the check of a history; one that was too hard to decide is no pass."""
+        from kactors.checking.linearizability import UNDECIDED
+
+        self.evidence.append(Evidence("history-decided", UNDECIDED, is_decided, in_every_run=True))
 
 
 class Oracle:

@@ -25,6 +25,8 @@ from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.loader import LoadedScenario, modules_beside
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.token import stable_repr
+from kactors.search.job_files import split_selector
+from kactors.search.user_code import Reference
 
 #: The marker that begins the last section of a replay file.
 MARK: Final = "# -- as it was run "
@@ -52,7 +54,9 @@ def replay_source(
     before = loaded.scenario
     if loaded.description is None:
         original, _, earlier_end = loaded.source.partition(MARK)
-        original = _with_own_folder(original.rstrip(), loaded.path.resolve())
+        original = original.rstrip()
+        if Reference.parse(str(loaded.path)).is_file:  # the source of a module is only its import
+            original = _with_own_folder(original, split_selector(loaded.path)[0].resolve())
     elif text := _yaml_replay(loaded, scenario, seed, why, reference=reference):
         return text
     else:

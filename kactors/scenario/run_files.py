@@ -6,6 +6,7 @@ from pathlib import Path
 import attrs
 
 from kactors.errors import KactorsError
+from kactors.evidence.notice import Notice
 from kactors.evidence.trace import Recorder
 from kactors.safe_output import NewFile, replace_files, shell_command, warns_unwritten
 from kactors.scenario.campaigns.seed_runs import run_of
@@ -14,11 +15,12 @@ from kactors.scenario.loader import LoadedScenario
 from kactors.scenario.replay import replay_source
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.run_environment import RunEnvironment
-from kactors.search.campaign import Campaign
+from kactors.search.campaign import Campaign, Run
 from kactors.search.failure_files import FailureFiles
+from kactors.search.runner import Runner
 
 
-def with_fault_plan(loaded: LoadedScenario, text: str) -> tuple[LoadedScenario, list[str]]:
+def with_fault_plan(loaded: LoadedScenario, text: str) -> tuple[LoadedScenario, list[Notice]]:
     """Return the scenario with the faults from a file instead of its own, and what was left out.
 
     Raises:
@@ -34,8 +36,28 @@ def with_fault_plan(loaded: LoadedScenario, text: str) -> tuple[LoadedScenario, 
         changed = attrs.evolve(scenario, faults=fault_file.plan)
     except KactorsError as problem:
         raise InvalidScenario(f"--fault-plan: {problem}") from problem
-    left_out = [f"left out: {note}" for note in fault_file.ignored]
+    left_out = [
+        Notice("ignored-input", f"left out: {note}", input=note, of="fault-plan")
+        for note in fault_file.ignored
+    ]
     return attrs.evolve(loaded, scenario=changed), left_out
+
+
+def keep_violations(runner: Runner, environment: RunEnvironment) -> bool:
+    """Give the runner the first new violation of a run that goes on; return whether time is up.
+
+    The run has no outcome if it is cut off in the middle of a second.
+    """
+    name = environment.scenario.name
+    for violation in environment.violations:
+        if runner.campaign is None and not environment.accepts(violation):
+            finding = violation.finding.within(scenario=name)
+            run = Run(
+                scenario=name, seed=environment.seed, signature=violation.signature, text=finding
+            )
+            runner.campaign = Campaign()
+            runner.campaign.add(run)
+    return runner.is_late()
 
 
 def save_first(loaded: LoadedScenario, environment: RunEnvironment, files: FailureFiles) -> str:
@@ -50,18 +72,19 @@ def save_first(loaded: LoadedScenario, environment: RunEnvironment, files: Failu
 
 def save_failure(loaded: LoadedScenario, outcome: Outcome, files: FailureFiles) -> Path | None:
     """Write the replay file and the report of a failed run; return the replay file."""
-    if not outcome.violations:
+    if not outcome.new_violations:
         return None
     from kactors.scenario.report import draw  # only failures need it
 
-    return files.write(attrs.evolve(run_of(loaded, outcome), page=draw(outcome)))
+    run = run_of(loaded, outcome).until_it_fails(outcome.acceptance).by_failure()[-1]
+    return files.write(attrs.evolve(run, page=draw(outcome)))
 
 
 def junit_of(loaded: LoadedScenario, outcome: Outcome, saved: Path | None) -> str:
     """Return a run as JUnit XML; ``saved`` is its replay file."""
     from kactors.search.junit import as_junit  # few runs need it
 
-    campaign, again = Campaign(), outcome.again
+    campaign, again = Campaign(acceptance=outcome.acceptance), outcome.again
     if saved and outcome.command:
         again = shell_command("kactors", "replay", saved)
     campaign.add(attrs.evolve(run_of(loaded, outcome), command=again))

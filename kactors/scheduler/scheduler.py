@@ -27,6 +27,7 @@ from kactors.client.informer import SharedInformer, SharedInformerFactory
 from kactors.client.leader_election import LeaderElectionConfig, LeaderElector
 from kactors.client.resources import GroupVersionResource
 from kactors.client.rest import Client
+from kactors.evidence.notice import Notice
 from kactors.runtime import (
     CancelScope,
     Event,
@@ -455,10 +456,11 @@ class Scheduler(Actor):
             self._tally.scheduled += 1
             turn = self._turns.take(attempt.pod.uid)
             if binding.waits_for:
-                self.host.report_limit(
+                text = (
                     "a Permit plugin has delayed a pod, but nothing can approve it in a "
                     "simulated cluster, so it is rejected when its time is over"
                 )
+                self.host.report_limit(Notice("not-simulated", text, feature="permit-wait"))
                 nursery.start_soon(self._tell, attempt.effects, turn, self.core)
             else:
                 # The very next attempt may preempt the pod, before this task has begun.

@@ -14,7 +14,14 @@ from kactors import classes
 from kactors.checking.availability import Availability, merge
 from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.notice import Notice, as_finding
-from kactors.evidence.verdict import Coverage, Evidence, Judgement, accept_line, judge
+from kactors.evidence.verdict import (
+    Coverage,
+    Evidence,
+    Judgement,
+    accept_line,
+    fault_took_effect,
+    judge,
+)
 from kactors.faults.fault import SYMBOL, Fault
 from kactors.faults.injector import Counts, Injector, started_injectors
 from kactors.plain_text import counted
@@ -59,6 +66,7 @@ class Run:
         detail: the level of detail of a cluster, such as ``fast, lean``; empty for other subjects.
         exact_because: why the run was exact although ``fast`` was asked for.
         further: the first violation with each other signature.
+        accepted: known violations after which the run went on as if they had not happened.
         size: the measures by which one failing run is smaller than another, such as its faults.
         page: HTML page of a run that failed; empty if all held, or if it was not asked for.
         outcome: the whole outcome, if the run failed, to be shrunk and explained.
@@ -84,6 +92,7 @@ class Run:
     detail: str = ""
     exact_because: str = ""
     further: tuple[FurtherViolation, ...] = ()
+    accepted: tuple[Notice, ...] = ()
     size: tuple[int, ...] = ()
     page: str = attrs.field(default="", eq=False, repr=False)
     outcome: Any = attrs.field(default=None, eq=False, repr=False)
@@ -188,6 +197,7 @@ def run_of(
         signature=first.signature,
         text=first.text,
         further=tuple(further),
+        accepted=getattr(outcome, "accepted_findings", ()),
         size=subject.size(outcome.schedule) if failed else (),
         virtual_s=getattr(outcome, "virtual_s", 0.0),
         faults=faults,
@@ -203,9 +213,7 @@ def fault_evidence(faults: Mapping[str, Counts]) -> tuple[Evidence, ...]:
     """Return the evidence that a fault has taken effect; a test that plans none needs none."""
     if not any(counts.armed for counts in faults.values()):
         return ()
-    was_felt = any(counts.felt for counts in faults.values())
-    lack = "none of the faults had an effect"
-    return (Evidence("fault-took-effect", lack, was_felt, can_be_waived=True),)
+    return (fault_took_effect(observed=any(counts.felt for counts in faults.values())),)
 
 
 def _effects(
@@ -230,7 +238,7 @@ class Result:
         signature: the signature of the failure; empty if there is none.
         virtual_s, wall_s: the virtual duration, and the real one.
         findings: its violations, one for each cause.
-        detail, exact_because: as in `Run`.
+        detail, exact_because, accepted: as in `Run`.
     """
 
     scenario: str
@@ -241,6 +249,7 @@ class Result:
     findings: tuple[Notice, ...] = ()
     detail: str = ""
     exact_because: str = ""
+    accepted: tuple[Notice, ...] = ()
 
 
 @classes.define
@@ -357,6 +366,7 @@ class Campaign:
             tuple(failed.finding for failed in run.by_failure()),
             run.detail,
             run.exact_because,
+            run.accepted,
         )
         self.results.append(line)
         self.faults = plus(self.faults, run.faults)
@@ -404,8 +414,9 @@ class Campaign:
 
     @property
     def findings(self) -> list[Notice]:
-        """One finding for each cause, accepted or not."""
-        return [failure.run.finding for failure in self.failures.values()]
+        """The findings of all causes, accepted or not."""
+        passed_over = (finding for result in self.results for finding in result.accepted)
+        return [*(failure.run.finding for failure in self.failures.values()), *passed_over]
 
     @property
     def new_failures(self) -> list[Failure]:

@@ -22,6 +22,7 @@ import attrs
 
 from kactors.errors import KactorsError
 from kactors.search.job_files import split_selector, yaml_files_of
+from kactors.search.user_code import Reference
 
 _CONNECT_WITHIN_S: Final = 10
 #: Series that are queued at the workers for each core; the others wait here.
@@ -116,7 +117,7 @@ class DaskWorkers:
                     except (CancelledError, OSError) as cause:
                         raise lost from cause
                     yield first, size, outcomes
-                elif type(problem).__name__ == "KilledWorker":
+                elif isinstance(problem, import_module("distributed").KilledWorker):
                     yield first, size, "was lost with several workers, one after the other"
                 else:
                     raise problem
@@ -230,10 +231,13 @@ def _files_of(arguments: tuple[Any, ...], files: _Files | None = None) -> _Files
     for argument in arguments:
         if isinstance(argument, tuple):
             _files_of(argument, files)
-        elif isinstance(argument, str) and argument.endswith(".py") and Path(argument).is_file():
-            path = files.arguments[argument] = Path(argument).resolve()
+        elif not isinstance(argument, str):
+            continue
+        elif (code := Reference.parse(argument)).place.endswith(".py") and code.file:
+            path = code.file.resolve()
+            files.arguments[argument] = Path(str(code._replace(place=str(path))))
             files.add(path, path.parent)
-        elif isinstance(argument, str) and (paths := yaml_files_of(argument)):
+        elif paths := yaml_files_of(argument):
             name = split_selector(Path(argument))[1]
             files.arguments[argument] = Path(f"{paths[0]}:{name}") if name else paths[0]
             files.contents |= {path: path.read_bytes() for path in paths}

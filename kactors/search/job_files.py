@@ -6,6 +6,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
 
+from kactors.search.user_code import Reference
+
 YAML_SUFFIXES: Final = (".yaml", ".yml", ".json")
 #: The keys of a scenario whose values can be paths of manifests, without case and separators.
 _PATH_KEYS: Final = (
@@ -20,12 +22,18 @@ def suffix_for(source: str) -> str:
 
 
 def split_selector(path: Path) -> tuple[Path, str]:
-    """Split ``events.yaml:drain`` into the file and the name; the name is empty for other paths."""
+    """Split ``events.yaml:drain``, ``FILE.py:NAME`` or ``module:NAME`` into a file and a name.
+
+    The name is empty for other paths.
+    """
     text = str(path)
     for suffix in YAML_SUFFIXES:
         file, found, name = text.partition(f"{suffix}:")
         if found and Path(file + suffix).is_file() and not path.exists():
             return Path(file + suffix), name
+    reference = Reference.parse(text)
+    if reference.name and (code := reference.file) and code.suffix == ".py" and not path.exists():
+        return code, reference.name
     return path, ""
 
 

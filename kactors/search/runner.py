@@ -265,6 +265,8 @@ class Runner(Limits):
 
         try:
             for then in _DEATHS:
+                if self._must_end():
+                    return
                 with (
                     self.searching(),
                     self.display.progress(activity, total) as advance,
@@ -275,10 +277,10 @@ class Runner(Limits):
                     for done in outcomes:
                         advance(runs.take(done, then), None)
                         self.out_of_time = self.is_late()
-                        if runs.ended or self.out_of_time:
+                        if runs.ended or self._must_end():
                             return
                 total = len(runs.lost)
-                if not total or self.interrupted or self.out_of_time:
+                if not total:
                     return
         except SchedulerLost as problem:
             self.interrupted = True
@@ -287,6 +289,9 @@ class Runner(Limits):
         finally:
             runs.add_rest()
             self.lost += runs.lost.values()
+
+    def _must_end(self) -> bool:
+        return self.interrupted or self.out_of_time
 
     def judge(
         self, campaign: Campaign, warnings: Sequence[Notice] = (), evidence: Sequence[Evidence] = ()

@@ -103,7 +103,7 @@ class Subject(ABC, Generic[ScheduleT, OutcomeT]):
         The id has the `signature` that a subclass defines. Otherwise it has the statement that has
         raised the violation, or else its text without numbers and quoted values.
         """
-        from kactors.search.statements import exception_fields  # --help must not load the runtime
+        from kactors.runtime.statements import exception_fields  # which --help must not load
 
         violation, signature = outcome.violation, str(self.signature(outcome))
         text = violation_text(violation)

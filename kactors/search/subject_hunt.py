@@ -200,7 +200,7 @@ class SubjectHunt:
         return any(failed.file == saved.path for failed in self._saved.values())
 
     def _save(self, run: Run, schedule: Any, outcome: Any) -> FailedSchedule:
-        """Write the replay file of a run's failure or of a smaller one, replacing the one before."""
+        """Write the replay file of a run's failure, in the place of the one before."""
         number, signature, key = run.seed, run.signature, self._key_of(run)
         further = signature if signature in self.subject.further_violations(outcome) else ""
         violation = self.subject.further_violations(outcome).get(further, str(outcome.violation))

@@ -15,6 +15,7 @@ from typing import Any, ClassVar, Final
 
 from kactors.api.behaviour_annotations import SIMULATED_WEBHOOKS
 from kactors.api.errors import (
+    BY_WEBHOOK,
     ApiError,
     BadRequest,
     ExpressionError,
@@ -148,7 +149,7 @@ class _Webhooks(Plugin):
 
         name = webhook["name"]
         if request.dry_run and webhook.get("sideEffects") not in _WITHOUT_EFFECT:
-            raise BadRequest(f'admission webhook "{name}" does not support dry run')
+            raise BadRequest(f'{BY_WEBHOOK} "{name}" does not support dry run')
         try:
             answer = await self._call_webhook(webhook, request)
             for key, text in (answer.get("auditAnnotations") or {}).items():
@@ -203,7 +204,7 @@ class _Webhooks(Plugin):
 
 def _refusal(name: str, status: Object) -> ApiError:
     """Return the error for a request that a webhook denies."""
-    message = f'admission webhook "{name}" denied the request'
+    message = f'{BY_WEBHOOK} "{name}" denied the request'
     if status.get("message"):
         message += f": {status['message']}"
     elif status.get("reason"):
@@ -288,7 +289,7 @@ def _patched(webhook: Object, request: AdmissionRequest, operations: list[Any]) 
     """
     if request.object is None:
         raise InternalError(
-            f'admission webhook "{webhook["name"]}" attempted to modify the object, which is not '
+            f'{BY_WEBHOOK} "{webhook["name"]}" attempted to modify the object, which is not '
             "supported for this operation"
         )
     body = request.body

@@ -34,6 +34,7 @@ from kactors.api.volume_binding import MIGRATED_DRIVERS, SELECTED_NODE, class_of
 from kactors.client.events import NORMAL
 from kactors.controllers.object_controller import ObjectController
 from kactors.controllers.persistentvolume.controller import PROVISIONED_BY, PROVISIONER
+from kactors.evidence.notice import Notice
 from kactors.plain_text import parse_seconds
 from kactors.runtime import sleep
 
@@ -136,14 +137,18 @@ def _place_label(storage_class: Object) -> str:
     return _HOSTNAME if waits and storage_class["provisioner"] in _LOCAL else _ZONE
 
 
-def _differences(claim: Object, storage_class: Object) -> Iterator[str]:
+def _differences(claim: Object, storage_class: Object) -> Iterator[Notice]:
     """Yield a warning for each way in which a claim's volume differs from a real one."""
     if claim["spec"].get("dataSourceRef") or claim["spec"].get("dataSource"):
-        yield f"the PVC {key_of(claim)} got an empty volume, because its dataSource is ignored"
+        text = f"the PVC {key_of(claim)} got an empty volume, because its dataSource is ignored"
+        yield Notice("ignored-input", text, input="dataSource", of=key_of(claim))
     if storage_class["provisioner"] in _LOCAL and _place_label(storage_class) != _HOSTNAME:
-        yield (
+        yield Notice(
+            "not-simulated",
             f"volumes of the StorageClass {name_of(storage_class)} can move to other nodes, unlike "
-            "real ones. To keep them on one, give it `volumeBindingMode: WaitForFirstConsumer`"
+            "real ones. To keep them on one, give it `volumeBindingMode: WaitForFirstConsumer`",
+            feature="local-volumes",
+            of=name_of(storage_class),
         )
 
 

@@ -161,6 +161,13 @@ POD_NETWORK_FAULT: Final = "packets were lost or delayed in a pod's network"
 CONNECTION_RESET: Final = "the connection was reset"
 """The problem of an `Attempt` that was under way during a `Reset`."""
 
+
+class NoAnswer(str):
+    """The problem of an `Attempt` whose packet was sent, and got no answer for no known reason."""
+
+    __slots__ = ()
+
+
 _MISROUTED = "dataplane: a stale table sent a connection to another pod than was meant"
 declare(_MISROUTED)
 
@@ -303,7 +310,8 @@ class DataPlane:
             return await self._time_out(endpoint, attempt.problem, until)
         end = await self._deliver(sent, attempt, masquerade=destination.masquerade)
         if end is None or end.outcome == "timed out":
-            attempt.problem = f"{join_endpoint(destination.ip, destination.port)} does not answer"
+            target = join_endpoint(destination.ip, destination.port)
+            attempt.problem = NoAnswer(f"{target} does not answer")
             return await self._time_out(endpoint, attempt.problem, until)
         links = self._life.runtime.networks.faulty_links if local else None
         if links is not None and not await self._passes(links, sent, end, until, attempt):
@@ -343,7 +351,8 @@ class DataPlane:
             attempt.problem = ""
             return False
         if end.outcome == "timed out":
-            attempt.problem = f"{join_endpoint(ip, port)} does not answer on an open connection"
+            target = join_endpoint(ip, port)
+            attempt.problem = NoAnswer(f"{target} does not answer on an open connection")
         elif links is None or await self._passes(links, sent, end, until, attempt):
             return True
         await self._time_out(join_endpoint(ip, port), attempt.problem, until)

@@ -30,6 +30,7 @@ from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
+from kactors.evidence.notice import Notice
 from kactors.platforms import KERNEL_FOLDERS
 from kactors.programs.files.open_files import on_machine
 from kactors.storage.medium import Content
@@ -78,7 +79,7 @@ class HostFiles:
         self._temporary = tempfile.gettempdir()  # the machine's; a program may have another
         of_test = _OF_PYTEST, os.path.join(self._temporary, _IN_MKDTEMP)
         self.shared: list[str | os.PathLike[str]] = [*of_test, *filter(None, listed)]
-        self.limits: dict[str, None] = {}
+        self.limits: dict[Notice, None] = {}
         self.readers: dict[int, tuple[str, Callable[[], bool]]] = {}
         self._folders = {*_GIVEN, *map(os.path.dirname, _GIVEN)}  # known not to be links
         self._host: Any = host
@@ -361,7 +362,7 @@ class HostFiles:
 
     # -- crashes -------------------------------------------------------------------------
 
-    def report(self, text: str) -> None:
+    def report(self, text: Notice) -> None:
         """Record a limit of the simulation that may hide a bug."""
         self.limits[text] = None
         self._host.report_limit(text)
@@ -375,10 +376,11 @@ class HostFiles:
         for path in changed:
             content = self.mirror.file(re.sub("-(journal|wal|shm)$", "", path))
             if content and content.cache and not content.cache.startswith(b"SQLite format 3"):
-                self.report(
+                text = (
                     f"No fault came between the writes of {self._host.name} to "
                     f"{os.path.basename(path)}, which code in C (such as dbm or mmap) has made."
                 )
+                self.report(Notice("no-faults-in-c", text, host=self._host.name))
                 return
 
     @on_machine()
@@ -390,11 +392,12 @@ class HostFiles:
         self._outdated = True
         if self._unobserved:
             name = os.path.basename(next(iter(self._unobserved)))
-            self.report(
+            text = (
                 f"The power failure of {self._host.name} has spared {name}, which code in C "
                 "(SQLite, ctypes or mmap) has written or moved. That can hide a missing sync: run "
                 "the program as an executable, as in `env python3 service.py`."
             )
+            self.report(Notice("file-written-in-c", text, host=self._host.name))
 
     @on_machine()
     def refresh(self) -> None:

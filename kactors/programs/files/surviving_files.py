@@ -7,6 +7,8 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 from weakref import WeakKeyDictionary
 
+from kactors.evidence.notice import Notice
+
 if TYPE_CHECKING:
     from kactors.programs.processes.process import Process
     from kactors.transport.streams.sim.tcp_stack import TcpStack
@@ -23,11 +25,13 @@ def note_open(process: Process, path: Any, mode: str) -> None:
     if "w" not in mode and ("r" in mode or "+" in mode) and _written.get(host, {}).get(name):
         # A function is part of the test, and its shared files are usually the test's records.
         files = process.files.host if process.is_command else None
-        (files.report if files else host.report_limit)(
+        report = files.report if files else host.report_limit
+        text = (
             f"The Python program {process.name} read a file that it had written before a power "
             "failure; the file is one of the machine, such as those in pytest's tmp_path, and "
             "loses nothing, which can hide a missing fsync."
         )
+        report(Notice("not-simulated", text, feature="shared-files", of=process.name))
     if not set(mode).isdisjoint("wax+"):
         if host not in _written:
             _written[host] = {}

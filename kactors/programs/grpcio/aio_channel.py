@@ -75,7 +75,9 @@ async def drain(loop: Loop, call: Call) -> None:
         return call.is_sent()
 
     if call.is_writing:
-        call.engine.warn_of_missing("writes to a call during another write", "may fail the call")
+        call.engine.warn_of_missing(
+            "grpc-concurrent-writes", "writes to a call during another write", "may fail the call"
+        )
     call.is_writing = True
     await until(loop, call.watch, is_sent)
     call.is_writing = False

@@ -116,7 +116,9 @@ class _ServicerContext:
         self._trailers = trailing_metadata or self._trailers
         self._check_client()
         if _number(code) == StatusCode.OK:
-            self._call.engine.warn_of_missing("aborts a call with OK", "would never end the call")
+            self._call.engine.warn_of_missing(
+                "grpc-abort-with-ok", "aborts a call with OK", "would never end the call"
+            )
         self._finish(_number(code), self._details)
         raise self._abortion
 
@@ -148,7 +150,7 @@ class _ServicerContext:
 
     def set_compression(self, compression: Any) -> None:
         if compression:
-            self._call.engine.warn("gRPC's compression")
+            self._call.engine.warn("grpc-compression", "gRPC's compression")
 
     def disable_next_message_compression(self) -> None:
         """Do nothing, because no message is compressed."""
@@ -200,7 +202,9 @@ class _SyncServicerContext:
         _check_type("trailing_metadata", trailing_metadata, tuple)
         if self._has_yielded:
             self._context._call.engine.warn_of_missing(
-                "aborts a call of `grpc.aio` after a synchronous `yield`", "may never end the call"
+                "grpc-abort-after-yield",
+                "aborts a call of `grpc.aio` after a synchronous `yield`",
+                "may never end the call",
             )
         self._run(self._context.abort(code, details, trailing_metadata)).exception()
 

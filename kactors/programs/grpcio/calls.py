@@ -209,7 +209,7 @@ class Call(ABC):
         try:
             self.messages += self._reader.feed(data)
         except GrpcError as error:
-            self.engine.warn("a peer with gRPC's compression")
+            self.engine.warn("grpc-compression", "a peer with gRPC's compression")
             self.cancel(error.code, error.text)
         self._stream.is_paused = bool(self.messages)
 
@@ -279,7 +279,9 @@ class ClientCall(Call):
         try:
             self._stream = stream = link.http.open(headers + self._headers, self)
         except ConnectionClosed as error:
-            self.engine.warn_of_missing("exceeds a server's limit of calls", "would queue the call")
+            self.engine.warn_of_missing(
+                "grpc-queued-calls", "exceeds a server's limit of calls", "would queue the call"
+            )
             self.cancel(StatusCode.UNAVAILABLE, str(error))
             return
         self._link, link.queue = link, self.queue
@@ -357,7 +359,9 @@ class ClientCall(Call):
             self.cancel(StatusCode.UNAVAILABLE, self._link.problem)
         else:
             if code == ErrorCode.REFUSED_STREAM:
-                self.engine.warn_of_missing("makes a call that a server refuses", "would retry it")
+                self.engine.warn_of_missing(
+                    "grpc-retries", "makes a call that a server refuses", "would retry it"
+                )
             codes: dict[Any, StatusCode] = CODES_OF_RESETS
             text = f"Received RST_STREAM with error code {int(code)}"
             self.cancel(codes.get(code, StatusCode.INTERNAL), text)

@@ -181,7 +181,7 @@ class Channel:
         self._shared_key = None if self.options["grpc.use_local_subchannel_pool"] else shared
         if self.options.get("grpc.enable_http_proxy", True):
             for name in filter(os.environ.get, _PROXIES):
-                engine.warn(f"gRPC with the environment variable {name}")
+                engine.warn(name, f"gRPC with the environment variable {name}")
 
     def new_call(self, method: bytes, deadline: float | None, credentials: object) -> ClientCall:
         """Return a call that has not started yet."""
@@ -189,7 +189,9 @@ class Channel:
             refuse(self.engine.process, "gRPC's call credentials", "pass them as `metadata`")
         is_idle = self.engine.process.monotonic() - self._unused_since > _IDLE_SECONDS
         if is_idle and not self._calls and self.state is not State.IDLE:
-            self.engine.warn_of_missing("leaves a channel unused for 30 minutes", "would reconnect")
+            self.engine.warn_of_missing(
+                "grpc-idle-channels", "leaves a channel unused for 30 minutes", "would reconnect"
+            )
         self._calls[call := ClientCall(self, method, deadline)] = None
         return call
 

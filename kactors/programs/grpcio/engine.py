@@ -22,6 +22,7 @@ from itertools import count
 from typing import TYPE_CHECKING, Any, Final
 from weakref import WeakKeyDictionary, ref
 
+from kactors.evidence.notice import Notice
 from kactors.programs.current import current
 from kactors.programs.network.new_sockets import simulate
 from kactors.programs.network.sockets import Descriptor
@@ -73,7 +74,7 @@ class Engine:
         self._alarm_ns: int | None = None
         self._thread = process.start_thread(self._run)
         for name in filter(_VARIABLE.match, os.environ):
-            self.warn(f"the environment variable {name}")
+            self.warn(name, f"the environment variable {name}")
 
     @staticmethod
     def of(process: Process) -> Engine:
@@ -84,17 +85,17 @@ class Engine:
             _engines[process] = ref(engine)
         return engine
 
-    def warn(self, feature: str) -> None:
+    def warn(self, name: str, feature: str) -> None:
         """Report that the program uses a feature of gRPC that has no effect."""
-        self.process.sockets.rules.report_limit(
+        text = (
             f"uses {feature}, which has no effect here; what it changes in grpcio was not tested."
         )
+        self.process.sockets.rules.report_limit(Notice("ignored-input", text, input=name))
 
-    def warn_of_missing(self, event: str, reaction: str) -> None:
+    def warn_of_missing(self, name: str, event: str, reaction: str) -> None:
         """Report an event to which grpcio would react in a way that is not simulated."""
-        self.process.sockets.rules.report_limit(
-            f"{event}; grpcio {reaction}, but that is not simulated."
-        )
+        text = f"{event}; grpcio {reaction}, but that is not simulated."
+        self.process.sockets.rules.report_limit(Notice("not-simulated", text, feature=name))
 
     def wall_time(self) -> float:
         """Return the time of the clock by which grpcio expresses deadlines."""

@@ -86,7 +86,9 @@ class Server:
             # Computing takes no virtual time, so any of them might really still be in the queue.
             if self._call_count > _PENDING_CALLS_MAX:
                 self.engine.warn_of_missing(
-                    f"serves more than {_PENDING_CALLS_MAX:,} calls at once", "may cancel some"
+                    "grpc-pending-calls",
+                    f"serves more than {_PENDING_CALLS_MAX:,} calls at once",
+                    "may cancel some",
                 )
             self._on_call(call)
             return call

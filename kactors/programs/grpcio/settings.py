@@ -73,13 +73,13 @@ def read_options(engine: Engine, pairs: Iterable[tuple[Any, Any]] | None) -> dic
     for key, value in pairs or ():
         name = _text(key)
         if name in _DEFAULTS and not isinstance(_text(value), type(_DEFAULTS[name])):
-            engine.warn(f"a value of the wrong type for the gRPC option {name}")
+            engine.warn(name, f"a value of the wrong type for the gRPC option {name}")
         elif name.endswith("_user_agent") and name in options:
             options[name] += f" {_text(value)}"
         else:
             options.setdefault(name, _text(value))
         if name not in _DEFAULTS and _AS_IT_IS.get(name) != _text(value):
-            engine.warn(f"the gRPC option {name}")
+            engine.warn(name, f"the gRPC option {name}")
     return _DEFAULTS | options
 
 
@@ -132,7 +132,7 @@ def encode_metadata(engine: Engine, metadata: Iterable[tuple[Any, Any]] | None) 
         if not (_KEY.fullmatch(key) and _VALUE.fullmatch(text)):
             return None
         if key == _COMPRESSION_KEY:
-            engine.warn("gRPC's compression")
+            engine.warn("grpc-compression", "gRPC's compression")
         elif key not in _RESERVED:
             headers.append((key, text))
     return encode_headers(headers)
@@ -144,7 +144,9 @@ def decode_metadata(engine: Engine, headers: Headers) -> tuple[Metadatum, ...]:
     size = sum(len(key) + len(value) + _ENTRY_BYTES for key, value in headers.pairs)
     if size > _METADATA_BYTES_MAX:
         engine.warn_of_missing(
-            "receives more than 8 KiB of metadata and status details", "may fail the call"
+            "grpc-metadata-limit",
+            "receives more than 8 KiB of metadata and status details",
+            "may fail the call",
         )
     return tuple(
         Metadatum(key, _binary(value) if key.endswith("-bin") else value)

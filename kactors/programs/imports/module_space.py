@@ -32,6 +32,7 @@ from importlib.util import find_spec
 from types import FunctionType, ModuleType
 from typing import Any, Final, NamedTuple
 
+from kactors.evidence.notice import Notice
 from kactors.programs.current import current
 from kactors.programs.files.open_files import on_machine
 from kactors.programs.imports import shared_state
@@ -269,7 +270,7 @@ class ModuleSpace:
         self,
         *,
         shared: bool = False,
-        report: Callable[[str], None] = lambda _: None,
+        report: Callable[[Notice], None] = lambda _: None,
         spare: Spare | None = None,
     ) -> None:
         self._shared = shared

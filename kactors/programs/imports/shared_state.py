@@ -24,6 +24,7 @@ from types import CellType, FunctionType, MethodType, ModuleType
 from typing import Any, Final, NamedTuple
 from weakref import WeakKeyDictionary, WeakSet, WeakValueDictionary
 
+from kactors.evidence.notice import Notice
 from kactors.runtime.frames import is_users_module
 
 _ABSENT: Final = object()
@@ -229,7 +230,7 @@ def importing(module: str) -> Iterator[None]:
         package.watch(_roots(name for name in new if name.partition(".")[0] == package.name))
 
 
-def review(own: Collection[str], *, is_alone: bool, undo: bool) -> list[str]:
+def review(own: Collection[str], *, is_alone: bool, undo: bool) -> list[Notice]:
     """Return a warning for each package with changes that other lives or programs will meet.
 
     Args:
@@ -242,11 +243,12 @@ def review(own: Collection[str], *, is_alone: bool, undo: bool) -> list[str]:
         package.collect()
         places = [change.place for change in package.changes if _lasts(change, own, is_alone)]
         if places:
-            warnings.append(
+            text = (
                 f"{package.name} cannot be imported afresh, so other programs, lives and worlds "
                 f"meet a program's change of {min(places)}, and runs may not repeat: run the "
                 "program as an executable, as in `env python3 service.py`."
             )
+            warnings.append(Notice("may-not-repeat", text, package=package.name))
         if undo:
             for change in reversed(package.changes):
                 if _is_code(change, own) or _is_setting(change):

@@ -14,6 +14,7 @@ from stat import S_ISREG
 from types import SimpleNamespace
 from typing import Any, Final
 
+from kactors.evidence.notice import Notice
 from kactors.programs.command import is_python
 from kactors.programs.errors import ProgramError
 from kactors.programs.lives import ProgramHost
@@ -24,7 +25,7 @@ from kactors.runtime.sim import SimHost, Simulation
 from kactors.storage.sim_disk import SimDisk
 from kactors.transport.sim import SimNetwork
 
-PREPARED: Final[dict[object, tuple[DiskCopy, list[str]]]] = {}
+PREPARED: Final[dict[object, tuple[DiskCopy, list[Notice]]]] = {}
 """The disks and the limits that their commands have met, by all that they depend on."""
 
 _SECONDS_MAX: Final = 600
@@ -64,7 +65,7 @@ def _versions(text: str, start: Path) -> Iterator[tuple[int, int]]:
 
 def _run_alone(
     name: str, before: MachineDisk, line: str, environment: Mapping[str, str]
-) -> tuple[DiskCopy, list[str]]:
+) -> tuple[DiskCopy, list[Notice]]:
     """Run a command on a host without neighbors; return its disk and the limits that it has met."""
     with closing(Simulation(0, timing="ideal")) as simulation:
         network = SimNetwork(simulation.kernel, 0)

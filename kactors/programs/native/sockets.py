@@ -10,6 +10,7 @@ from itertools import islice
 from struct import Struct
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
+from kactors.evidence.notice import Notice
 from kactors.programs.native.addresses import ADDRESS_SIZE, pack_address, unpack_address
 from kactors.programs.native.connections import TracedConnection
 from kactors.programs.native.supervisor import FromTracer, Message, ToTracer
@@ -71,7 +72,7 @@ class Sockets:
         stack: TcpStack,
         supervisor: Supervisor,
         wake: Callable[[], None],
-        report_limit: Callable[[str], None],
+        report_limit: Callable[[Notice], None],
     ) -> None:
         self._rules = SocketRules(host, stack, report_limit)
         self._stack = stack

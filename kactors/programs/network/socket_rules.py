@@ -8,6 +8,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from weakref import WeakKeyDictionary
 
+from kactors.evidence.notice import Notice
 from kactors.programs.network.datagrams import Datagrams, is_broadcast, is_multicast
 from kactors.transport.streams.base import AddressInUse
 from kactors.transport.streams.sim.endpoint import Backlog
@@ -54,7 +55,9 @@ class SocketRules:
         report_limit: takes a warning about the program, as a sentence without its subject.
     """
 
-    def __init__(self, host: SimHost, stack: TcpStack, report_limit: Callable[[str], None]) -> None:
+    def __init__(
+        self, host: SimHost, stack: TcpStack, report_limit: Callable[[Notice], None]
+    ) -> None:
         self.stack = stack
         self.datagrams = Datagrams.of(stack.network)
         self.report_limit = report_limit
@@ -62,10 +65,11 @@ class SocketRules:
 
     def report_ignored_option(self, name: str) -> None:
         """Warn of a socket option that has no effect."""
-        self.report_limit(
+        text = (
             f"set the socket option {name}, which has no effect here; what it changes on Linux was "
             "not tested."
         )
+        self.report_limit(Notice("ignored-input", text, input=name))
 
     # -- ports ---------------------------------------------------------------------------
 
@@ -126,10 +130,11 @@ class SocketRules:
         """Warn if Linux would refuse a port to a socket without ``SO_REUSEADDR``."""
         busy_until_ns = _time_wait.get(self.stack, {}).get((self._host.incarnation, port), 0)
         if self._host.kernel.now_ns < busy_until_ns:
-            self.report_limit(
+            text = (
                 f"bound port {port} without SO_REUSEADDR just after closing connections on it; "
                 'there is no TIME_WAIT here, which hides Linux\'s "Address already in use".'
             )
+            self.report_limit(Notice("not-simulated", text, feature="TIME_WAIT"))
 
     # -- routes --------------------------------------------------------------------------
 

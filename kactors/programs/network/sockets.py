@@ -24,6 +24,7 @@ from weakref import ref
 from greenlet import GreenletExit
 
 from kactors import platforms
+from kactors.evidence.notice import Notice
 from kactors.programs.current import current
 from kactors.programs.errors import NotSimulated, ProgramError, or_as_executable
 from kactors.programs.network.options import Options, name_of
@@ -130,9 +131,10 @@ class Sockets:
         self.descriptors: dict[int, Descriptor] = {}
         self._waiting: dict[ProgramThread, Socket | None] = {}
 
-    def _report_limit(self, predicate: str) -> None:
-        host = self.process.host
-        host.report_limit(f"{self.process.name} on {host.name} {predicate}")
+    def _report_limit(self, predicate: Notice) -> None:
+        host, name = self.process.host, self.process.name
+        text = f"{name} on {host.name} {predicate}"
+        host.report_limit(Notice(predicate.code, text, **predicate.fields, of=name))
 
     @property
     def local_ports(self) -> list[int]:

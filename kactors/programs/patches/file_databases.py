@@ -13,6 +13,7 @@ from itertools import filterfalse
 from typing import Any, Final
 from urllib.parse import quote, unquote, urlsplit
 
+from kactors.evidence.notice import Notice
 from kactors.programs.files.host_files import HostFiles
 from kactors.programs.files.open_files import on_machine
 from kactors.programs.patches.file_calls import Call
@@ -89,7 +90,7 @@ def set_authorizer(call: Call, connection: Any, authorizer_callback: Any) -> Non
     def authorize(action: int, name: str | None, *rest: Any) -> Any:
         # SQLite does not tell a name that is a parameter.
         if action == sqlite.SQLITE_ATTACH and (name is None or call.to_change(_file_of(name))):
-            call.host.report(_ATTACHING)
+            call.host.report(Notice("not-simulated", _ATTACHING, feature="sqlite-attach"))
             sys.stderr.write(f"{_ATTACHING}\n")  # SQLite's own error does not say why
             return sqlite.SQLITE_DENY
         return authorizer_callback(action, name, *rest) if authorizer_callback else sqlite.SQLITE_OK

@@ -12,6 +12,7 @@ from types import CodeType, ModuleType
 from typing import Any, Final
 
 from kactors.errors import UntestedWarning
+from kactors.evidence.notice import Notice
 from kactors.programs.current import current
 from kactors.programs.files.open_files import on_machine
 from kactors.programs.imports import extensions, module_space, shared_state
@@ -148,13 +149,15 @@ def _checked(name: str) -> Iterator[None]:
     before = progress()
     yield
     if progress() != before:
-        text = (
+        text = Notice(
+            "may-not-repeat",
             f"{name.partition('.')[0]} waits, or starts a thread or a task, while it is imported. "
             "Only the first run in a process imports it, so that run may not repeat: run the "
-            "program as an executable, as in `env python3 service.py`."
+            "program as an executable, as in `env python3 service.py`.",
+            package=name.partition(".")[0],
         )
         if process.files.host is not None:
             process.files.host.report(text)
         else:  # of actors, which have no `Program` that would warn at the end
             process.host.report_limit(text)
-            warnings.warn(text, UntestedWarning, stacklevel=1)
+            warnings.warn(UntestedWarning(text), stacklevel=1)

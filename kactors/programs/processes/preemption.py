@@ -28,6 +28,7 @@ from functools import lru_cache
 from types import CodeType, FrameType
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
+from kactors.evidence.notice import Notice
 from kactors.programs.current import current
 from kactors.programs.processes import real_locks
 from kactors.programs.processes.blocked import watch
@@ -131,7 +132,7 @@ class Preemption:
         else:
             return
         if sys.getprofile() is not None:
-            process.host.report_limit(_PROFILED)
+            process.host.report_limit(Notice("not-simulated", _PROFILED, feature="preemption"))
             return
         if _Collector.note not in gc.callbacks:
             gc.callbacks.append(_Collector.note)

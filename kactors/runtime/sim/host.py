@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, Final
 from zlib import crc32
 
+from kactors.evidence.notice import Notice
 from kactors.runtime.clock import NANOSECONDS, Clock
 from kactors.runtime.host_state import Hook, HostState
 from kactors.runtime.interface import current, name_of
@@ -42,7 +43,7 @@ class SimHost(HostState):
         super().__init__(name, zone, disk)
         self.clock = clock
         self.tasks: dict[Task, None] = {}
-        self.limits_met: dict[str, None] = {}
+        self.limits_met: dict[Notice, None] = {}
         self.on_pause: list[Hook] = []
         self.asyncio_process: object | None = None
         self.plain_code: object | None = None
@@ -94,7 +95,7 @@ class SimHost(HostState):
         if task is self.kernel.awaited:
             self.kernel.halt()
 
-    def report_limit(self, text: str) -> None:
+    def report_limit(self, text: Notice) -> None:
         """Record that something on this host met a limit of the simulation, which may hide a bug.
 
         The result of the run shows each distinct sentence once, as a warning.

@@ -14,9 +14,11 @@ from typing import Final, NamedTuple
 from weakref import WeakValueDictionary
 
 from kactors.errors import UntestedWarning
+from kactors.evidence.notice import Notice
 from kactors.plain_text import file_and_line
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.frames import is_users
+from kactors.runtime.statements import exception_fields
 
 _OURS: Final = (str(Path(__file__).parents[2] / "programs"), "<frozen runpy>")
 
@@ -56,13 +58,20 @@ class Unhandled(NamedTuple):
     Attributes:
         kind: the class and the line, which are the same for every seed.
         origin, traceback: those of the first error.
+        fields: identify the statement that has raised them.
     """
 
     kind: str
     origin: Origin
     traceback: str
     is_assertion: bool
+    fields: dict[str, str]
     times: int = 1
+
+    @property
+    def notice(self) -> Notice:
+        """The errors as a warning, or as a finding if they are failed assertions."""
+        return Notice("unhandled-error", str(self), program=self.origin.program, **self.fields)
 
     def __str__(self) -> str:
         program, host, at_ns, seed = self.origin
@@ -102,7 +111,8 @@ def _count(errors: _ErrorsByPlace, origin: Origin, error: BaseException) -> None
     known = errors.get(key)
     times = 1 if known is None else known.times + 1
     if known is None or origin.at_ns < known.origin.at_ns:
-        known = Unhandled(kind, origin, report_of(error).rstrip(), assertion is not None)
+        report = report_of(error).rstrip()
+        known = Unhandled(kind, origin, report, assertion is not None, exception_fields(cause))
     errors[key] = known._replace(times=times)
 
 
@@ -173,7 +183,7 @@ class UnhandledErrors:
         elif any(error.is_assertion for error in errors):
             raise AssertionError(text)
         else:
-            warnings.warn(text, UntestedWarning, stacklevel=4)
+            warnings.warn(UntestedWarning(*(error.notice for error in errors)), stacklevel=4)
 
 
 def report_open_worlds(failure: BaseException | None = None) -> None:

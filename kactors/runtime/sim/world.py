@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable, Iterator
 from types import FrameType
 from typing import TYPE_CHECKING, Any, Self, TypeVar, TypeVarTuple
 
+from kactors.evidence.notice import Notice
 from kactors.runtime.clock import NANOSECONDS, Clock
 from kactors.runtime.disk import NoDisk
 from kactors.runtime.frames import awaiting, is_users, place
@@ -64,10 +65,10 @@ class Simulation:
         return self.kernel.now_ns / NANOSECONDS
 
     @property
-    def limits_met(self) -> list[str]:
+    def limits_met(self) -> list[Notice]:
         """The limits that any host has met (see `SimHost.report_limit`), and unhandled errors."""
         limits = {text: None for host in self.hosts.values() for text in host.limits_met}
-        return [*limits, *map(str, self.unhandled.so_far())]
+        return [*limits, *(error.notice for error in self.unhandled.so_far())]
 
     def add_host(
         self,

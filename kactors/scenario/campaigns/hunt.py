@@ -11,7 +11,7 @@ from typing import Final
 
 import attrs
 
-from kactors.evidence.verdict import Judgement
+from kactors.evidence.verdict import Coverage, Judgement
 from kactors.safe_output import shell_command
 from kactors.scenario.campaigns.seed_runs import further_signature, run_group, spread_seeds
 from kactors.scenario.campaigns.shrink_file import shrink_failure
@@ -76,6 +76,7 @@ class ScenarioHunt:
             BrokenFile: a scenario cannot be run.
         """
         runner, campaign, until = self.runner, self._campaign, self.runner.until
+        runner.campaign, campaign.acceptance = campaign, runner.acceptance
         files = list(dict.fromkeys(find_files(paths)))
         with runner.enforced():  # a broken one is found now
             scenarios = {path: load(path).scenario for path in files}
@@ -93,6 +94,7 @@ class ScenarioHunt:
         total = len(seeds) * len(files)
         runner.wanted = None if open_ended else total
         settings = {name: getattr(self, name) for name in _SETTINGS}
+        settings["acceptance"] = runner.acceptance
         runner.make_runs(
             partial(run_group, **settings),
             _groups(files, fast, labels, seeds, runner.group_size(total, SHARED)),
@@ -111,8 +113,9 @@ class ScenarioHunt:
             except BrokenFile as problem:  # the results of the search are still valid
                 runner.display.say(f"Warning: not all failures were shrunk: {problem}")
         campaign.complete = runner.complete
-        unrun = [name for name in names if name not in campaign.coverage] if campaign.runs else []
-        return campaign, runner.judge(campaign, [f"{name} was not run at all" for name in unrun])
+        for name in names if campaign.runs else ():
+            campaign.coverage.setdefault(name, Coverage(runs=0))
+        return campaign, runner.judge(campaign)
 
     def _add(self, paths: dict[str, Path], run: Run) -> None:
         self._campaign.add(run)
@@ -125,7 +128,9 @@ class ScenarioHunt:
     def _command_for(self, path: Path, seed: int) -> str:
         """Return the command that repeats one run of this hunt, and saves its files."""
         words: list[object] = ["kactors", "hunt", path, "--seeds", f"{seed}:{seed + 1}"]
-        words += ["--reference"] * self.reference + ["--keep-going"] * self.keep_going
+        words += ["--reference"] * self.reference
+        if self.keep_going or self.runner.acceptance.rules:  # or an accepted violation would end it
+            words.append("--keep-going")
         words += [f"--futures={self.futures}"] * bool(self.futures)
         words += [f"--detail={self.detail}"] * bool(self.detail)
         words += [] if self.lean is None else ["--lean" if self.lean else "--no-lean"]
@@ -134,7 +139,7 @@ class ScenarioHunt:
 
     def _save_at_once(self, until: float, group: Group, run: Run) -> None:
         for failed in run.by_failure():
-            if self.files.add(failed):
+            if self.files.add(failed) and not self.runner.acceptance.accepts(failed.finding):
                 self._announce(until, group, failed)
 
     def _announce(self, until: float, group: Group, run: Run) -> None:
@@ -176,7 +181,9 @@ class ScenarioHunt:
 
         # The workers watch the time themselves, so that each returns its smallest run so far.
         until = time() + runner.until - monotonic()
-        shrinking = attrs.evolve(runner, resume=None, until=runner.until + GRACE_S, lost=[])
+        shrinking = attrs.evolve(
+            runner, resume=None, until=runner.until + GRACE_S, lost=[], out_of_time=False
+        )
         shrinking.make_runs(
             partial(shrink_failure, reference=self.reference, images=self.images, until=until),
             takewhile(lambda _: time() < until, groups), lambda _: None,

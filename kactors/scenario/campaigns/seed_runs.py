@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import attrs
 
+from kactors.evidence.acceptance import NOTHING_ACCEPTED, Acceptance
 from kactors.safe_output import printable
 from kactors.scenario.detail import for_hunt, with_detail
 from kactors.scenario.loader import LoadedScenario, load, located
@@ -53,6 +54,7 @@ def run_file(
     *,
     reference: bool = False,
     keep_going: bool = False,
+    acceptance: Acceptance = NOTHING_ACCEPTED,
     futures: int = 0,
     images: Sequence[str] = (),
     detail: str | None = None,
@@ -66,6 +68,7 @@ def run_file(
             the first.
         reference: whether to compare the end states with those of runs without faults.
         keep_going: whether to continue after the first violation of a run.
+        acceptance: the violations after which a run continues in any case.
         futures: how many futures of its states are run after a run that held; they count as one
             run with it.
         images: paths of images that replace those of the scenario.
@@ -82,17 +85,19 @@ def run_file(
 
     loaded = load(Path(path), images)
     chosen = with_detail(with_only_faults(loaded.scenario, faults), detail, lean)
-    drawn: set[str] = set()
-    options = Options(reference=reference or loaded.reference, keep_going=keep_going)
+    drawn: list[tuple[str, tuple[int, ...]]] = []
+    options = Options(
+        reference=reference or loaded.reference, keep_going=keep_going, acceptance=acceptance
+    )
     copies = COPIES_MAX if futures else 0
     with located(loaded.path, loaded.source), Branches(options, copies) as branches:
         for seed in seeds:
             keep = partial(_run_with_page, loaded, drawn, faults)
             scenario = for_hunt(chosen, seed)
             with closing(run_with_futures(branches, scenario, seed, keep, futures)) as runs:
-                run = _combine_results(runs)
+                run = _combine_results(runs, acceptance)
             if isinstance(run, Run):
-                drawn.update(failed.signature for failed in run.by_failure())
+                drawn.extend((failed.finding.id, run.size) for failed in run.by_failure())
             yield run
 
 
@@ -103,7 +108,7 @@ def run_group(path: str, *arguments: Any, **settings: Any) -> "Iterator[Run | De
         yield attrs.evolve(run, scenario=label[0]) if label and isinstance(run, Run) else run
 
 
-def _combine_results(runs: "Iterator[Run | Death]") -> "Run | Death":
+def _combine_results(runs: "Iterator[Run | Death]", acceptance: Acceptance) -> "Run | Death":
     """Return the first failed run, or else the first run, with the totals so far."""
     from kactors.forks.forked_process import Death
 
@@ -113,11 +118,11 @@ def _combine_results(runs: "Iterator[Run | Death]") -> "Run | Death":
     whole = Campaign()
     whole.add(first)
     shown = first
-    while not shown.signature and (following := next(runs, None)) is not None:
+    while not shown.fails(acceptance) and (following := next(runs, None)) is not None:
         if isinstance(following, Death):
             return following
         whole.add(following)
-        shown = following if following.signature else first
+        shown = following if following.signature else shown
     return attrs.evolve(
         shown,
         virtual_s=whole.virtual_s,
@@ -129,15 +134,19 @@ def _combine_results(runs: "Iterator[Run | Death]") -> "Run | Death":
 
 
 def _run_with_page(
-    loaded: LoadedScenario, drawn: Collection[str], faults: tuple[str, ...], outcome: Outcome
+    loaded: LoadedScenario,
+    drawn: Collection[tuple[str, tuple[int, ...]]],
+    faults: tuple[str, ...],
+    outcome: Outcome,
 ) -> Run:
-    """Return the result for a campaign, with an HTML page for the first run of each signature."""
+    """Return the result for a campaign, with an HTML page if it is the smallest of its cause."""
     from kactors.scenario.report.page import draw
 
     outcome = attrs.evolve(outcome, replay=with_fault_names(outcome.replay, faults))
     outcome = of_file(outcome, loaded)
     run = run_of(loaded, outcome)
-    if all(failed.signature in drawn for failed in run.by_failure()):
+    has_page = {cause for cause, size in drawn if size <= run.size}
+    if all(failed.finding.id in has_page for failed in run.by_failure()):
         return run
     return attrs.evolve(run, page=draw(outcome))
 
@@ -169,7 +178,8 @@ def run_of(loaded: LoadedScenario, outcome: Outcome) -> Run:
     """Return the part of an outcome that a campaign keeps."""
     violations: dict[str, FurtherViolation] = {}
     for violation in outcome.violations:
-        if violation.signature in violations:
+        finding = outcome.finding_of(violation)
+        if finding.id in violations:
             continue
         why = "\n".join(violation.details())
         description = f"{violation.text}\n{why}".rstrip()
@@ -179,9 +189,7 @@ def run_of(loaded: LoadedScenario, outcome: Outcome) -> Run:
         source = replay_source(
             loaded, outcome.scenario, outcome.seed, printable(description), reference=compared
         )
-        violations[violation.signature] = FurtherViolation(
-            violation.signature, violation.text, why, source
-        )
+        violations[finding.id] = FurtherViolation(violation.signature, finding, why, source)
     first, *further = violations.values() or [FurtherViolation("", "")]
     return Run(
         scenario=outcome.scenario.name,
@@ -198,7 +206,8 @@ def run_of(loaded: LoadedScenario, outcome: Outcome) -> Run:
         probes=outcome.probes,
         availability=tuple(outcome.timeline.availability),
         why=first.why,
-        coverage=outcome.coverage,
+        coverage=outcome.coverage.requiring(*outcome.fault_evidence),
+        size=(len(outcome.scenario.plan),),
         detail=outcome.detail + ", lean" * outcome.lean,
         exact_because=outcome.scenario.exact_because,
     )

@@ -165,7 +165,7 @@ def _drop_faults(
     """Remove the unnecessary faults; return the guard for further changes of the others."""
     whole, with_faults = search.best, _field_replacer("faults", FaultPlan)
     guard: Callable[[], AbstractContextManager[None]] = nullcontext
-    if search.failure.signature.startswith("goal: "):
+    if search.failure.violations[0].by == "goal":
         guard = partial(_unless_reason_changes, search, signature_of)
     with guard():
         fails_without_faults = bool(whole.plan.faults) and search.tries(with_faults(whole, ()))

@@ -28,6 +28,8 @@ from kactors.cluster.live.events import ClusterEvent, ProcessEnded, Ready, Seen
 from kactors.cluster.live.supervisor import Supervisor, Wanted, supervisor
 from kactors.cluster.live.transports import transport_of
 from kactors.errors import ungrouped
+from kactors.evidence.acceptance import NOTHING_ACCEPTED, Acceptance
+from kactors.evidence.notice import Notice
 from kactors.images import Images, load_images
 from kactors.images.names import full_reference
 from kactors.node.runtime.behaviour import behaviour_of
@@ -73,6 +75,7 @@ class LiveOptions:
     data: Path
     runtime: str = ""
     keep_going: bool = False
+    acceptance: Acceptance = NOTHING_ACCEPTED
     progress: Callable[[str], bool] = lambda _: False
     without: Callable[[str], None] = lambda _: None
 
@@ -92,6 +95,7 @@ class LiveEnvironment(RunEnvironment):
             like_simulated.truth,
             ORACLES,
             keep_going=options.keep_going,
+            acceptance=options.acceptance,
             each_second=lambda _: options.progress(self.progress),
         )
         self._target = target
@@ -124,7 +128,10 @@ def run_live(scenario: Scenario, seed: int, options: LiveOptions) -> Outcome:
     scenario, left_out = live_scenario(whole, containers=real)
     for part in (*left_out, *_LEFT_OUT):
         options.without(part)
-    warnings = [f"left out of the live run: {part}" for part in left_out]
+    warnings = [
+        Notice("ignored-input", f"left out of the live run: {part}", input=part, of="live-run")
+        for part in left_out
+    ]
     topology = scenario.topology
     wanted = Wanted(
         masters=topology.masters, nodes=topology.nodes, knobs=dict(topology.knobs),

@@ -41,6 +41,7 @@ from kactors.cluster.manifests import (
     resource_of,
 )
 from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
+from kactors.evidence.notice import Notice
 from kactors.runtime import CancelScope, Random, cancel_scope, current_time, sleep
 from kactors.runtime.random import small_stream
 from kactors.scenario.errors import InvalidScenario
@@ -313,10 +314,12 @@ class _Client:
         elif len(stored) < load.padding_bytes:  # somebody else has created it
             stored = await self._store(load, load.padded, name)
         if len(stored) < load.padding_bytes:
-            self.cluster.world.hosts[self.key[0]].machine.report_limit(
+            text = (
                 f"padding_bytes of the load {load.name} was ignored, because the API server drops "
                 "the field: write a ConfigMap, or a custom resource that keeps spec.padding"
             )
+            warning = Notice("ignored-input", text, input="padding_bytes", of=load.name)
+            self.cluster.world.hosts[self.key[0]].machine.report_limit(warning)
 
     async def _store(self, load: Writers, body: Object, name: str = "") -> bytes:
         """Patch the object with a name, or else create one; return it as it is stored."""

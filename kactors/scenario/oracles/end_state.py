@@ -6,6 +6,7 @@ from typing import ClassVar, Final
 import attrs
 
 from kactors import classes
+from kactors.evidence.notice import Notice
 from kactors.runtime.clock import NANOSECONDS
 from kactors.scenario.oracle import Oracle, Scene
 from kactors.scenario.runner.end_differences import Difference, differences
@@ -125,7 +126,7 @@ class SameEnd(EndRecorder):
         if self.state is not None and self.references is not None:
             self.differences = self.references.differences(self.state)
         if self.references is not None and (self.state is None or self.references.ends[0] is None):
-            self.scene.limits_met.append(_NOT_COMPARED)
+            self.scene.limits_met.append(Notice("check-incomplete", _NOT_COMPARED, check=self.name))
         lost = [difference.text for difference in self.differences if difference.topic == "data"]
         if lost:
             self.object_to("data was deleted", f"Data was deleted: {_join_first_few(lost)}")

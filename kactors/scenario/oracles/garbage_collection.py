@@ -11,6 +11,7 @@ from kactors.api.requests import ApiRequest, ApiResponse
 from kactors.apiserver.authentication.user import User, service_account_user
 from kactors.apiserver.server import ApiServer
 from kactors.controllers.garbage_collector.controller import IGNORED
+from kactors.evidence.notice import Notice
 from kactors.runtime.clock import NANOSECONDS
 from kactors.scenario.oracle import Oracle, Scene
 from kactors.scenario.runner.ground_truth import Change
@@ -94,7 +95,7 @@ class GarbageCollection(Oracle):
             return
         since_ns = self.scene.now_ns - _BUSY_NS
         if sum(at_ns > since_ns for at_ns in self._deletions_ns) == _BUSY_DELETIONS:
-            self.scene.limits_met.append(_STILL_BUSY)
+            self.scene.limits_met.append(Notice("check-incomplete", _STILL_BUSY, check=self.name))
         else:
             self.object_to("an orphan is left", text[0].upper() + text[1:])
 

@@ -5,6 +5,7 @@ from typing import ClassVar
 from kactors.api.meta import get_condition, owner_of_controller, uid_of
 from kactors.api.objects import Object, field
 from kactors.client.control import STAYED_UNKNOWN
+from kactors.evidence.notice import Notice
 from kactors.scenario.oracle import Oracle, Scene
 from kactors.scenario.runner.ground_truth import Change
 
@@ -60,7 +61,7 @@ class JobCompletions(Oracle):
                 "after the creation of a pod got no answer, so its work must be safe to repeat"
             )
             if text not in self.scene.limits_met:
-                self.scene.limits_met.append(text)
+                self.scene.limits_met.append(Notice("extra-completions", text, job=name))
         elif (
             wanted is not None
             and counted < wanted

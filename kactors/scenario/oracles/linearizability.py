@@ -8,7 +8,7 @@ from kactors.scenario.oracle import Oracle
 class Linearizability(Oracle):
     """Reads and writes of the API by clients are linearizable.
 
-    A history that cannot be decided within the checker's budget gets a warning.
+    A history that cannot be decided within the checker's budget makes the run inconclusive.
 
     Source: Herlihy and Wing, Linearizability, TOPLAS 12(3), 1990; `kactors.checking`.
     """
@@ -17,12 +17,12 @@ class Linearizability(Oracle):
 
     def finish(self, *, converged: bool) -> None:
         """Check the complete history."""
-        from kactors.checking.linearizability import UNDECIDED, check
+        from kactors.checking.linearizability import check
 
         del converged
         verdict = check(self.scene.operations, more_symptoms=True)
-        if verdict.undecided:
-            self.scene.limits_met.append(UNDECIDED)
+        if self.scene.operations:
+            self.scene.note_history(is_decided=not verdict.undecided)
         for failure in verdict.failures:
             wrong = failure.blocked
             self.object_to(

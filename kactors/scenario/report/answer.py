@@ -11,7 +11,6 @@ from typing import Final
 import attrs
 
 from kactors import classes
-from kactors.faults.reasons import has_struck
 from kactors.plain_text import listed
 from kactors.scenario.runner.early_goals import SAME_TIME_S, has_seen
 from kactors.scenario.runner.outcome import Outcome, Violation
@@ -133,10 +132,10 @@ class FindingGroup:
 
 
 def findings_of(outcome: Outcome) -> list[FindingGroup]:
-    """Return the violations of a run grouped by their cause, the earliest first."""
+    """Return the violations that are not accepted, grouped by their cause, the earliest first."""
     disturbances = disturbances_of(outcome.timeline)
     groups: dict[Disturbance | str | int, list[Violation]] = {}
-    for number, violation in enumerate(outcome.violations):
+    for number, violation in enumerate(outcome.new_violations):
         roots = [why.causes[0].text for why in violation.why if why.causes and not why.fine]
         cause = _cause_of(violation, disturbances) or next(iter(roots), number)
         groups.setdefault(cause, []).append(violation)
@@ -175,7 +174,7 @@ def _named(disturbances: Sequence[Disturbance]) -> str:
 def _what_held(outcome: Outcome) -> str:
     """Return the goals that held, and only those faults and steps that could have broken them."""
     timeline = outcome.timeline
-    struck = [span for span in timeline.faults if has_struck(span.kind, felt=span.felt)]
+    struck = [span for span in timeline.faults if span.has_struck]
     done = [step for step in timeline.steps if step.done]
     disturbances = disturbances_of(attrs.evolve(timeline, faults=struck, steps=done))
     met = [
@@ -207,6 +206,8 @@ def answer_of(outcome: Outcome) -> str:
         more = f" ({count} more {'finding' if count == 1 else 'findings'} below)" if count else ""
         text = _shortened(findings[0].headline) + more
         return text if text.endswith(".") else f"{text}."
+    if outcome.violations:
+        return "Nothing was violated but what is accepted as known."
     if outcome.verdict != "held":
         reason = outcome.judgement.reason or "the run was cut short"
         return f"Nothing was violated, but this is inconclusive, because {reason}."

@@ -99,6 +99,7 @@ def _draw_failure(failure: Failure, unit: str) -> str:
         + tag("p", escape(run.text))
         + (tag("pre", escape(run.why)) if run.why else "")
         + tag("p", tag("code", escape(failure.again)))
+        + tag("p", escape(failure.id_line))
         + _draw_runs(failure, unit),
     )
 
@@ -152,8 +153,7 @@ def _cells(results: Sequence[Result], columns: Mapping[int, int], unit: str) -> 
     for result in results:
         if result.signature:
             x = columns[result.seed] * wide
-            signatures = (result.signature, *(other.signature for other in result.further))
-            title = f"{unit} {result.seed}: {'; '.join(signatures)}"
+            title = f"{unit} {result.seed}: {'; '.join(one.id for one in result.findings)}"
             yield rect(x, x + shown, 0, _HEIGHT, "broken", title)
 
 

@@ -117,10 +117,9 @@ def violation_row(axis: Axis, violations: Sequence[Violation]) -> str:
 
 def goal_rows(axis: Axis, goals: Sequence[Goal], outcome: Outcome) -> Iterator[str]:
     """Yield a row for each goal, with its time span and its result."""
-    violated = [violation.text for violation in outcome.violations if violation.by == "goal"]
+    violated = [violation.goal for violation in outcome.violations]
     for goal, verdict in zip(goals, outcome.goals, strict=True):
-        objected = any(text.startswith(f"{goal.name}: ") for text in violated)
-        yield _goal_row(axis, goal, verdict, objected=objected)
+        yield _goal_row(axis, goal, verdict, objected=goal.name in violated)
 
 
 def _goal_row(axis: Axis, goal: Goal, outcome: GoalOutcome, *, objected: bool) -> str:

@@ -120,7 +120,8 @@ def verdict_header(judgement: Judgement, title: str, details: str, answer: str =
     verdict = tag("span", f"{mark} {judgement.verdict}", class_="verdict")
     has_reason = judgement.reason and judgement.reason not in answer
     notes = [tag("b", escape(f"Inconclusive, because {judgement.reason}."))] if has_reason else []
-    notes += [escape(f"Warning: {warning}") for warning in judgement.warnings]
+    notes += [escape(f"Warning: {warning.with_id}") for warning in judgement.warnings]
+    notes += [escape(f"Accepted: {finding.with_id}") for finding in judgement.accepted_findings]
     listed = tag("ul", "".join(tag("li", note) for note in notes), class_="warnings")
     sentence = tag("p", escape(answer), class_="answer") if answer else ""
     parts = (tag("h1", f"{verdict} {escape(title)}"), sentence, listed if notes else "", details)

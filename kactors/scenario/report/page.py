@@ -65,7 +65,7 @@ def _frame(outcome: Outcome) -> tuple[Axis, list[Stretch], str]:
 def _chart_rows(outcome: Outcome, axis: Axis, stretches: Sequence[Stretch]) -> list[str]:
     timeline, scenario = outcome.timeline, outcome.scenario
     rows = [axis_row(axis, timeline.phases, faults=bool(timeline.faults or scenario.plan))]
-    if outcome.violations:
+    if outcome.new_violations:
         rows.append(violation_row(axis, [group.violations[0] for group in findings_of(outcome)]))
     rows.append(heading("Faults and commands"))
     rows += fault_rows(axis, timeline.faults)

@@ -58,17 +58,17 @@ def _workloads(outcome: Outcome) -> str:
 
 def finding_list(outcome: Outcome) -> str:
     """Return one line for each cause, which unfolds to its violations and their explanations."""
-    items = "".join(tag("li", _finding(group)) for group in findings_of(outcome))
+    items = "".join(tag("li", _finding(outcome, group)) for group in findings_of(outcome))
     return tag("ol", items, class_="violations") + "\n" if items else ""
 
 
-def _finding(group: FindingGroup) -> str:
+def _finding(outcome: Outcome, group: FindingGroup) -> str:
     explained: list[Explanation] = []
     parts = []
     for violation in group.violations:
         new = [why for why in violation.why if why not in explained]
         explained += new
-        note = tag("small", escape(f"{violation.by}, {violation.at_s:.6g} s"))
+        note = tag("small", escape(f"{outcome.finding_of(violation).id}, {violation.at_s:.6g} s"))
         parts += [tag("p", tag("b", escape(violation.text)) + note), explanation_list(new)]
     parts.append(draw_tails(group.violations[0].logs))
     return tag("details", tag("summary", escape(group.headline)) + "".join(parts))

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator, Sequence
 import attrs
 
 from kactors.checking.availability import Availability
-from kactors.evidence.verdict import Judgement
+from kactors.evidence.verdict import Judgement, accept_line
 from kactors.faults.injector import Counts
 from kactors.plain_text import counted
 from kactors.scenario.report.answer import answer_of, disturbances_of, findings_of, goal_timing
@@ -71,6 +71,7 @@ def _finding_lines(outcome: Outcome) -> Iterator[str]:
             if (details := violation.details()) not in shown:
                 shown.append(details)
                 yield from (" " * 11 + line for line in details)
+        yield from dict.fromkeys(map(accept_line, map(outcome.finding_of, group.violations)))
     for row in outcome.timeline.availability:
         for problem, count in row.problems.items():
             yield f"{row.service}: {count} not served: {problem}"
@@ -112,7 +113,9 @@ def campaign_lines(campaign: Campaign, wall_s: float, judgement: Judgement) -> I
     """Yield the result of a hunt: its verdict, its failures, and what it has tested."""
     failed = campaign.runs - campaign.held
     counts = f"{counted(campaign.runs, 'run')}: {campaign.held} held, {failed} violated"
-    if judgement.verdict == "inconclusive":
+    if failed and not judgement.findings:
+        counts = f"{judgement.headline} ({counts}, but only as accepted)"
+    elif judgement.verdict == "inconclusive":
         counts = f"{judgement.headline} ({counted(campaign.runs, 'run')}, none violated)"
     yield ("\n".join((counts, *judgement.warning_lines())))
     if campaign.starts:
@@ -129,6 +132,7 @@ def campaign_lines(campaign: Campaign, wall_s: float, judgement: Judgement) -> I
             yield (f"      {line}")
         yield (f"    {failure.again}")
         yield from (f"    {line}" for line in failure.other_runs(campaign.unit))
+        yield f"    {failure.id_line}"
     rows = sorted(campaign.availability.items())
     names = [f"{scenario}: {service}" for (scenario, service), _ in rows]
     yield from availability_lines([row for _, row in rows], names)

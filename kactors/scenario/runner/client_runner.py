@@ -10,8 +10,9 @@ import attrs
 
 from kactors.checking.availability import Availability, most_frequent
 from kactors.checking.operation import Operation
-from kactors.evidence.notice import without_details
+from kactors.evidence.notice import Notice, without_details
 from kactors.plain_text import file_and_line
+from kactors.runtime.statements import exception_fields
 from kactors.scenario.application_clients import Clients, History, RunPhase
 from kactors.scenario.runner.availability import row_of_operations
 from kactors.scenario.runner.convergence import unsettled
@@ -85,7 +86,8 @@ class ClientRunner:
         place = place_of(error, lambda name: name == file) or "in a library"
         words = without_details(self._environment.redactor.mask(str(error)))
         signature = refined(f"client: {clients.name} raised {kind}: {place}", words)
-        return Violation("client", signature, text, self._environment.clock.now_s)
+        finding = Notice("exception", text, client=clients.name, **exception_fields(error))
+        return Violation("client", signature, finding, self._environment.clock.now_s)
 
     def look(self, view: View) -> None:
         """Update the phase, and report violations; called once in each second."""
@@ -122,7 +124,7 @@ class ClientRunner:
             self._report_violation("liveness", "a client did not return", text)
 
     def _check_histories(self, *, is_complete: bool = True) -> None:
-        from kactors.checking.linearizability import UNDECIDED, check
+        from kactors.checking.linearizability import check
         from kactors.checking.model import KeyValue
 
         self._checked = True
@@ -142,8 +144,7 @@ class ClientRunner:
                 text = f"the history cannot be checked with the model {model.__name__}: {problem}"
                 self._report_violation("client", "an operation is not of the model", text)
                 continue
-            if result.undecided:
-                self._environment.scene.limits_met.append(UNDECIDED)
+            self._environment.scene.note_history(is_decided=not result.undecided)
             for failure in result.failures:
                 signature = f"the history of the application is not linearizable: {failure.symptom}"
                 self._report_violation("linearizability", signature, self._described(failure))

@@ -9,6 +9,8 @@ import kactors
 from kactors import classes
 from kactors.actors import World
 from kactors.actors.errors import HandlerError, leaves
+from kactors.evidence.notice import Notice
+from kactors.runtime.statements import exception_fields
 from kactors.search.signatures import place_of, refined
 
 _ROOT = Path(kactors.__file__).parent
@@ -26,7 +28,7 @@ class Bug:
     """
 
     signature: str
-    text: str
+    text: Notice
 
 
 def bug_of(problem: Exception) -> Bug | None:
@@ -47,7 +49,8 @@ def bug_of(problem: Exception) -> Bug | None:
                 # The innermost function of kactors may only have called a user's component, or be
                 # a helper that many components call.
                 place = place_of(error, _is_user_file) or place_of(error, _is_component_file)
-                return Bug(refined(f"bug: {kind} in {location}", place), text)
+                finding = Notice("exception", text, **exception_fields(error))
+                return Bug(refined(f"bug: {kind} in {location}", place), finding)
     return None
 
 

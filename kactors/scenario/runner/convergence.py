@@ -19,7 +19,7 @@ from kactors.api.meta import (
     uid_of,
 )
 from kactors.api.objects import Object, field
-from kactors.api.pods import is_terminal
+from kactors.api.pods import is_terminal, workload_of
 from kactors.api.service_addresses import IPV4, family_of
 from kactors.cluster.custom_controllers import controller_hosts
 from kactors.cluster.detail import masters_among
@@ -52,6 +52,15 @@ class Awaited(NamedTuple):
     what: str
     text: str
     obj: Object | None = None
+
+    @property
+    def workload(self) -> str:
+        """The awaited workload, or that of the awaited pod, whose own name differs by seed."""
+        if self.obj is None:
+            return ""
+        if "containers" in self.obj.get("spec", ()):
+            return workload_of(self.obj)
+        return f"{namespace_of(self.obj)}/{name_of(self.obj)}"
 
 
 def unsettled(view: View, goals: Iterable[Goal] = ()) -> Iterator[Awaited]:

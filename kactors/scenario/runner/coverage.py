@@ -7,13 +7,15 @@ from typing import TYPE_CHECKING, Final
 from kactors.api.gated_fields import gated_input
 from kactors.api.objects import field
 from kactors.api.releases import FIELDS_SINCE, later_fields
+from kactors.checking.operation import Operation
 from kactors.cluster.pod_query import PodQuery
 from kactors.cluster.simulated import ADMIN_HOST
 from kactors.cluster.traffic import service_named
-from kactors.evidence.verdict import Coverage
+from kactors.evidence.notice import Notice
+from kactors.evidence.verdict import Coverage, Evidence
 from kactors.faults.fault import Fault
 from kactors.faults.injector import Injector, WithoutEffect
-from kactors.faults.reasons import why_no_effect, why_not_started, worth_a_warning
+from kactors.faults.reasons import fault_name, why_no_effect, why_not_started, worth_a_warning
 from kactors.faults.services import VolumeFault
 from kactors.faults.when import At
 from kactors.scenario.manifest_files import texts_in
@@ -32,8 +34,8 @@ if TYPE_CHECKING:
     from kactors.faults.pod_network import PodNetworkFault
 
 
-Untested = Iterator[tuple[str, str]]
-"""Parts that were not tested: a key that is equal for all seeds, and a sentence."""
+Untested = Iterator[tuple[str, Notice]]
+"""Parts that were not tested: a key that is equal for all seeds, and a warning."""
 
 _NAMED_MAX: Final = 4
 
@@ -62,34 +64,23 @@ def coverage_of(
     missed = [fault for injector in environment.injectors for fault in injector.without_effect()]
     listed = sum(len(injector.plan) for injector in environment.injectors)
     started = listed - sum(not _has_struck(fault, environment.known) for fault in missed)
-    untested = dict(part for goals in checkers for part in goals.untested(view, ended_early=early))
+    untested: dict[str, Notice | None] = {}
+    for checker in checkers:
+        untested |= checker.untested(view, ended_early=early)
     goals = [goal for checker in checkers for goal in checker.goals]
     outcomes = [outcome for checker in checkers for outcome in checker.outcomes()]
     untested |= early_goals(environment, list(zip(goals, outcomes, strict=True)), test_faults)
-    unused = dict(_unused_images(environment))
-    idle = ""
-    is_simulated = unused and environment.images.simulated
-    if is_simulated and not any(map(environment.images.given.find, environment.known.images)):
-        idle = "all containers were simulated: no pod used any of the images"
+    hosts = (*programs, *(program.name for program in environment.scenario.programs))
+    silent = [host for host in hosts if not environment.world.network.tcp.stack(host).segments]
     if not early:
         untested |= dict((*_untested_steps(environment), *_untested_clients(environment)))
         if not random_faults:
-            untested |= dict(_untested_faults(environment, missed))
+            untested |= _untested_faults(environment, missed)
         elif not started:
-            untested["storm"] = "the storm started no fault"
-        hosts = (*programs, *(program.name for program in environment.scenario.programs))
-        silent = [host for host in hosts if not environment.world.network.tcp.stack(host).segments]
-        untested |= {
-            host: f"the program `{host}` never made or received a connection" for host in silent
-        }
-        untested |= {
-            f"upgrade {program.name}": f"the program `{program.name}` was not upgraded: the run "
-            f"ended before {program.upgrade_at_s:g} s; upgrade it earlier, or give a longer chaos_s"
-            for program in environment.scenario.programs
-            if program.earlier and program.upgrade_at_s > view.now_s
-        }
-        if hosts and len(silent) == len(hosts):
-            idle = "the program under test never did anything"
+            text = "the storm started no fault"
+            untested["storm"] = Notice("fault-never-started", text, fault="storm")
+        untested |= _untested_programs(environment, silent)
+    untested |= _unused_images(environment)
     of_faults = lenient_faults(environment, own_faults if random_faults else environment.injectors)
     return Coverage(
         faults_listed=max(listed, int(random_faults)),
@@ -97,11 +88,33 @@ def coverage_of(
         random_faults=random_faults,
         goals_listed=len(outcomes),
         goals_judged=sum(goal.judged for goal in outcomes),
-        idle=idle,
-        untested=untested | unused,
+        untested=untested,
         limits=(*environment.limits_met, *_limits_of_objects(environment), *of_faults),
         ended_early=early,
-    )
+    ).requiring(*_evidence(environment, hosts, silent))
+
+
+def _evidence(
+    environment: RunEnvironment, programs: Sequence[str], silent: Sequence[str]
+) -> Iterator[Evidence]:
+    """Yield what a run needs for a pass besides its faults and goals."""
+    if programs:
+        lack = "the program under test never did anything"
+        yield Evidence("program-worked", lack, len(silent) < len(programs))
+    images = environment.images
+    if images.are_given and images.simulated and any(images.given):
+        lack = "all containers were simulated: no pod used any of the images"
+        yield Evidence("image-used", lack, any(map(images.given.find, environment.known.images)))
+    histories = (history for group in environment.histories.values() for history in group)
+    if operations := [operation for history in histories for operation in history.operations]:
+        lack = "no operation of any client succeeded"
+        has_succeeded = any(map(_has_succeeded, operations))
+        yield Evidence("operation-acknowledged", lack, has_succeeded, can_be_waived=True)
+    yield from environment.scene.evidence
+
+
+def _has_succeeded(operation: Operation) -> bool:
+    return operation.error is None and operation.return_ns is not None
 
 
 # -- faults ----------------------------------------------------------------------------------------
@@ -119,11 +132,13 @@ def _untested_faults(environment: RunEnvironment, missed: Sequence[WithoutEffect
     faults = [fault for injector in environment.injectors for fault in injector.plan]
     for entry in worth_a_warning(missed, faults):
         fault = entry.fault
+        key, subject = f"fault {fault.key}", f"the fault {fault_text(fault)}"
         if _has_struck(entry, environment.known):
-            text = f"had no effect: it began, but {why_no_effect(fault)}"
+            text = f"{subject} had no effect: it began, but {why_no_effect(fault)}"
+            yield key, Notice("fault-without-effect", text, fault=fault_name(fault))
         else:
-            text = f"never started: {_why_never_started(environment, entry)}"
-        yield f"fault {fault.key}", f"the fault {fault_text(fault)} {text}"
+            text = f"{subject} never started: {_why_never_started(environment, entry)}"
+            yield key, Notice("fault-never-started", text, fault=fault_name(fault))
 
 
 def _why_never_started(environment: RunEnvironment, missed: WithoutEffect) -> str:
@@ -197,17 +212,33 @@ def _untested_steps(environment: RunEnvironment) -> Untested:
     view, scenario = environment.view(), environment.scenario
     for step in scenario.script:
         record = environment.admin.performed.get(repr(step))
+        key, subject = f"step {step.summary} {step.at_s}", f"the step {step.summary}"
         if unmatched := step.unmatched(view):
-            text = f"matched nothing: {unmatched}"
+            text = f"{subject} matched nothing: {unmatched}"
+            yield key, Notice("step-unmatched", text, step=step.summary)
         elif warning := environment.admin.ignored_fields.get(repr(step)):
-            text = f"has an {warning}, which the API server has ignored"
+            text = f"{subject} has an {warning}, which the API server has ignored"
+            yield key, Notice("ignored-input", text, input="field", of=step.summary)
         elif record is None:
-            text = "had not finished at the end of the run"
+            text = f"{subject} had not finished at the end of the run"
+            yield key, Notice("step-unfinished", text, step=step.summary)
         elif not (record.done or record.may_fail) and scenario.budget == "beyond":
-            text = f"was not carried out: {record.problem}"  # a violation with the other budget
-        else:
-            continue
-        yield f"step {step.summary} {step.at_s}", f"the step {step.summary} {text}"
+            text = f"{subject} was not carried out: {record.problem}"  # else it is a violation
+            yield key, Notice("step-unfinished", text, step=step.summary)
+
+
+def _untested_programs(environment: RunEnvironment, silent: Sequence[str]) -> Untested:
+    for host in silent:
+        text = f"the program `{host}` never made or received a connection"
+        yield host, Notice("program-idle", text, program=host)
+    for program in environment.scenario.programs:
+        if program.earlier and program.upgrade_at_s > environment.clock.now_s:
+            step = f"upgrade {program.name}"
+            text = (
+                f"the program `{program.name}` was not upgraded: the run ended before "
+                f"{program.upgrade_at_s:g} s; upgrade it earlier, or give a longer chaos_s"
+            )
+            yield step, Notice("step-unfinished", text, step=step)
 
 
 def _untested_clients(environment: RunEnvironment) -> Untested:
@@ -221,20 +252,22 @@ def _untested_clients(environment: RunEnvironment) -> Untested:
             was_called = any(traffic.counts.values())
             port = traffic.target.port
             missing = f"no pod answered on port {port}" if was_called else "none was made"
-        yield f"calls {calls.service}", f"no call of `{calls.service}` was served: {missing}"
+        text = f"no call of `{calls.service}` was served: {missing}"
+        yield f"calls {calls.service}", Notice("nothing-served", text, client=calls.service)
     for load in environment.scenario.load:
         samples = (sample.load.get(load.name) for sample in environment.timeline.samples)
         if (log := environment.load.get(load.name)) and not any(s and s.done for s in samples):
             problem, label = log.problem or "none has ended", f"app={load.pods_of}"
             if load.pods_of and label not in (labels := environment.known.pod_labels):
                 problem = f"no pod had the label `{label}`{did_you_mean(label, labels)}"
-            yield f"load {load.name}", f"no request of the load `{load.name}` was served: {problem}"
+            text = f"no request of the load `{load.name}` was served: {problem}"
+            yield f"load {load.name}", Notice("nothing-served", text, client=load.name)
     for name, histories in environment.histories.items():
         operations = [operation for history in histories for operation in history.operations]
-        if all(done.error is not None or done.return_ns is None for done in operations):
+        if not any(map(_has_succeeded, operations)):
             problem = "only refused or unanswered operations" if operations else "no operation"
             text = f"the client `{name}` recorded {problem}, so its history was not checked"
-            yield f"client {name}", text
+            yield f"client {name}", Notice("nothing-served", text, client=name)
 
 
 def _untested_routes(environment: RunEnvironment) -> Untested:
@@ -254,7 +287,7 @@ def _untested_routes(environment: RunEnvironment) -> Untested:
                 f"externalTrafficPolicy: Local of `{name}` was not tested, because clients inside "
                 f"the cluster bypass the load balancer: give {' and '.join(needs)}"
             )
-            yield f"load balancer {name}", text
+            yield f"load balancer {name}", Notice("load-balancer-bypassed", text, service=name)
 
 
 def _unused_images(environment: RunEnvironment) -> Untested:
@@ -275,10 +308,10 @@ def _unused_images(environment: RunEnvironment) -> Untested:
                 f"; {shown} {'was' if len(similar) == 1 else 'were'} simulated. To run it under "
                 f"another name, give --images {similar[0]}=PATH"
             )
-        yield f"image {name}", text
+        yield f"image {name}", Notice("image-unused", text, image=name)
 
 
-def _limits_of_objects(environment: RunEnvironment) -> Iterator[str]:
+def _limits_of_objects(environment: RunEnvironment) -> Iterator[Notice]:
     """Yield warnings about objects that the simulation treats more kindly than a real cluster."""
     yield from _input_of_closed_gates(environment)
     # A live cluster has real processors, and only some resources of it are observed.
@@ -290,17 +323,18 @@ def _limits_of_objects(environment: RunEnvironment) -> Iterator[str]:
         yield from _fields_of_later_releases(environment)
 
 
-def _input_of_closed_gates(environment: RunEnvironment) -> Iterator[str]:
+def _input_of_closed_gates(environment: RunEnvironment) -> Iterator[Notice]:
     """Yield a warning for each kind or field of the manifests that the API server drops."""
     scenario = environment.scenario
     applied = (obj for step in scenario.script if isinstance(step, Apply) for obj in step.manifests)
     manifests = (*scenario.workload, *scenario.setup, *applied)
     ignored = (use for obj in manifests for use in gated_input(obj))
     for subject, gate in dict.fromkeys(ignored):
-        yield f"{subject} was ignored, because the feature gate {gate} is off, as it is by default"
+        text = f"{subject} was ignored, because the feature gate {gate} is off, as it is by default"
+        yield Notice("ignored-input", text, input=subject)
 
 
-def _fields_of_later_releases(environment: RunEnvironment) -> Iterator[str]:
+def _fields_of_later_releases(environment: RunEnvironment) -> Iterator[Notice]:
     """Yield a warning for each field that works here, although the chosen release lacks it."""
     minor = environment.scenario.topology.minor
     for resource, fields in FIELDS_SINCE.items():
@@ -313,13 +347,15 @@ def _fields_of_later_releases(environment: RunEnvironment) -> Iterator[str]:
             for use in later_fields(resource, obj, minor)
         }
         for path, since in sorted(later):
-            yield (
+            yield Notice(
+                "field-of-later-release",
                 f"{path} of {resource} works here, but Kubernetes has it only from 1.{since} on, "
-                f"so what 1.{minor} does without it was not tested"
+                f"so what 1.{minor} does without it was not tested",
+                field=f"{resource}/{path}",
             )
 
 
-def _blind_autoscalers(environment: RunEnvironment) -> Iterator[str]:
+def _blind_autoscalers(environment: RunEnvironment) -> Iterator[Notice]:
     """Yield a warning for each autoscaler that scales real containers by their use of CPU."""
     real, truth = environment.images.real, environment.truth
     for (namespace, name), autoscaler in truth.objects("horizontalpodautoscalers").items():
@@ -331,7 +367,11 @@ def _blind_autoscalers(environment: RunEnvironment) -> Iterator[str]:
         containers = field(workload, "spec", "template", "spec", "containers", default=())
         is_real = any(container["image"] in real for container in containers)
         if is_real and "cpu" in texts_in(spec.get("metrics")):
-            yield (
+            yield Notice(
+                "not-simulated",
                 f"the HorizontalPodAutoscaler {namespace}/{name} sees the CPU usage of the pods' "
-                "annotations, not that of the real programs, so its reaction to load was not tested"
+                "annotations, not that of the real programs, so its reaction to load was not "
+                "tested",
+                feature="cpu-usage",
+                of=f"{namespace}/{name}",
             )

@@ -7,8 +7,8 @@ from typing import Final
 import attrs
 
 from kactors import classes
+from kactors.evidence.notice import Notice
 from kactors.faults.injector import Injector
-from kactors.faults.reasons import has_struck
 from kactors.faults.when import At
 from kactors.scenario.assertions.goals import Always, Goal
 from kactors.scenario.runner.run_environment import RunEnvironment
@@ -52,10 +52,10 @@ def early_goals(
     environment: RunEnvironment,
     results: Sequence[tuple[Goal, GoalOutcome]],
     test_faults: Sequence[Injector] | None = None,
-) -> Iterator[tuple[str, str]]:
+) -> Iterator[tuple[str, Notice | None]]:
     """Yield a key and a warning for each goal that held before the first fault or step began.
 
-    If nothing has disturbed the run, the warning is empty: the run has nothing to complain of, but
+    If nothing has disturbed the run, the warning is None: the run has nothing to complain of, but
     it must not count as the one seed that has tested the goal.
 
     Args:
@@ -68,7 +68,7 @@ def early_goals(
             continue
         last_s = decided_s(goal, outcome)
         if first is None and last_s < inf:
-            yield f"early goal {goal.name}", ""
+            yield f"early goal {goal.name}", None
         elif first is not None and not has_seen(goal, outcome, first.at_s):
             if isinstance(goal, Always):
                 remedy = "to check it from then on, remove its `until` or give a later one"
@@ -84,7 +84,7 @@ def early_goals(
                 f"{first.text} at {round(first.at_s, 1):g} s could affect it: {remedy}; if it is "
                 "about the time before, give it `baseline: true` (baseline=True)"
             )
-            yield f"early goal {goal.name}", text
+            yield f"early goal {goal.name}", Notice("goal-decided-early", text, goal=goal.name)
 
 
 def _first_onset(environment: RunEnvironment, injectors: Sequence[Injector]) -> _Onset | None:
@@ -97,7 +97,7 @@ def _first_onset(environment: RunEnvironment, injectors: Sequence[Injector]) -> 
         is_fixed = isinstance(fault.start, At) and not scenario.is_drawn
         if is_fixed and fault.lasting and span.ended_ns is not None:
             over_s = ceil(clock.seconds(span.ended_ns) - SAME_TIME_S)
-        if has_struck(fault.kind, felt=span.felt):
+        if span.felt or fault.stops_host:
             text = f"the fault {fault_text(fault)}"
             onsets.append(_Onset(clock.seconds(span.began_ns), text, over_s))
     first_fault = min(onsets, key=_order, default=None)

@@ -8,6 +8,7 @@ from typing import Final
 import attrs
 
 from kactors import classes
+from kactors.evidence.notice import Notice
 from kactors.scenario.assertions.absence import Gone
 from kactors.scenario.assertions.client_predicates import ApiAnswers, FasterThan, Served
 from kactors.scenario.assertions.goals import Always, Eventually, Goal
@@ -219,8 +220,8 @@ class GoalChecker:
                 standing.missing = standing.missing or "the run ended before it was checked"
                 self._report_late(standing, goal, now_s)
 
-    def untested(self, view: View, *, ended_early: bool = False) -> Iterator[tuple[str, str]]:
-        """Yield a key and a sentence for each goal that matched nothing, or was not judged.
+    def untested(self, view: View, *, ended_early: bool = False) -> Iterator[tuple[str, Notice]]:
+        """Yield a key and a warning for each goal that matched nothing, or was not judged.
 
         Args:
             ended_early: whether the run has ended before its time. Then only the goals that are
@@ -228,11 +229,13 @@ class GoalChecker:
         """
         for standing in self._standings:
             goal, is_open = standing.goal, standing.unmatched is None
+            key, subject = f"goal {goal.name}", f"the goal {goal.name!r}"
             for leaf in leaves_of(goal.predicate):
                 if isinstance(leaf, PodPredicate) and (
                     text := view.known.ambiguity(leaf.namespace, leaf.prefix)
                 ):
-                    yield f"goal {goal.name} {leaf.prefix}", f"the goal {goal.name!r} {text}"
+                    warning = Notice("goal-ambiguous", f"{subject} {text}", goal=goal.name)
+                    yield f"{key} {leaf.prefix}", warning
             if is_open and ended_early:
                 continue
             if is_open:
@@ -242,13 +245,18 @@ class GoalChecker:
                 standing.unmatched = None
             for number, text in enumerate(unmatched):
                 problem = "watched nothing" if standing.vacuous else "names what never existed"
-                yield f"goal {goal.name} {number}", f"the goal {goal.name!r} {problem}: {text}"
+                warning = Notice("goal-unmatched", f"{subject} {problem}: {text}", goal=goal.name)
+                yield f"{key} {number}", warning
             until_s = getattr(goal, "until", None) or 0
             if not unmatched and (text := self._why_not_judged(standing)):
-                yield f"goal {goal.name}", f"the goal {goal.name!r} was not judged: {text}"
+                text = f"{subject} was not judged: {text}"
+                yield key, Notice("goal-not-judged", text, goal=goal.name)
             elif is_open and not standing.vacuous and self._now_s + 1 <= until_s < inf:
-                text = f"was checked only until the run ended at {self._now_s:g} s"
-                yield f"goal {goal.name}", f"the goal {goal.name!r} {text}: give a longer chaos_s"
+                text = f"{subject} was checked only until the run ended at {self._now_s:g} s"
+                yield (
+                    key,
+                    Notice("goal-cut-short", f"{text}: give a longer chaos_s", goal=goal.name),
+                )
 
     def _why_not_judged(self, standing: _Standing) -> str:
         goal = standing.goal

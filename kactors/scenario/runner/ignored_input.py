@@ -9,6 +9,7 @@ from kactors.api.objects import Object, field
 from kactors.api.pod_security import SAFE_SYSCTLS
 from kactors.api.pods import all_containers
 from kactors.cluster.topology import Topology
+from kactors.evidence.notice import Notice
 from kactors.node.runtime.addresses import ports_of
 from kactors.scenario.runner.known_objects import WORKLOADS
 from kactors.scenario.runner.run_environment import RunEnvironment
@@ -29,38 +30,49 @@ _GUESSED_HOOKS: Final[dict[str, Callable[[Object], object]]] = {
 }
 
 
-def ignored_input(environment: RunEnvironment) -> Iterator[str]:
+def ignored_input(environment: RunEnvironment) -> Iterator[Notice]:
     """Yield a warning for each ignored setting or field that could change the result."""
     yield from _undeclared_probed_ports(environment)
     yield from _unsafe_sysctls(environment)
     yield from _idle_settings(environment.scenario.topology)
     yield from _guessed_hooks(environment)
     yield from _missed_nodes(environment)
-    yield from (
-        f"horizontalpodautoscalers/{name} has a selector for the metric {metric['name']}, which "
-        "was ignored: a simulated metric has one value. Give each series a name of its own"
-        for (_, name), obj in environment.truth.objects("horizontalpodautoscalers").items()
-        for entry in obj["spec"].get("metrics") or ()
-        if (metric := field(entry, entry["type"].lower(), "metric")) and metric.get("selector")
-    )
+    yield from _metric_selectors(environment)
 
 
-def _idle_settings(topology: Topology) -> Iterator[str]:
+def _metric_selectors(environment: RunEnvironment) -> Iterator[Notice]:
+    for (_, name), obj in environment.truth.objects("horizontalpodautoscalers").items():
+        for entry in obj["spec"].get("metrics") or ():
+            if (metric := field(entry, entry["type"].lower(), "metric")) and metric.get("selector"):
+                text = (
+                    f"horizontalpodautoscalers/{name} has a selector for the metric "
+                    f"{metric['name']}, which was ignored: a simulated metric has one value. Give "
+                    "each series a name of its own"
+                )
+                yield Notice("ignored-input", text, input="metric-selector", of=name)
+
+
+def _idle_settings(topology: Topology) -> Iterator[Notice]:
     for pool in topology.pools:
         if pool.most and topology.cloud is None:
-            yield f"`most` of the pool {pool.name} was ignored: give the topology `cloud: true`"
+            text = f"`most` of the pool {pool.name} was ignored: give the topology `cloud: true`"
+            yield Notice("ignored-input", text, input="most", of=pool.name)
     for name, _ in topology.knobs:
         if need := unmet_need(topology, name):
-            yield f"the knob {name} was ignored: give the topology {need}"
+            text = f"the knob {name} was ignored: give the topology {need}"
+            yield Notice("ignored-input", text, input=name)
 
 
-def _missed_nodes(environment: RunEnvironment) -> Iterator[str]:
+def _missed_nodes(environment: RunEnvironment) -> Iterator[Notice]:
     scenario, zones = environment.scenario, environment.timeline.zones
     for zone in scenario.replaced_zones:
         if any(zones[host] == zone for host in zones.keys() - scenario.hosts):
-            yield (
+            yield Notice(
+                "not-simulated",
                 f"steps, Calls and Gone that name the zone {zone} leave out the nodes that the "
-                "autoscaler has added to it. To include all, give its pools a fixed size"
+                "autoscaler has added to it. To include all, give its pools a fixed size",
+                feature="added-nodes",
+                of=zone,
             )
 
 
@@ -74,12 +86,17 @@ def _pod_templates(environment: RunEnvironment) -> Iterator[tuple[str, str, Obje
                 yield namespace, f"{resource}/{name}", pod
 
 
-def _undeclared_probed_ports(environment: RunEnvironment) -> Iterator[str]:
+def _undeclared_probed_ports(environment: RunEnvironment) -> Iterator[Notice]:
     """Yield a warning for each port that a simulated container opens only for its probes."""
     return (
-        f"container {container['name']} of {title} is probed on port "
-        f"{port['containerPort']}, which it does not declare; a simulated container answers there, "
-        "but the real one may not. Correct the probe, or declare the port"
+        Notice(
+            "undeclared-port",
+            f"container {container['name']} of {title} is probed on port "
+            f"{port['containerPort']}, which it does not declare; a simulated container answers "
+            "there, but the real one may not. Correct the probe, or declare the port",
+            workload=title,
+            port=port["containerPort"],
+        )
         for namespace, title, pod in _pod_templates(environment)
         if namespace != "kube-system"
         for container in all_containers(pod)
@@ -88,24 +105,34 @@ def _undeclared_probed_ports(environment: RunEnvironment) -> Iterator[str]:
     )
 
 
-def _unsafe_sysctls(environment: RunEnvironment) -> Iterator[str]:
+def _unsafe_sysctls(environment: RunEnvironment) -> Iterator[Notice]:
     """Yield a warning for each sysctl that a real kubelet refuses by default."""
     minor = environment.scenario.topology.minor
     safe = {name for name, since in SAFE_SYSCTLS.items() if since <= minor}
     return (
-        f"{title} sets the unsafe sysctl {sysctl['name']}; a real kubelet rejects such "
-        "a pod with SysctlForbidden, unless its allowedUnsafeSysctls include that name"
+        Notice(
+            "unsafe-sysctl",
+            f"{title} sets the unsafe sysctl {sysctl['name']}; a real kubelet rejects such "
+            "a pod with SysctlForbidden, unless its allowedUnsafeSysctls include that name",
+            workload=title,
+            sysctl=sysctl["name"],
+        )
         for _, title, pod in _pod_templates(environment)
         for sysctl in field(pod, "spec", "securityContext", "sysctls") or ()
         if sysctl["name"].replace("/", ".") not in safe
     )
 
 
-def _guessed_hooks(environment: RunEnvironment) -> Iterator[str]:
+def _guessed_hooks(environment: RunEnvironment) -> Iterator[Notice]:
     return (
-        f"the duration of the {moment} hook of container {container['name']} of {title} "
-        f"is a guess, because a simulated container {instead}. Replace the hook with "
-        "`sleep: {seconds: N}`, giving the time that it really takes"
+        Notice(
+            "hook-duration-guessed",
+            f"the duration of the {moment} hook of container {container['name']} of {title} "
+            f"is a guess, because a simulated container {instead}. Replace the hook with "
+            "`sleep: {seconds: N}`, giving the time that it really takes",
+            workload=title,
+            hook=moment,
+        )
         for _, title, pod in _pod_templates(environment)
         for container in all_containers(pod)
         for moment in ("postStart", "preStop")

@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from kactors.evidence.notice import Notice
 from kactors.faults.injector import Injector
 from kactors.scenario.runner.run_environment import RunEnvironment
 
@@ -11,7 +12,7 @@ _OF_DISKS: Final = ("DiskReadError", "DiskSyncError", "DiskWriteError", "SlowDis
 _HEAVY_LOSS: Final = 0.2
 
 
-def lenient_faults(environment: RunEnvironment, injectors: Sequence[Injector]) -> Iterator[str]:
+def lenient_faults(environment: RunEnvironment, injectors: Sequence[Injector]) -> Iterator[Notice]:
     """Yield a warning for each kind of the injectors' faults whose effect is incomplete."""
     tcp: object = environment.world.network.tcp  # which a live cluster lacks
     if tcp is None:
@@ -20,29 +21,39 @@ def lenient_faults(environment: RunEnvironment, injectors: Sequence[Injector]) -
     faults = [fired.fault for injector in injectors for fired in injector.spans()]
     kinds = {fault.kind for fault in faults if not nodes.isdisjoint(fault.hosts())}
     for kind in sorted(kinds.intersection(_OF_DISKS)):
-        yield (
+        yield Notice(
+            "fault-milder-than-real",
             f"{kind} on a worker node reaches only containers of real images, while a real kubelet "
-            "would suffer too. To test a node that fails in this way, add StopActor of its kubelet"
+            "would suffer too. To test a node that fails in this way, add StopActor of its kubelet",
+            fault=kind,
         )
     if "Kill" in kinds and environment.traffic:
-        yield (
+        yield Notice(
+            "fault-milder-than-real",
             "After Kill, calls to a worker node time out, while a real kernel would refuse or "
-            "forward them. To test that, use KillContainers with StopActor of its kubelet"
+            "forward them. To test that, use KillContainers with StopActor of its kubelet",
+            fault="Kill",
         )
     if "Reboot" in kinds and environment.images.real:
-        yield (
+        yield Notice(
+            "fault-milder-than-real",
             "Reboot killed the containers of a node without SIGTERM, so their shutdown was not "
-            "tested. Use DeletePods or Drain for that"
+            "tested. Use DeletePods or Drain for that",
+            fault="Reboot",
         )
     if any(injector.outgrown() for injector in injectors):
-        yield (
+        yield Notice(
+            "fault-milder-than-real",
             "The fault of a zone spared nodes that joined after it had begun. To keep the "
-            "autoscaler from adding any meanwhile, add a CloudOutage"
+            "autoscaler from adding any meanwhile, add a CloudOutage",
+            fault="zone",
         )
     # The class is not imported, because few scenarios load its module.
     losses = (getattr(fault, "probability", 0) for fault in faults if fault.kind == "Loss")
     if any(_HEAVY_LOSS <= loss < 1 for loss in losses):
-        yield (
+        yield Notice(
+            "fault-milder-than-real",
             f"With a Loss of {_HEAVY_LOSS:.0%} or more, real connections stall for ten seconds "
-            "far more often than simulated ones. To test such a stall, use Clog"
+            "far more often than simulated ones. To test such a stall, use Clog",
+            fault="Loss",
         )

@@ -13,6 +13,7 @@ from kactors.api.meta import uid_of
 from kactors.api.objects import field
 from kactors.api.pods import is_terminal
 from kactors.cluster.manifests import DEFAULT_STORAGE_CLASS
+from kactors.evidence.notice import Notice
 from kactors.node.claimed_volumes import claims_of
 from kactors.node.pods.volumes import as_mounted
 from kactors.scenario.runner.run_environment import RunEnvironment
@@ -27,7 +28,7 @@ class _Use(NamedTuple):
     waits: bool = True  # a pod that does not mount the volume does not wait for its attachment
 
 
-def lenient_volumes(environment: RunEnvironment) -> Iterator[str]:
+def lenient_volumes(environment: RunEnvironment) -> Iterator[Notice]:
     """Yield a warning for each way in which the default StorageClass was kinder than a disk."""
     if len(environment.workload) == len(environment.scenario.workload):
         return  # the scenario has chosen its own class
@@ -41,16 +42,18 @@ def lenient_volumes(environment: RunEnvironment) -> Iterator[str]:
             hosts[one.node].machine.zone != hosts[other.node].machine.zone for one, other in pairs
         ):
             moved.append(claim)
-    for claims, event, on_a_cloud in (
-        (shared, "was used on two nodes at once", "causes a Multi-Attach error"),
-        (moved, "followed its pod to another zone", "stays in its zone"),
+    for claims, feature, event, on_a_cloud in (
+        (shared, "multi-attach", "was used on two nodes at once", "causes a Multi-Attach error"),
+        (moved, "zonal-disks", "followed its pod to another zone", "stays in its zone"),
     ):
         if claims:
             more = f" (like {len(claims) - 1} more)" if claims[1:] else ""
-            yield (
+            yield Notice(
+                "not-simulated",
                 f"the ReadWriteOnce PVC {claims[0]}{more} {event}, which the default StorageClass "
                 f"allows; a cloud's disk {on_a_cloud}. To test that, add zonal_disks() to the "
-                "workload, or `zonalDisks: zonal` in YAML"
+                "workload, or `zonalDisks: zonal` in YAML",
+                feature=feature,
             )
 
 

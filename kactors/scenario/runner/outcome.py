@@ -7,7 +7,9 @@ from typing import Any, Literal
 import attrs
 
 from kactors import classes
-from kactors.evidence.verdict import Coverage, Judgement, judge
+from kactors.evidence.acceptance import NOTHING_ACCEPTED, Acceptance
+from kactors.evidence.notice import Notice
+from kactors.evidence.verdict import Coverage, Evidence, Judgement, fault_took_effect, judge
 from kactors.faults.injector import Counts
 from kactors.scenario.runner.logs import LogTail, SourceLog
 from kactors.scenario.runner.timeline import GoalOutcome, Timeline
@@ -25,7 +27,8 @@ class Violation:
     Attributes:
         by: the checker that objects: ``goal``, ``liveness``, ``bug``, or the name of an oracle.
         signature: the text that identifies the violation when its details change.
-        text: a description of the promise and of its violation.
+        text: a description of the promise and of its violation; a `Notice` if the signature does
+            not identify the cause.
         at_s: scenario time.
         why: the explanations of the pods that the text names.
         logs: the last lines of the containers and programs that are involved.
@@ -37,6 +40,21 @@ class Violation:
     at_s: float
     why: tuple[Explanation, ...] = ()
     logs: tuple[LogTail, ...] = ()
+
+    @property
+    def goal(self) -> str:
+        """The name of the violated goal; empty for other violations."""
+        return self.signature.partition(": ")[2] if self.by == "goal" else ""
+
+    @property
+    def finding(self) -> Notice:
+        """The violation with its code and its fields, apart from the name of its scenario."""
+        if isinstance(self.text, Notice):
+            return self.text
+        if self.by == "goal":
+            return Notice("goal-violated", self.text, goal=self.goal)
+        promise = self.signature.partition(": ")[2].replace(":", "")
+        return Notice("invariant-violated", self.text, check=self.by, invariant=promise)
 
     def details(self) -> list[str]:
         """Return the explanations and the logs as lines for a terminal."""
@@ -67,6 +85,7 @@ class Outcome:
         simulated_images: the images of the other pods outside ``kube-system``.
         coverage: what the run has tested.
         strict: whether warnings make the run inconclusive.
+        acceptance: the findings and warnings that are known, and do not fail the run.
         logs: the logs of all containers and programs.
     """
 
@@ -92,6 +111,7 @@ class Outcome:
     simulated_images: tuple[str, ...] = ()
     coverage: Coverage = attrs.field(factory=Coverage)
     strict: bool = False
+    acceptance: Acceptance = NOTHING_ACCEPTED
     logs: tuple[SourceLog, ...] = attrs.field(default=(), repr=False, eq=False)
 
     @property
@@ -103,9 +123,12 @@ class Outcome:
     def again(self) -> str:
         """The shell command that repeats the run."""
         scenario = self.scenario
-        return self.command or replay_command(
+        command = self.command or replay_command(
             self.replay, scenario.name, self.file, scenario.image_paths
         )
+        # Otherwise the repetition would end at an accepted violation.
+        accepted = (f"--accept={finding.id}" for finding in self.judgement.accepted_findings)
+        return " ".join((command, *accepted))
 
     @property
     def real_time(self) -> bool:
@@ -132,24 +155,47 @@ class Outcome:
     @property
     def verdict(self) -> Verdict:
         """``held``, ``violated`` or ``inconclusive``; ``interrupted`` is a kind of the last."""
-        return "interrupted" if self.interrupted and not self.violations else self.judgement.verdict
+        verdict = self.judgement.verdict
+        return "interrupted" if self.interrupted and verdict != "violated" else verdict
+
+    def finding_of(self, violation: Violation) -> Notice:
+        """Return a violation of this run with the id by which it can be accepted."""
+        return violation.finding.within(scenario=self.scenario.name)
+
+    @property
+    def new_violations(self) -> list[Violation]:
+        """The violations that are not accepted."""
+        return [one for one in self.violations if not self.acceptance.accepts(self.finding_of(one))]
+
+    @property
+    def fault_evidence(self) -> tuple[Evidence, ...]:
+        """The evidence that a fault took effect, unless the scenario tests steps or a load."""
+        if not self.coverage.faults_listed or self.scenario.script or self.scenario.load:
+            return ()
+        has_struck = any(span.has_struck for span in self.timeline.faults)
+        return (fault_took_effect(observed=has_struck),)
 
     @property
     def judgement(self) -> Judgement:
         """The verdict with its reason, its warnings and its exit status."""
-        violated = bool(self.violations)
+        # The random faults of one seed may well miss. A hunt needs one that does not.
+        evidence = () if self.coverage.random_faults else self.fault_evidence
         return judge(
-            self.coverage, violated=violated, interrupted=self.interrupted, strict=self.strict
+            {self.scenario.name: self.coverage.requiring(*evidence)},
+            findings=map(self.finding_of, self.violations),
+            acceptance=self.acceptance,
+            interrupted=self.interrupted,
+            strict=self.strict,
         )
 
     @property
-    def warnings(self) -> tuple[str, ...]:
+    def warnings(self) -> tuple[Notice, ...]:
         """A sentence for each part that was not tested, and for each limit that was met."""
         return self.coverage.warnings
 
-    def with_warnings(self, warnings: Iterable[str]) -> "Outcome":
+    def with_warnings(self, warnings: Iterable[Notice]) -> "Outcome":
         """Return the outcome with further parts that were not tested."""
-        untested = {warning: warning for warning in warnings} | self.coverage.untested
+        untested = {**{str(warning): warning for warning in warnings}, **self.coverage.untested}
         return attrs.evolve(self, coverage=attrs.evolve(self.coverage, untested=untested))
 
     @property
@@ -177,7 +223,10 @@ class Outcome:
             "seed": self.seed,
             **self.judgement.as_json(),
             "verdict": self.verdict,
-            "violations": [attrs.asdict(violation) for violation in self.violations],
+            "violations": [
+                attrs.asdict(one) | {"id": self.finding_of(one).id, "code": one.finding.code}
+                for one in self.violations
+            ],
             "goals": [attrs.asdict(goal) for goal in self.goals],
             "steps": [attrs.asdict(step) for step in self.timeline.steps],
             "why": [explanation.as_json() for explanation in self.explanations],

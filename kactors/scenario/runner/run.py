@@ -15,8 +15,11 @@ import attrs
 
 from kactors import classes
 from kactors.cluster.custom_controllers import controller_hosts
+from kactors.evidence.acceptance import NOTHING_ACCEPTED, Acceptance
 from kactors.evidence.digest import Digest
+from kactors.evidence.notice import Notice
 from kactors.evidence.trace import Recorder
+from kactors.evidence.verdict import Coverage, Evidence
 from kactors.faults.injector import Injector
 from kactors.faults.plan import FaultPlan
 from kactors.faults.when import At, For
@@ -82,6 +85,7 @@ class Options:
             up to three times as much if they differ.
         keep_going: go on after the first violation, to the end that a run without any would have:
             it shows whether, and when, the cluster recovers. The digest is that of the longer run.
+        acceptance: the known violations, after which the run goes on in any case.
         each_second: called after each second of virtual time; returns whether to end the run there.
         why: names of pods of which the outcome says what became of them, and why.
     """
@@ -92,6 +96,7 @@ class Options:
     oracles: Sequence[Callable[[Scene], Oracle]] = ORACLES
     reference: bool = False
     keep_going: bool = False
+    acceptance: Acceptance = NOTHING_ACCEPTED
     each_second: Callable[[RunEnvironment], bool] | None = None
     why: Sequence[str] = ()
 
@@ -134,6 +139,7 @@ def prepare(scenario: Scenario, seed: int, options: Options | None = None) -> Ru
         trace=options.trace,
         digest=options.digest,
         keep_going=options.keep_going,
+        acceptance=options.acceptance,
         each_second=options.each_second,
     )
     if options.reference:
@@ -324,7 +330,7 @@ class Course:
         for failed in environment.world.simulation.unhandled.assertions():
             signature = f"program: {failed.origin.program} has not handled {failed.kind}"
             at_s = self.clock.seconds(failed.origin.at_ns)
-            environment.object_to(Violation("program", signature, str(failed), at_s))
+            environment.object_to(Violation("program", signature, failed.notice, at_s))
         return self._build_outcome(self.environment.wall_s + perf_counter() - began)
 
     # -- the phases ------------------------------------------------------------------------
@@ -430,13 +436,29 @@ class Course:
                 tries = "1 try" if step.tries == 1 else f"{step.tries} tries"
                 text = f"{shown} was not carried out in {tries}: {step.problem}"
                 signature = f"liveness: step {step.step.partition('(')[0]}"
-                environment.object_to(Violation("liveness", signature, text, step.ended_s))
+                finding = Notice("step-failed", text, step=step.summary)
+                environment.object_to(Violation("liveness", signature, finding, step.ended_s))
 
     # -- the end ---------------------------------------------------------------------------
+
+    def _coverage(self, *, is_finished: bool) -> Coverage:
+        scenario = self.scenario
+        coverage = coverage_of(
+            self.environment, [self.goal_checker], random_faults=scenario.is_drawn
+        )
+        # Scenarios that share a file of accepted ids may well have goals with the same names.
+        untested = {
+            key: warning and warning.within(scenario=scenario.name)
+            for key, warning in coverage.untested.items()
+        }
+        # After a crash of the cluster, a run cannot go on even if that is accepted.
+        finished = Evidence("end-reached", "no run got to its final checks", is_finished)
+        return attrs.evolve(coverage, untested=untested).requiring(finished)
 
     def _build_outcome(self, wall_s: float) -> Outcome:
         environment = self.environment
         timeline, world = environment.timeline, environment.world
+        is_finished = "end" in timeline.phases
         timeline.phases.setdefault("end", self.clock.now_s)
         timeline.host_spans = environment.host_spans.finish()
         timeline.faults = fault_spans(self.injector, self.clock)
@@ -447,9 +469,7 @@ class Course:
             )
         )
         timeline.availability += self.clients.availability()
-        coverage = coverage_of(
-            environment, [self.goal_checker], random_faults=self.scenario.is_drawn
-        )
+        coverage = self._coverage(is_finished=is_finished)
         timeline.goals = list(self.goal_checker.outcomes())
         digest = world.network.digest
         assert world.probes is not None, "a stage has probes"
@@ -471,5 +491,6 @@ class Course:
             pods=tuple(troubled(environment.records, _PODS_MAX)),
             simulated_images=environment.images.simulated,
             coverage=coverage,
+            acceptance=environment.acceptance,
             logs=environment.logs.sources,
         )

@@ -28,8 +28,9 @@ from kactors.api.volume_binding import default_storage_class as default_class_of
 from kactors.cluster.manifests import DEFAULT_STORAGE_CLASS, default_storage_class
 from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
 from kactors.cluster.traffic import JointTraffic, Traffic
+from kactors.evidence.acceptance import NOTHING_ACCEPTED, Acceptance
 from kactors.evidence.digest import Digest
-from kactors.evidence.notice import without_details
+from kactors.evidence.notice import Notice, as_warning, without_details
 from kactors.faults.fault import FaultTarget
 from kactors.faults.injector import Injector
 from kactors.faults.worlds import SimTarget
@@ -98,6 +99,7 @@ class RunEnvironment:
         oracles: the oracles that check the run.
         paranoid: whether to decode every object separately for each receiver.
         keep_going: whether to continue after violations; each signature is reported once.
+        acceptance: the violations after which it continues in any case.
         each_second: called after each second; returns whether to abort the run.
 
     Attributes:
@@ -129,12 +131,14 @@ class RunEnvironment:
         *,
         paranoid: bool = False,
         keep_going: bool = False,
+        acceptance: Acceptance = NOTHING_ACCEPTED,
         each_second: Callable[["RunEnvironment"], bool] | None = None,
     ) -> None:
         self.keep_going, self._paranoid, self._each_second = keep_going, paranoid, each_second
         self._restarter: ProcessRestarter | None = None  # a live cluster has its own supervisor
         self.scenario, self.seed, self.beginning = scenario, seed, beginning_of(seed)
         self.cluster, self.world, self.truth = cluster, cluster.world, truth
+        self.acceptance = acceptance
         self.interrupted = False
         with ExitStack() as cleanup:  # if a program is refused, nobody else would clean up
             self.programs = Programs(cluster, truth, scenario.programs, cleanup)
@@ -325,9 +329,10 @@ class RunEnvironment:
         return (default_storage_class(DEFAULT_STORAGE_CLASS), *manifests)
 
     @property
-    def limits_met(self) -> tuple[str, ...]:
+    def limits_met(self) -> tuple[Notice, ...]:
         """The limits of the simulation and of the oracles that the run has met."""
-        return (*map(self.redactor.mask, self.world.simulation.limits_met), *self.scene.limits_met)
+        limits = map(as_warning, (*self.world.simulation.limits_met, *self.scene.limits_met))
+        return tuple(limit.masked(self.redactor.mask) for limit in limits)
 
     def has_outdated_clients(self) -> bool:
         """Return whether an oracle waits for a client of the API, such as a proxy, to catch up."""
@@ -528,11 +533,15 @@ class RunEnvironment:
     @property
     def ends(self) -> bool:
         """True if the run must end now, after a violation or an interruption."""
-        return self.interrupted or (bool(self.violations) and not self.keep_going)
+        return self.interrupted or not (self.keep_going or all(map(self.accepts, self.violations)))
+
+    def accepts(self, violation: Violation) -> bool:
+        """Return whether a violation is accepted as known."""
+        return self.acceptance.accepts(violation.finding.within(scenario=self.scenario.name))
 
     def _record_finding(self, finding: Finding) -> None:
         signature = f"{finding.oracle}: {finding.signature}"
-        if self.keep_going and any(known.signature == signature for known in self.violations):
+        if not self.ends and any(known.signature == signature for known in self.violations):
             return
         self.findings.append(attrs.evolve(finding, text=self.redactor.mask(finding.text)))
         at_s = self.clock.seconds(finding.at_ns)
@@ -568,7 +577,7 @@ class RunEnvironment:
                 Explanation("", "The control plane was overloaded", (*causes,), remedy)
             )
         logs = self.logs.tails_for(violation.text, _LOGS_MAX)
-        text = self.redactor.mask(violation.text)
+        text = violation.finding.masked(self.redactor.mask)
         self.violations.append(attrs.evolve(violation, text=text, why=(*explanations,), logs=logs))
 
     def object_to_waiting(self, failure: str, waiting: Sequence[Awaited]) -> None:
@@ -584,7 +593,15 @@ class RunEnvironment:
         more = f"; and {len(waiting) - 5} more" if len(waiting) > 5 else ""
         text = f"the cluster {failure}: {texts}{more}"
         signature = f"liveness: {failure}, {first.what}"
-        self.object_to(Violation("liveness", signature, text, self.clock.now_s))
+        phase = "end" if self.is_up else "start"
+        finding = Notice("not-settled", text, phase=phase, part=first.what, of=first.workload)
+        violation = Violation("liveness", signature, finding, self.clock.now_s)
+        self.object_to(violation)
+        others = [
+            one for one in waiting if (one.what, one.workload) != (first.what, first.workload)
+        ]
+        if others and self.accepts(violation):  # it must not hide them
+            self.object_to_waiting(failure, others)
 
     def _why_awaited(self, awaited: Awaited) -> str:
         """Return why a condition is not satisfied yet; empty if it is unknown."""
@@ -606,5 +623,5 @@ class RunEnvironment:
             bug = bug_of(problem)
             if bug is None:
                 raise
-            text = self.redactor.mask(bug.text)
+            text = bug.text.masked(self.redactor.mask)
             self.violations.append(Violation("bug", bug.signature, text, self.clock.now_s))

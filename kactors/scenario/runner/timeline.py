@@ -181,6 +181,12 @@ class FaultSpan:
     end_s: float | None
     felt: bool
     address: str = ""
+    stops_host: bool = False
+
+    @property
+    def has_struck(self) -> bool:
+        """Whether it has tested anything; a host that is down counts, whatever ran there."""
+        return self.felt or self.stops_host
 
     @property
     def targets(self) -> tuple[str, ...]:
@@ -371,6 +377,7 @@ def fault_spans(injector: Injector, clock: ScenarioClock) -> list[FaultSpan]:
             end_s=None if span.ended_ns is None else seconds(span.ended_ns),
             felt=span.felt,
             address=getattr(span.fault, "address", ""),
+            stops_host=span.fault.stops_host,
         )
         for span in sorted(injector.spans(), key=lambda span: span.began_ns)
     ]

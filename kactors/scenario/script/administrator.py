@@ -6,7 +6,15 @@ from itertools import takewhile
 
 from kactors import classes
 from kactors.actors.errors import RequestError
-from kactors.api.errors import ApiError, BadRequest, Forbidden, Invalid, NotFound, UnknownKind
+from kactors.api.errors import (
+    BY_WEBHOOK,
+    ApiError,
+    BadRequest,
+    Forbidden,
+    Invalid,
+    NotFound,
+    UnknownKind,
+)
 from kactors.api.meta import annotations_of, name_of
 from kactors.api.objects import Object
 from kactors.api.redaction import Redactor
@@ -228,6 +236,7 @@ class Administrator:
             label = shown if is_legible else step.summary
             message = self._redactor.mask(f"{label} is refused: {refusal}: make it fit the cluster")
             self.refused = InvalidScenario(message, literal=_name_of(step))
+            self.refused.refusal = self._redactor.mask(label), self._redactor.mask(refusal)
             self.refused.step = self.script.index(step) if step in self.script else None
 
     def _follows_unfinished_apply(self, step: AnyStep) -> bool:
@@ -239,7 +248,7 @@ class Administrator:
 
         That is so if faults may have misled it, or if it has accepted the same objects before.
         """
-        if step.may_fail or not str(refusal).startswith("admission webhook"):
+        if step.may_fail or not str(refusal).startswith(BY_WEBHOOK):
             return False
         is_repeated = isinstance(step, Apply) and all(
             map(self._accepted.__contains__, step.manifests)

@@ -15,7 +15,7 @@ from kactors.cluster.pod_query import PodQuery
 from kactors.cluster.simulated import ADMIN_HOST, OUTSIDE_IPS
 from kactors.cluster.traffic import Call, CallOutcome, service_named
 from kactors.faults.services import PacketFault
-from kactors.node.proxy.dataplane import CONNECTION_RESET, POD_NETWORK_FAULT, Attempt
+from kactors.node.proxy.dataplane import CONNECTION_RESET, POD_NETWORK_FAULT, Attempt, NoAnswer
 from kactors.node.proxy.routing import Verdict, is_in
 from kactors.scenario.runner.ground_truth import Change
 from kactors.scenario.why.nodes import host_down, silence
@@ -230,7 +230,7 @@ class _CallRoute:
                 and PodQuery.parse(getattr(period.fault, "pods", "*")).matches(pod)
             ]
             problem += f", after the fault {' or '.join(faults[:_NAMED_MAX])} began" * bool(faults)
-        if problem and "does not answer" not in problem:
+        if problem and not isinstance(problem, NoAnswer):
             return f"was not reached: {problem}"
         slow = self._slow_link(host)
         return "did not answer" + (f" in time, while {slow}" if slow else _UNKNOWN)

@@ -9,7 +9,6 @@ from kactors.api.meta import get_condition, is_true
 from kactors.api.objects import Object, field
 from kactors.controllers.taint_eviction import no_execute_taints, tolerated_for
 from kactors.faults.host import StopActor
-from kactors.faults.reasons import is_of_host
 from kactors.plain_text import listed
 from kactors.scenario.why.objects import Cause, author_text, beginning
 from kactors.scenario.why.overload import overload_causes
@@ -118,7 +117,7 @@ def host_down(
             continue
         for fault in records.faults():
             same = abs(fault.begin_s - span.begin_s) <= _SAME_S
-            if same and is_of_host(fault.fault) and host in fault.fault.hosts():
+            if same and fault.fault.stops_host and host in fault.fault.hosts():
                 causes.append(beginning(fault))
                 break
         text = f"host {host} was {span.what}{_until(span.end_s)}"

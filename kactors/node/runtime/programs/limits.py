@@ -10,8 +10,9 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Final
 
-from kactors.api.meta import labels_of, name_of, namespace_of, owner_of_controller
 from kactors.api.objects import Object, field
+from kactors.api.pods import workload_of
+from kactors.evidence.notice import Notice
 from kactors.images import Image, Images
 from kactors.node.pods.folders import is_nfs
 from kactors.node.pods.mounts import clean_path, is_read_only
@@ -44,6 +45,9 @@ _POD_FIELDS: Final = {
     "runtimeClassName": "has a RuntimeClass, which is ignored, so a failure under that runtime",
 }
 
+#: Features that are not simulated, each with the middle of its warning.
+_Limits = Iterator[tuple[str, str]]
+
 
 def watch_limits(
     program: ProgramContainer,
@@ -69,95 +73,99 @@ def watch_limits(
         limits += _of_mount(program, pod, mount, volume)
         if is_in_memory(volume):
             in_memory[mount["name"]] = None
-    for limit in limits:
-        program.host.report_limit(f"{subject} {limit} would go unnoticed.")
+    for feature, limit in limits:
+        text = f"{subject} {limit} would go unnoticed."
+        program.host.report_limit(Notice("not-simulated", text, feature=feature, of=subject))
     if in_memory and program.options.memory_limit:
         name = f"memory of {program.label}"
         program.host.spawn(_watch_memory, program, subject, list(in_memory), name=name)
 
 
-def workload_of(pod: Object) -> str:
-    """Return the kind and name of a pod's workload, which are the same for all of its pods."""
-    owner = owner_of_controller(pod) or {"kind": "Pod", "name": name_of(pod)}
-    kind, name = owner["kind"], owner["name"]
-    if kind == "ReplicaSet" and (revision := labels_of(pod).get("pod-template-hash")):
-        kind, name = "Deployment", name.removesuffix(f"-{revision}")
-    elif kind == "Job" and (scheduled := re.fullmatch(r"(.+)-[0-9]{8}", name)):
-        kind, name = "CronJob", scheduled[1]  # its Jobs are named after their minute
-    return f"{kind} {namespace_of(pod)}/{name}"
-
-
-def _of_security(program: ProgramContainer, pod: Object) -> Iterator[str]:
+def _of_security(program: ProgramContainer, pod: Object) -> _Limits:
     spec = pod["spec"]
-    yield from (text for name, text in _POD_FIELDS.items() if spec.get(name))
+    yield from ((name, text) for name, text in _POD_FIELDS.items() if spec.get(name))
     if spec.get("hostUsers") is False:
-        yield "has hostUsers: false, which is ignored, so a failure in a user namespace"
+        text = "has hostUsers: false, which is ignored, so a failure in a user namespace"
+        yield "hostUsers", text
     if sysctls := field(spec, "securityContext", "sysctls"):
         names = ", ".join(sysctl["name"] for sysctl in sysctls)
-        yield f"has sysctls ({names}), which are ignored, so a refused or harmful value"
+        yield "sysctls", f"has sysctls ({names}), which are ignored, so a refused or harmful value"
     for key, kind in (("seccompProfile", "seccomp"), ("appArmorProfile", "AppArmor")):
         profile = field(program.spec, "securityContext", key) or field(spec, "securityContext", key)
         if profile and profile.get("type") == "Localhost":
-            yield f"has its own {kind} profile, which is not enforced, so an action that it forbids"
+            text = (
+                f"has its own {kind} profile, which is not enforced, so an action that it forbids"
+            )
+            yield key, text
     if program.launch.user and not keeper().has_all_users:
-        yield (
+        text = (
             "is not root, but owns all files because you have no range in /etc/subuid, so a "
             "missing file permission"
         )
+        yield "file-owners", text
 
 
-def _of_capabilities(program: ProgramContainer, image: Image) -> Iterator[str]:
+def _of_capabilities(program: ProgramContainer, image: Image) -> _Limits:
     for path, required in sorted(image.file_capabilities.items()):
         missing = required & ~program.launch.capabilities
         if missing and posixpath.basename(path) not in _UTILITIES:
             names = ", ".join(name for bit, name in enumerate(CAPABILITIES) if missing >> bit & 1)
-            yield (
+            text = (
                 f"lacks the file capabilities of {path} ({names}), which are ignored, so Linux's "
                 "refusal to execute that file"
             )
+            yield "file-capabilities", text
 
 
-def _of_volume(volume: Object, persistent: Object, images: Images) -> Iterator[str]:
+def _of_volume(volume: Object, persistent: Object, images: Images) -> _Limits:
     source, name = persistent.get("spec") or volume, volume["name"]
     if _KNOWN_VOLUMES.isdisjoint(volume) and not is_written_by_cluster(volume):
         kind = ", ".join(key for key in volume if key != "name")
-        yield f"gets an empty folder for the {kind} volume {name}, so a problem with its files"
+        text = f"gets an empty folder for the {kind} volume {name}, so a problem with its files"
+        yield kind, text
     if "image" in volume:
         image = images.find(reference := volume["image"]["reference"])
         if image is None or not image.root:
-            yield (
+            text = (
                 f"gets an empty folder for the volume {name} because the image {reference} was "
                 "not given, so a problem with its files"
             )
+            yield "image-volume", text
     if "hostPath" in volume and _SYSTEM_PATH.fullmatch(clean_path(volume["hostPath"]["path"])):
-        yield (
+        text = (
             f"mounts the hostPath {volume['hostPath']['path']}, which is empty on a simulated "
             "node, so a problem with a real node's files"
         )
+        yield "hostPath", text
     if is_nfs(volume, persistent):
-        yield (
+        text = (
             f"mounts the NFS volume {name}, which behaves like a local disk, so a problem with "
             "stale caches or locks"
         )
+        yield "nfs", text
     if source.get("mountOptions"):
-        yield f"mounts the volume {name}, whose mountOptions are ignored, so a problem with them"
+        text = f"mounts the volume {name}, whose mountOptions are ignored, so a problem with them"
+        yield "mountOptions", text
     if str(field(volume, "emptyDir", "medium")).startswith("HugePages"):
-        yield f"gets an ordinary folder for the volume {name}, so a problem with huge pages"
+        text = f"gets an ordinary folder for the volume {name}, so a problem with huge pages"
+        yield "huge-pages", text
 
 
-def _of_mount(
-    program: ProgramContainer, pod: Object, mount: Object, volume: Object
-) -> Iterator[str]:
+def _of_mount(program: ProgramContainer, pod: Object, mount: Object, volume: Object) -> _Limits:
     name = mount["name"]
     if mount.get("mountPropagation") == "Bidirectional":
-        yield f"mounts {name} with mountPropagation, which is ignored, so a problem with its mounts"
+        text = (
+            f"mounts {name} with mountPropagation, which is ignored, so a problem with its mounts"
+        )
+        yield "mountPropagation", text
     has_group = field(pod, "spec", "securityContext", "fsGroup") is not None
     writes_as_user = program.launch.user and not is_read_only(mount, volume)
     if writes_as_user and not has_group and program.volumes.is_open_to_all(name):
-        yield (
+        text = (
             f"is not root and has no fsGroup for the volume {name}, which everybody may write here "
             "but only root on most block storage, so a denied write"
         )
+        yield "fsGroup", text
 
 
 async def _watch_memory(program: ProgramContainer, subject: str, volumes: list[str]) -> None:
@@ -168,8 +176,13 @@ async def _watch_memory(program: ProgramContainer, subject: str, volumes: list[s
         limit = program.options.memory_limit
         if files and 0 < limit < files + program.first.process.memory_bytes():
             program.host.report_limit(
-                f"{subject} exceeds its memory limit together with its emptyDir volumes in "
-                "memory, whose files are not counted, so an OOM kill would go unnoticed."
+                Notice(
+                    "not-simulated",
+                    f"{subject} exceeds its memory limit together with its emptyDir volumes in "
+                    "memory, whose files are not counted, so an OOM kill would go unnoticed.",
+                    feature="emptyDir-memory",
+                    of=subject,
+                )
             )
             return
         await sleep(_MEASURE_SECONDS)
