@@ -269,13 +269,18 @@ def write_baseline(
     Args:
         lack: why the result is incomplete; empty if it is not.
     """
-    renews = file and baseline and Path(file.name).exists() and baseline.samefile(file.name)
+    renews = is_baseline(file, baseline)
     if baseline and renews and lack:
         warn_unwritten(baseline, f"{lack}, so the earlier result is kept")
         return
     write_json(value, file)
     if renews and has_failed:
         say(f"Note: this result has replaced {baseline}, so the next check will accept it.")
+
+
+def is_baseline(file: IO[str] | None, baseline: Path | None) -> bool:
+    """Return whether an option's file is the baseline, which a result would renew."""
+    return bool(file and baseline and Path(file.name).exists() and baseline.samefile(file.name))
 
 
 def is_stdout(file: IO[str] | None) -> bool:

@@ -15,6 +15,7 @@ from kactors.bench.workloads.thresholds import (
     missed_thresholds,
     threshold_of,
 )
+from kactors.evidence.notice import Notice
 from kactors.garbage import frozen_heap
 from kactors.preloading import preload
 
@@ -46,7 +47,7 @@ def run_workload(
     seed: int = 0,
     masters: int = 1,
     settings: Settings | None = None,
-) -> list[str]:
+) -> list[Notice]:
     """Run a workload, and return violations in the placement of its pods.
 
     Args:
@@ -63,7 +64,7 @@ def run_workload(
         with frozen_heap():
             _measure(record, progress, seed, masters, settings)
     except BenchError as problem:
-        problems.append(str(problem))
+        problems.append(Notice("workload-failed", str(problem), error=type(problem).__name__))
     if record.complete and not (record.throughput and record.throughput.count):
         record.warnings.append("no pod was scheduled during the measurement, so it has no result")
     threshold = threshold_of(workload, record.meter)
@@ -77,4 +78,4 @@ def run_workload(
             f"the threshold was not checked: there is no result for {workload.selector.metric}"
         )
     missed = missed_thresholds(record.items(), threshold, workload.selector)
-    return [*problems, *violations(record), *missed]
+    return [*problems, *violations(record), *(Notice("threshold-missed", text) for text in missed)]

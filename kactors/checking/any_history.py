@@ -24,6 +24,7 @@ from kactors.checking.history import in_utf8, parse_history
 from kactors.checking.model import action_of
 from kactors.checking.object_models import OBJECT_MODELS, Call
 from kactors.checking.operation import Operation
+from kactors.evidence.notice import Notice
 
 #: The fields that distinguish the JSON formats.
 _FIELDS: Final = {
@@ -52,7 +53,7 @@ class AnyHistory:
     transactions: Sequence[Invocation] = ()
     model: str = "register"
     initial_writes: int = 0
-    warnings: tuple[str, ...] = ()
+    warnings: tuple[Notice, ...] = ()
 
 
 def read_any_history(
@@ -91,7 +92,7 @@ def _read(lines: Iterable[bytes], model: str) -> AnyHistory:
         raise MalformedHistory(1, "this is UTF-16 or UTF-32", "save the history as UTF-8")
     format_name = _format_of(first)
     if format_name == "operations":
-        warnings: set[str] = set()
+        warnings: set[Notice] = set()
         operations = list(parse_history(whole, warnings))
         return AnyHistory(format_name, operations=operations, warnings=tuple(sorted(warnings)))
     if format_name == "porcupine":
@@ -99,7 +100,7 @@ def _read(lines: Iterable[bytes], model: str) -> AnyHistory:
         calls = _with_separate_clients(list(_read_porcupine(_numbered_lines(whole), ignored)))
         history = history_of("Porcupine's operations", calls, model)
         warning = f"these fields of Input and Output are ignored: {', '.join(sorted(ignored))}"
-        return _with_warning(history, warning) if ignored else history
+        return _with_warning(history, "ignored-fields", warning) if ignored else history
     readers = {"json": json_events, "edn": edn_events, "log": log_events}
     name = "a log of Jepsen's" if format_name == "log" else f"events in {format_name.upper()}"
     events = list(readers[format_name](_numbered_lines(whole)))
@@ -108,17 +109,20 @@ def _read(lines: Iterable[bytes], model: str) -> AnyHistory:
     calls = list(invocations(events))
     history = history_of(name, calls, model)
     if history.model == "lease" and all(event.time_ns is None for event in events):
-        history = _with_warning(history, "no lease expires: give each event a time in nanoseconds")
+        history = _with_warning(
+            history, "no-times", "no lease expires: give each event a time in nanoseconds"
+        )
     if begun := [call.invoke.line for call in calls if call.end is None]:
         warning = (
             f"operations without an end count as unknown: {len(begun):,} of {len(calls):,}, the "
             f"first in line {begun[0]}; check whether the file is cut off or damaged"
         )
-        return _with_warning(history, warning)
+        return _with_warning(history, "unfinished-operations", warning)
     return history
 
 
-def _with_warning(history: AnyHistory, warning: str) -> AnyHistory:
+def _with_warning(history: AnyHistory, topic: str, text: str) -> AnyHistory:
+    warning = Notice("history-note", text, topic=topic)
     return attrs.evolve(history, warnings=(*history.warnings, warning))
 
 
@@ -303,14 +307,14 @@ def _with_initial_value(history: AnyHistory, initial: int | str) -> AnyHistory:
                 "with --initial, reads of null and failed cas operations are ignored, as in "
                 f"Knossos: {ignored:,} of {len(history.operations):,} operations"
             )
-            warnings += (warning,)
+            warnings += (Notice("history-note", warning, topic="ignored-operations"),)
     elif history.model == "append":
         actions = [Call("put", initial, name) for name in names]
     elif history.model == "counter" and isinstance(initial, int):
         actions = [Call("add", initial, name) for name in ([None] if None in names else names)]
     else:
         warning = "--initial has no effect: it is for registers, texts, and a counter's integer"
-        return _with_warning(history, warning)
+        return _with_warning(history, "initial-without-effect", warning)
     first = min((operation.call_ns for operation in operations), default=0)
     writes = [
         Operation(client="initial", action=action, call_ns=first - 2, return_ns=first - 1)

@@ -24,6 +24,7 @@ from kactors.checking.actions import (
 from kactors.checking.errors import MalformedHistory
 from kactors.checking.fields import FieldFault, Json
 from kactors.checking.operation import Operation
+from kactors.evidence.notice import Notice
 
 
 def read_history(path: Path) -> list[Operation]:
@@ -37,7 +38,9 @@ def read_history(path: Path) -> list[Operation]:
         return list(parse_history(lines))
 
 
-def parse_history(lines: Iterable[bytes], warnings: set[str] | None = None) -> Iterator[Operation]:
+def parse_history(
+    lines: Iterable[bytes], warnings: set[Notice] | None = None
+) -> Iterator[Operation]:
     """Yield the operation in each line that is not blank; add doubts to ``warnings``.
 
     Raises:
@@ -78,7 +81,7 @@ def write_history(operations: Iterable[Operation], file: IO[str]) -> None:
 # Reading ------------------------------------------------------------------------------------
 
 
-def _parse_operation(line: dict[str, Json], warnings: set[str] | None) -> Operation:
+def _parse_operation(line: dict[str, Json], warnings: set[Notice] | None) -> Operation:
     action = _parse_action(line)
     call = fields.time(line, "call")
     if "return" not in line:
@@ -105,10 +108,11 @@ def _parse_operation(line: dict[str, Json], warnings: set[str] | None) -> Operat
     if isinstance(result, dict) and "error" in result and (result["error"] or len(result) == 1):
         error, result = fields.text(result, "error"), None
         if returned is None and warnings is not None:
-            warnings.add(
+            text = (
                 "an error whose 'return' is null counts as an unknown outcome; earlier versions of "
                 "`kactors store` wrote refusals in this way, so record such a history again"
             )
+            warnings.add(Notice("history-note", text, topic="error-without-return"))
     elif returned is not None and (reason := line.get("error")):
         error = fields.text(line, "error") if isinstance(reason, str) else fields.show(reason)
     if returned is None and result is not None:

@@ -19,7 +19,7 @@ import attrs
 from kactors.checking.actions import Put
 from kactors.checking.distinct import Decision
 from kactors.checking.joined_parts import joined_part
-from kactors.checking.model import KeyValue, Model, Part, Register
+from kactors.checking.model import KeyValue, Model, Part, Register, as_model
 from kactors.checking.operation import Operation
 from kactors.checking.prefix import shortest_prefix
 from kactors.checking.search import OutOfBudget, SearchBudget, search
@@ -129,6 +129,7 @@ def check(
     budget: int = DEFAULT_BUDGET,
     stop: Callable[[], bool] | None = None,
     more_symptoms: bool = False,
+    on_violation: Callable[[Operation], object] | None = None,
 ) -> Check:
     """Check whether a history is linearizable.
 
@@ -144,12 +145,14 @@ def check(
         stop: called every thousand steps or so; return True to stop the search, for example after a
             timeout.
         more_symptoms: whether to look behind the first violation of a part for other kinds.
+        on_violation: called with an operation that fits no order, before the violation is
+            explained, which may take long.
 
     Raises:
         TypeError: the model does not support an operation's action.
     """
     happened = with_usable_numbers([op for op in operations if op.error is None])
-    parts = (KeyValue() if model is None else model).split(happened)
+    parts = (KeyValue() if model is None else as_model(model)).split(happened)
     allowance = SearchBudget(budget) if stop is None else SearchBudget(budget, stop)
     unspent = 0  # what a violation that was found has left of the budget to no avail
     failures: list[Failure] = []
@@ -164,6 +167,8 @@ def check(
         if decision.blocked is None:
             orders.append((part, decision.order))
             continue
+        if on_violation is not None:
+            on_violation(part.operations[decision.blocked])
         is_first = not failures
         failures.append(_failure_of(part, decision, allowance, operations))
         if more_symptoms:

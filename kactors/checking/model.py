@@ -94,11 +94,41 @@ class Model(ABC, Generic[StateT]):
         return repr(state)
 
 
+class _Completed(Model[Any]):
+    """The methods of an object, with the defaults of `Model` for those that it lacks."""
+
+    def __init__(self, plain: Any) -> None:
+        self._plain = plain
+        for name in ("readonly", "effect", "split", "shortcut", "describe"):
+            if hasattr(plain, name):
+                setattr(self, name, getattr(plain, name))
+
+    def initial(self) -> Any:
+        return self._plain.initial()
+
+    def step(self, state: Any, operation: Operation) -> Any:
+        return self._plain.step(state, operation)
+
+
+def is_model(value: object) -> bool:
+    """Return whether a class or an object has the two methods that every model needs."""
+    return all(callable(getattr(value, name, None)) for name in ("initial", "step"))
+
+
+def as_model(value: object) -> Model[Any]:
+    """Return a model for any object with ``initial`` and ``step``; else raise TypeError."""
+    if isinstance(value, Model):
+        return value
+    if not is_model(value):
+        raise TypeError(f"{type(value).__name__} is not a model: give it initial() and step()")
+    return _Completed(value)
+
+
 @attrs.frozen
 class Part:
     """Operations that can be checked independently of all others."""
 
-    model: Model[Any]
+    model: Model[Any] = attrs.field(converter=as_model)
     operations: tuple[Operation, ...]
 
 

@@ -21,14 +21,16 @@ from kactors.cli.options import json_file_option, kubernetes_option, seed_option
 from kactors.cli.output import OutputPath, echo, echo_table
 from kactors.cli.progress import Terminal
 from kactors.cli.shared_options import (
+    accept_options,
     given_options,
     is_given,
+    max_time_option,
     refuse_given,
     report_option,
     warn_given,
 )
+from kactors.evidence.acceptance import Acceptance
 from kactors.safe_output import printable
-from kactors.search.user_code import import_from
 
 #: The names of `kactors.bench.workloads.cases.CASES` and `kactors.bench.run.METERS`, which load
 #: slowly.
@@ -154,7 +156,7 @@ def bench() -> None:
     multiple=True,
     metavar="[NAME=]POLICY",
     help="Replay the trace with this policy: default, bin-packing, random-ties, first-ties, a "
-    "KubeSchedulerConfiguration file, a plugin as MODULE:CLASS, or several of these joined by '+'. "
+    "KubeSchedulerConfiguration file, a plugin as for --plugin, or several of these joined by '+'. "
     "Can be repeated.",
 )
 @click.option(
@@ -213,8 +215,9 @@ def bench() -> None:
     "--plugin",
     "plugins",
     multiple=True,
-    metavar="MODULE:CLASS",
-    help="Enable your own scheduler plugin in every profile. Can be repeated.",
+    metavar="PLUGIN",
+    help="Enable your own scheduler plugin in every profile: FILE.py, FILE.py:CLASS or "
+    "MODULE:CLASS. Can be repeated.",
 )
 @click.option(
     "--scheduler",
@@ -301,6 +304,8 @@ def bench() -> None:
     is_flag=True,
     help="Measure the time spent in each plugin, which slows down the run.",
 )
+@max_time_option()
+@accept_options
 @report_option
 @json_file_option(
     "Write the result as JSON to FILE, as perfdash DataItems unless it is that of a trace; '-' "
@@ -321,11 +326,13 @@ def bench() -> None:
     help="Write one row for each pod of each replay to FILE, with its node and its times.",
 )
 @click.pass_context
-def scheduler(context: click.Context, /, **values: Any) -> None:
+def scheduler(
+    context: click.Context, /, max_time: float | None, acceptance: Acceptance, **values: Any
+) -> None:
     """Measure a scheduler's speed, or compare policies on a trace.
 
     The results of each workload are checked, such as the placement of the pods, and written to the
-    files of --json and --report. Ctrl-C ends the measurement and reports the results so far.
+    files of --json and --report. Ctrl-C and --max-time end the command with the results so far.
 
     Examples:
       kactors bench scheduler --nodes 5000 --pods 10000
@@ -340,25 +347,41 @@ def scheduler(context: click.Context, /, **values: Any) -> None:
       0  all workloads were measured, and their results are valid
       1  a check of the results failed, or the measurement was interrupted
       2  usage error, or an invalid file
+      3  inconclusive: --max-time ended the measurement, or no pod was scheduled
     """
     from kactors.bench.command.external import remove_leftovers
+    from kactors.bench.command.session import Session
     from kactors.bench.command.traces import compare_on_trace
     from kactors.bench.command.workloads import measure_workloads
     from kactors.bench.errors import BenchError
+    from kactors.search.limits import TimeUp
+    from kactors.search.overruns import cut_off_text, killed_if_stuck
+    from kactors.search.runner import Runner
 
     replays = bool(values["traces"]) or values["generate"] is not None
     if not replays and not is_given("meter") and given_options(_OF_LIVE):
         values["meter"] = "live"
-    options = BenchOptions(display=_Terminal(), **values)
+    terminal = _Terminal()
+    runner = Runner(display=terminal, acceptance=acceptance)
+    runner.limit(max_time)
+    options = BenchOptions(display=terminal, runner=runner, **values)
     _check_combination(options, replays=replays)
-    import_from()  # plugins
     try:
         if options.remove_leftovers and options.kubeconfig is not None:
             remove_leftovers(options, options.kubeconfig)
             return
-        context.exit(0 if (compare_on_trace if replays else measure_workloads)(options) else 1)
+        with killed_if_stuck(runner):
+            judgement = compare_on_trace(options) if replays else measure_workloads(options)
+    except TimeUp as problem:  # before the first run
+        runner.out_of_time, session = True, Session(options)
+        session.warn([cut_off_text("the command", problem)])
+        session.write_json({}, is_final=True)
+        judgement = session.conclude()
     except BenchError as problem:
         raise click.UsageError(printable(str(problem)), context) from None
+    if judgement is not None:
+        # Scripts rely on the documented status 1 after an interrupt.
+        context.exit(1 if runner.interrupted else judgement.exit_status)
 
 
 def _check_combination(options: BenchOptions, *, replays: bool) -> None:

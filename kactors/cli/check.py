@@ -9,8 +9,15 @@ import click
 from kactors.checking.isolation import LEVELS
 from kactors.checking.linearizability import DEFAULT_BUDGET
 from kactors.cli.options import json_option
-from kactors.cli.output import echo, prints_text, warn
-from kactors.cli.shared_options import RenamedOption, is_given, max_time_option, report_option
+from kactors.cli.output import echo, echo_notices, prints_text
+from kactors.cli.shared_options import (
+    RenamedOption,
+    accept_options,
+    is_given,
+    max_time_option,
+    report_option,
+)
+from kactors.evidence.acceptance import Acceptance
 from kactors.safe_output import write_json, write_text
 
 
@@ -21,7 +28,7 @@ from kactors.safe_output import write_json, write_text
     default="",
     metavar="MODEL",
     help="Model to check against: register, append, set, queue, lock, lease, counter, or your own "
-    "as MODULE:CLASS.  [default: the one that fits the operations]",
+    "as FILE.py, FILE.py:CLASS or MODULE:CLASS.  [default: the one that fits the operations]",
 )
 @click.option(
     "--initial",
@@ -46,6 +53,7 @@ from kactors.safe_output import write_json, write_text
     help="Maximum number of search steps before giving up.",
 )
 @max_time_option(earlier=["--time-limit"])
+@accept_options
 @report_option
 @json_option
 @click.pass_context
@@ -55,6 +63,8 @@ def check(
     history: IO[bytes],
     report: IO[str] | None,
     json_file: IO[str] | None,
+    max_time: float | None,
+    acceptance: Acceptance,
     **settings: Any,
 ) -> None:
     """Check a recorded history for consistency.
@@ -72,23 +82,33 @@ def check(
       0  the history is consistent
       1  it is not
       2  usage error, or a malformed history
-      3  unknown: --max-steps or --max-time was reached, or no operation was executed
+      3  unknown: a limit was reached, the check was interrupted, or no read was answered
     """
     from kactors.checking.errors import MalformedHistory
-    from kactors.search.user_code import CannotLoad
+    from kactors.search.overruns import killed_if_stuck
+    from kactors.search.runner import Runner
+    from kactors.search.user_code import CannotLoad, described, users_line
     from kactors.testing.history_files import HistoryCheck
 
     name, given = report.name if report else None, [*filter(is_given, settings)]
+    runner = Runner(acceptance=acceptance)
+    runner.limit(max_time)
+    history_check = HistoryCheck(runner=runner, report_name=name, given=given, **settings)
     try:
-        answer = HistoryCheck(report_name=name, given=given, **settings).of(history)
+        with killed_if_stuck(runner):
+            answer, judgement = history_check.of(history)
     except CannotLoad as problem:
         raise click.UsageError(str(problem), context) from None
     except (MalformedHistory, TypeError, ValueError) as problem:
-        raise click.UsageError(f"{history.name}: {problem}", context) from None
+        reason = described(problem) if users_line(problem) else problem
+        raise click.UsageError(f"{history.name}: {reason}", context) from None
     if report is not None and answer.page is not None:
         write_text(answer.page(), report)
-    write_json({**answer.body, "warnings": answer.warnings}, json_file)
+    # The key "verdict" keeps the words of the checker, such as "linearizable".
+    write_json(judgement.as_json() | answer.body, json_file)
     if prints_text():
         echo(answer.text)
-    warn(answer.warnings)
-    context.exit(answer.exit_status)
+    echo_notices(judgement)
+    if judgement.reason and answer.is_decided and answer.has_answers:  # the text reads like a pass
+        echo(judgement.headline, err=True)
+    context.exit(judgement.exit_status)

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from math import inf
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
-from time import monotonic  # noqa: TID251 - a time limit is real time, which no run sees
 from typing import IO, TYPE_CHECKING
 
 import click
@@ -12,12 +12,17 @@ import click
 from kactors.cli.detail import at_detail, detail_option
 from kactors.cli.interrupts import interrupts
 from kactors.cli.options import json_option, replay_seed_option
-from kactors.cli.output import echo
+from kactors.cli.output import echo, echo_notices
 from kactors.cli.progress import StatusLine, say_interrupted
 from kactors.cli.scenarios import VIOLATED, ScenarioFile, broken_files_end
 from kactors.cli.searching import search_errors
-from kactors.cli.shared_options import fault_option, max_time_option
+from kactors.cli.shared_options import accept_options, fault_option, max_time_option
+from kactors.evidence.acceptance import Acceptance
+from kactors.evidence.notice import Notice
+from kactors.evidence.verdict import Coverage, judge
 from kactors.safe_output import is_stdout, write_json
+from kactors.search.limits import Limits, TimeUp
+from kactors.search.overruns import cut_off_text
 
 if TYPE_CHECKING:
     from kactors.scenario.comparison import Comparison
@@ -49,6 +54,7 @@ if TYPE_CHECKING:
     multiple=True,
     help="Compare only these objects, such as pods. Can be repeated.  [default: all]",
 )
+@accept_options
 @json_option
 @click.pass_context
 def compare(
@@ -61,6 +67,7 @@ def compare(
     max_time: float | None,
     detail: str | None,
     kinds: tuple[str, ...],
+    acceptance: Acceptance,
     json_file: IO[str] | None,
 ) -> None:
     """Compare the built-in controllers with those of a program.
@@ -91,8 +98,9 @@ def compare(
 
     if not controllers and not scheduler:
         raise click.UsageError("give --controllers COMMAND, --scheduler COMMAND, or both", context)
-    until = inf if max_time is None else monotonic() + max_time
-    with search_errors(), broken_files_end(context):
+    limits = Limits()
+    limits.limit(max_time)
+    with search_errors(), broken_files_end(context), _in_time(limits, json_file):
         loaded = at_detail(load(scenario), detail, None)
         comparison: Comparison | str
         chosen = seed if seed is not None else loaded.seed or 0
@@ -105,7 +113,7 @@ def compare(
                     f"with {' and '.join(programs)}" if programs else "with built-in components"
                 )
                 line.show(f"{loaded.scenario.name} {variant}: {environment.progress}")
-                return interrupted() or monotonic() > until
+                return interrupted() or limits.is_late()
 
             with located(loaded.path, loaded.source):
                 try:
@@ -123,7 +131,32 @@ def compare(
         raise click.UsageError(comparison, context)
     if not comparison.complete:
         say_interrupted()
-    write_json(comparison.as_json(), json_file)
+    findings = [
+        Notice("states-differ", str(difference), what=difference.what, field=difference.field)
+        for difference in comparison.differences
+    ]
+    judgement = judge(
+        Coverage(runs=int(comparison.complete)),
+        findings=findings,
+        acceptance=acceptance,
+        interrupted=not comparison.complete,
+    )
+    write_json(comparison.as_json() | judgement.as_json(), json_file)
     if not is_stdout(json_file):
         echo("\n".join(comparison_lines(comparison)))
-    context.exit(0 if comparison.alike else VIOLATED)
+    echo_notices(judgement)
+    context.exit(0 if judgement.verdict == "held" else VIOLATED)
+
+
+@contextmanager
+def _in_time(limits: Limits, json_file: IO[str] | None) -> Iterator[None]:
+    """End the command if the user's code does not let a run see that the time is over."""
+    try:
+        with limits.enforced():
+            yield
+    except TimeUp as problem:
+        judgement = judge(Coverage(runs=0), warnings=[cut_off_text("the command", problem)])
+        write_json({"alike": None, **judgement.as_json()}, json_file)
+        echo(judgement.headline, err=True)
+        echo_notices(judgement)
+        raise click.exceptions.Exit(VIOLATED) from None

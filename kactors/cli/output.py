@@ -15,6 +15,8 @@ import click
 from kactors.safe_output import OutputFile, is_stdout, printable, warn_unwritten
 
 if TYPE_CHECKING:
+    from kactors.evidence.verdict import Judgement
+
     _FileType = click.ParamType[IO[str]]
 else:
     _FileType = click.ParamType  # generic since click 8.5
@@ -93,6 +95,15 @@ def warn(warnings: Iterable[str]) -> None:
     """Print warnings to standard error."""
     for warning in warnings:
         echo(f"warning: {warning}", err=True)
+
+
+def echo_notices(judgement: Judgement) -> None:
+    """Print the ids of findings below a command's own text, and warnings to standard error."""
+    if prints_text():
+        for line in judgement.accept_lines():
+            echo(line)
+    for line in judgement.warning_lines():
+        echo(line.lstrip(), err=True)
 
 
 def error_text(problem: Exception) -> str:

@@ -147,7 +147,8 @@ def run_with_progress(
                 line.clear()
                 echo(save_first(loaded, environment, files), err=True)
             line.show(f"{loaded.scenario.name}, seed {seed}: {environment.progress}")
-            return interrupted()
+            is_late = options.each_second is not None and options.each_second(environment)
+            return is_late or interrupted()
 
         return run(loaded.scenario, seed, attrs.evolve(options, each_second=look))
 

@@ -12,6 +12,8 @@ from kactors.cli.options import json_option, replay_seed_option
 from kactors.cli.output import echo
 from kactors.cli.scenarios import VIOLATED, ScenarioFile, broken_files_end, images_option
 from kactors.cli.shared_options import replays_option
+from kactors.evidence.notice import Notice
+from kactors.evidence.verdict import Coverage, judge
 from kactors.safe_output import is_stdout, write_json
 
 
@@ -96,9 +98,13 @@ def verify(
         "digest": verification.digest or None,
         "first_difference": difference,
     }
-    write_json(answer, json_file)
+    findings = [Notice("runs-differ", difference)] if difference else []
+    judgement = judge(
+        Coverage(runs=int(compared)), findings=findings, interrupted=not verification.complete
+    )
+    write_json(answer | judgement.as_json(), json_file)
     if not compared:
         echo("Interrupted: no two runs were compared.", err=True)
     elif not is_stdout(json_file):
         echo(difference or f"the same: {verification.events} events, digest {verification.digest}")
-    context.exit(0 if verification.same else VIOLATED)
+    context.exit(0 if judgement.verdict == "held" else VIOLATED)

@@ -1,6 +1,7 @@
 """Stand-ins: Python classes that answer for the simulated containers of an image."""
 
 import json
+import traceback
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, ClassVar, Final, Self
@@ -108,8 +109,11 @@ def read_stand_ins(path: Path) -> list[type[StandIn]]:
     """
     try:
         values = run_file("<run_path>", path).values()
-    except Exception as problem:
-        raise ImageError(f"{path} fails with {type(problem).__name__}: {problem}") from problem
+    except (Exception, SystemExit) as problem:  # the status of an exit would pass for a verdict
+        calls = traceback.extract_tb(problem.__traceback__)
+        lines = [f" (line {call.lineno})" for call in calls if call.filename == str(path)]
+        reason = f"{type(problem).__name__}: {problem}{lines[-1] if lines else ''}"
+        raise ImageError(f"{path} fails with {reason}") from problem
     classes = (value for value in values if isinstance(value, type) and issubclass(value, StandIn))
     stand_ins = [stand_in for stand_in in classes if stand_in.image]
     if not stand_ins:

@@ -23,6 +23,7 @@ import attrs
 
 from kactors import classes
 from kactors.errors import KactorsError
+from kactors.evidence.notice import Notice
 from kactors.scenario.errors import BrokenFile, InvalidScenario
 from kactors.scenario.manifest_files import UnrepeatableChart
 from kactors.scenario.scenario import Scenario
@@ -70,7 +71,7 @@ class LoadedScenario:
     images_digest: str = ""
     reference: bool = False
     description: str | None = None
-    warnings: tuple[str, ...] = ()
+    warnings: tuple[Notice, ...] = ()
 
     @property
     def about(self) -> str:
@@ -177,7 +178,7 @@ def load(path: Path, images: Sequence[str] = (), text: str | None = None) -> Loa
         loaded = _load(path, images, text)
     if loaded.seed is not None:
         loaded = attrs.evolve(loaded, scenario=loaded.scenario.as_saved(loaded.seed))
-    own = [str(warning.message) for warning in caught if warning.category is UnrepeatableChart]
+    own = [one.message.args[0] for one in caught if isinstance(one.message, UnrepeatableChart)]
     for other in caught:
         if other.category is not UnrepeatableChart:
             warnings.showwarning(other.message, other.category, other.filename, other.lineno)

@@ -96,7 +96,8 @@ class Limits:
             signal.SIGALRM, lambda _, frame: outside_of_programs(lambda: look(frame))
         )
         # With an interval, because `setitimer` is ignored while a program is being killed.
-        timer = signal.setitimer(signal.ITIMER_REAL, _LOOK_S, _LOOK_S)
+        first_s = min(_LOOK_S, max(self.until - monotonic(), 0) + self.grace_s + _SOON_S)
+        timer = signal.setitimer(signal.ITIMER_REAL, first_s, _LOOK_S)
         try:
             yield
         finally:

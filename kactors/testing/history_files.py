@@ -2,15 +2,9 @@
 
 import json
 import re
-import signal
 import time  # noqa: TID251 - the time limit is real time
 from collections.abc import Callable, Collection, Iterator, Mapping
-from contextlib import contextmanager
 from functools import partial
-from threading import (  # noqa: TID251 - signals reach the main thread alone
-    current_thread,
-    main_thread,
-)
 from typing import IO, Any, Final
 
 import attrs
@@ -23,39 +17,22 @@ from kactors.checking.history import to_json
 from kactors.checking.isolation import Isolation, check_isolation
 from kactors.checking.linearizability import Check, Verdict
 from kactors.checking.linearizability import check as check_history
-from kactors.checking.model import Model
+from kactors.checking.model import Model, as_model, is_model
 from kactors.checking.object_models import OBJECT_MODELS, Call
 from kactors.checking.operation import Operation
 from kactors.checking.transactions import transactions_of
+from kactors.evidence.notice import Notice
+from kactors.evidence.verdict import Coverage, Evidence, Judgement, judge
 from kactors.garbage import paused_collector
-from kactors.search.cpu_limit import interrupted_after
-from kactors.search.user_code import CannotLoad, import_from, load, subclass_of
+from kactors.search.limits import TimeUp
+from kactors.search.runner import Runner
+from kactors.search.user_code import CannotLoad, load, users_line
 
-#: The exit status for each verdict; 2 is left to wrong usage and unreadable histories.
-EXIT_STATUS = {Verdict.LINEARIZABLE: 0, Verdict.NOT_LINEARIZABLE: 1, Verdict.UNKNOWN: 3}
 #: Delay before other work is interrupted; the search itself stops at the time limit.
 _GRACE_S: Final = 0.5
 #: The operations of `OBJECT_MODELS` that fit every state.
 _BLIND_WRITES: Final = frozenset({"add", "append", "enqueue", "put", "remove", "subtract"})
 _NO_READS: Final = "no read was answered, so the history could not have shown a violation"
-
-
-class _TimeUp(Exception):
-    """The time limit has expired."""
-
-
-@contextmanager
-def _interrupted_at(end: float) -> Iterator[None]:
-    """Raise `_TimeUp` in the context at a time of `time.perf_counter`."""
-    if time.perf_counter() >= end:
-        raise _TimeUp
-    if end == float("inf") or current_thread() is not main_thread():
-        yield  # elsewhere only the search looks at the clock
-        return
-    with paused_collector():  # what is raised in its callbacks is lost, and printed
-        left = max(1e-3, end - time.perf_counter())
-        with interrupted_after(left, _TimeUp, timer=signal.ITIMER_REAL):
-            yield
 
 
 def _model_of(name: str) -> Model[Any] | None:
@@ -64,18 +41,24 @@ def _model_of(name: str) -> Model[Any] | None:
         return None
     if name in OBJECT_MODELS:
         return OBJECT_MODELS[name]()
-    if ":" not in name:
+    if not _is_custom(name):
         known = ", ".join(("register", *OBJECT_MODELS))
-        raise CannotLoad(f"there is no model {name!r}: use {known}, or MODULE:CLASS")
-    import_from()
+        raise CannotLoad(f"there is no model {name!r}: use {known}, FILE.py or MODULE:CLASS")
     try:
-        model_class = load(name, "model", subclass_of(Model))
+        model_class = load(name, "class with initial() and step()", _is_model_class)
     except CannotLoad as problem:
         raise CannotLoad(f"--model: {problem}") from problem
-    if not (isinstance(model_class, type) and issubclass(model_class, Model)):
-        raise CannotLoad(f"{name} is not a subclass of kactors.checking.model.Model")
-    model: Model[Any] = model_class()
-    return model
+    if not _is_model_class(model_class):
+        raise CannotLoad(f"{name} is not a class with the methods initial() and step()")
+    return as_model(model_class())
+
+
+def _is_custom(model: str) -> bool:
+    return ":" in model or model.endswith(".py")
+
+
+def _is_model_class(value: object) -> bool:
+    return isinstance(value, type) and is_model(value)
 
 
 def _number_or_text(value: str | None) -> int | str | None:
@@ -103,14 +86,6 @@ def _observes(operation: Operation, model: str) -> bool:
     return True
 
 
-def _check_order(history: AnyHistory, model: Model[Any] | None, budget: int, end: float) -> Check:
-    """Check operations for linearizability."""
-    outcome = check_history(
-        history.operations, model, budget=budget, stop=lambda: time.perf_counter() > end
-    )
-    return outcome if any(_answered(history)) else attrs.evolve(outcome, verdict=Verdict.UNKNOWN)
-
-
 @attrs.frozen
 class Answer:
     """The result of a check.
@@ -118,14 +93,16 @@ class Answer:
     Attributes:
         body: the JSON object.
         page: returns the HTML report; None if the time has ended before there was anything to draw.
-        warnings: the options without an effect, and the weaknesses of the history.
+        is_decided: whether all of the history was checked.
+        has_answers: whether any operation was certainly carried out.
     """
 
-    exit_status: int
     body: dict[str, Any]
     text: str
     page: Callable[[], str] | None = None
-    warnings: tuple[str, ...] = ()
+    findings: tuple[Notice, ...] = ()
+    is_decided: bool = True
+    has_answers: bool = True
 
 
 @attrs.frozen(kw_only=True)
@@ -133,6 +110,7 @@ class HistoryCheck:
     """The settings of a check, which are the options of the command.
 
     Attributes:
+        runner: has the time limit, and what is accepted.
         report_name: the file in which a failure is drawn, if there is one.
         given: the names of the settings that are not defaults.
     """
@@ -141,62 +119,118 @@ class HistoryCheck:
     initial: str | None
     isolation: str
     max_steps: int
-    max_time: float | None
+    runner: Runner
     report_name: str | None = None
     given: Collection[str] = ()
 
-    def of(self, history: IO[bytes]) -> Answer:
+    def of(self, history: IO[bytes]) -> tuple[Answer, Judgement]:
         """Read a history, and check its operations or its transactions.
 
         Raises:
             CannotLoad: the model does not exist.
             MalformedHistory, TypeError, ValueError: the file is no history for the model.
         """
-        began = time.perf_counter()
-        end = float("inf") if self.max_time is None else began + self.max_time
-        model = _model_of(self.model)
+        began, runner = time.perf_counter(), self.runner
         loaded: AnyHistory | None = None
+        blocked: list[Operation] = []
         try:
-            with _interrupted_at(end):
-                loaded = read_any_history(history, self.model, _number_or_text(self.initial))
-            with _interrupted_at(end + _GRACE_S):
+            if runner.is_late():  # so that a limit of zero has one result on every machine
+                raise TimeUp
+            runner.grace_s = 0
+            with runner.enforced():
+                model = _model_of(self.model)
+                with paused_collector():  # what is raised in its callbacks is lost, and printed
+                    loaded = read_any_history(history, self.model, _number_or_text(self.initial))
+            runner.grace_s = _GRACE_S
+            with runner.enforced():
                 if loaded.transactions:
                     answer = _isolation_answer(loaded, self.isolation, began)
-                    return attrs.evolve(answer, warnings=(*self._warnings(loaded, answer),))
-                outcome = _check_order(
-                    loaded, model or _model_of(loaded.model), self.max_steps, end
-                )
-        except _TimeUp:
-            count = 0 if loaded is None else len(loaded.operations) + len(loaded.transactions)
-            stage = "was being read" if loaded is None else f"of {count:,} operations was checked"
-            return Answer(
-                EXIT_STATUS[Verdict.UNKNOWN],
-                {"verdict": str(Verdict.UNKNOWN), "operations": count},
-                f"unknown: the time limit ended while the history {stage}",
-                warnings=(f"{self.report_name} was not written: there is nothing to draw",)
-                if self.report_name
-                else (),
-            )
-        answer = Answer(
-            EXIT_STATUS[outcome.verdict],
-            outcome_json(outcome, time.perf_counter() - began),
-            outcome_text(outcome, self.report_name, is_late=time.perf_counter() > end),
-            partial(draw, outcome, title=history.name),
-        )
-        return attrs.evolve(answer, warnings=(*self._warnings(loaded, answer),))
+                else:
+                    outcome = check_history(
+                        loaded.operations,
+                        model or _model_of(loaded.model),
+                        budget=self.max_steps,
+                        stop=runner.is_late,
+                        more_symptoms=bool(runner.acceptance.rules),
+                        on_violation=blocked.append,
+                    )
+                    answer = self._order_answer(loaded, outcome, history.name, began)
+        except KeyboardInterrupt as problem:
+            runner.interrupted = not isinstance(problem, TimeUp)
+            answer = _early_answer(problem, loaded, blocked)
+        return answer, self._judge(loaded, answer)
 
-    def _warnings(self, history: AnyHistory, answer: Answer) -> Iterator[str]:
-        yield from history.warnings
-        if history.transactions:
+    def _order_answer(self, history: AnyHistory, outcome: Check, name: str, began: float) -> Answer:
+        if not (has_answers := any(_answered(history))):
+            outcome = attrs.evolve(outcome, verdict=Verdict.UNKNOWN, failures=())
+        return Answer(
+            outcome_json(outcome, time.perf_counter() - began),
+            outcome_text(outcome, self.report_name, is_late=self.runner.is_late()),
+            partial(draw, outcome, title=name),
+            tuple(
+                Notice("not-linearizable", str(failure), symptom=failure.symptom)
+                for failure in outcome.failures
+            ),
+            is_decided=not outcome.undecided,
+            has_answers=has_answers,
+        )
+
+    def _judge(self, history: AnyHistory | None, answer: Answer) -> Judgement:
+        evidence = [
+            Evidence("history-decided", "the history was not decided", answer.is_decided),
+            Evidence("operation-acknowledged", "no operation was carried out", answer.has_answers),
+        ]
+        # Only its author knows which operations of a custom model read.
+        if history and answer.is_decided and not _is_custom(self.model):
+            can_fail = bool(answer.findings) or _has_reads(history)
+            evidence.append(Evidence("read-answered", _NO_READS, can_fail, can_be_waived=True))
+        unused = self._options_without_effect(history, answer)
+        notes = [
+            Notice("history-note", text, topic=f"{name}-without-effect") for name, text in unused
+        ]
+        return judge(
+            Coverage(evidence=tuple(evidence)),
+            findings=answer.findings,
+            warnings=(*(history.warnings if history else ()), *notes),
+            acceptance=self.runner.acceptance,
+            interrupted=self.runner.interrupted,
+        )
+
+    def _options_without_effect(
+        self, history: AnyHistory | None, answer: Answer
+    ) -> Iterator[tuple[str, str]]:
+        """Yield the name of each such option, with a warning."""
+        if self.report_name and answer.page is None:
+            yield "report", f"{self.report_name} was not written: there is nothing to draw"
+        if history and history.transactions:
             reason = "has no effect: the transactions are checked for their isolation level"
             if self.model:
-                yield f"--model {self.model} {reason}, except with --model register"
+                yield "model", f"--model {self.model} {reason}, except with --model register"
             if "max_steps" in self.given:
-                yield f"--max-steps {reason}, which needs no search"
-        elif "isolation" in self.given:
-            yield "--isolation has no effect: this history is checked for linearizability"
-        if answer.exit_status == 0 and ":" not in self.model and not _has_reads(history):
-            yield _NO_READS
+                yield "max-steps", f"--max-steps {reason}, which needs no search"
+        elif history and "isolation" in self.given:
+            yield (
+                "isolation",
+                "--isolation has no effect: this history is checked for linearizability",
+            )
+
+
+def _early_answer(
+    problem: KeyboardInterrupt, history: AnyHistory | None, blocked: list[Operation]
+) -> Answer:
+    """Return the result of a check that was cut off; a violation that it has found remains."""
+    count = 0 if history is None else len(history.operations) + len(history.transactions)
+    cause = "the time limit ended" if isinstance(problem, TimeUp) else "it was interrupted"
+    stage = "was being read" if history is None else f"of {count:,} operations was checked"
+    place = f" (in {line})" if (line := users_line(problem)) else ""
+    findings = tuple(
+        Notice("not-linearizable", f"no order has a place for {operation}", symptom="unexplained")
+        for operation in blocked[:1]
+    )
+    verdict = Verdict.NOT_LINEARIZABLE if findings else Verdict.UNKNOWN
+    text = "\n".join((f"{verdict}: {cause} while the history {stage}{place}", *findings))
+    body = {"verdict": str(verdict), "operations": count}
+    return Answer(body, text, findings=findings, is_decided=False, has_answers=bool(findings))
 
 
 def _has_reads(history: AnyHistory) -> bool:
@@ -223,9 +257,14 @@ def _isolation_answer(history: AnyHistory, level: str, began: float) -> Answer:
             for anomaly in answer.anomalies
         ],
     }  # fmt: skip
-    status = (0 if holds else 1) if answer.committed else EXIT_STATUS[Verdict.UNKNOWN]
+    findings = tuple(
+        Notice("isolation-anomaly", anomaly.text, anomaly=anomaly.name)
+        for anomaly in answer.broken(level)
+        if answer.committed
+    )
     text = "\n".join(_isolation_lines(answer, verdict))
-    return Answer(status, body, text, partial(draw_cycles, answer, verdict))
+    page = partial(draw_cycles, answer, verdict)
+    return Answer(body, text, page, findings, has_answers=answer.committed > 0)
 
 
 def _isolation_lines(answer: Isolation, verdict: str) -> Iterator[str]:

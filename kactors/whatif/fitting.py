@@ -125,7 +125,7 @@ def added(cluster: DumpedCluster, sources: Sequence[str | Path | Object], namesp
         row = _result_row(placement.pod, placement.node, placement.reason, placement.evicts)
         if placement.pod in new:
             rows[placement.pod] = row
-        elif placement.evicted_for and not placement.reason.startswith("it is evicted"):
+        elif placement.evicted_for and not placement.is_gone:
             others.append(row | {"note": f"evicted for {placement.evicted_for}"})
         elif placement.node:
             others.append(row | {"note": "was pending in the dump"})

@@ -46,6 +46,7 @@ class Placement:
         reason: why it stays pending, in the scheduler's words.
         evicts: pods that are evicted to make room for it.
         evicted_for: the pod for which it was evicted before, if it was.
+        is_gone: whether it was evicted, and no controller replaces it.
     """
 
     pod: str
@@ -53,6 +54,7 @@ class Placement:
     reason: str = ""
     evicts: tuple[str, ...] = ()
     evicted_for: str = ""
+    is_gone: bool = False
 
 
 def scheduler_of(
@@ -158,7 +160,7 @@ def place(core: SchedulerCore, there: dict[str, Object]) -> Iterator[Placement]:
                     continue
                 if owner_of_controller(victim) is None:
                     reason = f"it is evicted for {key}"
-                    yield Placement(key_of(victim), reason=reason, evicted_for=key)
+                    yield Placement(key_of(victim), reason=reason, evicted_for=key, is_gone=True)
                     continue
                 successor = replaced(successor_of(victim), f"{uid_of(victim)}+", "metadata", "uid")
                 evicted_for[uid_of(successor)] = key

@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from rich.table import Table
 
     from kactors.bench.settings import Settings
+    from kactors.search.runner import Runner
 
 #: The percentage by which a result may be worse than the baseline. Between two calls a machine's
 #: speed can drift by a few percent in all rounds alike, which no statistical test can tell.
@@ -46,6 +47,7 @@ class BenchOptions:
     """The values of the options; the help of the command describes them."""
 
     display: BenchDisplay
+    runner: Runner
     nodes: int | None
     pods: int | None
     case: str | None

@@ -13,6 +13,7 @@ from kactors.bench.results.plugin_times import PluginTimes
 from kactors.bench.results.record import CPU_PER_POD, WorkloadRecord
 from kactors.bench.results.rounds import Earlier, Rounds
 from kactors.bench.results.throughput import Throughput
+from kactors.evidence.verdict import Judgement
 from kactors.scenario.report.markup import WIDTH, heading, key, plot, rect, row, table, tag, text_at
 from kactors.scenario.report.style import CAMPAIGN_PAGE, STYLE
 
@@ -40,16 +41,12 @@ _PLUGINS_MAX: Final = 15
 _POWERS: Final = (-3, 5)
 
 
-def draw_report(
-    results: Sequence[Rounds], earlier: Earlier, problems: Sequence[str], *, complete: bool = True
-) -> str:
+def draw_report(results: Sequence[Rounds], earlier: Earlier, judgement: Judgement) -> str:
     """Return the page as self-contained HTML.
 
     Args:
         results: the results by workload.
         earlier: the rates to compare with; may be empty.
-        problems: the errors in the results.
-        complete: whether all workloads have run.
     """
     groups = figures.by_workload(results)
     held = f"{len(groups)} workloads" if len(groups) != 1 else results[0].workload.title
@@ -58,7 +55,7 @@ def draw_report(
     # Users' text cannot look like an attribute, because its quotation marks are escaped.
     keys = [key(look, text) for look, text in _KEYS.items() if f'class="{look}"' in drawn]
     return CAMPAIGN_PAGE.substitute(
-        verdict_parts(held, facts, problems, complete=complete),
+        verdict_parts(held, facts, judgement),
         title=escape(f"kactors bench scheduler: {held}"),
         style=_STYLE,
         clients="",
@@ -67,15 +64,19 @@ def draw_report(
     )
 
 
-def verdict_parts(
-    title: str, facts: str, problems: Sequence[str], *, complete: bool
-) -> dict[str, str]:
+def verdict_parts(title: str, facts: str, judgement: Judgement) -> dict[str, str]:
     """Return the header of a page, in which ``facts`` is markup, and its list of failures."""
-    verdict, look = ("✓ all results are valid", "good") if complete else ("○ incomplete", "unsure")
-    if problems:
-        verdict, look = "✗ invalid results", "bad"
+    verdict, look = {
+        "held": ("✓ all results are valid", "good"),
+        "inconclusive": ("○ incomplete", "unsure"),
+        "violated": ("✗ invalid results", "bad"),
+    }[judgement.verdict]
+    if {finding.code for finding in judgement.findings} == {"regression"}:
+        verdict = "✗ regression"
+    if warnings := "".join(tag("li", escape(line.strip())) for line in judgement.warning_lines()):
+        facts += tag("ul", warnings, class_="warnings")
     head = tag("h1", f"{tag('span', verdict, class_='verdict')} {escape(title)}")
-    wrong = "".join(tag("li", tag("b", escape(problem))) for problem in problems)
+    wrong = "".join(tag("li", tag("b", escape(finding.with_id))) for finding in judgement.findings)
     return {
         "head": tag("header", head + facts, class_=look),
         "failures": wrong and tag("ol", wrong, class_="violations"),

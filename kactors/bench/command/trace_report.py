@@ -27,6 +27,7 @@ from kactors.bench.command.trace_figures import (
 )
 from kactors.bench.traces.gpu_sharing import GPU_MILLI
 from kactors.bench.traces.results.comparing import Comparison
+from kactors.evidence.verdict import Judgement
 from kactors.scenario.report.markup import heading, tag
 from kactors.scenario.report.style import CAMPAIGN_PAGE, STYLE
 
@@ -50,17 +51,15 @@ _COUNTS: Final = {
 _PERCENT: Final = 0.01
 
 
-def draw_trace_report(comparison: Comparison) -> str:
+def draw_trace_report(comparison: Comparison, judgement: Judgement) -> str:
     """Return the page as self-contained HTML."""
-    trace, problems = comparison.trace, list(comparison.problems())
+    trace = comparison.trace
     lines = (trace.title, *str(comparison.overview()).splitlines())
     facts = "".join(tag("p", escape(line), class_="facts") for line in lines)
-    if warnings := [*trace.notes, *comparison.overview().warnings, *comparison.warnings()]:
-        facts += tag("ul", "".join(tag("li", escape(it)) for it in warnings), class_="warnings")
     tables = tag("div", "".join(_tables(comparison)), class_="clients figures")
     tables += "".join(tag("p", escape(text)) for text in remarks(comparison))
     return CAMPAIGN_PAGE.substitute(
-        verdict_parts(workload_text(comparison), facts, problems, complete=comparison.complete),
+        verdict_parts(workload_text(comparison), facts, judgement),
         title=escape(f"kactors bench scheduler: {trace.title}"),
         style=_STYLE,
         clients=_unallocated(comparison) + tables,

@@ -13,8 +13,11 @@ import attrs
 
 from kactors.bench.command.external import dump_of, external_schedulers, require_distinct
 from kactors.bench.command.options import GENERATED_NODES, GENERATED_PODS, NODE_SIZE, BenchOptions
+from kactors.bench.command.session import Session
 from kactors.bench.errors import BenchError
-from kactors.safe_output import write_json, write_text
+from kactors.bench.notices import as_note, regression
+from kactors.evidence.verdict import Judgement
+from kactors.safe_output import write_text
 
 if TYPE_CHECKING:
     from kactors.api.objects import Object
@@ -24,85 +27,93 @@ if TYPE_CHECKING:
     from kactors.bench.traces.simulation.policies import Policy
 
 
-def compare_on_trace(options: BenchOptions) -> bool:
-    """Replay a trace with each policy, and show the results; return whether all is well.
+def compare_on_trace(options: BenchOptions) -> Judgement:
+    """Replay a trace with each policy, and show the results; return the verdict.
 
     Raises:
         BenchError: the trace, a policy or the baseline is invalid.
     """
     from kactors.bench.command.trace_figures import PodTable, as_text
-    from kactors.bench.traces.gpu_sharing import share_gpus
-    from kactors.bench.traces.results.comparing import Comparison, earlier_rounds, read_baseline
-    from kactors.bench.traces.simulation.policies import Policy, parts_without_effect, read_policies
+    from kactors.bench.traces.simulation.policies import read_policies
 
+    session = Session(options)
     has_ours = options.policies or options.plugins or not options.schedulers
-    policies = read_policies(options.policies, options.settings(), options.ties) if has_ours else []
-    contenders = _with_executables(policies, options)
+    with options.runner.enforced():
+        policies = (
+            read_policies(options.policies, options.settings(), options.ties) if has_ours else []
+        )
+        contenders = _with_executables(policies, options)
     inflation = _inflation(options.inflate)
-    with _open_trace(options) as whole:
-        trace = share_gpus(whole) if options.share_gpus else whole
-        pods = PodTable(trace.resources)
-        on_pod = None if options.pods_csv_file is None else pods.add
-        comparison = Comparison(trace, options.seed, inflation=inflation, on_pod=on_pod)
-        trace, warnings = comparison.trace, list(_options_without_effect(whole, options))
-        if trace.is_batch and options.nodes and options.node_size is None:
-            warnings.append(
-                f"the nodes are assumed to have {NODE_SIZE}: give theirs with --node-size"
+    with ExitStack() as stack:
+        with options.runner.enforced():
+            whole = stack.enter_context(_open_trace(options))
+            comparison = _prepare(whole, inflation, contenders, session)
+        pods = PodTable(comparison.original.resources)
+        if options.pods_csv_file is not None:
+            comparison.on_pod = pods.add
+        total = comparison.trace.pods * len(contenders) * options.rounds
+        with session.measuring(), options.display.counting("replaying pods", total) as reach:
+            comparison.run(
+                contenders,
+                options.rounds,
+                lambda name, count: reach(count, name),
+                lambda: _write_files(comparison, session, is_final=False),
             )
-        if options.baseline is not None:
-            comparison.baseline = read_baseline(options.baseline, comparison, warnings.append)
-        for contender in contenders:
-            if isinstance(contender, Policy):  # a mistake should not wait for the other replays
-                notes = parts_without_effect(contender, trace, comparison.overview())
-                warnings += [f"policy {contender.name}: {note}" for note in notes]
-            before = earlier_rounds(comparison.baseline, contender.name)
-            options.require_rounds(contender.name, len(before))
-        for note in dict.fromkeys((*trace.notes, *comparison.overview().warnings, *warnings)):
-            options.display.say(f"warning: {note}")
-        for line in str(comparison.overview()).splitlines():
-            options.display.say(line)
-        if inflation:
-            options.display.say(
-                f"Inflated to {inflation}, the first round has {trace.pods:,} pods."
-            )
-        try:
-            total = trace.pods * len(contenders) * options.rounds
-            with options.display.counting("replaying pods", total) as reach:
-                comparison.run(
-                    contenders,
-                    options.rounds,
-                    lambda name, count: reach(count, name),
-                    lambda: None if options.takes_stdout else _write_files(comparison, options),
-                )
-        except KeyboardInterrupt:
-            options.display.say_interrupted()
-    _write_files(comparison, options)
     kept = len(comparison.outcomes[0].results) if comparison.outcomes else 0
     write_text(pods.text_before(options.seed + kept), options.pods_csv_file)
     if not options.takes_stdout:
         options.display.show(as_text(comparison))
-    failures = list(comparison.problems())
+    session.warn(comparison.warnings())
     if options.fail_on_regression:
-        failures += [
-            f"regression: {outcome.name}: {change}"
+        session.findings += [
+            regression(outcome.name, change.key, change)
             for outcome in comparison.outcomes
             for change in comparison.changes(outcome)
             if change.regressed(options.tolerated_share)
         ]
-    for line in (*(f"warning: {warning}" for warning in comparison.warnings()), *failures):
+    _write_files(comparison, session, is_final=True)
+    return session.conclude()
+
+
+def _prepare(
+    whole: Trace, inflation: Inflation | None, contenders: Sequence[Contender], session: Session
+) -> Comparison:
+    """Check the trace, the policies and the baseline, and print what is known before a replay."""
+    from kactors.bench.traces.gpu_sharing import share_gpus
+    from kactors.bench.traces.results.comparing import Comparison, earlier_rounds, read_baseline
+    from kactors.bench.traces.simulation.policies import Policy, parts_without_effect
+
+    options = session.options
+    trace = share_gpus(whole) if options.share_gpus else whole
+    comparison = Comparison(trace, options.seed, inflation=inflation)
+    trace, warnings = comparison.trace, list(_options_without_effect(whole, options))
+    if trace.is_batch and options.nodes and options.node_size is None:
+        warnings.append(f"the nodes are assumed to have {NODE_SIZE}: give theirs with --node-size")
+    if options.baseline is not None:
+        comparison.baseline = read_baseline(options.baseline, comparison, warnings.append)
+    for contender in contenders:
+        if isinstance(contender, Policy):  # a mistake should not wait for the other replays
+            notes = parts_without_effect(contender, trace, comparison.overview())
+            warnings += [f"policy {contender.name}: {note}" for note in notes]
+        before = earlier_rounds(comparison.baseline, contender.name)
+        options.require_rounds(contender.name, len(before))
+    session.warn((*trace.notes, *comparison.overview().warnings, *warnings))
+    for line in str(comparison.overview()).splitlines():
         options.display.say(line)
-    return comparison.complete and not failures
+    if inflation:
+        options.display.say(f"Inflated to {inflation}, the first round has {trace.pods:,} pods.")
+    return comparison
 
 
 def _options_without_effect(trace: Trace, options: BenchOptions) -> Iterator[str]:
-    from kactors.bench.traces.events import ROUNDED_UP
-
     if options.pods is not None and options.pods > trace.pods:
         within = "" if options.until is None else " within --until"
         yield f"--pods has no effect, because the trace has only {trace.pods:,}{within}"
     if options.speedup and not (options.until or any(event.at_ns for event in trace.events())):
         yield "--speedup has no effect, because all pods arrive at once"
-    if options.share_gpus and not any(ROUNDED_UP in note for note in trace.notes):
+    if options.share_gpus and not any(
+        as_note(note).code == "gpu-share-rounded" for note in trace.notes
+    ):
         yield "--share-gpus shares nothing, because no pod requests a fraction of one GPU"
 
 
@@ -130,15 +141,20 @@ def _with_executables(policies: Sequence[Policy], options: BenchOptions) -> list
     return contenders
 
 
-def _write_files(comparison: Comparison, options: BenchOptions) -> None:
-    """Write the results so far, replacing earlier ones."""
+def _write_files(comparison: Comparison, session: Session, *, is_final: bool) -> None:
+    """Add the results so far to the session, and write them in the place of earlier ones."""
     from kactors.bench.command.trace_figures import as_csv
     from kactors.bench.command.trace_report import draw_trace_report
 
+    options = session.options
+    results = (result for outcome in comparison.outcomes for result in outcome.results)
+    session.has_scheduled = any(result["waiting_s"]["count"] for result in results)
+    session.complete = comparison.complete
+    session.findings = list(dict.fromkeys((*session.findings, *comparison.problems())))
     if options.report is not None:
-        write_text(draw_trace_report(comparison), options.report)
+        write_text(draw_trace_report(comparison, session.judgement), options.report)
     if options.json_file is not None:
-        write_json(comparison.as_json(), options.json_file)
+        session.write_json(comparison.as_json(), is_final=is_final)
     if options.csv_file is not None:
         write_text(as_csv(comparison), options.csv_file)
 

@@ -13,8 +13,12 @@ import attrs
 from kactors.api.pods import is_terminal
 from kactors.bench.command.external import dump_of, live_targets
 from kactors.bench.command.options import NODES, PODS, UPSTREAM_FILTER, BenchOptions
+from kactors.bench.command.session import Session
 from kactors.bench.errors import BenchError, NoWorkload
-from kactors.safe_output import write_json, write_text
+from kactors.bench.notices import named, regression
+from kactors.evidence.notice import Notice
+from kactors.evidence.verdict import Judgement
+from kactors.safe_output import write_text
 
 if TYPE_CHECKING:
     from rich.table import Table
@@ -28,23 +32,8 @@ _WIDTH: Final = 80
 _COLUMNS: Final = 3
 
 
-@attrs.define
-class _BenchResults:
-    """The results so far.
-
-    Attributes:
-        results: the results of each started workload, for each executable.
-        problems: descriptions of invalid results.
-        complete: whether all workloads were completed.
-    """
-
-    results: list[Rounds] = attrs.field(factory=list)
-    problems: list[str] = attrs.field(factory=list)
-    complete: bool = False
-
-
-def measure_workloads(options: BenchOptions) -> bool:
-    """Run the chosen workloads, and show the results; return whether all is well.
+def measure_workloads(options: BenchOptions) -> Judgement | None:
+    """Run the chosen workloads, and show the results; return the verdict, or None for --list.
 
     Raises:
         BenchError: the options or their files are invalid.
@@ -56,9 +45,12 @@ def measure_workloads(options: BenchOptions) -> bool:
     from kactors.bench.results.rounds import read_earlier
     from kactors.bench.settings import Settings
 
-    chosen = _chosen_workloads(options)
+    session = Session(options)
+    results: list[Rounds] = []
+    with options.runner.enforced():
+        chosen = _chosen_workloads(options)
     if options.listed:
-        return True
+        return None
     setup = _setup(chosen, options)
     earlier = {} if options.baseline is None else read_earlier(options.baseline, setup)
     if earlier and options.profile:
@@ -69,7 +61,8 @@ def measure_workloads(options: BenchOptions) -> bool:
             for targets in live_targets(options, chosen)
         ]
     else:
-        all_settings = [[options.settings()]] * len(chosen)
+        with options.runner.enforced():
+            all_settings = [[options.settings()]] * len(chosen)
         _name_gates(chosen, options)
     for workload, contenders in zip(chosen, all_settings, strict=True):
         for result in _empty_rounds(workload, contenders):
@@ -80,33 +73,31 @@ def measure_workloads(options: BenchOptions) -> bool:
                     "rate is compared, which mostly measures the control plane: record it again"
                 )
 
-    def keep(session: _BenchResults) -> None:
+    def keep(*, is_final: bool = False) -> None:
         """Write the results so far, replacing earlier files."""
         if options.report is not None:
-            page = draw_report(
-                session.results, earlier, session.problems, complete=session.complete
-            )
-            write_text(page, options.report)
+            write_text(draw_report(results, earlier, session.judgement), options.report)
         if options.json_file is not None:
-            groups = by_workload(session.results)
+            groups = by_workload(results)
             items = (
                 item for group in groups for rounds in group for item in rounds.items(group[0])
             )
-            write_json({**as_data_items(items), "setup": setup}, options.json_file)
+            session.write_json({**as_data_items(items), "setup": setup}, is_final=is_final)
 
-    session = _run(chosen, all_settings, options, keep=None if options.takes_stdout else keep)
-    keep(session)
+    with session.measuring():
+        for workload, contenders in zip(chosen, all_settings, strict=True):
+            _run(workload, contenders, session, results)
+            keep()
+        session.complete = all(record.complete for result in results for record in result.records)
+        if options.fail_on_regression:
+            session.findings += _regressions(results, earlier, options.tolerated_share)
+    keep(is_final=True)
     if not options.takes_stdout:
-        _show(session.results, earlier, options)
+        _show(results, earlier, options)
     elif earlier:  # the JSON has no place for the comparison
-        for result in session.results:
+        for result in results:
             options.display.say(result.compared_in_words(earlier))
-    failures = list(session.problems)
-    if options.fail_on_regression and session.complete:
-        failures += _regressions(session.results, earlier, options.tolerated_share)
-    for failure in failures:
-        options.display.say(failure)
-    return session.complete and not failures
+    return session.conclude()
 
 
 def _chosen_workloads(options: BenchOptions) -> list[Workload]:
@@ -143,16 +134,17 @@ def _setup(chosen: Sequence[Workload], options: BenchOptions) -> dict[str, objec
     return setup
 
 
-def _regressions(results: Sequence[Rounds], earlier: Earlier, tolerance: float) -> Iterator[str]:
+def _regressions(results: Sequence[Rounds], earlier: Earlier, tolerance: float) -> Iterator[Notice]:
     """Yield the workloads that are significantly slower than before, or cannot be compared."""
     for result in results:
         comparison = result.compared(earlier)
         if comparison is None:
-            yield f"{result.title}: there is no throughput to compare with the baseline"
+            text = f"{result.title}: there is no throughput to compare with the baseline"
+            yield Notice("regression", text, name=result.title, figure="no-throughput")
         elif comparison.differs and comparison.ratio < 1 - tolerance:
-            yield f"regression: {result.title}: {comparison.verdict}"
+            yield regression(result.title, "throughput", comparison.verdict)
         if (change := result.cost_compared(earlier)) is not None and change.regressed(tolerance):
-            yield f"regression: {result.title}: {change}"
+            yield regression(result.title, "cpu-time", change)
 
 
 def _workload(dump: Path | None, case: str, nodes: int | None, pods: int) -> Workload:
@@ -225,45 +217,34 @@ def _name_gates(chosen: Sequence[Workload], options: BenchOptions) -> None:
 
 
 def _run(
-    chosen: Sequence[Workload],
-    all_settings: Sequence[Sequence[Settings]],
-    options: BenchOptions,
-    *,
-    keep: Callable[[_BenchResults], None] | None,
-) -> _BenchResults:
-    """Run all workloads until an interrupt; ``keep`` is called after each."""
+    workload: Workload, contenders: Sequence[Settings], session: Session, begun: list[Rounds]
+) -> None:
+    """Run all rounds of a workload; ``begun`` gets the results even if this is interrupted."""
     from kactors.bench.results.record import WorkloadRecord
     from kactors.bench.run import run_workload
 
-    session, rounds = _BenchResults(), options.rounds
-    try:
-        for workload, contenders in zip(chosen, all_settings, strict=True):
-            results = _empty_rounds(workload, contenders)
-            label, turns = f"scheduling pods of {workload.title}", _turns(len(results), rounds)
-            with options.display.counting(label, workload.pods * len(turns)) as reach:
-                for done, index in enumerate(turns):
-                    result, record = results[index], WorkloadRecord(workload, options.meter)
-                    if not result.records:
-                        session.results.append(result)
-                    result.records.append(record)
-                    problems = run_workload(
-                        record,
-                        partial(_update_progress, reach, done * workload.pods),
-                        seed=options.seed,
-                        masters=options.masters,
-                        settings=contenders[index],
-                    )
-                    session.problems += [f"{result.title}: {problem}" for problem in problems]
-            for result in results:
-                warnings = (warning for record in result.records for warning in record.warnings)
-                for warning in dict.fromkeys(warnings):
-                    options.display.say(f"warning: {result.title}: {warning}")
-            if keep is not None:
-                keep(session)
-        session.complete = True
-    except KeyboardInterrupt:
-        options.display.say_interrupted()
-    return session
+    options, results = session.options, _empty_rounds(workload, contenders)
+    label, turns = f"scheduling pods of {workload.title}", _turns(len(results), options.rounds)
+    with options.display.counting(label, workload.pods * len(turns)) as reach:
+        for done, index in enumerate(turns):
+            result, record = results[index], WorkloadRecord(workload, options.meter)
+            if not result.records:
+                begun.append(result)
+            result.records.append(record)
+            problems = run_workload(
+                record,
+                partial(_update_progress, reach, done * workload.pods),
+                seed=options.seed,
+                masters=options.masters,
+                settings=contenders[index],
+            )
+            session.findings += [named(result.title, problem) for problem in problems]
+            # A workload may only check the placement, and measure nothing.
+            if result.measured or any(pod["spec"].get("nodeName") for pod in record.pods):
+                session.has_scheduled = True
+    for result in results:
+        for record in result.records:
+            session.warn(named(result.title, warning) for warning in record.warnings)
 
 
 def _empty_rounds(workload: Workload, contenders: Sequence[Settings]) -> list[Rounds]:

@@ -68,6 +68,8 @@ class Change:
     before: tuple[float, ...]
     now: tuple[float, ...]
     more_is_better: bool = True
+    #: The name of the figure in the JSON, which stays when its label is reworded.
+    key: str = attrs.field(default="", eq=False)
 
     @property
     def differs(self) -> bool:

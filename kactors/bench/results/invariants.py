@@ -12,6 +12,7 @@ from kactors.api.labels import LabelSelector
 from kactors.api.meta import key_of, labels_of, name_of, namespace_of
 from kactors.api.objects import Object, field
 from kactors.api.placement import RequiredNodeAffinity, find_untolerated, with_spread_label_keys
+from kactors.bench.notices import invalid_placement
 from kactors.bench.results.record import WorkloadRecord
 from kactors.bench.workloads.operations import (
     Churn,
@@ -24,12 +25,13 @@ from kactors.bench.workloads.operations import (
     UpdateAny,
 )
 from kactors.bench.workloads.workload_warnings import sample_objects
+from kactors.evidence.notice import Notice
 from kactors.scheduler.resources import Resources, pod_requests, resources_of
 
 Amounts = Counter[str]
 
 
-def violations(record: WorkloadRecord) -> list[str]:
+def violations(record: WorkloadRecord) -> list[Notice]:
     """Return descriptions of all violations at the end of a run, and warn of omitted checks."""
     nodes, pods, steps = record.nodes, record.pods, record.workload.operations
     # The pods of a dump were placed in the past, and their rules do not bind them afterwards.
@@ -43,10 +45,13 @@ def violations(record: WorkloadRecord) -> list[str]:
     # No kubelet refuses a resize that does not fit, and the scheduler is not to blame for it.
     unresized = [pod for pod in pods if _node_of(pod) not in record.resized]
     excesses = over_committed(nodes, unresized, record.devices)
-    problems = [*(text for text in excesses if text not in inherited), *misplaced(nodes, placed)]
+    problems = {
+        "capacity": (text for text in excesses if text not in inherited),
+        "affinity": misplaced(nodes, placed),
+    }
     if _only_adds_pods(steps):
-        problems += uneven(nodes, placed, [*given, *record.evicted])
-        problems += needless_evictions(nodes, pods, record.evicted)
+        problems["spread"] = uneven(nodes, placed, [*given, *record.evicted])
+        problems["needless-eviction"] = needless_evictions(nodes, pods, record.evicted)
     elif record.evicted or any(map(_hard_constraints, placed)):
         record.warnings.append(
             "topology spread and the need for evictions were not checked, because the workload "
@@ -57,10 +62,14 @@ def violations(record: WorkloadRecord) -> list[str]:
         namespaces = {step.namespace for step in creations}
         there = [pod for pod in pods if namespace_of(pod) in namespaces]
         unwaited = _unwaited_namespaces(steps)
-        problems += unscheduled(pod for pod in there if namespace_of(pod) not in unwaited)
+        problems["unscheduled"] = unscheduled(
+            pod for pod in there if namespace_of(pod) not in unwaited
+        )
         evicted = [pod for pod in record.evicted if namespace_of(pod) in namespaces]
-        problems += lost(sum(step.count for step in creations) - record.deleted, there, evicted)
-    return problems
+        problems["lost-pods"] = lost(
+            sum(step.count for step in creations) - record.deleted, there, evicted
+        )
+    return [invalid_placement(rule, text) for rule, texts in problems.items() for text in texts]
 
 
 def _only_adds_pods(operations: Sequence[Operation]) -> bool:

@@ -20,6 +20,7 @@ from kactors.bench.traces.events import (
     TraceError,
     make_pod,
     pod_spec,
+    trace_note,
 )
 from kactors.bench.traces.submissions import Entry, Submission
 from kactors.bench.traces.window import Window
@@ -167,7 +168,9 @@ def generate(
     length = sum(1 for _ in window.cut(entries()))
     title = f"generated ({','.join(f'{key}={text}' for key, text in texts.items())})"
     trace = window.trace(title, lambda: islice(entries(), length))
-    return attrs.evolve(trace, notes=trace.notes + (ROUNDED_UP,) * has_fraction)
+    if has_fraction:
+        return attrs.evolve(trace, notes=(*trace.notes, trace_note(ROUNDED_UP)))
+    return trace
 
 
 def _jobs(

@@ -17,8 +17,9 @@ from numpy.typing import NDArray
 
 from kactors.api.objects import Object, replaced
 from kactors.api.quantity import value
+from kactors.bench.notices import as_note
 from kactors.bench.settings import ReplayPlugin
-from kactors.bench.traces.events import GPU, ROUNDED_UP, Event, PodArrival, Trace, TraceError
+from kactors.bench.traces.events import GPU, Event, PodArrival, Trace, TraceError
 from kactors.scheduler.framework.cycle_state import CycleState, Handle
 from kactors.scheduler.framework.plugin import ReservePlugin, Status
 from kactors.scheduler.node_info import NodeInfo
@@ -51,7 +52,7 @@ def share_gpus(trace: Trace) -> Trace:
         events=lambda: _shared_events(trace.events()),
         resources=tuple(dict.fromkeys(GPU_MILLI if it == GPU else it for it in trace.resources)),
         shares_gpus=True,
-        notes=tuple(note for note in trace.notes if ROUNDED_UP not in note),
+        notes=tuple(note for note in trace.notes if as_note(note).code != "gpu-share-rounded"),
     )
 
 

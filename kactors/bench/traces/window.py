@@ -6,12 +6,14 @@ from typing import Final
 
 from kactors.api.objects import replaced
 from kactors.bench.traces.events import (
+    NODES_MAX,
     WHOLE_GANG,
     Amounts,
     Event,
     NodeChange,
     PodArrival,
     Trace,
+    TraceError,
     gang_of,
 )
 from kactors.bench.traces.submissions import Entry, Submission
@@ -53,7 +55,12 @@ class Window:
         self._left_out: Counter[tuple[str, str]] = Counter()
 
     def cut(self, entries: Iterable[Entry]) -> Iterator[Entry]:
-        """Yield and count the entries within the window; they are sorted by time, from 0 on."""
+        """Yield and count the entries within the window; they are sorted by time, from 0 on.
+
+        Raises:
+            TraceError: there are too many nodes at one time.
+        """
+        present: set[str] = set()
         for entry in entries:
             if self._until_ns is not None and entry.at_ns > self._until_ns:
                 return
@@ -61,6 +68,11 @@ class Window:
                 if entry.node is not None:
                     self._nodes.add(entry.name)
                     _raise(self._offered, NodeFacts.of(entry.node).allocatable)
+                    present.add(entry.name)
+                elif entry.action == "remove":
+                    present.discard(entry.name)
+                if len(present) > NODES_MAX:
+                    raise TraceError(f"the trace has too many nodes: the limit is {NODES_MAX:,}")
                 yield entry
                 continue
             room = self._most_pods - self._pods if self._most_pods else entry.replicas

@@ -67,7 +67,7 @@ def test_a_wrong_value_is_named(wrong: dict[str, Any], message: str) -> None:
     ("text", "message"),
     [
         ("x = 1", "has no store: write one"),
-        ("x = (", "line 1: '(' was never closed"),
+        ("x = (", "'(' was never closed (in store.py:1)"),
         ("import nothing_like_it", "ModuleNotFoundError"),
         ("raise SystemExit(3)", "SystemExit"),
         ("from kactors.testing.stores import Store\nStore(members={}, client=1)", "members: give"),

@@ -14,6 +14,7 @@ from operator import itemgetter
 from tempfile import TemporaryFile
 from typing import ClassVar, Final
 
+from kactors.bench.traces.events import MERGED_EVENT
 from kactors.bench.traces.readers.converters import Converter, Row, number_in
 from kactors.bench.traces.readers.spool import SortedRecords
 
@@ -92,7 +93,7 @@ class _Histories(Converter, ABC):
                 left[event] -= 1
                 yield event
             else:
-                self.notes.add("an event that is recorded more than once counts as one")
+                self.notes.add(MERGED_EVENT)
 
     @abstractmethod
     def of_history(self, key: str, events: Sequence[_Event]) -> Iterator[Row]:
@@ -130,7 +131,7 @@ class Tasks2011(_Histories):
                 state = "running" if "scheduled" in run else "pending" if run else "dead"
                 _, kind, values = waiting.pop(_most_likely(waiting, state))
                 if not run and kind in _ENDS:
-                    self.notes.add("the end of a task whose beginning is missing was ignored")
+                    self.notes.skip("the end of a task whose beginning is missing was ignored")
                     continue
                 if not run:
                     runs += 1
@@ -172,7 +173,7 @@ class Tasks2019(Tasks2011):
     def rows(self, row: Row, line: int) -> Iterable[Row]:
         """Keep an event, unless its task uses resources that an alloc instance has reserved."""
         if row.get("alloc_collection_id") and number_in(row, "alloc_collection_id"):
-            self.notes.add(
+            self.notes.skip(
                 "an event of a task within an alloc was ignored; the alloc is a pod", line
             )
             return ()
@@ -194,7 +195,7 @@ class Machines2011(_Histories):
         for _, _, values in reversed(events):
             capacity.update(self.given(values))
         if len(capacity) < len(self.VALUES):
-            self.notes.add("a machine without a capacity was ignored")
+            self.notes.skip("a machine without a capacity was ignored")
             return
         exists = was_removed = False
         for time_us, kind, values in events:

@@ -80,10 +80,10 @@ def _of_philly_job(job: dict[str, Any], notes: Notes) -> Iterator[Row]:
     lengths = [cells.moment(end) - cells.moment(start) for start, end in times if start and end]
     still_runs = bool(times and times[-1][0] and not times[-1][1])
     if not servers or not (lengths or still_runs):
-        notes.add("a job without a recorded attempt was ignored")
+        notes.skip("a job without a recorded attempt was ignored")
         return
     if min(lengths, default=0) < 0 or len(lengths) + still_runs < len(times):
-        notes.add("an attempt without valid times was ignored")
+        notes.skip("an attempt without valid times was ignored")
     if len(attempts) > 1:
         notes.add("the attempts of a job count as one run")
     name = _text(job["jobid"])

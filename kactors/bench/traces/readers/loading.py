@@ -125,7 +125,7 @@ def load_trace(
             contents.add(chain(initial_nodes(nodes), *readers, reading.rest()), progress)
             if not contents.spans:
                 message = f"{title}: there are no pods: add a file with pods, or use --generate"
-                skipped = (note for note in chain.from_iterable(notes) if "was ignored" in note)
+                skipped = chain.from_iterable(file_notes.skipped for file_notes in notes)
                 raise TraceError(". ".join([message, *skipped]))
             stated = [] if contents.sizes else reading.spare_nodes()
             contents.add(initial_nodes(stated))

@@ -70,7 +70,7 @@ def json_values(stream: IO[str], file: str, notes: Notes) -> Iterator[tuple[int,
                     "what does not belong to it"
                 ) from None
             if ended:
-                notes.add("the last object is cut off, and was ignored", line)
+                notes.skip("the last object is cut off, and was ignored", line)
                 return
             more = stream.read(max(_CHUNK, len(text) - position))
             text, position, ended = text[position:] + more, 0, not more
@@ -158,7 +158,7 @@ class Recording:
         elif kind == "Node":
             yield from self._of_node(obj, deleted=deleted)
         else:
-            self._notes.add(f"an object of the kind {kind} was ignored", line)
+            self._notes.skip(f"an object of the kind {kind} was ignored", line)
 
     def _time(self, text: str | None) -> int | None:
         """Parse a time; the latest one stands for the present of the recording."""
@@ -177,7 +177,7 @@ class Recording:
         if key in self._ended:
             return
         if belongs_to_node(obj):
-            self._notes.add("a static pod or a DaemonSet's was ignored", line)
+            self._notes.skip("a static pod or a DaemonSet's was ignored", line)
             self._remember(key)
             return
         if key not in self._pods:

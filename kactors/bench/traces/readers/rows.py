@@ -14,6 +14,7 @@ from kactors.bench.traces import cells
 from kactors.bench.traces.events import (
     GPU,
     GPU_MODEL,
+    NODES_MAX,
     ROUNDED_UP,
     SECOND,
     START,
@@ -140,7 +141,7 @@ class Rows:
         for name, patterns in self._layout.skip.items():
             for pattern in patterns:
                 if fnmatchcase(row.get(name, "").lower(), pattern):
-                    self._notes.add(f"a row whose {name} is {pattern} was ignored", line)
+                    self._notes.skip(f"a row whose {name} is {pattern} was ignored", line)
                     return ()
         self._line, self._row = line, {}
         self._row_notes = row.get(NOTES, "").splitlines()
@@ -152,7 +153,7 @@ class Rows:
                 self._row_notes.append(f"{text} in column {name} counts as empty")
         for field in self._layout.require:
             if field not in self._row:
-                self._notes.add(
+                self._notes.skip(
                     f"a row without {self._headers.get(field, field)} was ignored", line
                 )
                 return ()
@@ -271,7 +272,7 @@ class Rows:
 
     def _names(self, name: str, count: int | None) -> Sequence[str]:
         if count == 0:
-            self._notes.add("a row with 0 replicas was ignored", self._line)
+            self._notes.skip("a row with 0 replicas was ignored", self._line)
         if count is None or count == 1:
             return (name,)
         return [f"{name}-{number}" for number in range(count)]
@@ -288,7 +289,10 @@ class Rows:
             labels[GPU_MODEL] = self._row["gpu_model"]
         for note in self._row_notes:
             self._notes.add(note, self._line)
-        for name in self._names(given, self._count("replicas")):
+        count = self._count("replicas")
+        if (count or 0) > NODES_MAX:
+            raise ValueError(f"{count:,} nodes are too many: the limit is {NODES_MAX:,}")
+        for name in self._names(given, count):
             node = make_node(name, capacity, labels) if action == "put" else None
             yield NodeChange(START if at_ns is None else at_ns, name, action, node)
 
@@ -345,7 +349,7 @@ class Rows:
             if not self._layout.family:
                 raise ValueError("this pod ends before it begins")
             # Users cannot correct a published trace.
-            self._notes.add("a job that ends before it begins was ignored", self._line)
+            self._notes.skip("a job that ends before it begins was ignored", self._line)
             return
         if "node" in row:
             self._row_notes.append("the node of a pod is ignored: the scheduler chooses it")
@@ -360,7 +364,7 @@ class Rows:
         labels, namespace = self._read("labels", cells.labels), row.get("namespace", "default")
         pod = make_pod(name, self._spec(requests), namespace=namespace, labels=labels, gang=gang)
         if count == 0:
-            self._notes.add("a row with 0 replicas was ignored", self._line)
+            self._notes.skip("a row with 0 replicas was ignored", self._line)
             return
         if count is None:
             count = 0 if self._totals and not size else 1

@@ -64,7 +64,7 @@ class SacctConverter(Converter):
     def rows(self, row: Row, line: int) -> Iterable[Row]:
         """Return the row of a job that has run, with its totals."""
         if "." in row.get("jobid", "") + row.get("jobidraw", ""):
-            self.notes.add("a job step was ignored, as it runs within its job", line)
+            self.notes.skip("a job step was ignored, as it runs within its job", line)
             return ()
         for name in _WHOLE:
             if row.get(name, "").endswith("+"):
@@ -76,7 +76,7 @@ class SacctConverter(Converter):
             or row.get("nodelist", "").startswith("None assi")
             or (row.get("alloctres") == "" and not _has_run(row))
         ):
-            self.notes.add("a job that never started was ignored", line)
+            self.notes.skip("a job that never started was ignored", line)
             return ()
         if row.get("elapsed", "").count(":") == 1:
             row["elapsed"] = f"00:{row['elapsed']}"

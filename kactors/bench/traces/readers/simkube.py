@@ -109,7 +109,7 @@ class SimKubeTrace:
             if workload := self._workloads.pop(_owner(obj), None):
                 yield from self._scale(_owner(obj), workload, 0, now_ns)
             else:
-                self._notes.add("the deletion of an object that is not replayed was ignored")
+                self._notes.skip("the deletion of an object that is not replayed was ignored")
 
     def _applied(self, obj: Object, now_ns: int) -> Iterator[PodArrival]:
         owner, kind = _owner(obj), obj["kind"]
@@ -118,7 +118,7 @@ class SimKubeTrace:
         part = field(obj, *filter(None, paths[0].split("/")))
         template = field(part, "template", default=part)  # SimKube's path of a ReplicaSet is /spec
         if kind == "DaemonSet" or len(paths) > 1 or not field(template, "spec", "containers"):
-            self._notes.add(f"the pods of a {kind} cannot be derived, so it was ignored")
+            self._notes.skip(f"the pods of a {kind} cannot be derived, so it was ignored")
             return
         metadata = {**obj["metadata"], "labels": field(template, "metadata", "labels")}
         pod = replayed_pod({"metadata": metadata, "spec": template["spec"]}, self._notes)

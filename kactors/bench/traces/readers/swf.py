@@ -66,7 +66,7 @@ class SwfConverter(Converter):
             and row["run_time"] == "0"
             and row["allocated_processors"] in {"0", "-1"}
         ):
-            self.notes.add("a job that never started was ignored", line)
+            self.notes.skip("a job that never started was ignored", line)
             return ()
         return (row,)
 

@@ -59,7 +59,7 @@ class Table:
         self._has_semicolon_comments = self.layout.family == "swf"
         for line, above in enumerate(self.head[: self._start], 1):
             if above.strip("\n\t ,;") and not (above.startswith("sep=") or self._is_remark(above)):
-                notes.add("a line above the header was ignored", line)
+                notes.skip("a line above the header was ignored", line)
         self.decimal_comma = self._delimiter == ";"
         self.day_first = cells.day_comes_first(" ".join(self.head[self._start :]))
 
@@ -169,9 +169,9 @@ class Table:
             # The name of a job may look like a comment, or like a row of totals.
             first = "" if is_raw and names[0] == "job_name" and any(texts[1:]) else texts[0]
             if first.startswith(("#", "```")) and not _SPREADSHEET_ERROR.fullmatch(first):
-                notes.add("a comment was ignored", self.line)
+                notes.skip("a comment was ignored", self.line)
             elif first.lower() in _TOTALS:
-                notes.add("a row of totals was ignored", self.line)
+                notes.skip("a row of totals was ignored", self.line)
             elif any(texts[len(names) :]):
                 remedy = "put values that contain the delimiter in quotation marks"
                 if self.layout.family == "sacct":  # which cannot quote

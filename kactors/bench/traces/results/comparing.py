@@ -12,13 +12,15 @@ from typing import Any, Final, Protocol
 import attrs
 
 from kactors.bench.errors import BenchError
+from kactors.bench.notices import as_note, named
 from kactors.bench.progress import Progress
 from kactors.bench.results.comparison import Change, Ratio, require_same_setup
 from kactors.bench.traces.events import SECOND, NodeChange, Trace
 from kactors.bench.traces.inflation import Inflation
 from kactors.bench.traces.results.causes import POD_LIMIT
-from kactors.bench.traces.results.meter import STILL_WAITING, Meter, PodRecord
+from kactors.bench.traces.results.meter import Meter, PodRecord
 from kactors.bench.traces.results.overview import Overview, overview
+from kactors.evidence.notice import Notice
 
 #: The result of one replay; see `Meter.result`.
 Result = Mapping[str, Any]
@@ -126,6 +128,7 @@ class Outcome:
                 tuple(values[name] * factors.get(name, 1) for values in before),
                 tuple(values[name] * factors.get(name, 1) for values in now),
                 more_is_better,
+                name,
             )
             for name, (label, more_is_better) in (COMPARED | figures).items()
             if all(name in values for values in (*before, *now))
@@ -243,28 +246,31 @@ class Comparison:
             if len(outcome.results) == 1:
                 self.outcomes.append(outcome)
 
-    def problems(self) -> Iterator[str]:
+    def problems(self) -> Iterator[Notice]:
         """Yield the invalid results of all rounds."""
         for outcome in self.outcomes:
             texts = (text for result in outcome.results for text in result["problems"])
-            yield from (f"{outcome.name}: {text}" for text in dict.fromkeys(texts))
+            yield from (named(outcome.name, text) for text in dict.fromkeys(texts))
 
-    def warnings(self) -> Iterator[str]:
+    def warnings(self) -> Iterator[Notice]:
         """Yield the notes about the replays."""
         for outcome in self.outcomes:
             for note in outcome.results[0]["notes"]:
-                if not (self.inflation and note.startswith(STILL_WAITING)):  # as is its purpose
-                    yield f"{outcome.name}: {note}"
+                is_intended = self.inflation and as_note(note).code == "pods-still-wait"
+                if not is_intended:
+                    yield named(outcome.name, note)
             if any(POD_LIMIT in cause for cause in outcome.results[0]["jobs"]["waited_for"]):
-                yield (
-                    f"{outcome.name}: jobs waited for {POD_LIMIT} of a node, which is 110 in "
-                    "Kubernetes: set another with pods= in --node-size, or in the list of nodes"
+                yield named(
+                    outcome.name,
+                    f"jobs waited for {POD_LIMIT} of a node, which is 110 in "
+                    "Kubernetes: set another with pods= in --node-size, or in the list of nodes",
                 )
             before = () if self.inflation else earlier_rounds(self.baseline, outcome.name)
             for name in _without_pods((*before, *outcome.rounds)) if before else ():
-                yield (
-                    f"{outcome.name}: the {COMPARED[name][0]} is not compared, because nothing has "
-                    "one in the baseline or in this run"
+                yield named(
+                    outcome.name,
+                    f"the {COMPARED[name][0]} is not compared, because nothing has "
+                    "one in the baseline or in this run",
                 )
 
     def changes(self, outcome: Outcome) -> list[Change]:
@@ -337,7 +343,7 @@ def _redefined(earlier: Mapping[str, Any], trace: Trace) -> set[str]:
     if "load_span_s" in totals:
         return set()
     names = {"jobs"}
-    if any("recorded more than once" in note for note in trace.notes):
+    if any(as_note(note).code == "records-merged" for note in trace.notes):
         return {name for name in _setup(earlier) if not name.startswith("--")}
     if trace.is_batch:
         names |= {"nodes", "capacity", "requests", "offered load", "pods", "pods by priority"}

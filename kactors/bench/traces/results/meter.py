@@ -11,12 +11,14 @@ from numpy.typing import NDArray
 
 from kactors.api.placement import RequiredNodeAffinity, find_untolerated
 from kactors.bench.clock import cpu_ns
+from kactors.bench.notices import invalid_placement
 from kactors.bench.traces.events import SECOND, Trace
 from kactors.bench.traces.gpu_sharing import GPU_MILLI, WHOLE
 from kactors.bench.traces.results.causes import POD_LIMIT
 from kactors.bench.traces.results.fragmentation import SharedGpus, fragmentation
 from kactors.bench.traces.results.job_figures import JobFigures
 from kactors.bench.traces.results.summaries import Curves, Sketch
+from kactors.evidence.notice import Notice
 from kactors.scheduler.node_info import NodeFacts
 from kactors.scheduler.plugins.node_unschedulable import TAINT as CORDON
 from kactors.scheduler.requirements import Requirements
@@ -29,7 +31,6 @@ Size = tuple[int, ...]
 #: waited; it still runs at the end; it still waits at the end.
 FATES: Final = ("finished", "withdrawn", "running", "pending")
 #: The beginning of the note about pods without a node.
-STILL_WAITING: Final = "pods that still wait at the end"
 _COUNTS: Final = ("pending", "running", "nodes_used")
 _PENDING, _RUNNING, _NODES_USED = range(len(_COUNTS))
 _SIZES_MAX: Final = 2048
@@ -148,7 +149,7 @@ class Meter:
         self.memory_bytes: int | None = None
         self.overhead_ns = 0
         self.complete = False
-        self.problems: list[str] = []
+        self.problems: list[Notice] = []
         self.notes: list[str] = []
         self.detail: str | None = None
         self.ties: str | None = None
@@ -201,10 +202,12 @@ class Meter:
             self._curves.advance(self._now_ns)
             self.window_ns = self._now_ns
 
-    def problem(self, text: str) -> None:
-        """Record an invalid result; only the first few are kept."""
-        if len(self.problems) < _PROBLEMS_MAX:
-            self.problems.append(f"at {self._now_ns / SECOND:,.0f} s: {text}")
+    def problem(self, rule: str, text: str) -> None:
+        """Record an invalid result; only the first few are kept, and the first of each rule."""
+        finding = invalid_placement(rule, f"at {self._now_ns / SECOND:,.0f} s: {text}")
+        is_new = all(finding.fields != known.fields for known in self.problems)
+        if is_new or len(self.problems) < _PROBLEMS_MAX:
+            self.problems.append(finding)
 
     def node_changed(self, name: str, facts: NodeFacts | None) -> None:
         """Record a new or changed node, or the removal of an empty one."""
@@ -258,11 +261,16 @@ class Meter:
             # The shares of a GPU that was removed still count against the node's total.
             has_all = max(node.shared_gpus, default=0) * WHOLE < node.capacity[column]
             if min(shared, default=0) < 0 or (has_all and node.free[column] < sum(shared)):
-                self.problem(f"pod {name} was bound to {node_name}, where no single GPU has room")
+                self.problem(
+                    "gpu-share",
+                    f"pod {name} was bound to {node_name}, where no single GPU has room",
+                )
         if min(node.free) < 0:
             for resource, amount, free in zip(self._resources, size, node.free, strict=True):
                 if amount and free < 0:
-                    self.problem(f"pod {name} was bound to {node_name}, which lacks {resource}")
+                    self.problem(
+                        "capacity", f"pod {name} was bound to {node_name}, which lacks {resource}"
+                    )
 
     def lacked(self, size: Size, node_name: str) -> list[str]:
         """Return what a node lacked for a pod until now, if other pods have just left it."""

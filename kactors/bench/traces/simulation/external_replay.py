@@ -26,9 +26,10 @@ from kactors.bench.meters import process_usage
 from kactors.bench.meters.adapting import PodAdapter, probe_objects
 from kactors.bench.meters.cluster import CLIENT, BenchCluster, bench_world
 from kactors.bench.meters.external import ExternalScheduler, takes_no_pods
+from kactors.bench.notices import still_waiting
 from kactors.bench.progress import Progress, silent
 from kactors.bench.traces.events import SECOND, Trace
-from kactors.bench.traces.results.meter import STILL_WAITING, Meter
+from kactors.bench.traces.results.meter import Meter
 from kactors.bench.traces.simulation.mirror import POD_PREFIX, Mirror
 from kactors.bench.traces.simulation.player import Player
 from kactors.client.indexer import Lister
@@ -177,10 +178,8 @@ class ExternalReplay:
             if mirror.waiting:
                 uid, name = next(iter(mirror.waiting.items()))
                 condition = get_condition(_stored(pods.lister, uid), "PodScheduled") or {}
-                self.meter.notes.append(
-                    f"{STILL_WAITING}: {len(mirror.waiting):,}; the first is "
-                    f"{name}: {condition.get('message') or 'the scheduler gives no reason'}"
-                )
+                reason = condition.get("message") or "the scheduler gives no reason"
+                self.meter.notes.append(still_waiting(len(mirror.waiting), name, reason))
             nursery.cancel_scope.cancel()
 
     def _start_program(self, world: World, kubeconfig: str, folder: Path) -> None:

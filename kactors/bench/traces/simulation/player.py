@@ -174,7 +174,9 @@ class Player:
             return
         name = pod.obj["metadata"]["name"]
         if node not in self._nodes:
-            self._meter.problem(f"pod {name} was bound to {node}, which does not exist")
+            self._meter.problem(
+                "unknown-node", f"pod {name} was bound to {node}, which does not exist"
+            )
             return
         if pod.started_ns is None:
             pod.first_wait_ns = self.now_ns - pod.since_ns

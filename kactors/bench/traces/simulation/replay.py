@@ -10,10 +10,11 @@ from kactors.api.objects import Object, field
 from kactors.api.pods import host_ports
 from kactors.api.times import format_time
 from kactors.bench.clock import cpu_ns
+from kactors.bench.notices import still_waiting
 from kactors.bench.progress import Progress, silent
 from kactors.bench.traces.events import SECOND, Trace
 from kactors.bench.traces.gpu_sharing import GpuShare
-from kactors.bench.traces.results.meter import STILL_WAITING, Meter
+from kactors.bench.traces.results.meter import Meter
 from kactors.bench.traces.simulation.backlog import Backlog
 from kactors.bench.traces.simulation.gang_ports import has_gang_port
 from kactors.bench.traces.simulation.player import Player
@@ -166,7 +167,7 @@ class Replay:
                     self._reasons[effect.pod.uid] = effect.message
                     self._player.rejected(effect.pod.uid, effect.message)
                 if effect.reason == "SchedulerError" and effect.pod.uid == pod.uid:
-                    self.meter.problem(f"{pod.key}: {effect.message}")
+                    self.meter.problem("scheduler-error", f"{pod.key}: {effect.message}")
                     may_wait = False
                 if effect.nominated_node is not None:
                     self._nominate(effect.pod.uid, effect.nominated_node)
@@ -261,10 +262,7 @@ class Replay:
         reason = self._reasons.get(uid, "its gang is incomplete, or a plugin holds it back")
         if has_gang_port(host_ports(pod["spec"])):
             reason = reason.replace(NodePorts.REFUSED.reasons[0], "node(s) had a pod of this job")
-        self.meter.notes.append(
-            f"{STILL_WAITING}: {len(self._waiting):,}; the first is "
-            f"{pod['metadata']['name']}: {reason}"
-        )
+        self.meter.notes.append(still_waiting(len(self._waiting), pod["metadata"]["name"], reason))
 
     def _measure_memory(self) -> None:
         began_ns = cpu_ns()
