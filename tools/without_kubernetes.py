@@ -31,7 +31,7 @@ KUBERNETES_PACKAGES: Final = (
     "scheduler",
 )
 
-#: The folders of `tests` that have to pass.
+#: The folders and files of `tests` that have to pass.
 TESTED: Final = (
     "actors",
     "checking",
@@ -39,6 +39,10 @@ TESTED: Final = (
     "evidence",
     "faults",
     "programs",
+    "pytest_plugin/test_plain_worlds.py",
+    "pytest_plugin/test_progress.py",
+    "pytest_plugin/test_sessions.py",
+    "pytest_plugin/test_sweeps.py",
     "raft",
     "replication",
     "runtime",

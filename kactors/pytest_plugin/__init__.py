@@ -1,8 +1,7 @@
-"""A pytest plugin: tests of operators and controllers in simulated clusters, under drawn faults.
+"""The pytest plugin: the options, the verdicts and the interrupts of all tests that use kactors.
 
-The marker ``kactors`` makes a test run once for each seed, with the fixture ``cluster``. For tests
-without the marker only this module, `search_settings` and `verdicts` are imported; the first marked
-test imports the rest.
+Every run of pytest imports it, so it imports the rest of kactors only when a test needs that. Only
+the marker ``kactors`` needs the Kubernetes model; `kactors.operators.marked_tests` runs such tests.
 """
 
 import gc
@@ -14,12 +13,13 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from kactors.pytest_plugin.interrupts import INTERRUPTS, Interrupts
 from kactors.pytest_plugin.search_settings import SearchSettings, add_search_options
-from kactors.pytest_plugin.verdicts import Verdicts
+from kactors.pytest_plugin.verdicts import VERDICTS, Verdicts
 from kactors.search_options import RUNNING_TEST
 
 if TYPE_CHECKING:
-    from kactors.operators.scripted.cluster import Cluster
+    from kactors.testing.sweeps.caller import Caller
 
 MARKER = "kactors"
 
@@ -37,6 +37,11 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         action="store_true",
         help="treat a test with warnings about untested parts as inconclusive, for CI",
     )
+    group.addoption(
+        "--kactors-keep-going",
+        action="store_true",
+        help="continue the search of a test after a failure, and report each cause once",
+    )
     add_search_options(group)
 
 
@@ -52,9 +57,11 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Register the marker ``kactors``, and the plugin that shows verdicts."""
+    """Register the marker ``kactors``, and the plugins for verdicts and interrupts."""
     SearchSettings.of(config)  # which refuses options that contradict each other
-    config.pluginmanager.register(Verdicts())
+    config.stash[VERDICTS], config.stash[INTERRUPTS] = Verdicts(config), Interrupts(config)
+    config.pluginmanager.register(config.stash[VERDICTS])
+    config.pluginmanager.register(config.stash[INTERRUPTS])
     if folder := config.option.basetemp:  # simulated hosts recognize only the default one
         listed = (os.environ.get("KACTORS_SHARED_FOLDERS", ""), os.path.realpath(folder))
         environment = pytest.MonkeyPatch()
@@ -77,7 +84,7 @@ def pytest_runtest_protocol(item: pytest.Item, nextitem: pytest.Item | None) -> 
 
     if reason := why_unsupported():
         raise pytest.UsageError(reason)
-    from kactors.pytest_plugin.protocol import run_item
+    from kactors.operators.marked_tests.protocol import run_item
 
     run_item(item, nextitem, marker)
     return True
@@ -89,16 +96,19 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None, object, object]:
     __tracebackhide__ = True
 
     @cache  # it counts the sweeps of the test
-    def caller() -> object:
+    def caller() -> "Caller":
         from kactors.pytest_plugin.caller import caller_of
 
         return caller_of(item)
 
     before = RUNNING_TEST.set(caller)
     try:
-        return (yield)
+        result = yield
     finally:
         RUNNING_TEST.reset(before)
+    if caller.cache_info().currsize:
+        caller().finish()
+    return result
 
 
 def pytest_unconfigure() -> None:
@@ -110,7 +120,7 @@ def pytest_unconfigure() -> None:
 
 
 @pytest.fixture
-def kactors_cluster(request: pytest.FixtureRequest) -> "Iterator[Cluster | Any]":
+def kactors_cluster(request: pytest.FixtureRequest) -> Iterator[Any]:
     """Return the cluster of a test that is marked ``kactors``."""
     if request.node.get_closest_marker(MARKER) is None:
         pytest.fail(
@@ -118,13 +128,13 @@ def kactors_cluster(request: pytest.FixtureRequest) -> "Iterator[Cluster | Any]"
             "the test, or define a fixture `cluster` of your own, which then takes its place",
             pytrace=False,
         )
-    from kactors.pytest_plugin.run import cluster_of
+    from kactors.operators.marked_tests.run import cluster_of
 
     with cluster_of(request.node) as cluster:
         yield cluster
 
 
 @pytest.fixture(name="cluster")  # the module of that name would take its place here
-def same_cluster(kactors_cluster: "Cluster") -> "Cluster":
+def same_cluster(kactors_cluster: Any) -> Any:
     """Return `kactors_cluster`; a fixture ``cluster`` of the test's own module overrides it."""
     return kactors_cluster

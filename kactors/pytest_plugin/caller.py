@@ -1,15 +1,17 @@
-"""A running test as the caller of `sweep` or `simulate`: its options, progress and coverage."""
+"""A running test as the caller of a search: its options, progress and coverage."""
 
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 
 import pytest
 
+from kactors.pytest_plugin.interrupts import INTERRUPTS
 from kactors.pytest_plugin.progress import Progress
 from kactors.pytest_plugin.search_settings import SearchSettings
-from kactors.pytest_plugin.verdicts import COVERAGE
+from kactors.pytest_plugin.verdicts import COVERAGE, VERDICTS, scope_of
 from kactors.search.display import Advance, Display
 from kactors.testing.sweeps.caller import Caller
 
@@ -46,13 +48,20 @@ class _TestDisplay(Display):
 
 
 def caller_of(item: pytest.Item) -> Caller:
-    """Return the caller with the options of a test's session."""
+    """Return the caller with the options of a test's session, whose search is about to begin."""
     settings, folder = SearchSettings.of(item.config), item.config.invocation_params.dir
     if Path.cwd() != folder:  # the test has changed it, but the user's next command runs there
         settings = settings._replace(replays=folder / settings.replays)
+    verdicts, interrupts = item.config.stash[VERDICTS], item.config.stash[INTERRUPTS]
+    interrupts.arm()
     return Caller(
         test=node_id_of(item),
         replay=item.config.getoption("--kactors-replay"),
+        scope=scope_of(item),
+        acceptance=verdicts.acceptance,
+        keep_going=item.config.getoption("--kactors-keep-going"),
+        on_verdict=verdicts.pending.append,
+        on_interrupt=partial(interrupts.stop, item.session),
         display=_TestDisplay(item),
         **settings._asdict(),
     )

@@ -38,12 +38,10 @@ class Progress:
             self._shown_s = monotonic()
             self._write_uncaptured(f" [{text}]")
 
-    def end(self, text: str = "") -> None:
-        """Remove the progress line; print a last text in its place, if one is given."""
+    def end(self) -> None:
+        """Remove the progress line."""
         if self._terminal:
             self._write_uncaptured("\x1b[K")
-        if text:
-            self._write_uncaptured(f" [{text}]\n")
 
     def _write_uncaptured(self, text: str) -> None:
         if self._quiet or self._capture is None:

@@ -4,14 +4,28 @@ pytest has options of its own for the others: ``--junitxml``, and ``--lf`` to re
 is written beside the replay file of every failure.
 """
 
+import os
 from argparse import SUPPRESS, ArgumentTypeError
 from functools import partial
 from pathlib import Path
-from typing import Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 import pytest
 
-from kactors.search_options import FAULT, JOBS, MAX_TIME, REPLAYS, RUNS, SEED, SearchOption
+from kactors.search_options import (
+    ACCEPT,
+    ACCEPT_FILE,
+    FAULT,
+    JOBS,
+    MAX_TIME,
+    REPLAYS,
+    RUNS,
+    SEED,
+    SearchOption,
+)
+
+if TYPE_CHECKING:
+    from kactors.evidence.acceptance import Acceptance
 
 #: The options, with the description of their defaults.
 OFFERED: Final = {
@@ -34,13 +48,38 @@ def add_search_options(group: pytest.OptionGroup) -> None:
         group.addoption(f"--kactors-{option.name}", help=text, **settings)
         if option in _EARLIER:
             group.addoption(_EARLIER[option], help=SUPPRESS, **settings)
+    for option in (ACCEPT, ACCEPT_FILE):
+        name = f"--kactors-{option.name}"
+        group.addoption(name, action="append", default=[], metavar=option.metavar, help=option.help)
+
+
+def read_acceptance(config: pytest.Config) -> "Acceptance":
+    """Return what a session accepts; the options are plain strings, which pytest-xdist can send.
+
+    Raises:
+        UsageError: an id is empty, or a file cannot be read.
+    """
+    from kactors.evidence.acceptance import Acceptance, Rule
+
+    files = []
+    try:
+        for name in config.getoption("--kactors-accept-file"):
+            # A name from ``addopts`` has to work from every folder of the project.
+            paths = [folder / name for folder in (config.invocation_params.dir, config.rootpath)]
+            path = next(filter(Path.exists, paths), paths[0])
+            files.append(ACCEPT_FILE.parse(os.path.relpath(path)))
+        ids = map(ACCEPT.parse, config.getoption("--kactors-accept"))
+        return Acceptance.of((), files).plus(Rule(value, "--kactors-accept") for value in ids)
+    except ValueError as problem:
+        raise pytest.UsageError(f"--kactors-accept or --kactors-accept-file: {problem}") from None
 
 
 def _parse(option: SearchOption, text: str) -> Any:
     try:
-        return option.parse(text)
+        value = option.parse(text)
     except ValueError as problem:
         raise ArgumentTypeError(str(problem)) from None
+    return str(value) if isinstance(value, Path) else value  # pytest-xdist cannot send a path
 
 
 class SearchSettings(NamedTuple):
@@ -66,7 +105,7 @@ class SearchSettings(NamedTuple):
         if seed is not None and seed < 0:
             raise pytest.UsageError("--kactors-seed: the seeds of a test begin with 0")
         names = _fault_names(faults) if faults else ()
-        return cls(runs, seed or 0, max_time_s, names, jobs, replays or Path(".kactors"))
+        return cls(runs, seed or 0, max_time_s, names, jobs, Path(replays or ".kactors"))
 
 
 def _value_of(config: pytest.Config, option: SearchOption) -> Any:

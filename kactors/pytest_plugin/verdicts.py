@@ -6,40 +6,63 @@ them into errors would fail without having asked for strict mode. For the same r
 `UntestedWarning` of a plain world is turned into a verdict, unless a filter names that class.
 """
 
-import re
 import sys
 import warnings
 from collections.abc import Generator, Sequence
+from functools import cached_property
 from typing import TYPE_CHECKING, Any, Final
 
 import pytest
 
 from kactors.errors import UntestedWarning
+from kactors.pytest_plugin.search_settings import read_acceptance
 
 # Every run of pytest imports this module, and the import of `verdict` takes longer than all others.
 if TYPE_CHECKING:
+    from kactors.evidence.acceptance import Acceptance
+    from kactors.evidence.notice import Notice
     from kactors.evidence.verdict import Judgement
 
 COVERAGE: Final = "kactors_coverage"
 _WARNING: Final = "kactors_warning"
+_FINDING: Final = "kactors_finding"
+_ACCEPTED: Final = "kactors_accepted"
 _INCONCLUSIVE: Final = "kactors_inconclusive"
 #: Looked up and not imported, because a test that has not imported it has injected no fault.
 _UNTESTED: Final = "kactors.faults.untested"
 _UNHANDLED: Final = "kactors.runtime.sim.unhandled"
+_CALLER: Final = "kactors.testing.sweeps.caller"
+
+
+def scope_of(test: pytest.Item | pytest.TestReport) -> dict[str, str]:
+    """Return the fields that name a test in the ids of its findings and warnings."""
+    return {"test_file": test.nodeid.partition("::")[0], "test": test.location[2]}
+
+
+def _properties(judgement: "Judgement") -> list[tuple[str, object]]:
+    properties: list[tuple[str, object]] = [
+        *((_WARNING, warning.with_id) for warning in judgement.warnings),
+        *((_FINDING, finding.id) for finding in judgement.findings),
+        *((_ACCEPTED, known.with_id.partition("\n")[0]) for known in judgement.accepted_findings),
+    ]
+    if judgement.reason:
+        properties.append((_INCONCLUSIVE, str(judgement.reason)))
+    return properties
 
 
 def mark_reports(
     reports: Sequence[pytest.TestReport], judgement: "Judgement", phase: str = "call"
 ) -> None:
-    """Add a verdict to the reports of a test that has passed; if inconclusive, ``phase`` fails."""
+    """Add a verdict to the reports of a test; if it is inconclusive, ``phase`` fails."""
     for report in reports:
-        report.user_properties += [(_WARNING, warning) for warning in judgement.warnings]
-        if judgement.reason:
-            report.user_properties.append((_INCONCLUSIVE, judgement.reason))
-            if report.when == phase:
-                report.outcome = "failed"
-                vars(report).pop("wasxfail", None)  # with which pytest would not count the failure
-                report.longrepr = "\n".join((judgement.headline, *judgement.warning_lines()))
+        report.user_properties += _properties(judgement)
+        for notice in (*judgement.accepted_findings, *judgement.accepted_warnings):
+            vars(report).setdefault(_ACCEPTED, []).append(notice.as_json())
+        if judgement.reason and report.when == phase:
+            report.outcome = "failed"
+            vars(report)[_INCONCLUSIVE] = True
+            vars(report).pop("wasxfail", None)  # with which pytest would not count the failure
+            report.longrepr = "\n".join((judgement.headline, *judgement.warning_lines()))
 
 
 def _with_unhandled_errors() -> Generator[None, object, object]:
@@ -57,14 +80,45 @@ def _with_unhandled_errors() -> Generator[None, object, object]:
 
 
 class Verdicts:
-    """A pytest plugin that collects the verdicts of a session."""
+    """A pytest plugin that collects the verdicts of a session.
 
-    def __init__(self) -> None:
-        self._warnings: dict[str, dict[str, None]] = {}
-        self._coverage: dict[str, dict[str, None]] = {}
+    Attributes:
+        pending: the verdicts of the running test that no report has yet.
+    """
+
+    def __init__(self, config: pytest.Config) -> None:
+        self.pending: list[Judgement] = []
+        self._config = config
+        self._texts: dict[str, dict[str, dict[str, None]]] = {
+            COVERAGE: {},
+            _ACCEPTED: {},
+            _WARNING: {},
+        }
         self._inconclusive = 0
-        self._untested: list[str] = []
+        self._untested: list[Notice] = []
         self._has_failed = False
+        self._of_session: Judgement | None = None
+        self._unused_ids = None
+        if config.getoption("--kactors-accept") or config.getoption("--kactors-accept-file"):
+            from kactors.pytest_plugin.unused_ids import UnusedIds
+
+            self._unused_ids = UnusedIds(config, self.acceptance)
+
+    @cached_property
+    def acceptance(self) -> "Acceptance":
+        """The findings and the warnings that the session accepts."""
+        return read_acceptance(self._config)
+
+    def _judge(self, warnings: "Sequence[Notice]") -> "Judgement":
+        from kactors.evidence.verdict import Coverage, judge
+
+        return judge(
+            Coverage(),
+            warnings=warnings,
+            acceptance=self.acceptance,
+            strict=self._config.getoption("--kactors-strict"),
+            reports_unused=False,
+        )
 
     # The innermost wrapper, so that it runs inside pytest's own capture of warnings.
     @pytest.hookimpl(wrapper=True, trylast=True)
@@ -82,7 +136,9 @@ class Verdicts:
                 message: Warning | str, category: type[Warning], *args: Any, **kw: Any
             ) -> None:
                 if category is UntestedWarning:
-                    self._untested += re.split(r"\n(?=\S)", str(message))  # details are indented
+                    from kactors.evidence.notice import as_warning
+
+                    self._untested += map(as_warning, getattr(message, "args", (message,)))
                 else:
                     show_other(message, category, *args, **kw)
 
@@ -107,51 +163,72 @@ class Verdicts:
 
     @pytest.hookimpl(wrapper=True)
     def pytest_runtest_makereport(
-        self, item: pytest.Item
+        self, item: pytest.Item, call: pytest.CallInfo[None]
     ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
-        """Add the collected warnings to the report, unless the test has failed or was skipped."""
+        """Add the verdicts of searches to a report, and the warnings of a test that has passed."""
         report = yield
         self._has_failed |= not report.passed
+        caller = sys.modules.get(_CALLER)
+        if caller and call.excinfo and isinstance(error := call.excinfo.value, caller.Inconclusive):
+            self.pending.append(error.judgement)
         if report.when != "setup" and self._untested:
-            from kactors.evidence.verdict import Coverage, judge
-
-            texts, self._untested = self._untested, []
+            untested, self._untested = self._untested, []
             if not self._has_failed:
-                strict = item.config.getoption("--kactors-strict")
-                judgement = judge(Coverage(), violated=False, warnings=texts, strict=strict)
-                mark_reports([report], judgement, report.when)
-                # JUnit XML has the properties of the last report, which come from the item.
-                item.user_properties += [(_WARNING, text) for text in judgement.warnings]
+                scope = scope_of(item)
+                self.pending.append(self._judge([notice.within(**scope) for notice in untested]))
+        for judgement in self.pending:
+            mark_reports([report], judgement, call.when)
+            # JUnit XML has the properties of the last report, which come from the item.
+            item.user_properties += _properties(judgement)
+        self.pending.clear()
         return report
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         """Note the verdict of a test."""
-        if report.failed:
-            self._inconclusive += any(name == _INCONCLUSIVE for name, _ in report.user_properties)
+        if report.failed and hasattr(report, _INCONCLUSIVE):
+            self._inconclusive += 1
         for name, value in report.user_properties:
-            if name in {_WARNING, COVERAGE}:
-                texts = self._warnings if name == _WARNING else self._coverage
-                texts.setdefault(report.nodeid, {})[str(value)] = None
+            if name in self._texts:
+                self._texts[name].setdefault(report.nodeid, {})[str(value)] = None
+        if self._unused_ids is not None:
+            self._unused_ids.add(report, scope_of(report))
 
     def pytest_terminal_summary(self, terminalreporter: Any) -> None:
-        """Print what the searches of all tests have covered, and their warnings."""
-        if self._coverage:
+        """Print what the searches have covered, their accepted findings, and the warnings."""
+        if self._texts[COVERAGE]:
             terminalreporter.section("kactors: what was tested")
-        for test, texts in self._coverage.items():
+        for test, texts in self._texts[COVERAGE].items():
             terminalreporter.line(f"{test}: {' '.join(texts)}")
-        if self._warnings:
-            terminalreporter.section("kactors: parts that were not tested", yellow=True)
-        for test, texts in self._warnings.items():
-            terminalreporter.line(test)
-            for warning in texts:
-                terminalreporter.line(f"  warning: {warning}")
+        for name, title, label in (
+            (_ACCEPTED, "accepted findings", "accepted"),
+            (_WARNING, "parts that were not tested", "warning"),
+        ):
+            if self._texts[name]:
+                terminalreporter.section(f"kactors: {title}", yellow=True)
+            for test, texts in self._texts[name].items():
+                terminalreporter.line(test)
+                for text in texts:
+                    terminalreporter.line(f"  {label}: {text}")
+        if self._of_session is not None and self._of_session.warnings:
+            terminalreporter.section("kactors: accepted, but not found", yellow=True)
+            if self._of_session.reason:
+                terminalreporter.line(self._of_session.headline)
+            for line in self._of_session.warning_lines():
+                terminalreporter.line(line)
 
-    def pytest_sessionfinish(self, session: pytest.Session, exitstatus: int) -> None:
+    def pytest_sessionfinish(self, session: pytest.Session) -> None:
         """Exit as the commands do, if every test that did not pass was inconclusive."""
         # A worker of pytest-xdist that ends with status 3 would count as crashed.
-        is_worker = hasattr(session.config, "workerinput")
-        has_failed = exitstatus == pytest.ExitCode.TESTS_FAILED
-        if has_failed and not is_worker and 0 < self._inconclusive == session.testsfailed:
+        if hasattr(session.config, "workerinput"):
+            return
+        if self._unused_ids is not None:
+            self._of_session = self._judge(self._unused_ids.warnings(session))
+            session.exitstatus = session.exitstatus or self._of_session.exit_status
+        has_failed = session.exitstatus == pytest.ExitCode.TESTS_FAILED
+        if has_failed and 0 < self._inconclusive == session.testsfailed:
             from kactors.evidence.verdict import EXIT_STATUS
 
             session.exitstatus = EXIT_STATUS["inconclusive"]
+
+
+VERDICTS: Final = pytest.StashKey[Verdicts]()

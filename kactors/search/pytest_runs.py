@@ -8,19 +8,18 @@ from collections.abc import Callable
 from pathlib import Path
 from tempfile import mkdtemp
 from typing import Any, Final, Self
+from xml.etree import ElementTree as ET
 
 import attrs
 
 from kactors.errors import KactorsError
-from kactors.evidence.verdict import Coverage
+from kactors.evidence.verdict import Coverage, Evidence
 from kactors.safe_output import replace_file, shell_command
 from kactors.search.replay_file import Explanation, SavedFailure, SubjectSource
 from kactors.search.subject import Subject, items_of
 
 #: Set for a pytest whose files are temporary, so that the plugin does not mention them.
 TEMPORARY: Final = "KACTORS_TEMPORARY_REPLAYS"
-#: Part of the error for a replay whose test has passed without some of its faults.
-NEVER_STRUCK: Final = "faults never struck"
 
 
 class PytestFails(KactorsError):
@@ -94,7 +93,7 @@ class _InPytest(Subject[Any, PytestOutcome]):
         folder = Path(mkdtemp(dir=self._scratch))
         # Its own cache, so that the user's next `pytest --lf` is not affected.
         options = [f"--kactors-replay={schedule}", f"--kactors-replays={folder}"]
-        options += ["-o", f"cache_dir={folder / 'cache'}"]
+        options += ["-o", f"cache_dir={folder / 'cache'}", f"--junitxml={folder / 'junit.xml'}"]
         pytest = subprocess.run(  # noqa: S603 - the user's own test, without a shell
             [sys.executable, "-m", "pytest", "-q", self.name, *options],
             stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
@@ -108,8 +107,9 @@ class _InPytest(Subject[Any, PytestOutcome]):
             return PytestOutcome(
                 schedule, output, saved.fields["signature"], saved.fields["text"], html
             )
-        if NEVER_STRUCK in output:
-            return PytestOutcome(schedule, output, coverage=Coverage(idle=f"some {NEVER_STRUCK}"))
+        if lack := _why_inconclusive(folder / "junit.xml"):
+            coverage = Coverage(evidence=(Evidence("run-repeated", lack, observed=False),))
+            return PytestOutcome(schedule, output, coverage=coverage)
         if pytest.returncode:
             raise PytestFails(f"pytest cannot run {self.name}:\n{output}")
         return PytestOutcome(schedule, output)
@@ -117,6 +117,14 @@ class _InPytest(Subject[Any, PytestOutcome]):
     def signature(self, outcome: PytestOutcome) -> str | None:
         """Return the phase, the exception and the line of the failure."""
         return outcome.signature
+
+
+def _why_inconclusive(junit: Path) -> str:
+    """Return the reason that the plugin has given; status 3 is also pytest's internal error."""
+    if not junit.is_file():
+        return ""
+    reason = ET.parse(junit).find(".//property[@name='kactors_inconclusive']")  # noqa: S314 - our own pytest's
+    return "" if reason is None else reason.get("value", "")
 
 
 @attrs.frozen

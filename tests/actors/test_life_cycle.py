@@ -350,8 +350,9 @@ def test_a_signal_ends_the_wait_for_it(run, number):
             nursery.start_soon(send)
             assert await world.wait_for_signal() == number
 
+    before = signal.getsignal(signal.SIGTERM)
     run(main, jumping=False)
-    assert signal.getsignal(signal.SIGTERM) == signal.SIG_DFL
+    assert signal.getsignal(signal.SIGTERM) == before
 
 
 def test_a_second_signal_is_not_ignored_if_the_loop_had_a_handler_for_it():

@@ -54,7 +54,7 @@ def imported():
     for name in (
         "kactors.client",
         "kactors.scenario",
-        "kactors.pytest_plugin.protocol",
+        "kactors.operators.marked_tests.protocol",
         "kopf",
         "kubernetes_asyncio.client",
     ):
@@ -129,7 +129,7 @@ def test_a_failure_has_all_that_is_needed_to_understand_and_repeat_it(run, start
     assert kept in again.stdout.str()
 
     other = start("--kactors-replay=0:7.7")
-    other.stdout.fnmatch_lines(["*the test has passed, but 1 of 1 faults never struck.*"])
+    other.stdout.fnmatch_lines(["INCONCLUSIVE: the run has passed, but * faults never struck*"])
 
     pytester.makepyfile(test_kept=kept)
     start("test_kept.py").assert_outcomes(failed=1)
@@ -202,7 +202,7 @@ def test_terminated(cluster):
         [
             "interrupted after: seed 0 fails with 1 fault; shrinking, run 1",
             "Again:  pytest test_it.py::test_terminated --kactors-replay=0",
-            "*KeyboardInterrupt: interrupted after: seed 0 fails*",
+            "*Interrupted: the results cover only what was done until then*",
         ]
     )
 
@@ -353,7 +353,7 @@ def test_a_test_that_tested_nothing_is_inconclusive_and_an_untested_part_is_a_wa
     result.assert_outcomes(passed=1, failed=1)
     assert result.ret == 3
     result.stdout.fnmatch_lines(
-        ["INCONCLUSIVE: the program under test never did anything", "*did you mean `web`?"]
+        ["INCONCLUSIVE: the program under test never did anything", "*did you mean `web`? *"]
     )
     assert "kactors_warning" in (pytester.path / "result.xml").read_text()
     run(UNTESTED, "--kactors-strict", "-k", "partly").assert_outcomes(failed=1)
@@ -456,3 +456,36 @@ def test_an_inner_run_unloads_no_module_of_a_library(run):
     result.assert_outcomes(passed=1)
     assert "tabnanny" in sys.modules
     assert "test_it" not in sys.modules
+
+
+@pytest.mark.slow
+def test_each_cause_is_reported_once_and_an_accepted_one_hides_no_other(run):
+    tests = """
+@pytest.mark.kactors(storm=None, seeds=4)
+def test_it(cluster):
+    assert cluster.seed not in (0, 1)
+    assert cluster.seed != 3
+"""
+    result = run(tests, "--kactors-keep-going")
+    result.assert_outcomes(failed=1)
+    result.stdout.fnmatch_lines(["Cause 1 of 2, in 2 runs:", "*assert 3 != 3", "Cause 2 of 2, *"])
+    first, second = re.findall(r"--kactors-accept (\S+)", result.stdout.str())
+
+    result = run(tests, "--kactors-accept", first)
+    result.stdout.fnmatch_lines(["seed 3 of 4, *", "  accepted: assert 0 not in *", "*1 failed*"])
+    run(tests, "--kactors-accept", first, "--kactors-accept", second).assert_outcomes(passed=1)
+
+
+@pytest.mark.slow
+@pytest.mark.reports("test-called")
+def test_an_accepted_failure_of_the_setup_is_no_pass(run):
+    tests = """
+@pytest.fixture
+def broken():
+    raise OSError
+
+@pytest.mark.kactors(storm=None, seeds=1)
+def test_it(broken):
+    pass
+"""
+    assert run(tests, "--kactors-accept=test-failed").ret == 3

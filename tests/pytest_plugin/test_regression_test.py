@@ -2,7 +2,7 @@
 
 import pytest
 
-from kactors.pytest_plugin.regression_test import FaultsOfPart, regression_test
+from kactors.operators.marked_tests.regression_test import FaultsOfPart, regression_test
 from kactors.scenario import Topology
 from kactors.scenario.oracles import ORACLES
 

@@ -21,6 +21,7 @@ def test_ledger(monkeypatch, tmp_path):
     {before}
     sweep(partial(ledger.setup, {bug!r}), ledger.workload, ledger.check, second_faults=False)
 """
+EARLIER = "sweep(partial(ledger.setup, ''), lambda: ledger.ask('list'), second_faults=False)"
 
 
 def run(folder, module, *words):
@@ -35,9 +36,7 @@ def run(folder, module, *words):
 
 
 def test_a_failure_has_no_frame_of_kactors_and_both_commands_repeat_its_own_sweep(tmp_path):
-    (tmp_path / "test_it.py").write_text(
-        TEST.format(bug="early answer", before="sweep(lambda _: None, lambda: None)")
-    )
+    (tmp_path / "test_it.py").write_text(TEST.format(bug="early answer", before=EARLIER))
 
     output = run(tmp_path, "pytest", "-q", "--kactors-fault=kill").stdout
 

@@ -2,5 +2,5 @@
 
 `cluster` is what a test gets, `schedule` chooses the faults of each seed, `seed_search` runs the
 seeds and shrinks a failure, and `settling` decides when the programs are done. Nothing here imports
-pytest; `kactors.pytest_plugin` is the front.
+pytest; `kactors.operators.marked_tests` is the front.
 """

@@ -19,6 +19,7 @@ from kactors.client.resources import GroupVersionResource
 from kactors.client.rest import Client
 from kactors.cluster.clients import user_of
 from kactors.errors import KactorsError
+from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage
 from kactors.faults.fault import Fault
 from kactors.faults.injector import Injector
@@ -372,9 +373,8 @@ class Cluster:
         # No random faults were asked for, and the test's own are checked by `RunFaults.check`.
         untested = {key: text for key, text in coverage.untested.items() if key != "storm"}
         if storm is not None and not coverage.faults_started:
-            untested["storm"] = (
-                "no fault was injected, because the test ran no program or controller"
-            )
+            text = "no fault was injected, because the test ran no program or controller"
+            untested["storm"] = Notice("fault-never-started", text, fault="storm")
         return attrs.evolve(coverage, faults_listed=0, untested=untested)
 
     # -- what a test looks at ----------------------------------------------------------------
@@ -473,14 +473,14 @@ class Cluster:
     def _raise_assertions(self) -> None:
         __tracebackhide__ = True
         if failed := self._environment.world.simulation.unhandled.assertions():
-            raise AssertionError("\n".join(map(str, failed)))
+            raise AssertionError(failed[0].notice.reworded("\n".join(map(str, failed))))
 
     def _raise_violation(self) -> None:
         __tracebackhide__ = True
         if self._environment.violations:
             self._has_objected, first = True, self._environment.violations[0]
             logs = (line for tail in first.logs for line in tail.text_lines())
-            raise Violated("\n".join((first.text, *logs)))
+            raise Violated(first.finding.reworded("\n".join((first.text, *logs))))
 
     def _begin_part(self) -> float:
         """Arm the faults of this part of the test, unless done; return the time when they end."""

@@ -29,6 +29,7 @@ from kactors.api.objects import Object
 from kactors.api.redaction import Redactor
 from kactors.cluster.topology import Topology
 from kactors.errors import KactorsError, UntestedWarning
+from kactors.evidence.notice import Notice
 from kactors.operators.manifests import read_manifests
 from kactors.operators.scripted.cluster import NotSettled, words_in
 from kactors.operators.scripted.options import CONTROLLER, Options
@@ -215,12 +216,14 @@ def live_cluster(options: Options, folder: Path) -> Generator[LiveCluster]:
     """
     if options.oracles or options.seeds not in (None, 1) or options.storm not in (None, CONTROLLER):
         text = "live=True ignores `seeds`, `oracles` and the faults of `storm`"
-        warnings.warn(text, UntestedWarning, stacklevel=1)
+        warnings.warn(Notice("ignored-input", text, input="marker"), UntestedWarning, stacklevel=1)
     topology = options.cluster
     plain = Topology.of(topology.masters, topology.nodes, kubernetes=topology.kubernetes)
     if options.topology not in (None, plain):
         text = "live=True ignores all of `topology` but the numbers of hosts and the release"
-        warnings.warn(text, UntestedWarning, stacklevel=1)
+        warnings.warn(
+            Notice("ignored-input", text, input="topology"), UntestedWarning, stacklevel=1
+        )
     with tempfile.TemporaryDirectory(prefix="kactors-test-") as name:
         data, log = Path(name, "data"), Path(name, "log")
         command = [sys.executable, "-m", "kactors.cli.main", "up", "--json", "--data", str(data),

@@ -4,6 +4,7 @@ from typing import Any
 
 import attrs
 
+from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage
 from kactors.operators.scripted.schedule import Aim, FaultsOfPart, Place, Replay
 
@@ -24,6 +25,7 @@ class Facts:
         first_fault: the first fault, with the writes before and after it.
         aim: the steps of the programs in a run without faults, at which faults are aimed.
         coverage: what the run has tested.
+        took_effect: whether any fault has affected anything.
     """
 
     faults: dict[Place, str] = attrs.field(factory=dict)
@@ -37,6 +39,7 @@ class Facts:
     failed_calls: tuple[str, ...] = ()
     first_fault: str = ""
     coverage: Coverage = attrs.field(factory=Coverage)
+    took_effect: bool = False
 
 
 @attrs.frozen
@@ -50,7 +53,8 @@ class Run:
         ended: True if the test was skipped, so that no other seed need be tried.
         modules: the modules of installed packages that it has imported.
         private: the modules that each process of a program has imported for itself.
-        message: the first line of the failure; empty if it did not fail.
+        finding: the failure with its first line; None if it did not fail.
+        accepted: the findings that are known, and so do not count as a failure.
     """
 
     replay: Replay
@@ -60,7 +64,8 @@ class Run:
     facts: Facts
     modules: tuple[str, ...] = ()
     private: tuple[str, ...] = ()
-    message: str = ""
+    finding: Notice | None = None
+    accepted: tuple[Notice, ...] = ()
 
     @property
     def schedule(self) -> Replay:
@@ -69,5 +74,5 @@ class Run:
 
     @property
     def violation(self) -> str | None:
-        """The signature of the failure, if it failed."""
-        return self.signature or None
+        """What a smaller run must have in common with this one, if it failed."""
+        return None if self.finding is None else f"{self.signature} {self.finding.id}"

@@ -15,13 +15,15 @@ from typing import Final, Protocol
 import attrs
 
 from kactors.errors import KactorsError
-from kactors.evidence.verdict import Coverage
+from kactors.evidence.verdict import Coverage, Evidence, fault_took_effect
 from kactors.forks.forked_process import Copy, Death, in_copy
 from kactors.operators.scripted.records import Run
 from kactors.operators.scripted.schedule import Aim, Replay
 from kactors.preloading import import_all
 from kactors.search import Subject, items_of, shrink_schedule
+from kactors.search.overruns import in_time
 from kactors.search.runner import Job, Runner
+from kactors.testing.sweeps.causes import Causes
 
 _SHRINKING_RUNS_MAX: Final = 60
 #: Lives of programs in one run that find their modules imported.
@@ -43,14 +45,19 @@ class SearchResult:
     """The result of all seeds.
 
     Attributes:
-        run: the smallest run that fails; if all held, the last one, with the coverage of all.
-        repeated: the failing run once more, with its HTML report.
-        shrinking_runs: the number of runs that it took to make the failure small.
+        run: the run whose reports stand for the test unless it fails: a skipped one, or the last.
+        causes: those of the failures, each with its smallest run.
+        lost: the number of runs that a limit has ended, and that may be endless.
+        repeated: by the id of each new cause, its run once more, with the HTML report.
+        shrinking_runs: by the same ids, the number of runs that it took to make the failure small.
     """
 
     run: Run
-    repeated: Run | None = None
-    shrinking_runs: int = 0
+    causes: Causes[Run]
+    coverage: Coverage
+    lost: int = 0
+    repeated: dict[str, Run] = attrs.field(factory=dict)
+    shrinking_runs: dict[str, int] = attrs.field(factory=dict)
 
 
 @attrs.define
@@ -61,8 +68,8 @@ class SeedSearch:
         runner: has the time limit; the first seed is begun in any case.
         cores: reserves the cores for concurrent runs, and gives their number.
         say: called with the progress, in the process that makes it.
-        on_news: called in this process with the progress, and with each failure that is smaller
-            than the one before. These are what is known if the search is interrupted.
+        on_news: called in this process with the progress.
+        causes: the failures that this process has heard of, in case the search gets no result.
         faults: the names of the only kinds of faults to inject; empty for all.
         open_ended: only the time is meant to end the search, so no seed is missed.
     """
@@ -71,7 +78,8 @@ class SeedSearch:
     runner: Runner
     cores: Callable[[], AbstractContextManager[int]]
     say: Callable[[str], None]
-    on_news: Callable[[Run | str], None]
+    on_news: Callable[[str], None]
+    causes: Causes[Run]
     aim: Aim = attrs.Factory(Aim)
     faults: tuple[str, ...] = ()
     open_ended: bool = False
@@ -92,10 +100,22 @@ class SeedSearch:
         run = self.run(Replay(seed, ()))
         self.runner.grace_s += _SLOWER * (self.runner.wall_s - began_s)
         self.aim = run.facts.aim
+        self._add(run)
         return run
 
+    def _add(self, run: Run) -> None:
+        for finding in (*run.accepted, run.finding):
+            if finding is not None:
+                self.causes.add(finding, run, len(run.facts.faults))
+
+    def _hear(self, news: Run | str) -> None:
+        if isinstance(news, Run):
+            self._add(news)
+        else:
+            self.on_news(news)
+
     def search(self, seeds: Sequence[int], faultless: Run) -> SearchResult:
-        """Find the first of some seeds that fails, and shrink its faults.
+        """Run seeds until a failure ends the search, and shrink a run of each new cause.
 
         This happens in a copy of the process, so that the patches for programs are installed once
         for all runs, but not in the test framework's own process.
@@ -109,14 +129,14 @@ class SeedSearch:
         outgoing.close()
         try:
             while copy.pipe not in wait([incoming, copy.pipe]) or incoming.poll():
-                self.on_news(incoming.recv())
+                self._hear(incoming.recv())
         except EOFError:  # the search is over
             pass
         except KeyboardInterrupt:
             copy.kill()
             with suppress(Exception):  # the last message may have been cut off anywhere
                 while incoming.poll():
-                    self.on_news(incoming.recv())
+                    self._hear(incoming.recv())
             raise
         finally:
             incoming.close()
@@ -137,18 +157,42 @@ class SeedSearch:
             news.send(text)
             self.say(text)
 
-        failure = self._first_failure(seeds, faultless, say)
-        if not failure.signature:
-            return SearchResult(failure)
-        news.send(failure)
-        smallest, tries = self._shrink(failure, news, say)
-        say(f"seed {failure.replay.seed} fails; its report is written")
-        return SearchResult(smallest, self.run(smallest.replay, with_report=True), tries)
+        runs, runner = self._run_seeds(seeds, news, say), self.runner
+        for run in runs:
+            self._add(run)
+        last = runs[-1] if runs else faultless
+        shown = faultless if last.accepted else last
+        result = SearchResult(shown, self.causes, self.coverage(runs), len(runner.cut_off))
+        for cause in self.causes.new:
+            cause.run, result.shrinking_runs[cause.finding.id] = self._shrink(cause.run, news, say)
+            say(f"seed {cause.run.replay.seed} fails; its report is written")
+            with in_time(runner, "the report of a failure"):
+                result.repeated[cause.finding.id] = self.run(cause.run.replay, with_report=True)
+        return result
 
-    def _first_failure(
-        self, seeds: Sequence[int], faultless: Run, say: Callable[[str], None]
-    ) -> Run:
-        """Return the first run in the order of the seeds that fails or is skipped, or the last."""
+    def coverage(self, runs: Sequence[Run]) -> Coverage:
+        """Return what the runs of the seeds have tested, with the evidence that a pass needs."""
+        runner = self.runner
+        coverage = reduce(
+            Coverage.combined, [run.facts.coverage for run in runs] or [Coverage(runs=0)]
+        )
+        limits = (*coverage.limits, *runner.unfinished(len(runs)), *runner.missing())
+        coverage = attrs.evolve(coverage, limits=limits)
+        if self.faults:
+            lack = "none of the selected faults has started"
+            coverage = coverage.requiring(
+                Evidence("fault-started", lack, coverage.faults_started > 0)
+            )
+        # The random faults of a seed may well miss, which is fine if only that seed was asked for.
+        if coverage.faults_listed and runner.wanted != 1:
+            took_effect = any(run.facts.took_effect for run in runs)
+            coverage = coverage.requiring(fault_took_effect(observed=took_effect))
+        return coverage
+
+    def _run_seeds(
+        self, seeds: Sequence[int], news: Connection, say: Callable[[str], None]
+    ) -> list[Run]:
+        """Return the runs in the order of the seeds, up to the first that ends the search."""
         runner, runs = self.runner, dict[int, Run]()
         runner.wanted = None if self.open_ended else len(seeds)
         final: list[int] = []  # the numbers of the runs after which no further one is needed
@@ -156,7 +200,10 @@ class SeedSearch:
         def finish(number: int, result: Run | Death) -> None:
             run = runs[number] = _alive(result, Replay(seeds[number]))
             say(f"{len(runs)}{f' of {runner.wanted}' if runner.wanted else ''} seeds")
-            final.extend([number] * bool(run.signature or run.ended))
+            if run.signature:
+                news.send(run)
+            if run.ended or (run.signature and not self.causes.keep_going):
+                final.append(number)
 
         def jobs() -> Iterator[Job]:
             for number, seed in enumerate(seeds):
@@ -174,18 +221,7 @@ class SeedSearch:
             for _ in finished:
                 if final and runs.keys() >= set(range(min(final))):  # else an earlier may fail
                     break
-        run = runs[min(final, default=max(runs))] if runs else faultless
-        if run.signature:
-            return run
-        coverages = [runs[number].facts.coverage for number in sorted(runs)] or [Coverage(runs=0)]
-        coverage = reduce(Coverage.combined, coverages)
-        limits = (*coverage.limits, *(() if final else runner.unfinished(len(runs))))
-        coverage = attrs.evolve(coverage, limits=limits)
-        if cut_off := runner.cut_off + runner.skipped:
-            coverage = attrs.evolve(coverage, idle=cut_off[0])
-        elif self.faults and not coverage.faults_started:
-            coverage = attrs.evolve(coverage, idle="none of the selected faults has started")
-        return attrs.evolve(run, facts=attrs.evolve(run.facts, coverage=coverage))
+        return [runs[number] for number in sorted(runs) if not final or number <= min(final)]
 
     def _shrink(self, failed: Run, news: Connection, say: Callable[[str], None]) -> tuple[Run, int]:
         """Remove the faults that the failure does not need; return the last run and a count."""
@@ -198,13 +234,13 @@ class SeedSearch:
             faults = f"{count} fault{'' if count == 1 else 's'}"
             say(f"seed {replay.seed} fails with {faults}; shrinking, run {tries}")
             run = self.run(replay)
-            if run.signature == failed.signature:
+            if run.violation == failed.violation:
                 best = run
                 news.send(run)
             return run
 
         with self.runner.searching():
-            if (whole := again(failed.schedule)).signature == failed.signature:
+            if (whole := again(failed.schedule)).violation == failed.violation:
                 subject, is_late = _ShrunkTest(again), self.runner.is_late
                 shrink_schedule(subject, whole, runs=_SHRINKING_RUNS_MAX, is_late=is_late)
         return best, tries

@@ -18,6 +18,7 @@ from kactors.actors.errors import (
     UnreadableError,
 )
 from kactors.errors import UntestedWarning
+from kactors.evidence.notice import Notice
 from kactors.faults import At, Partition
 from kactors.faults.injector import Injector
 from kactors.testing.actors.settings import simulation_settings
@@ -99,7 +100,8 @@ class WorldMachine(RuleBasedStateMachine):
                 # Rules accept None, so the test would pass in vain.
                 if mistake := self._mistake_in(error, actor.target.host):
                     text = f"a request tests nothing: {mistake}"
-                    warnings.warn(text, UntestedWarning, stacklevel=1)
+                    warning = Notice("request-tests-nothing", text, target=actor.target)
+                    warnings.warn(warning, UntestedWarning, stacklevel=1)
                 return None
 
         answer = self.world.call(self.client, ask)

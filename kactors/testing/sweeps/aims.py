@@ -68,6 +68,14 @@ class Aim(NamedTuple):
         """Return whether an event is the point."""
         return self[2:] == (event.kind, event.host, event.peer, event.number)
 
+    def cause_at(self, point: Event) -> dict[str, str]:
+        """Return the fields that tell two causes of one failed assertion apart."""
+        target = f"{self.host}-to-{self.peer}" if self.fault in OF_LINKS else self.victim
+        # In executables and libraries, all that is known is with whom the victim was working.
+        partner = self.peer if self.victim == self.host else self.host
+        place = point.functions or f"with-{partner or 'disk'}"
+        return {"fault": self.class_name, "target": target, "place": place}
+
     def faults(self, stall: float) -> Iterator[Fault]:
         """Yield the faults of a plan that make it up."""
         start = When(Point(self.kind, self.host, self.peer or "*"), self.number)

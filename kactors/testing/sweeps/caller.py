@@ -3,35 +3,52 @@
 from __future__ import annotations
 
 import warnings
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import attrs
 
 from kactors.errors import KactorsError, UntestedWarning
+from kactors.evidence.acceptance import Acceptance
+from kactors.evidence.notice import Notice, short_digest
+from kactors.evidence.verdict import Coverage, Evidence, Judgement, accept_line, judge
 from kactors.runtime.frames import is_users
 from kactors.safe_output import shell_command
 from kactors.search.display import Display
-from kactors.search.pytest_runs import NEVER_STRUCK, Token, TokenSource, save_files
+from kactors.search.pytest_runs import Token, TokenSource, save_files
 from kactors.search.replay_file import source_text
 from kactors.search_options import RUNNING_TEST
+from kactors.testing.sweeps.calls import origin_of
+from kactors.testing.sweeps.causes import Causes
 
 if TYPE_CHECKING:
     from kactors.search.runner import Runner
     from kactors.testing.sweeps.report import Report
 
 
-def never_struck() -> KactorsError:
-    """Return the error for a replay that has passed without some of its faults or delays."""
-    return KactorsError(
-        f"the run has passed, but some of its {NEVER_STRUCK}, because the code has changed or the "
-        "run is of another test: run the test without the replay"
+class Inconclusive(KactorsError):
+    """No run of a test has failed, but something that a pass needs is missing."""
+
+    def __init__(self, judgement: Judgement) -> None:
+        super().__init__("\n".join((judgement.headline, *judgement.warning_lines())))
+        self.judgement = judgement
+
+
+def replay_evidence(*, has_struck: bool) -> Evidence:
+    """Return what a replay needs in order to show that its failure is gone."""
+    lack = (
+        "the run has passed, but some of its faults never struck, because the code has changed or "
+        "the run is of another test: run the test without the replay"
     )
+    return Evidence("run-repeated", lack, has_struck)
 
 
 def with_note(error: BaseException, note: str) -> BaseException:
     """Return a test's own error with a note, and without the frames of the simulation."""
+    if isinstance(error, SystemExit):  # which would end a script in silence, perhaps with status 0
+        text = f"the test has exited, with {origin_of(error)}"
+        error = AssertionError(text).with_traceback(error.__traceback__)
     error.add_note(f"\n{note}")
     first = error.__traceback__
     while first is not None and not is_users(first.tb_frame):
@@ -51,12 +68,17 @@ class Caller:
 
     Attributes:
         test: the node ID of the test; empty for a script.
+        scope: the fields that name the test in the ids of its findings and warnings.
         runs, seed, max_time_s, faults, jobs, replays: see `kactors.search_options`.
         replay: the text of a `Token`, if only that run is wanted.
         sweeps: the number of those that it has begun.
+        awaits_replay: whether all of them were left out, because the replay is of a later one.
+        on_verdict: called with the findings of each search.
+        on_interrupt: called if a failure is raised in the place of `KeyboardInterrupt`.
     """
 
     test: str = ""
+    scope: dict[str, str] = attrs.field(factory=dict)
     runs: int | None = None
     seed: int = 0
     max_time_s: float | None = None
@@ -65,7 +87,12 @@ class Caller:
     replays: Path = Path(".kactors")
     replay: str | None = None
     display: Display = attrs.field(factory=Display)
+    acceptance: Acceptance = attrs.field(factory=Acceptance)
+    keep_going: bool = False
     sweeps: int = 0
+    awaits_replay: bool = False
+    on_verdict: Callable[[Judgement], object] = lambda _: None
+    on_interrupt: Callable[[], object] = lambda: None
 
     @staticmethod
     def current() -> Caller:
@@ -73,33 +100,73 @@ class Caller:
         caller: Caller = RUNNING_TEST.get(Caller)()
         return caller
 
-    def passed(self, coverage: str, untested: Iterable[str]) -> None:
-        """Show what a search without a failure has tested, and warn of the rest."""
-        if coverage:
-            self.display.say(coverage)
-        for text in untested:
-            warnings.warn(text, UntestedWarning, stacklevel=4)
+    def causes(self) -> Causes[Any]:
+        """Return an empty collection for the failures of a search."""
+        return Causes(self.acceptance, self.keep_going)
 
-    def conclude(self, runner: Runner, coverage: str, untested: Iterable[str]) -> None:
-        """Do the same as `passed` after a search, and raise if that has not come to its end.
+    def scoped(self, notice: Notice) -> Notice:
+        """Return a finding or a warning with an id that names this test."""
+        return notice.within(**self.scope)
+
+    def judge(
+        self,
+        coverage: Coverage,
+        findings: Iterable[Notice] = (),
+        *,
+        interrupted: bool = False,
+        lost: int = 0,
+        strict: bool = False,
+    ) -> Judgement:
+        """Return the verdict of a search, whose findings are `scoped`."""
+        return judge(
+            {"/".join(self.scope.values()): attrs.evolve(coverage, untested={}, limits=())},
+            findings=findings,
+            warnings=map(self.scoped, coverage.warnings),
+            acceptance=self.acceptance,
+            interrupted=interrupted,
+            lost=lost,
+            strict=strict,
+            reports_unused=False,
+        )
+
+    def conclude(
+        self, runner: Runner, summary: str, coverage: Coverage, findings: Iterable[Notice] = ()
+    ) -> Judgement:
+        """Show what a search has tested, and return its verdict if that is held or violated.
 
         Raises:
-            KeyboardInterrupt: it was interrupted.
-            KactorsError: a run has no result, because it has died or seems to be endless.
+            KeyboardInterrupt: it was interrupted before it had found a failure.
+            Inconclusive: evidence is missing, or a run has died or seems to be endless.
         """
         __tracebackhide__ = True
-        self.passed(coverage, (*untested, *runner.skipped))
+        coverage = attrs.evolve(coverage, limits=(*coverage.limits, *runner.missing()))
+        lost = len(runner.lost) + len(runner.cut_off)
+        judgement = self.judge(coverage, findings, interrupted=runner.interrupted, lost=lost)
+        if self.keep_going or not judgement.findings:
+            self.display.say(summary)
+        if judgement.verdict == "inconclusive":
+            raise KeyboardInterrupt(summary) if runner.interrupted else Inconclusive(judgement)
+        if judgement.verdict == "held":
+            # As Python's warnings, which tests can filter or expect. The plugin judges the rest.
+            for warning in coverage.warnings:
+                warnings.warn(warning, UntestedWarning, stacklevel=3)
+        self.on_verdict(attrs.evolve(judgement, warnings=()))
         if runner.interrupted:
-            raise KeyboardInterrupt(coverage)
-        if not runner.complete:
-            raise KactorsError(f"the test is inconclusive: {'; '.join(runner.missing())}")
+            self.on_interrupt()
+        return judgement
+
+    def finish(self) -> None:
+        """Raise `Inconclusive` if the test has ended without the sweep that was to be replayed."""
+        __tracebackhide__ = True
+        if self.awaits_replay:
+            raise Inconclusive(self.judge(Coverage(evidence=(replay_evidence(has_struck=False),))))
 
     def annotated(
-        self, error: BaseException, name: str, token: Token, report: Report
+        self, error: BaseException, name: str, token: Token, report: Report, heading: str = ""
     ) -> BaseException:
         """Return a test's own error, with its report as a note."""
         files = self.save(name, token, report)
-        return with_note(error, f"{report.text(with_message=False)}\n\n{files}")
+        return with_note(error, f"{heading}{report.text(with_message=False)}\n\n{files}")
 
     def save(self, name: str, token: Token, report: Report) -> str:
         """Write the files of a failure; return lines that name them, and the way to repeat it.
@@ -107,10 +174,23 @@ class Caller:
         Args:
             name: names the files if there is no test.
         """
-        text, replay = report.text(), ""
-        again = f'pass replay="{token}"'
-        if self.test:
-            replay = source_text(TokenSource(self.test), token, report.failure.origin, text)
-            again = shell_command("pytest", self.test, f"--kactors-replay={token}")
-        files = save_files(self.replays, self.test or name, replay, report.page())
-        return "\n".join((*files, f"Again:  {again}"))
+        if not self.test:
+            files = save_files(self.replays, name, "", report.page())
+            return "\n".join((*files, f'Again:  pass replay="{token}"'))
+        finding = self.scoped(report.failure.finding)
+        replay = source_text(TokenSource(self.test), token, report.failure.origin, report.text())
+        return self.save_cause(finding, token, replay, report.page(self.accept_line(finding)))
+
+    def save_cause(self, finding: Notice, token: object, replay: str, page: str) -> str:
+        """Do the same as `save` under pytest, with the contents of the replay file and the page."""
+        name = f"{self.test}-{short_digest(finding.id)}" if self.keep_going else self.test
+        files = save_files(self.replays, name, replay, page)
+        return "\n".join((*files, f"Again:  {self.command(token)}", self.accept_line(finding)))
+
+    def command(self, token: object) -> str:
+        """Return the shell command that repeats a run."""
+        return shell_command("pytest", self.test, f"--kactors-replay={token}")
+
+    def accept_line(self, finding: Notice) -> str:
+        """Return the line with the id of a finding; empty for a script, which has no options."""
+        return accept_line(finding, "--kactors-accept") if self.test else ""

@@ -14,12 +14,17 @@ from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, Self, cast
+from unittest import SkipTest
 
 from kactors.errors import KactorsError, UntestedWarning
+from kactors.evidence.notice import Notice, as_warning
 from kactors.runtime.clock import NANOSECONDS
+from kactors.runtime.frames import awaiting, is_users
 from kactors.runtime.sim.unhandled import assertion_in
 from kactors.search.user_code import users_line
+from kactors.testing.sweeps.causes import finding_of
 from kactors.testing.sweeps.report import Failure
+from kactors.testing.sweeps.timeline import functions_of
 
 if TYPE_CHECKING:
     from kactors.actors import System, World
@@ -81,7 +86,8 @@ class Call:
 
             async def run(_: System, function: Callable[..., Any]) -> None:
                 with self._recorded():
-                    self.result = await function(**arguments)
+                    self.result = function(**arguments)  # which shows where it waits
+                    self.result = await self.result
 
             run.__qualname__ = f"the {part}"  # which names its task
             # The function is an argument, so that the host finds out whether it needs asyncio.
@@ -119,10 +125,12 @@ class Call:
             if hidden := sum(list(counts.values())[_WAITS_SHOWN:]):
                 lines[_WAITS_SHOWN:] = [f"and {hidden} more"]
             waits = "".join(f"\n    {line}" for line in lines)
-            raise Unfinished(
+            text = (
                 f"the {self._part} has not ended within its `timeout` of {self._timeout:g} s of "
                 f"virtual time. These tasks wait:{waits}"
             )
+            function = functions_of(filter(is_users, awaiting(self.result)))
+            raise Unfinished(Notice("test-unfinished", text, part=self._part, function=function))
 
     def _call(self, function: Callable[[], Any]) -> None:
         with self._recorded():
@@ -152,8 +160,8 @@ class Call:
 
 def run_to_end(
     world: World, test: Callable[[], object]
-) -> tuple[BaseException | None, tuple[str, ...]]:
-    """Call a test and end its world; return the error, and sentences about what was not tested."""
+) -> tuple[BaseException | None, tuple[Notice, ...]]:
+    """Call a test and end its world; return the error, and warnings about what was not tested."""
     failure = None
     with warnings.catch_warnings(record=True) as caught:
         warnings.simplefilter("always", UntestedWarning)
@@ -164,17 +172,22 @@ def run_to_end(
             if not _is_of_test(error):
                 raise
             failure = error
-    untested = [str(entry.message) for entry in caught if entry.category is UntestedWarning]
+    untested: list[str] = []
     for entry in caught:
-        if entry.category is not UntestedWarning:
+        if type(entry.message) is UntestedWarning:
+            untested += entry.message.args
+        else:
             warnings.warn_explicit(entry.message, entry.category, entry.filename, entry.lineno)
-    return failure, (*untested, *world.simulation.limits_met)
+    return failure, tuple(map(as_warning, (*untested, *world.simulation.limits_met)))
 
 
 def is_skip(error: BaseException | None) -> bool:
     """Return whether an exception ends a test without a verdict, as that of `pytest.skip` does."""
-    # By name, because a program may have its own copy of pytest.
-    return type(error).__name__ in {"Skipped", "XFailed", "SkipTest"}
+    # A program may have its own copy of pytest, whose module only the class itself leads to.
+    module = getattr(type(error).__init__, "__globals__", {})
+    if module.get("__name__") == "_pytest.outcomes":
+        return isinstance(error, module["skip"].Exception | module["xfail"].Exception)
+    return isinstance(error, SkipTest)
 
 
 def _is_of_test(error: BaseException) -> bool:
@@ -192,7 +205,8 @@ def failure_of(part: str, error: BaseException, events: Sequence[Event], world: 
     """Return the description of an error that has ended a run."""
     programs = programs_of(world)
     logs = {f"{program.name} on {program.host.name}": program.output for program in programs}
-    return Failure(f"the {part} failed", origin_of(error), _message_of(error), events, logs)
+    what = f"the {part} failed"
+    return Failure(what, origin_of(error), _message_of(error), events, logs, finding_of(error))
 
 
 def origin_of(error: BaseException) -> str:

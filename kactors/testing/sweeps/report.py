@@ -16,6 +16,7 @@ from kactors.safe_output import printable
 from kactors.testing.sweeps.timeline import Event
 
 if TYPE_CHECKING:
+    from kactors.evidence.notice import Notice
     from kactors.testing.sweeps.aims import Aim
 
 _BEFORE, _AFTER = 5, 6
@@ -48,8 +49,9 @@ class Failure:
 
     Attributes:
         what: a clause, such as "the check failed".
-        origin: the class of the error with its line, which tells failures apart.
+        origin: the class of the error with its line.
         logs: the output of each program.
+        finding: its cause, without the name of the test.
     """
 
     what: str
@@ -57,6 +59,7 @@ class Failure:
     message: str
     events: Sequence[Event]
     logs: Mapping[str, str]
+    finding: Notice
 
 
 @attrs.frozen
@@ -102,7 +105,7 @@ class Report:
             else:
                 yield "...", "", ""
 
-    def page(self) -> str:
+    def page(self, accept_line: str = "") -> str:
         """Return an HTML page, in which each host has a column."""
         failure, events = self.failure, self.failure.events
         hosts = list(dict.fromkeys(event.host for event in events))
@@ -117,6 +120,7 @@ class Report:
         )
         body = f"""<h1>{_html(failure.what.capitalize())}</h1>
 <p>{_html(self.headline)}.</p><pre>{_html(failure.message)}</pre>
+<p>{_html(accept_line)}</p>
 <h2>Timeline</h2><p>These are {part}, in virtual time.{link}</p>
 <table><tr><th>Time</th>{"".join(f"<th>{_html(host)}</th>" for host in hosts)}</tr>
 {"".join(self._row(index, hosts) for index in shown)}</table>

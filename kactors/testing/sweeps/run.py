@@ -9,12 +9,15 @@ from typing import TYPE_CHECKING, Any, Final
 import attrs
 
 from kactors.actors import World
+from kactors.errors import KactorsError
+from kactors.evidence.notice import Notice
 from kactors.faults import FaultPlan
 from kactors.faults.points import Operation, Points
 from kactors.programs.errors import ProgramError
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.random import derive_seed
 from kactors.runtime.sim.unhandled import assertion_in
+from kactors.runtime.statements import exception_fields
 from kactors.search.pytest_runs import Token
 from kactors.storage.sim_disk import SimDisk
 from kactors.testing.sweeps.calls import (
@@ -27,6 +30,7 @@ from kactors.testing.sweeps.calls import (
     run_to_end,
     wanted_parameters,
 )
+from kactors.testing.sweeps.report import report_of
 from kactors.testing.sweeps.timeline import Event, Timeline
 
 if TYPE_CHECKING:
@@ -80,6 +84,8 @@ class Test:
             world.run_for(_START_S)
         except BaseException as error:
             world.__exit__(type(error), error)
+            if isinstance(error, SystemExit):
+                raise KactorsError(f"the setup has exited, with {origin_of(error)}") from error
             raise
         return world
 
@@ -95,9 +101,9 @@ class Outcome:
     """
 
     failure: Failure | None = None
-    gave_up: str = ""
+    gave_up: Notice | None = None
     missed: bool = False
-    warnings: tuple[str, ...] = ()
+    warnings: tuple[Notice, ...] = ()
     events: tuple[Event, ...] = ()
 
 
@@ -118,7 +124,7 @@ class Run:
         self._struck_at = 0.0
         self._failed_starts: dict[Lives, list[float]] = {}
         self._errors: dict[str, BaseException | None] = {}
-        self._gave_up = ""
+        self._gave_up: Notice | None = None
         self._checked_from: int | None = None
 
     def outcome(self) -> Outcome:
@@ -131,14 +137,28 @@ class Run:
         self.error, untested = run_to_end(self._world, self._run)
         error, events, failure = self.error, tuple(self._timeline.events), None
         if error is not None and is_skip(error):
-            self._gave_up = origin_of(error)
+            self._gave_up = _giving_up(error)
         elif error is not None:
             part = next((part for part, raised in self._errors.items() if raised is error), "test")
-            failure = failure_of(part, error, events, self._world)
+            failure = self._with_cause(failure_of(part, error, events, self._world))
         for host, reason in self._world.given_up:  # nobody sees the log of a fork
-            untested += (f"{host} went down, because its supervisor has given up:\n    {reason}",)
+            text = f"{host} went down, because its supervisor has given up:\n    {reason}"
+            untested += (Notice("supervisor-gave-up", text, host=host),)
         missed = len(self._struck) < len(self._aims)
         return Outcome(failure, self._gave_up, missed, untested, events[: self._checked_from])
+
+    def _with_cause(self, failure: Failure) -> Failure:
+        """Add the last fault to a failure's finding; the run without that fault has passed."""
+        fields = dict(failure.finding.fields)
+        if self._struck:
+            aim = self._struck[-1]
+            fields |= aim.cause_at(next(filter(aim.is_at, failure.events)))
+        if len(self._struck) > 1:  # any of many first faults may lead to the same recovery
+            fields["phase"] = "recovery"
+        if self._test.number > 1:
+            fields["sweep"] = f"sweep-{self._test.number}"
+        text = report_of(failure, self._struck, self._test.stall).headline
+        return attrs.evolve(failure, finding=Notice(failure.finding.code, text, **fields))
 
     def _inject(self) -> None:
         if not self._aims:
@@ -157,9 +177,10 @@ class Run:
             program.on_exit.append(partial(self._count_failed_start, program))
         workload = self._call("workload", test.workload, test.stall * len(self._aims))
         if not workload.is_done and self._aims and self._waits_for_the_dead():
-            self._gave_up = "no timeout: it seems to wait on a connection whose other side is gone"
-        elif workload.error and self._aims and assertion_in(workload.error) is None:
-            self._gave_up = origin_of(workload.error)
+            reason = "no timeout: it seems to wait on a connection whose other side is gone"
+            self._gave_up = Notice("workload-gave-up", reason, exception="none")
+        elif workload.error and self._aims and not _is_failure(workload.error):
+            self._gave_up = _giving_up(workload.error)
         else:
             workload.require_success()
         self._settle()
@@ -235,6 +256,16 @@ class Run:
             if self._has_faults() or (self._struck and self._is_recovering()):
                 calm_since = world.time
             calm_since = max(calm_since, self._struck_at)  # a reset is over before any look
+
+
+def _giving_up(error: BaseException) -> Notice:
+    """Return the warning about an error that has prevented the check; its text is the origin."""
+    return Notice("workload-gave-up", origin_of(error), **exception_fields(error))
+
+
+def _is_failure(error: BaseException) -> bool:
+    """Return whether an error of the workload fails the test even though there was a fault."""
+    return isinstance(error, SystemExit) or assertion_in(error) is not None
 
 
 def _is_false(result: Any) -> bool:

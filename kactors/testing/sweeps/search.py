@@ -1,10 +1,9 @@
-"""The search of a sweep: each single fault, and then second faults, until one run fails."""
+"""The search of a sweep: each single fault, and then second faults."""
 
 from __future__ import annotations
 
 import os
 import pickle
-import re
 import sys
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterator, Sequence
@@ -17,6 +16,8 @@ from typing import TYPE_CHECKING, Final, TypeVar
 import attrs
 
 from kactors.errors import KactorsError
+from kactors.evidence.notice import Notice
+from kactors.evidence.verdict import Coverage, Evidence
 from kactors.forks.forked_process import Death
 from kactors.plain_text import counted, listed
 from kactors.search.runner import Group, Runner
@@ -28,6 +29,8 @@ from kactors.testing.sweeps.start import Start
 
 if TYPE_CHECKING:
     from kactors.actors import World
+    from kactors.testing.sweeps.caller import Caller
+    from kactors.testing.sweeps.causes import Causes
     from kactors.testing.sweeps.timeline import Event
 
 T = TypeVar("T")
@@ -60,7 +63,7 @@ class SweepResult:
     second_faults: int
     second_faults_tried: int
     unchecked: int
-    warnings: tuple[str, ...]
+    warnings: tuple[Notice, ...]
 
     def __str__(self) -> str:
         if not self.faults:
@@ -112,8 +115,7 @@ class Runs:
         aims, wants_recovery = task
         outcome = self.outcome(aims, world)
         recovery = recovery_of(outcome.events, aims[0], self.usual) if wants_recovery else ()
-        failure = outcome.failure and attrs.evolve(outcome.failure, events=(), logs={})
-        return attrs.evolve(outcome, failure=failure, events=tuple(recovery))
+        return attrs.evolve(outcome, events=tuple(recovery))
 
     def outcome(self, aims: tuple[Aim, ...], world: World) -> Outcome:
         """Make a run, and return its outcome with all events."""
@@ -156,33 +158,40 @@ class _Group(Group):
 class Sweep:
     """The trials of a test, and what is known of them.
 
-    Args:
-        calm: the outcome of the run without faults.
-        most: the largest number of runs.
-
     Attributes:
-        failed: the faults and the failure of the first run that has failed.
+        causes: those of its failures, each with the faults and the failure of one run.
     """
 
-    def __init__(
-        self, runs: Runs, runner: Runner, targets: Targets, calm: Outcome, most: int | None
-    ) -> None:
-        self.failed: tuple[tuple[Aim, ...], Failure] | None = None
-        self._runs, self._runner, self._targets, self._most = runs, runner, targets, most
-        self._points = [event for event in calm.events if event.kind]
-        runs.usual = frozenset(point.likeness for point in self._points)
-        self._singles = targets.trials(self._points)
+    def __init__(self, runs: Runs, runner: Runner, caller: Caller) -> None:
+        self.causes: Causes[tuple[tuple[Aim, ...], Failure]] = caller.causes()
+        self._runs, self._runner, self._caller, self._most = runs, runner, caller, caller.runs
+        self._targets = Targets((), (), (), ())
+        self._points: list[Event] = []
+        self._singles: list[Trial] = []
         self._seconds: list[Trial] = []
         self._recoveries: list[tuple[Trial, Sequence[Event]]] = []
         self._tried: set[tuple[Aim, ...]] = set()
         self._missed: list[Trial] = []
-        self._gave_up: dict[str, list[Trial]] = {}
-        self._warnings = {_gist_of(text): text for text in calm.warnings}
+        self._gave_up: dict[Notice, list[Trial]] = {}
+        self._warnings: dict[str, Notice] = {}
+        self._has_begun = False
 
-    def run(self, *, second_faults: bool) -> None:
-        """Run trials until one fails, all are done, or a limit is met."""
+    def run(self, targets: Targets, calm: Outcome, *, second_faults: bool) -> None:
+        """Run trials until a failure ends the search, all are done, or a limit is met.
+
+        Args:
+            calm: the outcome of the run without faults.
+        """
+        if calm.failure is not None:
+            self._add_failure((), calm.failure)
+            return
+        self._has_begun, self._targets = True, targets
+        self._points = [event for event in calm.events if event.kind]
+        self._runs.usual = frozenset(point.likeness for point in self._points)
+        self._singles = targets.trials(self._points)
+        self._warnings = {warning.id: warning for warning in calm.warnings}
         self._try(self._singles, "single faults", wants_recovery=second_faults)
-        if self.failed is None and self._runner.complete and not self._runner.out_of_time:
+        if not self.causes.ends_search and self._runner.complete and not self._runner.out_of_time:
             self._seconds = list(
                 in_turns(
                     self._targets.trials(points, first.aims) for first, points in self._recoveries
@@ -211,7 +220,7 @@ class Sweep:
 
         def add(result: tuple[int, Outcome]) -> bool:
             self._add(trials[result[0]], result[1])
-            return self.failed is not None
+            return self.causes.ends_search
 
         if tasks:
             runner.make_runs(
@@ -225,7 +234,7 @@ class Sweep:
 
     def _add(self, trial: Trial, outcome: Outcome) -> None:
         if outcome.failure is not None:
-            self.failed = trial.aims, outcome.failure
+            self._add_failure(trial.aims, outcome.failure)
         elif outcome.missed:
             self._missed.append(trial)
             return
@@ -234,8 +243,36 @@ class Sweep:
         elif outcome.events:
             self._recoveries.append((trial, outcome.events))
         self._tried.add(trial.aims)
-        for text in outcome.warnings:
-            self._warnings.setdefault(_gist_of(text), f"{text}\n    {self._example(trial)}")
+        for warning in outcome.warnings:
+            text = f"{warning}\n    {self._example(trial)}"
+            self._warnings.setdefault(warning.id, warning.reworded(text))
+
+    def _add_failure(self, aims: tuple[Aim, ...], failure: Failure) -> None:
+        finding = self._caller.scoped(failure.finding)
+        # A second fault that fails alone in the same way does not need the first one.
+        fields = {name: value for name, value in finding.fields.items() if name != "phase"}
+        if (alone := Notice(finding.code, finding, **fields)).id in self.causes.by_id:
+            finding = alone
+        self.causes.add(finding, (aims, failure), len(aims))
+
+    def coverage(self) -> Coverage:
+        """Return the warnings, and the evidence that a sweep needs in order to pass."""
+        result = self.result()
+        if not self._has_begun:
+            reason = "the run without faults has not passed"
+        elif not self._points:
+            reason = "no fault fits the workload: it has used neither the network nor a disk"
+        elif not self._singles:
+            reason = f"no fault fits the workload: allow more kinds, or other hosts than {CLIENT}"
+        else:
+            reason = f"the sweep {result}"
+        lack = f"no fault took effect; {reason}"
+        evidence = (
+            # Each fault that strikes prevents or delays the operation at its point.
+            Evidence("fault-took-effect", lack, bool(self._tried)),
+            check_evidence(was_made=result.unchecked < len(self._tried)),
+        )
+        return Coverage(limits=result.warnings, evidence=evidence)
 
     def result(self) -> SweepResult:
         """Return what was tested."""
@@ -251,34 +288,35 @@ class Sweep:
             warnings=(*self._untested(left), *self._warnings.values()),
         )
 
-    def _untested(self, left: list[Trial]) -> Iterator[str]:
+    def _untested(self, left: list[Trial]) -> Iterator[Notice]:
         aims = [trial.aims[0] for trial in self._singles]
         struck = {aim.victim for aim in aims} | {aim.peer for aim in aims if aim.fault in OF_LINKS}
-        if not self._points:
-            yield "no fault fits the workload: it has used neither the network nor a disk"
-        elif not aims:
-            yield f"no fault fits the workload: allow more kinds, or other hosts than {CLIENT}"
-        elif idle := [host for host in self._targets.victims if host not in struck]:
-            yield f"{listed(idle)} had no part in the workload that a fault fits, and so got none"
-        if late := {point.host for point in self._points}.difference(self._targets.hosts):
-            yield f"the points of {listed(sorted(late))} got no fault: add all hosts in the setup"
+        for host in self._targets.victims:
+            if aims and host not in struck:
+                text = f"{host} had no part in the workload that a fault fits, and so got none"
+                yield Notice("host-without-fault", text, host=host)
+        for host in sorted({point.host for point in self._points}.difference(self._targets.hosts)):
+            text = f"the points of {host} got no fault: add all hosts in the setup"
+            yield Notice("host-without-fault", text, host=host)
         missed = set(self._missed)
         if left := [trial for trial in left if trial not in missed]:
             new = Counter(trial.aims[0].victim for trial in left if not trial.round)
             hosts = listed(f"{count} of {host}" for host, count in new.most_common())
             which = "each repeats one that was tried at the same place in the code"
             which = f"some of them at places that had none ({hosts})" if new else which
-            yield (
+            yield Notice(
+                "runs-left",
                 f"{len(left):,} of {len(self._singles):,} faults were not tried; {which}. "
-                "Raise max_time, or shorten the workload"
+                "Raise max_time, or shorten the workload",
             )
         if self._missed:
-            yield (
+            yield Notice(
+                "run-not-repeated",
                 f"{len(self._missed):,} runs have not repeated the run without faults, so their "
-                "fault never came: `check_repeatable` finds the reason"
+                "fault never came: `check_repeatable` finds the reason",
             )
         for error, trials in self._gave_up.items():
-            yield (
+            yield error.reworded(
                 f"the workload gave up ({error}) in {len(trials):,} of the runs, so the check was "
                 f"not made: let it retry, or catch the error\n    {self._example(trials[0])}"
             )
@@ -288,6 +326,7 @@ class Sweep:
         return f"For example when {strike}; to replay it: {self._runs.test.token(trial.aims)}"
 
 
-def _gist_of(warning: str) -> str:
-    """Return what the warnings of different runs about the same thing have in common."""
-    return re.sub(r"\d+\.\d+", "", warning.partition("\n")[0])
+def check_evidence(*, was_made: bool) -> Evidence:
+    """Return the evidence that a run with a fault has got as far as its check."""
+    lack = "no run with a fault was checked, because the workload gave up"
+    return Evidence("check-made", lack, was_made)

@@ -15,26 +15,28 @@ import attrs
 
 from kactors.actors import World
 from kactors.errors import KactorsError
+from kactors.evidence.notice import Notice
+from kactors.evidence.verdict import Coverage
 from kactors.faults.checks import is_number
-from kactors.plain_text import listed
+from kactors.plain_text import counted, listed
 from kactors.programs.loops.loop import Handle
 from kactors.runtime.frames import awaiting, is_users
 from kactors.runtime.sim.timing import Purpose, TimingName, timing_named
-from kactors.search import Subject, items_of
+from kactors.search import Subject, items_of, shrink_schedule
+from kactors.search.overruns import in_time
 from kactors.search.pytest_runs import Token
 from kactors.search.runner import Runner
-from kactors.search.subject_hunt import shrink_in_time
-from kactors.testing.sweeps.caller import Caller, never_struck, with_note
+from kactors.testing.sweeps.caller import Caller, replay_evidence, with_note
 from kactors.testing.sweeps.calls import (
     CLIENT,
     GIVEN,
     Call,
     failure_of,
     is_skip,
-    origin_of,
     refuse_generator,
     run_to_end,
 )
+from kactors.testing.sweeps.causes import Cause, Causes, finding_of
 from kactors.testing.sweeps.delays import TICKS, Delays
 from kactors.testing.sweeps.report import Report
 from kactors.testing.sweeps.timeline import Timeline
@@ -62,7 +64,7 @@ class _Outcome:
 
     schedule: Token
     violation: BaseException | None
-    warnings: tuple[str, ...]
+    warnings: tuple[Notice, ...]
 
 
 @attrs.frozen
@@ -80,8 +82,8 @@ class _Test(Subject[Token, _Outcome]):
         return Token(seed + number)
 
     def signature(self, outcome: _Outcome) -> str | None:
-        """Return the class of the error, and its line."""
-        return None if outcome.violation is None else origin_of(outcome.violation)
+        """Return the id of the failure's cause."""
+        return None if outcome.violation is None else finding_of(outcome.violation).id
 
     def run(self, schedule: Token) -> _Outcome:
         """Run the test with only the decisions of a schedule."""
@@ -124,8 +126,6 @@ class _Test(Subject[Token, _Outcome]):
 
         seed = world.seed
         error, untested = run_to_end(world, run)
-        if error is not None and is_skip(error):
-            raise error
         return _Outcome(Token(seed, tuple(delays.made)), error, untested)
 
 
@@ -216,8 +216,8 @@ def simulate(
         caller = Caller.current()
         if text := replay or caller.replay:
             _replay(subject, Token.parse(text), caller, test.__name__)
-        elif failed := _search(subject, caller, caller.runs or seeds):
-            raise _reduced(subject, failed, caller, test.__name__)
+        elif (error := _search(subject, caller, caller.runs or seeds, test.__name__)) is not None:
+            raise error
 
     signature = inspect.signature(test)
     fixtures = [parameter for name, parameter in signature.parameters.items() if name not in GIVEN]
@@ -225,47 +225,103 @@ def simulate(
     return searching
 
 
-def _search(test: _Test, caller: Caller, seeds: int) -> _Outcome | None:
-    """Run seeds until one fails, and return its outcome."""
+def _search(test: _Test, caller: Caller, seeds: int, name: str) -> BaseException | None:
+    """Run the seeds; return the error with which the test fails or is skipped."""
+    __tracebackhide__ = True
     runner, done = Runner(display=caller.display, wanted=seeds), 0
     runner.limit(caller.max_time_s)
-    untested: dict[str, str] = {}
+    causes: Causes[_Outcome] = caller.causes()
+    passed: list[int] = []
+    untested: dict[str, Notice] = {}
     with runner.searching(), caller.display.progress("trying seeds", seeds) as advance:
-        while done < seeds and not runner.out_of_time:
-            runner.begin(name := f"seed {caller.seed + done}")
-            outcome = test.explore(caller.seed + done)
-            if outcome.violation is not None:
-                return outcome
-            runner.end(name)
-            for text in outcome.warnings:
-                untested.setdefault(text.partition("\n")[0], text)
+        while done < seeds and not runner.out_of_time and not causes.ends_search:
+            seed = caller.seed + done
+            runner.begin(f"seed {seed}")
+            outcome = test.explore(seed)
+            runner.end(f"seed {seed}")
+            if outcome.violation is None:
+                passed.append(seed)
+            elif not is_skip(outcome.violation):
+                finding = caller.scoped(finding_of(outcome.violation))
+                causes.add(finding, outcome, len(outcome.schedule.kept))
+            elif not causes.new:
+                return outcome.violation
+            for warning in outcome.warnings:
+                untested.setdefault(warning.id, warning)
             done, runner.out_of_time = done + 1, runner.is_late()
             advance(1, None)
-    coverage = "1 seed has passed." if done == 1 else f"{done:,} seeds have passed."
-    caller.conclude(runner, coverage, (*runner.unfinished(done), *untested.values()))
-    return None
+    reduction = _Reduction(test, caller, runner, name, passed[:1])
+    errors = [reduction.error(heading, cause) for heading, cause in causes.with_headings()]
+    summary = "1 seed has passed." if done == 1 else f"{done:,} seeds have passed."
+    if len(passed) < done:
+        summary = f"{len(passed):,} of {counted(done, 'seed')} passed."
+    coverage = Coverage(runs=done, limits=(*runner.unfinished(done), *untested.values()))
+    if not caller.conclude(runner, summary, coverage, causes.findings).findings:
+        return None
+    return errors[0] if len(errors) == 1 else BaseExceptionGroup("the test has failed", errors)
 
 
-def _reduced(test: _Test, failed: _Outcome, caller: Caller, name: str) -> BaseException:
-    """Return the error of the smallest schedule with a failure, with its report."""
-    # The first seed has passed before, unless it is the one that has failed.
-    if failed.schedule.seed == caller.seed or test.explore(caller.seed).violation is None:
-        runner = Runner(display=caller.display)
+@attrs.frozen
+class _Reduction:
+    """Reduces the failures of a search to the delays that they need.
+
+    Attributes:
+        controls: seeds that have passed, and must pass again unless the test keeps state.
+    """
+
+    test: _Test
+    caller: Caller
+    runner: Runner
+    name: str
+    controls: list[int]
+
+    def error(self, heading: str, cause: Cause[_Outcome]) -> BaseException:
+        """Return the error of the smallest schedule with its report, or else the first error."""
+        test, caller, failed = self.test, self.caller, cause.run
+        schedule, has_state = failed.schedule, False
+        if not self.runner.interrupted:
+            with in_time(self.runner, "the reduction of a failure"):
+                has_state = any(test.explore(seed).violation for seed in self.controls)
+        if not has_state and not self.runner.interrupted:
+            schedule = self._smallest(failed)
+            with in_time(self.runner, "the report of a failure"):
+                outcome, report = test.explain(schedule)
+                has_state = test.signature(outcome) != test.signature(failed)
+                if not has_state and outcome.violation is not None and report is not None:
+                    return caller.annotated(outcome.violation, self.name, schedule, report, heading)
+        assert failed.violation is not None, "it has failed"
+        remark = _HAS_STATE if has_state else "The search was ended before its report was written."
+        note = f"{heading}This was seed {schedule.seed}. {remark}"
+        return with_note(failed.violation, f"{note}\n{caller.accept_line(cause.finding)}")
+
+    def _smallest(self, failed: _Outcome) -> Token:
+        runner, best = (
+            Runner(display=self.caller.display, until=self.runner.until),
+            [failed.schedule],
+        )
         runner.limit(_SHRINKING_S)
-        schedule = shrink_in_time(runner, test, failed, _SHRINKING_RUNS)[0]
-        outcome, report = test.explain(schedule)
-        if outcome.violation is not None and report is not None:
-            return caller.annotated(outcome.violation, name, schedule, report)
-    assert failed.violation is not None, "it has failed"
-    return with_note(failed.violation, f"This was seed {failed.schedule.seed}. {_HAS_STATE}")
+        with (
+            in_time(runner, "the reduction of a failure"),
+            runner.display.progress("shrinking the schedule", _SHRINKING_RUNS) as advance,
+        ):
+
+            def note(schedule: Token) -> None:
+                best.append(schedule)
+                advance(1, None)
+
+            return shrink_schedule(
+                self.test, failed, runs=_SHRINKING_RUNS, progress=note, is_late=runner.is_late
+            )[0]
+        self.runner.interrupted |= runner.interrupted
+        return best[-1]
 
 
 def _replay(test: _Test, schedule: Token, caller: Caller, name: str) -> None:
     """Run one schedule, and raise its error with the report."""
     __tracebackhide__ = True
     outcome, report = test.explain(schedule)
-    if outcome.violation is not None and report is not None:
-        raise caller.annotated(outcome.violation, name, schedule, report)
-    if not set(schedule.kept) <= set(outcome.schedule.kept):
-        raise never_struck()
-    caller.passed(f"Only the run {schedule} was made.", outcome.warnings)
+    if (error := outcome.violation) is not None and report is not None:
+        raise error if is_skip(error) else caller.annotated(error, name, schedule, report)
+    evidence = replay_evidence(has_struck=set(schedule.kept) <= set(outcome.schedule.kept))
+    coverage = Coverage(limits=outcome.warnings, evidence=(evidence,))
+    caller.conclude(Runner(), f"Only the run {schedule} was made.", coverage)

@@ -29,6 +29,7 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
 
 from kactors.errors import KactorsError, UntestedWarning
+from kactors.evidence.notice import Notice
 from kactors.forks.forked_process import Death, in_copy
 from kactors.preloading import import_all, installed_modules
 from kactors.programs import patches
@@ -199,7 +200,8 @@ def _warn_of_shared_files(world: World, _failed: bool) -> None:
                 "what the others have left: give it a path of its host, as in /var/lib, instead "
                 f"of\n    {path}"
             )
-            warnings.warn(text, UntestedWarning, stacklevel=1)
+            warning = Notice("real-file-changed", text, host=program.host.name)
+            warnings.warn(warning, UntestedWarning, stacklevel=1)
 
 
 def _go_unseen() -> None:

@@ -10,19 +10,22 @@ from typing import TYPE_CHECKING, Any
 
 from kactors import platforms
 from kactors.errors import KactorsError
+from kactors.evidence.verdict import Coverage
 from kactors.faults import Fault
 from kactors.faults.checks import is_number
 from kactors.faults.names import name_of
 from kactors.plain_text import listed
 from kactors.search.dask_workers import DaskWorkers
+from kactors.search.overruns import in_time
 from kactors.search.pytest_runs import Token
 from kactors.search.runner import Runner
+from kactors.signals import no_lost_ctrl_c
 from kactors.testing.sweeps.aims import SWEEP_KINDS, Aim, Targets
-from kactors.testing.sweeps.caller import Caller, never_struck
+from kactors.testing.sweeps.caller import Caller, replay_evidence
 from kactors.testing.sweeps.calls import CLIENT, is_skip, refuse_generator, wanted_parameters
 from kactors.testing.sweeps.report import Failure, report_of
 from kactors.testing.sweeps.run import Outcome, Run, Test
-from kactors.testing.sweeps.search import Runs, Sweep, SweepResult
+from kactors.testing.sweeps.search import Runs, Sweep, SweepResult, check_evidence
 
 if TYPE_CHECKING:
     from kactors.actors import World
@@ -70,7 +73,7 @@ def sweep(
 
     Raises:
         AssertionError: a run has failed; the message is its report.
-        KactorsError: an argument is invalid, or a run has no result: it has died, or seems endless.
+        KactorsError: an argument is invalid, or the sweep is inconclusive.
     """
     __tracebackhide__ = True
     caller = Caller.current()
@@ -82,9 +85,11 @@ def sweep(
         raise KactorsError(f"settle is {settle!r}: give a number of seconds from 0 on")
     _check_functions(setup, workload, check)
     caller.sweeps += 1
-    if token is not None and not replay and token.number != caller.sweeps:
-        caller.passed("", [f"sweep {caller.sweeps} was left out of the replay of {token}"])
-        return None
+    if token is not None and not replay:
+        caller.awaits_replay = caller.sweeps < token.number
+        if token.number != caller.sweeps:
+            caller.display.say(f"Sweep {caller.sweeps} was left out of the replay.")
+            return None
     seed, number = (token.seed, token.number) if token else (caller.seed, caller.sweeps)
     test = Test(setup, workload, check, seed, stall, settle, timeout, number)
     aims = tuple(map(Aim.parse, token.kept)) if token else ()
@@ -93,23 +98,27 @@ def sweep(
     runner = Runner(jobs=jobs, display=caller.display, forks=True, names_uncounted=False)
     runner.limit(caller.max_time_s or max_time)
     runs = Runs(test)
-    with closing(runs.start):
-        runs.warm_up()
+    search, calm = Sweep(runs, runner, caller), None
+    with closing(runs.start), no_lost_ctrl_c():
         if token is not None:
+            runs.warm_up()
             _replay(runs, aims, caller)
             return None
-        targets, calm = runs.calm(partial(_targets, hosts, names))
-        if calm.failure is not None:
-            raise AssertionError(_saved(test, (), calm.failure, caller))
-        if calm.gave_up:
+        with in_time(runner, "the run without faults"):
+            runs.warm_up()
+            targets, calm = runs.calm(partial(_targets, hosts, names))
+        if calm is not None and calm.gave_up:
             _replay(runs, (), caller)  # which raises the test's own skip
-            return None
-        search = Sweep(runs, runner, targets, calm, caller.runs)
-        search.run(second_faults=second_faults)
-        if search.failed is not None:
-            raise AssertionError(_repeated(runs, *search.failed, caller))
+        elif calm is not None:
+            search.run(targets, calm, second_faults=second_faults)
+        reports = [
+            heading + _report(runs, runner, *cause.run, caller)
+            for heading, cause in search.causes.with_headings()
+        ]
     result = search.result()
-    caller.conclude(runner, f"The sweep {result}.", result.warnings)
+    summary = f"The sweep {result}."
+    if caller.conclude(runner, summary, search.coverage(), search.causes.findings).findings:
+        raise AssertionError("\n\n".join(reports))
     return result
 
 
@@ -155,20 +164,22 @@ def _targets(hosts: Iterable[str] | None, kinds: list[str], world: World) -> Tar
     return Targets(kinds, list(world.hosts), victims, with_shutdown)
 
 
-def _repeated(runs: Runs, aims: tuple[Aim, ...], first: Failure, caller: Caller) -> str:
-    """Repeat a failed run, for its events and for pytest's assertions; return its report."""
-    if (failure := runs.in_copy(partial(runs.outcome, aims)).failure) is not None:
-        return _saved(runs.test, aims, failure, caller)
-    return (
-        f"The run {runs.test.token(aims)} has passed when it was repeated: `check_repeatable` finds"
-        f" what makes runs differ. At first {first.what}, with {first.origin}:\n{first.message}"
-    )
-
-
-def _saved(test: Test, aims: tuple[Aim, ...], failure: Failure, caller: Caller) -> str:
+def _report(
+    runs: Runs, runner: Runner, aims: tuple[Aim, ...], failure: Failure, caller: Caller
+) -> str:
     """Save the files of a failure, and return its report."""
+    test, doubt = runs.test, ""
+    if aims and not runner.interrupted and not runner.is_late():
+        # This shows whether it repeats, and gives pytest's assertions, which workers of Dask lack.
+        with in_time(runner, "the repetition of a failure"):
+            outcome = runs.start.in_copy(partial(runs.outcome, aims))
+            again = outcome.failure if isinstance(outcome, Outcome) else None
+            if again is not None and again.finding.id == failure.finding.id:
+                failure = again
+            else:
+                doubt = "This run does not repeat: `check_repeatable` finds what makes it differ.\n"
     report = report_of(failure, aims, test.stall)
-    return f"{report.text()}\n\n{caller.save(test.name, test.token(aims), report)}"
+    return f"{report.text()}\n\n{doubt}{caller.save(test.name, test.token(aims), report)}"
 
 
 def _replay(runs: Runs, aims: tuple[Aim, ...], caller: Caller) -> None:
@@ -187,8 +198,12 @@ def _replay(runs: Runs, aims: tuple[Aim, ...], caller: Caller) -> None:
         struck = [aim for aim in aims if any(map(aim.is_at, outcome.events))]
         report = report_of(outcome.failure, struck, test.stall)
         raise caller.annotated(error, test.name, test.token(aims), report)
-    if outcome.missed:
-        raise never_struck()
-    gave_up = [f"the workload gave up ({outcome.gave_up}), so the check was not made"]
-    untested = (*gave_up * bool(outcome.gave_up), *outcome.warnings)
-    caller.passed(f"Only the run {test.token(aims)} was made.", untested)
+    warnings = outcome.warnings
+    if outcome.gave_up:
+        warnings += (outcome.gave_up.reworded(f"the workload gave up ({outcome.gave_up})"),)
+    evidence = (
+        replay_evidence(has_struck=not outcome.missed),
+        check_evidence(was_made=not outcome.gave_up),
+    )
+    coverage = Coverage(limits=warnings, evidence=evidence)
+    caller.conclude(Runner(), f"Only the run {test.token(aims)} was made.", coverage)

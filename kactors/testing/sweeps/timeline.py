@@ -6,7 +6,7 @@ import linecache
 import re
 import sys
 from collections import Counter
-from collections.abc import Hashable, Sequence
+from collections.abc import Hashable, Iterable, Sequence
 from types import FrameType
 from typing import TYPE_CHECKING, Final, NamedTuple
 
@@ -56,6 +56,7 @@ class Event(NamedTuple):
         number: its place among the points with the same kind, host and peer, from 1.
         lines: the lines of the user's code that are running, the innermost last; for a delivery,
             those of the sender.
+        functions: the names of the two innermost functions of these lines, for the ids of findings.
     """
 
     at_ns: int
@@ -66,6 +67,7 @@ class Event(NamedTuple):
     channel: str = ""
     number: int = 0
     lines: tuple[Line, ...] = ()
+    functions: str = ""
 
     @property
     def likeness(self) -> Hashable:
@@ -100,7 +102,7 @@ class Timeline:
         self.events: list[Event] = []
         self._kernel = world.simulation.kernel
         self._numbers: Counter[tuple[str, str, str]] = Counter()
-        self._senders: dict[tuple[str, str, str], tuple[Line, ...]] = {}
+        self._senders: dict[tuple[str, str, str], tuple[tuple[Line, ...], str]] = {}
         Points.of(world).listeners.append(self._add)
         world.on_host.append(self._observe)
         for host in world.hosts.values():
@@ -123,13 +125,20 @@ class Timeline:
         kind, host, peer, _, channel = operation
         subject = _subject_of(operation)
         if kind == "delivery":
-            lines = self._senders.get((peer, host, subject), ())
+            code = self._senders.get((peer, host, subject), ((), ""))
         else:
-            lines = lines_of(filter(is_users, calling(sys._getframe(1))))
-            self._senders[host, peer, subject] = lines
+            frames = list(filter(is_users, calling(sys._getframe(1))))
+            code = self._senders[host, peer, subject] = lines_of(frames), functions_of(frames)
         self._numbers[kind, host, peer] = number = self._numbers[kind, host, peer] + 1
         now_ns = self._kernel.now_ns
-        self.events.append(Event(now_ns, host, subject, kind, peer, channel, number, lines))
+        self.events.append(Event(now_ns, host, subject, kind, peer, channel, number, *code))
+
+
+def functions_of(frames: Iterable[FrameType]) -> str:
+    """Return the names of the two innermost functions, since one alone is often a shared helper."""
+    # Whether a comprehension has a frame depends on the version of Python.
+    names = [frame.f_code.co_name for frame in frames if frame.f_code.co_name.isidentifier()]
+    return ".".join(names[-2:])
 
 
 def _subject_of(operation: Operation) -> str:

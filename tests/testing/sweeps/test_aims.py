@@ -4,6 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from kactors.evidence.notice import Notice
 from kactors.faults.names import name_of
 from kactors.faults.points import Operation
 from kactors.faults.when import OPERATIONS
@@ -86,7 +87,12 @@ def test_users_text_stays_text_in_a_report():
     evil = "<script>\x1b[2J"
     event = Event(0, evil, evil, "send", evil, "tcp", 1, ((evil, 1),))
     failure = Failure(
-        "the check failed", evil, evil, [event, event._replace(number=2)], {evil: evil}
+        "the check failed",
+        evil,
+        evil,
+        [event, event._replace(number=2)],
+        {evil: evil},
+        Notice("test-failed", evil),
     )
 
     report = report_of(failure, [Aim("kill", evil, "send", evil, evil, 1)], 1)

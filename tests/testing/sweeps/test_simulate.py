@@ -4,15 +4,18 @@ import asyncio
 import inspect
 import re
 import runpy
+import sys
 import warnings
 from pathlib import Path
 
 import pytest
 
 from kactors.errors import KactorsError
+from kactors.evidence.acceptance import Acceptance
 from kactors.faults import UntestedWarning
 from kactors.testing import simulate
 from tests.guides.programs import GUIDES
+from tests.testing.sweeps.test_sweep import called_with, ids_in
 
 
 async def trust_a_sleep():
@@ -64,12 +67,13 @@ def test_a_race_is_reduced_to_one_delay_and_shown_among_the_steps_of_tasks():
 
 def test_a_replay_fails_in_the_same_way_and_passes_without_its_delay():
     report = failure_of(trust_a_sleep).value.__notes__[-1]
-    token = report.rpartition("=")[2]
+    token = re.search(r"replay=(.*)", report)[1]
 
     assert failure_of(trust_a_sleep, replay=token).value.__notes__[-1] == report
     simulate(replay=token.partition(":")[0] + ":")(trust_a_sleep)()
 
 
+@pytest.mark.reports("run-repeated")
 def test_a_replay_whose_delay_never_comes_does_not_pass():
     raised = failure_of(trust_a_sleep, KactorsError, replay="0:turn999")
 
@@ -163,3 +167,38 @@ def test_a_test_can_skip_itself():
 def test_an_invalid_argument_is_refused(options):
     with pytest.raises(KactorsError, match="give positive numbers"):
         simulate(**options)(trust_a_sleep)
+
+
+async def have_two_bugs(world):
+    assert world.seed not in {1, 2}
+    assert world.seed != 3
+
+
+def test_each_cause_is_reported_once_and_can_be_accepted_by_itself():
+    with called_with(test="test", keep_going=True):
+        errors = failure_of(have_two_bugs, ExceptionGroup, seeds=4).value.exceptions
+    first, second = (error.__notes__[-1] for error in errors)
+    assert "Cause 1 of 2, in 2 runs" in first
+
+    with called_with(acceptance=Acceptance.of(ids_in(first))):
+        assert "With seed 3" in failure_of(have_two_bugs).value.__notes__[-1]
+    with called_with(acceptance=Acceptance.of(ids_in(first + second))):
+        simulate(seeds=4)(have_two_bugs)()
+
+
+@pytest.mark.parametrize("ending", [KeyboardInterrupt, pytest.skip.Exception])
+def test_a_failure_survives_what_ends_a_later_seed(ending):
+    async def test(world):
+        assert world.seed
+        world.simulation.kernel.call_at(0, end, None)
+        await asyncio.sleep(1)
+
+    def end(_):
+        raise ending
+
+    with called_with(keep_going=True):
+        assert "seed 0" in failure_of(test, seeds=2).value.__notes__[-1]
+
+
+def test_an_exit_with_status_0_is_a_failure():
+    assert failure_of(lambda: sys.exit(0)).match("the test has exited")

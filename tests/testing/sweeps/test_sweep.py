@@ -21,6 +21,7 @@ from kactors.actors import Actor, Request, message, serves
 from kactors.actors.errors import RequestError
 from kactors.actors.system_messages import SYSTEM, Inspect
 from kactors.errors import KactorsError
+from kactors.evidence.acceptance import Acceptance
 from kactors.faults import Bounce, Cut, Kill, Pause, Reboot, Reset, Stop, UntestedWarning
 from kactors.programs import ProgramError
 from kactors.runtime import sleep
@@ -68,6 +69,7 @@ def called_with(**options):
         RUNNING_TEST.reset(before)
 
 
+@pytest.mark.reports("test-failed")
 def test_a_failure_names_the_fault_the_lines_around_it_and_what_the_check_saw():
     text = failure_of("early answer", kinds=[Kill])
 
@@ -167,7 +169,7 @@ def test_a_bug_of_the_recovery_needs_a_second_fault():
 @slow
 def test_a_replay_raises_the_error_of_the_check_and_passes_after_the_fix():
     text = failure_of("early answer", kinds=[Kill])
-    token = text.rpartition("=")[2]
+    token = re.search(r"replay=(.*)", text)[1]
 
     with pytest.raises(AssertionError) as raised:
         sweep_ledger("early answer", replay=token)
@@ -298,10 +300,7 @@ def test_a_run_whose_process_dies_does_not_pass():
         except OSError:
             ctypes.CDLL(None)._exit(1)  # `os._exit` would end only the simulated program
 
-    with (
-        pytest.raises(KactorsError, match=r"inconclusive: .* died: the run 0:reset/"),
-        pytest.warns(UntestedWarning, match="not tried"),
-    ):
+    with pytest.raises(KactorsError, match=r"(?s)^INCONCLUSIVE: .* died: the run 0:reset/"):
         sweep_ledger(workload=workload, check=None, kinds=[Reset])
 
 
@@ -356,14 +355,15 @@ def test_a_service_that_cannot_start_again_fails_with_its_output():
 
 
 @slow
-def test_a_workload_that_does_not_retry_is_no_failure_but_leaves_runs_unchecked():
+@pytest.mark.reports("workload-gave-up", "check-made")
+def test_a_workload_that_does_not_retry_is_no_failure_but_proves_nothing():
     def workload():
         return [number for number in "12" if ledger.ask_once(number)]
 
-    with pytest.warns(UntestedWarning, match=r"the workload gave up \(Connection.*ledger.py:\d+"):
-        result = sweep_ledger(workload=workload, kinds=[Reset])
+    with pytest.raises(KactorsError, match=r"^INCONCLUSIVE: no run with a fault was") as raised:
+        sweep_ledger(workload=workload, kinds=[Reset])
 
-    assert result.unchecked == result.faults == 4
+    assert raised.match(r"the workload gave up \(Connection.*ledger.py:\d+\) in 4 of the runs")
 
 
 @slow
@@ -403,6 +403,7 @@ def test_an_idle_connection_does_not_excuse_a_workload_that_polls_forever():
 
 
 @slow
+@pytest.mark.reports("test-unfinished")
 def test_a_workload_that_never_ends_is_a_failure():
     text = failure_of("", workload=lambda: time.sleep(20), timeout=10)
 
@@ -422,6 +423,7 @@ def test_a_limit_is_reported_with_what_it_has_left(runs, words):
 
 
 @slow
+@pytest.mark.reports("host-without-fault")
 def test_a_host_without_any_part_in_the_workload_is_reported():
     def setup(world):
         ledger.setup("", world)
@@ -448,21 +450,22 @@ def test_a_host_whose_name_is_a_pattern_is_refused():
 
 @slow
 def test_a_workload_without_points_is_reported():
-    with pytest.warns(UntestedWarning, match="no fault fits the workload"):
+    with pytest.raises(KactorsError, match=r"^INCONCLUSIVE: .* no fault fits the workload"):
         sweep(lambda _: None, lambda: None)
 
 
 @slow
+@pytest.mark.reports("run-not-repeated", "real-file-changed", "fault-took-effect")
 def test_a_run_that_does_not_repeat_is_reported(tmp_path):
     def workload():
         if len(runs := [*tmp_path.glob("run*")]) < 2:  # a folder that all runs share
             (tmp_path / f"run{len(runs)}").touch()
             ledger.ask("1")
 
-    with pytest.warns(UntestedWarning) as caught:
+    with pytest.raises(KactorsError, match=r"^INCONCLUSIVE: .* tried 0 of the 2 faults") as raised:
         sweep_ledger(workload=workload, check=None, kinds=[Reset])
 
-    assert [str(one.message)[:18] for one in caught] == ["2 runs have not re", "workload on client"]
+    assert raised.match("2 runs have not repeated .*\n.*workload on client changes a real file")
 
 
 @message("sweeps.add")
@@ -497,6 +500,7 @@ def test_the_messages_of_actors_are_points():
 
 
 @slow
+@pytest.mark.reports("supervisor-gave-up")
 def test_a_host_whose_supervisor_gives_up_after_a_fault_is_reported():
     def setup(world):
         class Fragile(Counter):
@@ -589,3 +593,44 @@ def test_the_summary_of_one_run_is_in_the_singular():
         kinds=("kill",), second_faults=0, second_faults_tried=0, warnings=(), **ones
     )
     assert str(result) == "tried 1 point with 1 kind of fault in 1 run; 1 run was not checked"
+
+
+def ids_in(text):
+    return re.findall(r"--kactors-accept (\S+)", text)
+
+
+@slow
+def test_an_accepted_cause_passes_with_other_seeds_and_hides_no_other_of_its_assertion():
+    with called_with(test="test", keep_going=True):
+        text = failure_of("no sync", kinds=[Bounce])
+    assert len(set(ids_in(text))) == len({*re.findall("Replay: .*", text)}) == 2
+
+    with called_with(seed=5, acceptance=Acceptance.of(ids_in(text))):
+        assert sweep_ledger("no sync", kinds=[Bounce]).faults_tried
+        assert "were reset" in failure_of("no key", kinds=[Reset])
+
+
+@slow
+def test_an_exception_that_is_merely_named_like_a_skip_fails():
+    class Skipped(AssertionError):
+        pass
+
+    def check(acknowledged):
+        if ledger.ask("list").split()[1:] != acknowledged:
+            raise Skipped
+
+    assert "with Skipped at" in failure_of("no key", check=check, kinds=[Reset])
+
+
+@slow
+def test_an_exit_with_status_0_fails_in_the_setup_after_a_fault_and_in_a_replay():
+    def workload():
+        try:
+            ledger.ask_once("1")
+        except OSError:
+            sys.exit(0)
+
+    with pytest.raises(KactorsError, match=r"the setup has exited, .* at test_sweep.py:\d+"):
+        sweep(lambda _: sys.exit(0), workload)
+    assert "with SystemExit" in failure_of("", workload=workload, check=None, kinds=[Reset])
+    assert "with SystemExit" in failure_of("", check=lambda: sys.exit(0), replay="0:")

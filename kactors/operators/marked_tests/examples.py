@@ -9,10 +9,12 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from kactors.forks.forked_process import Death, in_copy
+from kactors.testing.sweeps.causes import finding_of
 
 if TYPE_CHECKING:
+    from kactors.evidence.notice import Notice
+    from kactors.operators.marked_tests.run import Running
     from kactors.operators.scripted.records import Facts
-    from kactors.pytest_plugin.run import Running
 
 
 def has_examples(item: pytest.Item) -> bool:
@@ -46,8 +48,9 @@ def fork_examples(item: pytest.Item, running: "Running") -> Generator[None]:
     def run_example(*args: Any, **kwargs: Any) -> None:
         result = in_copy(lambda: _call(inner, args, kwargs, running))
         assert not isinstance(result, Death), f"the process of an example {result.why}"
-        problem, running.facts = result
+        problem, finding, running.facts = result
         if problem is not None:
+            running.finding = finding
             raise problem
 
     test.hypothesis.inner_test = run_example
@@ -60,16 +63,17 @@ def fork_examples(item: pytest.Item, running: "Running") -> Generator[None]:
 
 def _call(
     inner: Callable[..., object], args: Any, kwargs: Any, running: "Running"
-) -> "tuple[BaseException | None, Facts]":
-    """Run an example; return its exception, in a form that can be pickled, and its facts."""
+) -> "tuple[BaseException | None, Notice | None, Facts]":
+    """Run an example; return its exception in a form for pickle, its finding, and its facts."""
     running.facts = None
     problem: BaseException | None = None
+    finding = None
     try:
         inner(*args, **kwargs)
         if running.cluster is not None:
             running.cluster.finish()
     except BaseException as raised:  # noqa: BLE001 - raised again in the process of hypothesis
-        problem = raised
+        problem, finding = raised, finding_of(raised)
         text = "".join(traceback.format_exception(raised))
         try:
             pickle.loads(pickle.dumps(problem))  # noqa: S301 - our own
@@ -77,4 +81,4 @@ def _call(
             problem = AssertionError(f"{type(raised).__name__}: {raised}")
         if type(raised).__module__.partition(".")[0] != "hypothesis":
             problem.add_note(f"in an example:\n{text}")
-    return problem, running.recorded()
+    return problem, finding, running.recorded()

@@ -1,11 +1,8 @@
 """Runs a marked test with `kactors.operators.scripted.seed_search`, and reports it to pytest."""
 
 import gc
-import signal
-from collections.abc import Generator
-from contextlib import contextmanager
+from collections.abc import Sequence
 from functools import partial
-from threading import current_thread, main_thread  # noqa: TID251 - pytest's own process is real
 from time import perf_counter  # noqa: TID251 - how long a test takes, which nothing in it sees
 from typing import Any, Final
 
@@ -15,25 +12,25 @@ from _pytest.runner import runtestprotocol
 from _pytest.skipping import evaluate_skip_marks
 
 from kactors.errors import KactorsError
-from kactors.evidence.verdict import judge
+from kactors.evidence.verdict import Coverage, Evidence
+from kactors.operators.marked_tests.examples import has_examples
+from kactors.operators.marked_tests.regression_test import regression_test
+from kactors.operators.marked_tests.run import run_once
+from kactors.operators.marked_tests.runs import detach_copy, prepare_for_copies, reserved_cores
 from kactors.operators.scripted import prepared
 from kactors.operators.scripted.options import Options, options_of
 from kactors.operators.scripted.records import Run
 from kactors.operators.scripted.schedule import Aim, Replay
-from kactors.operators.scripted.seed_search import SeedSearch
+from kactors.operators.scripted.seed_search import SearchResult, SeedSearch
 from kactors.operators.scripted.source import PytestSource
 from kactors.plain_text import counted
-from kactors.pytest_plugin.caller import node_id_of
-from kactors.pytest_plugin.examples import has_examples
+from kactors.pytest_plugin.caller import caller_of
 from kactors.pytest_plugin.progress import Progress, say_first
-from kactors.pytest_plugin.regression_test import regression_test
-from kactors.pytest_plugin.run import replay_command, run_once
-from kactors.pytest_plugin.runs import detach_copy, prepare_for_copies, reserved_cores
-from kactors.pytest_plugin.search_settings import SearchSettings
 from kactors.pytest_plugin.verdicts import mark_reports
-from kactors.search.pytest_runs import NEVER_STRUCK, save_files
 from kactors.search.replay_file import source_text
 from kactors.search.runner import Runner
+from kactors.signals import no_lost_ctrl_c
+from kactors.testing.sweeps.caller import replay_evidence
 
 _SEEDS: Final = 20
 #: The number of seeds if only the time is limited.
@@ -48,14 +45,12 @@ def run_item(item: pytest.Item, nextitem: pytest.Item | None, marker: pytest.Mar
     """Run a test that is marked ``kactors``, and report it as pytest does.
 
     Raises:
-        KeyboardInterrupt: the user or the system ends the test run; what is known of a failure is
-            reported before.
+        KeyboardInterrupt: it was interrupted before it had found a failure.
     """
     hook = item.ihook
     hook.pytest_runtest_logstart(nodeid=item.nodeid, location=item.location)
     began = perf_counter()
     progress = Progress(item)
-    interim: list[Run] = []
 
     def log_reports(reports: list[pytest.TestReport]) -> None:
         for report in reports:
@@ -63,24 +58,15 @@ def run_item(item: pytest.Item, nextitem: pytest.Item | None, marker: pytest.Mar
                 report.duration = perf_counter() - began
             hook.pytest_runtest_logreport(report=report)
 
-    interrupted = ""
     try:
-        with _terminated_like_interrupted():
-            call: Any = pytest.CallInfo.from_call(
-                lambda: _reports(item, nextitem, marker, progress, interim),
-                "call",
-                (pytest.exit.Exception, KeyboardInterrupt),
-            )
-    except KeyboardInterrupt:
-        interrupted = f"interrupted after: {progress.text}"
+        call: Any = pytest.CallInfo.from_call(
+            lambda: _reports(item, nextitem, marker, progress),
+            "call",
+            (pytest.exit.Exception, KeyboardInterrupt),
+        )
     finally:
         gc.unfreeze()
-    progress.end(interrupted)
-    if interrupted:
-        if interim:
-            test = _MarkedTest(item, options_of(marker.args, dict(marker.kwargs)), progress, [])
-            log_reports(test.failed(interim[-1], interrupted, interim[-1]))
-        raise KeyboardInterrupt(interrupted)  # a new one, as pytest describes all frames of it
+        progress.end()
     if call.excinfo is None:
         assert call.result is not None, "there is a result unless something was raised"
         log_reports(call.result)
@@ -96,32 +82,12 @@ def run_item(item: pytest.Item, nextitem: pytest.Item | None, marker: pytest.Mar
     hook.pytest_runtest_logfinish(nodeid=item.nodeid, location=item.location)
 
 
-@contextmanager
-def _terminated_like_interrupted() -> Generator[None]:
-    """Make SIGTERM end the test run as Ctrl-C does, with a summary."""
-    if current_thread() is not main_thread():
-        yield
-        return
-    before = signal.signal(signal.SIGTERM, signal.default_int_handler)
-    try:
-        yield
-    finally:
-        signal.signal(signal.SIGTERM, before)
-
-
 def _reports(
-    item: pytest.Item,
-    nextitem: pytest.Item | None,
-    marker: pytest.Mark,
-    progress: Progress,
-    interim: list[Run],
+    item: pytest.Item, nextitem: pytest.Item | None, marker: pytest.Mark, progress: Progress
 ) -> list[pytest.TestReport]:
-    """Run the test with its seeds; return pytest's reports.
-
-    Args:
-        interim: a list to which failures are added as they are found, the smallest last.
-    """
+    """Run the test with its seeds; return pytest's reports."""
     options = options_of(marker.args, dict(marker.kwargs))
+    test = _MarkedTest(item, options, progress)
     if options.live or evaluate_skip_marks(item) is not None:
         reports: list[Any] = runtestprotocol(item, log=False, nextitem=nextitem)
         for report in reports:
@@ -129,26 +95,15 @@ def _reports(
                 report.longrepr.addsection("kactors", _LIVE)
         return reports
     progress("a cluster starts")
-    test = _MarkedTest(item, options, progress, interim)
-    test.prepare()
-    option = item.config.getoption("--kactors-replay")
-    if option is None:
-        return test.all_seeds()
-    replay = Replay.parse(option)
-    if item.config.getoption("usepdb", False):
-        run = test.run_here(replay)  # a debugger needs the terminal
+    with no_lost_ctrl_c():
+        return test.reports()
+
+
+def _add_section(report: Any, title: str, text: str) -> None:
+    if hasattr(report.longrepr, "addsection"):
+        report.longrepr.addsection(title, text)
     else:
-        run = test.repeat(replay)
-        if run.signature:
-            return test.failed(run, f"seed {replay.seed}, as asked for")
-        missing = [position for position in replay.kept or () if position not in run.facts.faults]
-        if missing and not run.ended:
-            raise KactorsError(
-                f"--kactors-replay={replay}: the test has passed, but {len(missing)} of "
-                f"{len(replay.kept or ())} {NEVER_STRUCK}. The test or the program does other "
-                "things than when this was printed: run all seeds again"
-            )
-    return test.plain_reports(run)
+        report.longrepr = f"{report.longrepr}\n\n{text}"
 
 
 def _cache_key(item: pytest.Item) -> str:
@@ -157,31 +112,44 @@ def _cache_key(item: pytest.Item) -> str:
 
 
 class _MarkedTest:
-    """A marked test with its runs.
+    """A marked test with its runs."""
 
-    Args:
-        interim: a list to which failures are added as they are found, the smallest last.
-    """
-
-    def __init__(
-        self, item: pytest.Item, options: Options, progress: Progress, interim: list[Run]
-    ) -> None:
+    def __init__(self, item: pytest.Item, options: Options, progress: Progress) -> None:
         self._item = item
         self._options = options
         self._progress = progress
-        self._interim = interim
-        self._settings = settings = SearchSettings.of(item.config)
-        runner, is_limited = Runner(), settings.max_time_s is not None
-        runner.limit(settings.max_time_s)
+        self._caller = caller = caller_of(item)
+        runner, is_limited = Runner(), caller.max_time_s is not None
+        runner.limit(caller.max_time_s)
         self._search = SeedSearch(
             self._run_in_copy,
             runner,
-            partial(reserved_cores, settings.jobs),
+            partial(reserved_cores, caller.jobs),
             progress,
             self._on_news,
-            faults=settings.faults if options.storm is not None else (),
-            open_ended=is_limited and not settings.runs and not isinstance(options.seeds, tuple),
+            caller.causes(),
+            faults=caller.faults if options.storm is not None else (),
+            open_ended=is_limited and not caller.runs and not isinstance(options.seeds, tuple),
         )
+
+    def reports(self) -> list[pytest.TestReport]:
+        """Make all runs or the replay; a failure is reported whatever ends the search later."""
+        search, replay = self._search, self._caller.replay
+        try:
+            self.prepare()
+            return self.all_seeds() if replay is None else self.replay(Replay.parse(replay))
+        except KeyboardInterrupt:
+            reason = f"interrupted after: {self._progress.text}"
+            self._caller.on_interrupt()
+        except KactorsError as problem:
+            if not search.causes.new:
+                raise
+            reason = f"the search has ended early: {problem}"
+        if not search.causes.new:
+            raise KeyboardInterrupt(reason)  # a new one, as pytest describes all frames of it
+        failures = [self.failed(cause.run, reason, cause.run) for cause in search.causes.new]
+        result = SearchResult(search.causes.new[0].run, search.causes, Coverage())
+        return self._judged(result, failures)
 
     def prepare(self) -> None:
         """Prepare the cluster from which each run starts, unless there is one."""
@@ -193,27 +161,34 @@ class _MarkedTest:
 
     def _run_in_copy(self, replay: Replay, *, aim: Aim, with_report: bool = False) -> Run:
         detach_copy(self._item)
-        arguments = (self._item, self._environment, self._options, replay)
+        arguments = (self._item, self._caller, self._environment, self._options, replay)
         return run_once(*arguments, with_report=with_report, aim=aim)
 
-    def _on_news(self, news: Run | str) -> None:
-        if isinstance(news, Run):
-            self._interim.append(news)
-        else:
-            self._progress.text = news
+    def _on_news(self, text: str) -> None:
+        self._progress.text = text
 
     def run_here(self, replay: Replay) -> Run:
         """Execute a run in this process, which uses up its cluster."""
         aim = self._search.run_without_faults().facts.aim
         try:
-            return run_once(self._item, self._environment, self._options, replay, aim=aim)
+            return run_once(
+                self._item, self._caller, self._environment, self._options, replay, aim=aim
+            )
         finally:
             prepared.close()
 
-    def repeat(self, replay: Replay) -> Run:
+    def replay(self, replay: Replay) -> list[pytest.TestReport]:
         """Repeat the run that a failure's report names."""
+        if self._item.config.getoption("usepdb", False):
+            return self.plain_reports(self.run_here(replay))  # a debugger needs the terminal
         self._search.run_without_faults()
-        return self._search.run(replay)
+        run = self._search.run(replay)
+        if run.signature:
+            return self.failed(run, f"seed {replay.seed}, as asked for")
+        evidence = replay_evidence(has_struck=run.facts.faults.keys() >= set(replay.kept or ()))
+        return self._judged(
+            SearchResult(run, self._caller.causes(), Coverage(evidence=(evidence,)))
+        )
 
     def all_seeds(self) -> list[pytest.TestReport]:
         """Run without random faults, then with each seed.
@@ -223,29 +198,58 @@ class _MarkedTest:
         seeds = self._seeds()
         calm = self._options.storm is None
         first = self._search.run_without_faults(seeds[0] if calm else 0)
-        if first.signature:
-            self._interim.append(first)
-            return self.failed(first, self._without_drawn_faults(first))
-        if first.ended or not seeds[calm:]:
-            return self._judged_reports(first)
-        result = self._search.search(self._in_order(seeds[calm:]), first)
-        if result.repeated is None:
-            return self._judged_reports(result.run)
-        seed = result.run.replay.seed
-        description = f"seed {seed} of {len(seeds)}, the first that fails"
-        if isinstance(self._options.seeds, tuple):
-            description = f"seed {seed}, the first of {len(seeds)} that fails"
-        description += f"; shrunk in {counted(result.shrinking_runs, 'run')}"
-        if case := self._search.aim.case(seed):
-            description += f"\n{case.text}"
-        return self.failed(result.run, description, result.repeated)
+        result = SearchResult(first, self._search.causes, first.facts.coverage)
+        goes_on = not first.ended and bool(seeds[calm:])
+        if first.signature and not (goes_on and self._caller.keep_going):
+            return self._judged(result, [self.failed(first, self._without_drawn_faults(first))])
+        if goes_on:
+            result = self._search.search(self._in_order(seeds[calm:]), first)
+        failures = []
+        for heading, cause in result.causes.with_headings():
+            description = self._description(
+                cause.run, len(seeds), result.shrinking_runs[cause.finding.id]
+            )
+            last = result.repeated.get(cause.finding.id, cause.run)
+            failures.append(self.failed(cause.run, heading + description, last))
+        return self._judged(result, failures)
 
-    def _judged_reports(self, run: Run) -> list[pytest.TestReport]:
-        """Return the reports of a test of which no run failed, with the verdict of all its runs."""
-        reports = self.plain_reports(run)
-        if not run.ended:
-            strict = self._item.config.getoption("--kactors-strict")
-            mark_reports(reports, judge(run.facts.coverage, violated=False, strict=strict))
+    def _description(self, run: Run, seeds: int, shrinking_runs: int) -> str:
+        seed = run.replay.seed
+        if self._caller.keep_going:
+            description = f"seed {seed}"
+        elif isinstance(self._options.seeds, tuple):
+            description = f"seed {seed}, the first of {seeds} that fails"
+        else:
+            description = f"seed {seed} of {seeds}, the first that fails"
+        description += f"; shrunk in {counted(shrinking_runs, 'run')}"
+        if run.facts.faults and (case := self._search.aim.case(seed)):
+            description += f"\n{case.text}"
+        return description
+
+    def _judged(
+        self, result: SearchResult, failures: Sequence[list[Any]] = ()
+    ) -> list[pytest.TestReport]:
+        """Return the test's reports with the verdict of all its runs.
+
+        Args:
+            failures: the reports of each new cause, which are joined, as a test has one result.
+        """
+        reports = failures[0] if failures else self.plain_reports(result.run)
+        failed = [report for others in failures for report in others if report.failed]
+        for report in failed:
+            if report not in reports:
+                _add_section(failed[0], "another cause", report.longreprtext)
+        if result.run.ended and not failed:
+            return reports
+        was_called = any(report.when == "call" for report in reports)
+        evidence = Evidence("test-called", "the setup of the test has failed", was_called)
+        judgement = self._caller.judge(
+            Coverage() if failed else result.coverage.requiring(evidence),
+            result.causes.findings,
+            lost=result.lost,
+            strict=self._item.config.getoption("--kactors-strict"),
+        )
+        mark_reports(reports, judgement, "call" if was_called else "setup")
         return reports
 
     def _seeds(self) -> list[int]:
@@ -256,8 +260,8 @@ class _MarkedTest:
         if options.storm is None and options.seeds == 1:  # a regression test, which has one run
             return [0]
         usual = options.seeds or (1 if has_examples(self._item) else _SEEDS)
-        count = _UNLIMITED if self._search.open_ended else self._settings.runs or usual
-        return list(range(self._settings.seed, self._settings.seed + count))
+        count = _UNLIMITED if self._search.open_ended else self._caller.runs or usual
+        return list(range(self._caller.seed, self._caller.seed + count))
 
     def _without_drawn_faults(self, run: Run) -> str:
         """Return the description of a failure that happened without random faults."""
@@ -303,7 +307,7 @@ class _MarkedTest:
                 "\nThis run does not repeat: see `kactors verify --program` and the guide to "
                 "programs"
             )
-        shown = last if last.signature else run
+        shown = last if last.violation == run.violation else run
         reports: list[Any] = self.plain_reports(shown)
         text = self._text(shown, description)
         calm = run.replay.kept == () and self._options.storm is not None
@@ -313,10 +317,7 @@ class _MarkedTest:
                     say_first(report, "This test fails without any drawn fault.")
                 elif run.facts.faults and shown.facts.first_fault:
                     say_first(report, shown.facts.first_fault)
-                if hasattr(report.longrepr, "addsection"):
-                    report.longrepr.addsection("kactors", text)
-                else:
-                    report.longrepr = f"{report.longrepr}\n\n{text}"
+                _add_section(report, "kactors", text)
             report.user_properties.append(("kactors_replay", str(run.replay)))
         if cache := getattr(self._item.config, "cache", None):
             cache.set(_cache_key(self._item), str(run.replay))
@@ -334,10 +335,11 @@ class _MarkedTest:
         if facts.faults:
             parts += [self._regression_test(run), ""]
         schedule = run.schedule if run.replay.kept is None else run.replay
-        source = PytestSource(node_id_of(self._item))
-        text = source_text(source, schedule, run.signature, run.message)
-        parts += save_files(self._settings.replays, self._item.nodeid, text, facts.html)
-        parts.append(f"Again:  {replay_command(self._item, run.replay)}")
+        assert run.finding is not None, "it has failed"
+        text = source_text(
+            PytestSource(self._caller.test), schedule, run.signature, str(run.finding)
+        )
+        parts.append(self._caller.save_cause(run.finding, run.replay, text, facts.html))
         return "\n".join(parts)
 
     def _regression_test(self, run: Run) -> str:

@@ -1,6 +1,5 @@
 """One run of a test, with one seed, in a copy of this process."""
 
-import shlex
 import sys
 from collections.abc import Callable, Generator
 from contextlib import contextmanager
@@ -12,7 +11,9 @@ import attrs
 import pytest
 from _pytest.runner import runtestprotocol
 
+from kactors.evidence.notice import Notice, without_details
 from kactors.evidence.verdict import Coverage
+from kactors.operators.marked_tests.examples import fork_examples, has_examples
 from kactors.operators.scripted.cluster import Cluster, ProgramFails, Violated
 from kactors.operators.scripted.injected_faults import FaultWithoutEffect
 from kactors.operators.scripted.options import Options, options_of
@@ -20,9 +21,10 @@ from kactors.operators.scripted.records import Facts, Run
 from kactors.operators.scripted.report import html
 from kactors.operators.scripted.schedule import Aim, Replay, aim_at
 from kactors.preloading import installed_modules
-from kactors.pytest_plugin.caller import node_id_of
-from kactors.pytest_plugin.examples import fork_examples, has_examples
 from kactors.scenario.runner.run_environment import RunEnvironment
+from kactors.scenario.runner.timeline import fault_spans
+from kactors.testing.sweeps.caller import Caller
+from kactors.testing.sweeps.causes import finding_of
 
 if TYPE_CHECKING:
     from kactors.operators.scripted.live import LiveCluster
@@ -37,17 +39,21 @@ class Running:
     replay: Replay
     with_report: bool
     aim: Aim
+    command: str
     cluster: Cluster | None = None
     #: The facts of a hypothesis example, which has run in a copy of its own.
     facts: Facts | None = None
+    #: The cause of the next failure, if its exception has lost the traceback that shows it.
+    finding: Notice | None = None
 
     def recorded(self) -> Facts:
         """Return the records of the run."""
         cluster = self.cluster
         if self.facts is not None or cluster is None:
             text = "the test did not use the fixture `cluster` of kactors, so it had no faults"
-            return self.facts or Facts(coverage=Coverage(untested={"cluster": text}))
-        steps, faults = cluster.steps, cluster.faults
+            warning = Notice("fault-never-started", text, fault="storm")
+            return self.facts or Facts(coverage=Coverage(untested={"cluster": warning}))
+        steps, faults, clock = cluster.steps, cluster.faults, self.environment.clock
         return Facts(
             {position: repr(fault) for position, fault in faults.begun().items()},
             cluster.timeline.text(faults.injectors),
@@ -60,6 +66,7 @@ class Running:
             tuple(cluster.failed_calls.lines()),
             cluster.timeline.first_fault(faults.injectors),
             cluster.coverage(),
+            any(span.has_struck for one in faults.injectors for span in fault_spans(one, clock)),
         )
 
 
@@ -68,6 +75,7 @@ CURRENT: list[Running] = []
 
 def run_once(
     item: pytest.Item,
+    caller: Caller,
     environment: RunEnvironment,
     options: Options,
     replay: Replay,
@@ -82,26 +90,27 @@ def run_once(
         aim: the record of the run without faults.
     """
     before = tuple(sys.modules)
-    running = Running(environment, options, replay, with_report, aim)
+    running = Running(environment, options, replay, with_report, aim, caller.command(replay))
     CURRENT[:] = [running]
     if not has_examples(item):  # each example is finished in its own copy
         item.runtest = partial(_call_and_finish, item.runtest, running)  # type: ignore[method-assign]  # only in this copy, and before the teardown
-    item.config.pluginmanager.register(subtests := _Subtests())
+    item.config.pluginmanager.register(failures := _Failures(running))
     with fork_examples(item, running):
         # Without a next test, also the fixtures of module and session are torn down.
         reports = runtestprotocol(item, log=False, nextitem=None)
-    for report in reports:
-        if subtests.failure and report.when == "call" and report.passed:
-            report.outcome, report.longrepr = "failed", subtests.failure.longrepr
-    # A strict xfail has only passed unexpectedly if it does so with all seeds.
-    failures = (report for report in reports if not report.longreprtext.startswith("[XPASS("))
-    failed = next((report for report in failures if report.failed), None)
-    if failed is None:  # an expected failure is one for which no further seed is needed
-        failed = next(
-            (report for report in reports if report.skipped and hasattr(report, "wasxfail")), None
-        )
-    if failed is not None and running.cluster is not None:
-        running.cluster.violate(_message(failed))
+    failed, finding, accepted = None, None, []
+    for report, cause in failures.findings(caller):
+        if running.cluster is not None:
+            running.cluster.violate(str(cause))
+        if report.failed and caller.replay is None and caller.acceptance.accepts(cause):
+            report.outcome, report.longrepr = "passed", None
+            accepted.append(cause)
+        elif failed is None or (report.failed and not failed.failed):
+            failed, finding = report, cause
+    if failed is not None and failed.failed and failed not in reports:  # that of a subtest
+        for report in reports:
+            if report.when == "call":
+                report.outcome, report.longrepr = "failed", failed.longrepr
     facts = running.recorded()
     spaces = sys.modules.get("kactors.programs.imports.module_space")
     hook = item.config.hook
@@ -113,19 +122,39 @@ def run_once(
         facts,
         installed_modules(before),
         () if spaces is None else spaces.used(),
-        "" if failed is None else _message(failed),
+        finding,
+        tuple(accepted),
     )
 
 
-class _Subtests:
-    """A pytest plugin that keeps the first failed subtest, which is not among a test's reports."""
+class _Failures:
+    """A pytest plugin that keeps the failures of a test's phases and subtests with their causes."""
 
-    failure: pytest.TestReport | None = None
+    def __init__(self, running: Running) -> None:
+        self._running = running
+        self._failures: list[tuple[pytest.TestReport, Notice]] = []
 
-    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
-        """Note the result of a subtest."""
-        if report.failed:
-            self.failure = self.failure or report
+    @pytest.hookimpl(wrapper=True, tryfirst=True)
+    def pytest_runtest_makereport(
+        self, call: pytest.CallInfo[None]
+    ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
+        """Note a failure, even an expected one, after which no further seed is needed."""
+        report = yield
+        if call.excinfo and (report.failed or hasattr(report, "wasxfail")):
+            self._failures.append((report, self._running.finding or finding_of(call.excinfo.value)))
+            self._running.finding = None
+        # A strict xfail has only passed unexpectedly if it does so with all seeds.
+        elif report.failed and not report.longreprtext.startswith("[XPASS("):
+            message = without_details(_message(report))
+            self._failures.append((report, Notice("test-failed", "", message=message)))
+        return report
+
+    def findings(self, caller: Caller) -> list[tuple[pytest.TestReport, Notice]]:
+        """Return each failed report with its finding."""
+        return [
+            (report, caller.scoped(cause).reworded(_message(report)))
+            for report, cause in self._failures
+        ]
 
 
 def _call_and_finish(runtest: Callable[[], None], running: Running) -> None:
@@ -136,6 +165,7 @@ def _call_and_finish(runtest: Callable[[], None], running: Running) -> None:
         if running.cluster is not None:
             running.cluster.finish()
     except (ProgramFails, FaultWithoutEffect, Violated) as problem:
+        running.finding = finding_of(problem)
         raise pytest.fail.Exception(str(problem), pytrace=False) from None
 
 
@@ -156,11 +186,6 @@ def _signature(report: pytest.TestReport) -> str:
     return f"{report.when}: {kind} at {Path(crash.path).name}:{crash.lineno}"
 
 
-def replay_command(item: pytest.Item, replay: Replay) -> str:
-    """Return the shell command that repeats a run."""
-    return f"pytest {shlex.quote(node_id_of(item))} --kactors-replay={replay}"
-
-
 @contextmanager
 def cluster_of(item: pytest.Item) -> "Generator[Cluster | LiveCluster]":
     """Return the cluster of the current run, for the fixture."""
@@ -179,7 +204,7 @@ def cluster_of(item: pytest.Item) -> "Generator[Cluster | LiveCluster]":
         running.replay,
         Path(item.path),
         item.name,
-        replay_command(item, running.replay),
+        running.command,
         running.aim,
         followed=running.with_report or running.replay.kept == (),
     )

@@ -1,0 +1,127 @@
+"""The causes, the evidence and the verdict of a sweep, from outcomes that are given."""
+
+import unittest
+from types import SimpleNamespace
+
+import pytest
+
+from kactors.errors import UntestedWarning
+from kactors.evidence.acceptance import Acceptance
+from kactors.evidence.notice import Notice
+from kactors.evidence.verdict import Coverage
+from kactors.search.runner import Runner
+from kactors.testing.sweeps.aims import Aim, Targets
+from kactors.testing.sweeps.caller import Caller, Inconclusive
+from kactors.testing.sweeps.calls import is_skip
+from kactors.testing.sweeps.report import Failure
+from kactors.testing.sweeps.run import Outcome
+from kactors.testing.sweeps.search import Sweep
+from kactors.testing.sweeps.timeline import Event
+
+POINTS = tuple(Event(0, "db", "", "write", "", "disk", number) for number in (1, 2))
+CALM = Outcome(events=POINTS)
+GAVE_UP = Outcome(gave_up=Notice("workload-gave-up", "OSError"))
+KNOWN = Acceptance.of(["test-failed:known"])
+
+
+def failed(name, **fields):
+    return Outcome(Failure("", "", "", (), {}, Notice("test-failed", "", name=name, **fields)))
+
+
+def swept(outcomes, calm=CALM, **options):
+    """Return the verdict of a sweep whose runs have these outcomes, until none is left."""
+    left = iter(outcomes)
+
+    class Given(Runner):
+        def make_runs(self, _function, _groups, add, *, total, **_):
+            any(map(add, zip(range(total), left, strict=False)))
+
+    caller = Caller(acceptance=KNOWN, **options)
+    search = Sweep(SimpleNamespace(test=SimpleNamespace(stall=1, token=str)), Given(), caller)
+    search.run(Targets(["kill"], ["db"], ["db"], []), calm, second_faults=True)
+    return caller.judge(search.coverage(), search.causes.findings)
+
+
+@pytest.mark.parametrize(
+    ("outcomes", "headline"),
+    [
+        ([], "INCONCLUSIVE: no fault took effect; the sweep tried 0 of the 2 faults"),
+        ([Outcome(missed=True)], "INCONCLUSIVE: no fault took effect"),
+        ([GAVE_UP, GAVE_UP], "INCONCLUSIVE: no run with a fault was checked"),
+        ([GAVE_UP, Outcome()], "held"),
+        ([Outcome()], "held"),
+        ([failed("known"), Outcome()], "held"),
+        ([failed("known"), failed("new")], "VIOLATED"),
+        ([failed("known"), CALM, failed("known", phase="recovery")], "held"),
+        ([Outcome(), CALM, failed("known", phase="recovery")], "VIOLATED"),
+    ],
+)
+def test_a_pass_needs_a_checked_fault_and_no_new_cause(outcomes, headline):
+    assert swept(outcomes).headline.startswith(headline)
+
+
+def test_a_failure_without_faults_cannot_be_accepted_into_a_pass():
+    assert swept([], failed("known")).reason.endswith("the run without faults has not passed")
+    assert swept([], failed("new")).verdict == "violated"
+
+
+@pytest.mark.parametrize(("keep_going", "causes"), [(False, 1), (True, 2)])
+def test_a_sweep_ends_at_its_first_failure_unless_it_keeps_going(keep_going, causes):
+    assert len(swept([failed("a"), failed("b")], keep_going=keep_going).findings) == causes
+
+
+def test_a_cause_has_the_first_of_its_smallest_runs():
+    causes = Caller().causes()
+    for run in ("long", "ab", "cd"):
+        causes.add(Notice("test-failed", run), run, len(run))
+
+    assert [(cause.run, cause.count) for cause in causes.new] == [("ab", 3)]
+
+
+@pytest.mark.parametrize(
+    ("fault", "victim", "functions", "fields"),
+    [
+        ("bounce-partly", "api", "serve.pay", ["bounce", "api", "serve.pay"]),
+        ("kill", "db", "", ["kill", "db", "with-api"]),
+        ("cut", "api", "", ["cut", "api-to-db", "with-db"]),
+    ],
+)
+def test_a_cause_has_the_kind_the_target_and_the_place_of_its_fault(
+    fault, victim, functions, fields
+):
+    aim = Aim(fault, victim, "connect", "api", "db", 7)
+
+    assert [*aim.cause_at(Event(0, "api", "", functions=functions)).values()] == fields
+
+
+def test_an_interrupt_is_raised_again_unless_there_is_a_failure_to_report():
+    stops = []
+    caller, findings = Caller(on_interrupt=lambda: stops.append(1)), [Notice("test-failed", "")]
+    with pytest.raises(KeyboardInterrupt):
+        caller.conclude(Runner(interrupted=True), "", Coverage())
+    caller.conclude(Runner(), "", Coverage(), findings)
+    assert not stops
+
+    assert caller.conclude(Runner(interrupted=True), "", Coverage(), findings).findings
+    assert stops
+
+
+def test_a_run_that_may_be_endless_prevents_a_pass_but_other_unfinished_work_does_not():
+    warning = Notice("cut-off", "cut off")
+    with pytest.raises(Inconclusive, match="a run is missing"):
+        Caller().conclude(Runner(cut_off=[warning]), "", Coverage())
+    with pytest.warns(UntestedWarning, match="cut off"):
+        Caller().conclude(Runner(skipped=[warning]), "", Coverage())
+
+
+def test_the_replay_of_a_sweep_that_never_comes_does_not_pass():
+    Caller().finish()
+    with pytest.raises(Inconclusive, match="never struck"):
+        Caller(awaits_replay=True).finish()
+
+
+@pytest.mark.parametrize("skip", [pytest.skip.Exception, pytest.xfail.Exception, unittest.SkipTest])
+def test_a_skip_is_known_by_its_class_and_not_by_its_name(skip):
+    assert is_skip(type("Other", (skip,), {})())
+    assert not is_skip(type(skip.__name__, (AssertionError,), {})())
+    assert not is_skip(type(skip.__name__, (pytest.fail.Exception,), {})())
