@@ -131,12 +131,14 @@ class Program(Lives):
                 f"threads of {self.name} on {self.host.name} wait for each other's locks:{places}"
             )
             limits.append(Notice("deadlock", text, program=self.name))
-        return limits + [
-            f"{library} is written in C, so it uses the machine's real files instead of its "
-            "host's: run the program as an executable, as in `env python3 service.py`."
-            for library in _WRITING_IN_C
-            if library in sys.modules
-        ]
+        for library in _WRITING_IN_C:
+            if library in sys.modules:
+                text = (
+                    f"{library} is written in C, so it uses the machine's real files instead of "
+                    "its host's: run the program as an executable, as in `env python3 service.py`."
+                )
+                limits.append(Notice("not-simulated", text, feature="files", of=library))
+        return limits
 
     def signal(self, number: int = signal.SIGTERM) -> None:
         """Send a signal to the program, if it runs."""

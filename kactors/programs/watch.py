@@ -18,6 +18,7 @@ from kactors.errors import UntestedWarning
 from kactors.evidence.notice import Notice
 from kactors.programs.errors import ProgramError
 from kactors.runtime.clock import NANOSECONDS
+from kactors.runtime.statements import exception_fields
 
 if TYPE_CHECKING:
     from kactors.programs.lives import Lives
@@ -79,8 +80,7 @@ class ProgramWatch:
                     error.add_note(hint)
             return
         limits = (text for program in self._programs for text in program.limits())
-        exits = (Notice("program-exited", _describe(one), program=one.name) for one in failed)
-        if untested := (*exits, *dict.fromkeys(limits)):
+        if untested := (*map(_exit_of, failed), *dict.fromkeys(limits)):
             warnings.warn(UntestedWarning(*untested), stacklevel=4)
 
     def _limit_waits(self, program: Lives) -> None:
@@ -95,9 +95,8 @@ class ProgramWatch:
     def _raise_for(programs: list[Lives], cause: BaseException | None) -> None:
         if programs:
             text = "\n".join(map(_describe, programs))
-            raise ProgramError(
-                f"{text}\nIf that is expected, pass may_fail=True to run_program."
-            ) from cause
+            text += "\nIf that is expected, pass may_fail=True to run_program."
+            raise ProgramError(_exit_of(programs[0]).reworded(text)) from cause
 
 
 def _has_failed(program: Lives) -> bool:
@@ -110,6 +109,13 @@ def _has_failed(program: Lives) -> bool:
 
 def _cannot_start(program: Lives) -> bool:
     return program.ended_at_start and _has_failed(program)
+
+
+def _exit_of(program: Lives) -> Notice:
+    end = program.exits[-1]
+    cause = {} if end.error is None else exception_fields(end.error)
+    text = _describe(program)
+    return Notice("program-exited", text, program=program.name, status=end.status, **cause)
 
 
 def _describe(program: Lives) -> str:

@@ -62,12 +62,6 @@ class Scene:
         """True time."""
         return self.cluster.world.simulation.kernel.now_ns
 
-    def note_history(self, *, is_decided: bool) -> None:
-        """Note the check of a history; one that was too hard to decide is no pass."""
-        from kactors.checking.linearizability import UNDECIDED
-
-        self.evidence.append(Evidence("history-decided", UNDECIDED, is_decided, in_every_run=True))
-
 
 class Oracle:
     """Checks one invariant during a run; created before the cluster starts.

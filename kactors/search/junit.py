@@ -122,10 +122,9 @@ def _case_of(campaign: Campaign, result: Result) -> Case:
         return Case(name, output=output, seconds=result.wall_s)
     first, *further = new
     failure = campaign.failures[result.scenario, first.id]
-    parts = [first, failure.run.why, failure.again]
+    parts = [first.with_id, failure.run.why, failure.again]
     if result.seed != failure.run.seed:
         parts[1:] = [f"{campaign.unit} {failure.run.seed} fails in the same way: {failure.again}"]
-    parts.append(failure.id_line)
     parts += (f"Also: {other.with_id}" for other in further)
     details = "\n".join(filter(None, parts))
     return Case(name, "failure", failure.run.signature, details, output, result.wall_s)

@@ -5,6 +5,7 @@ from typing import Any
 
 import attrs
 
+from kactors.evidence.acceptance import Rule
 from kactors.evidence.notice import Notice
 from kactors.search.campaign import Campaign
 from kactors.search.overruns import in_time
@@ -72,7 +73,11 @@ def replay_saved(
         KactorsError: the subject cannot run it.
     """
     subject = source.subject()
+    schedule = subject.accepting(schedule, [rule.value for rule in runner.acceptance.rules])
     campaign, outcome = run_alone(subject, schedule, acceptance=runner.acceptance)
+    # The schedule of the file also has what its hunt has accepted.
+    passed_over = campaign.results[0].accepted
+    runner.acceptance = runner.acceptance.plus(Rule(finding.id) for finding in passed_over)
     warnings = []
     for failure in campaign.failures.values():
         failure.file = saved.path

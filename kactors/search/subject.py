@@ -27,7 +27,8 @@ class SubjectOutcome(Protocol):
     those of `Simulation.limits_met`. An outcome that knows more about what it has tested gives a
     whole `kactors.evidence.verdict.Coverage` as ``coverage``.
     Its ``probes`` count the states that it has reached, by name. If a limit has ended the run,
-    ``unfinished`` gives the reason, and the run tests nothing.
+    ``unfinished`` gives the reason, and the run tests nothing. ``accepted_findings`` are those
+    after which it went on.
     """
 
     @property
@@ -117,6 +118,11 @@ class Subject(ABC, Generic[ScheduleT, OutcomeT]):
         """Return the texts of a run's violations besides the first, by their other signatures."""
         del outcome
         return {}
+
+    def accepting(self, schedule: ScheduleT, ids: Sequence[str]) -> ScheduleT:
+        """Return a schedule whose run goes on after accepted violations, if its runs can."""
+        del ids
+        return schedule
 
     def has_failure(self, outcome: OutcomeT, saved: str) -> bool:
         """Return whether a run has the failure whose signature a replay file holds."""

@@ -10,7 +10,7 @@ from kactors.cli.output import OutputPath
 #: Paths that need not exist and are no results: inputs, and the state of a running cluster.
 _NO_RESULTS = {
     "--admission-control-config-file", "--audit-log-path", "--audit-policy-file", "--bin", "--copy",
-    "--data", "--data-dir", "--fault-plan", "--filename", "--scenarios",
+    "--data", "--data-dir", "--fault-plan", "--filename", "--scenarios", "--accept-file",
 }  # fmt: skip
 
 

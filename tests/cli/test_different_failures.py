@@ -87,6 +87,7 @@ def hunt(source, options):
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("jobs_here")
+@pytest.mark.reports("invariant-violated")
 def test_a_failure_in_every_run_does_not_hide_a_rare_one():
     source = SHOP.replace("BODY", ALWAYS_LOST_AND_SELDOM_DOUBLE)
     text, failures = hunt(source, "--seeds 0:6 --report hunt.html --shrink")

@@ -48,6 +48,7 @@ def file(source, name="s.py"):
 
 
 @pytest.mark.slow
+@pytest.mark.reports("goal-unmatched")
 def test_a_warning_is_directly_below_the_verdict_and_in_every_format():
     formats = ("--json", "r.json", "--junit", "r.xml", "--report", "r.html")
 
@@ -55,7 +56,7 @@ def test_a_warning_is_directly_below_the_verdict_and_in_every_format():
 
     verdict, warning = done.stdout.splitlines()[:2]
     assert (done.exit_code, verdict) == (0, "tiny, seed 0: held")
-    assert warning.endswith("did you mean `web`?")
+    assert warning.endswith("did you mean `web`? [goal-unmatched:tiny:kept]")
     text = warning.removeprefix("  warning: ")
     assert json.loads(Path("r.json").read_text())["warnings"] == [text]
     junit = assert_fits_jenkins(Path("r.xml").read_text())
@@ -89,7 +90,7 @@ def test_a_time_limit_says_how_many_runs_it_left_out():
     done = call("hunt", file(QUICK_LINES), "--seeds", "0:9", "--time-limit", "0.001s")
 
     assert done.exit_code == 0
-    assert done.stdout.splitlines()[1].endswith("ended the search after 1 of 9 runs")
+    assert done.stdout.splitlines()[1].endswith("ended the search after 1 of 9 runs [runs-left]")
 
 
 def test_a_hunt_that_loses_every_worker_is_inconclusive(monkeypatch):
@@ -172,6 +173,7 @@ def busybox(tmp_path):
 @pytest.mark.slow
 @pytest.mark.usefixtures("busybox")
 @pytest.mark.parametrize(("others", "status"), [((), 3), (("db:1=busybox",), 0)])
+@pytest.mark.reports("image-unused")
 def test_an_image_that_no_pod_used_is_named_beside_the_simulated_one(others, status):
     fields = f"""images={["localhost/web:1=busybox", *others]}, workload=[
         deployment("web", 1, image="web:1", container={{"command": ["false"]}}),

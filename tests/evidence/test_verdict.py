@@ -6,7 +6,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kactors.evidence.verdict import Coverage, judge
+from kactors.evidence.acceptance import Acceptance
+from kactors.evidence.notice import Notice
+from kactors.evidence.verdict import Coverage, Evidence, judge
 from kactors.safe_output import printable
 
 NO_FAULT = Coverage(faults_listed=1, random_faults=True, untested={"storm": "no fault"})
@@ -17,6 +19,12 @@ COVERAGES = st.builds(
     idle=st.sampled_from(["", "idle"]),
     untested=st.sets(st.sampled_from("abc")).map(lambda keys: {key: key for key in keys}),
     limits=st.lists(st.sampled_from("xy"), unique=True).map(tuple),
+    evidence=st.tuples(
+        st.builds(Evidence, st.just("some"), st.just("none"), st.booleans()),
+        st.builds(
+            Evidence, st.just("all"), st.just("one"), st.booleans(), in_every_run=st.just(True)
+        ),
+    ),
     ended_early=st.booleans(),
 )
 
@@ -28,25 +36,73 @@ COVERAGES = st.builds(
         (Coverage(faults_listed=2), {}, "none of the faults started"),
         (NO_FAULT.combined(NO_FAULT), {}, "none of the faults started"),
         (Coverage(goals_listed=1), {}, "none of the goals was judged"),
-        (Coverage(idle="it hung"), {}, "it hung"),
+        pytest.param(
+            Coverage(idle="it hung"), {}, "it hung", marks=pytest.mark.reports("program-worked")
+        ),
         (Coverage(), {"interrupted": True}, "it was interrupted"),
         (Coverage(), {"lost": 2}, "2 runs are missing"),
         (NO_FAULT, {"strict": True}, "there are warnings, and strict mode allows none"),
     ],
 )
 def test_what_proves_nothing_is_inconclusive(coverage, options, reason):
-    judgement = judge(coverage, violated=False, **options)
+    judgement = judge(coverage, **options)
 
     assert (judgement.verdict, judgement.reason, judgement.exit_status) == (
         "inconclusive", reason, 3,
     )  # fmt: skip
 
 
-def test_one_scenario_that_tested_nothing_is_a_warning_among_others():
-    judgement = judge({"a": Coverage(), "b": Coverage(faults_listed=1)}, violated=False)
+@pytest.mark.parametrize(
+    "coverage",
+    [
+        Coverage(),
+        NO_FAULT,
+        Coverage(faults_listed=2, faults_started=1, goals_listed=2, goals_judged=1),
+    ],
+)
+def test_what_has_tested_something_holds(coverage):
+    assert (judge(coverage).headline, judge(coverage).exit_status) == ("held", 0)
 
-    assert judgement.exit_status == 0
-    assert judgement.warnings == ("b: nothing was tested, because none of the faults started",)
+
+@pytest.mark.reports("missing-evidence", "run-finished", "fault-started", "goal-judged")
+def test_each_of_several_scenarios_must_earn_its_pass():
+    parts = {
+        "d": Coverage(goals_listed=1),
+        "a": Coverage(),
+        "b": Coverage(faults_listed=1),
+        "c": Coverage(runs=0),
+    }
+    ids = [warning.id for warning in judge(parts).warnings]
+
+    assert ids[0] == "missing-evidence:b:fault-started"
+    assert judge(parts, acceptance=Acceptance.of(ids[:1])).headline == (
+        "INCONCLUSIVE: c: no run finished; d: none of the goals was judged"
+    )
+    assert judge(parts, acceptance=Acceptance.of(ids), strict=True).verdict == "held"
+
+
+@given(st.lists(st.booleans(), min_size=1), st.booleans())
+def test_evidence_is_needed_from_one_run_or_from_each(observations, in_every_run):
+    runs = [
+        Coverage().requiring(Evidence("decided", "undecided", observed, in_every_run=in_every_run))
+        for observed in observations
+    ]
+    is_earned = all(observations) if in_every_run else any(observations)
+
+    body = judge(reduce(Coverage.combined, runs)).as_json()
+
+    assert body["inconclusive"] == (None if is_earned else "undecided")
+    assert body["evidence"][-1] == {"code": "decided", "scenario": None, "observed": is_earned}
+
+
+@pytest.mark.parametrize(("can_be_waived", "verdict"), [(True, "held"), (False, "inconclusive")])
+def test_only_some_evidence_can_be_waived(can_be_waived, verdict):
+    evidence = Evidence("failover", "no failover", observed=False, can_be_waived=can_be_waived)
+    coverage = Coverage(evidence=(evidence,))
+
+    assert judge(coverage).reason == "no failover"
+    assert len(judge(coverage).warnings) == can_be_waived
+    assert judge(coverage, acceptance=Acceptance.of(["*"])).verdict == verdict
 
 
 def test_a_part_is_tested_if_any_run_tested_it_and_a_limit_is_met_if_any_met_it():
@@ -59,14 +115,19 @@ def test_a_part_is_tested_if_any_run_tested_it_and_a_limit_is_met_if_any_met_it(
 
 @given(COVERAGES, st.booleans(), st.booleans())
 def test_a_violation_stands_whatever_was_not_tested(coverage, interrupted, strict):
-    assert judge(coverage, violated=True, interrupted=interrupted, strict=strict).exit_status == 1
+    assert (
+        judge(
+            coverage, findings=[Notice("lost", "lost")], interrupted=interrupted, strict=strict
+        ).exit_status
+        == 1
+    )
 
 
 @given(st.lists(COVERAGES, min_size=1, max_size=4))
 def test_the_order_of_runs_does_not_change_the_verdict(runs):
     forward, backward = (reduce(Coverage.combined, order) for order in (runs, runs[::-1]))
 
-    assert forward.nothing_tested == backward.nothing_tested
+    assert judge(forward).reason == judge(backward).reason
     assert set(forward.warnings) == set(backward.warnings)
 
 

@@ -240,6 +240,7 @@ def hunted(*faults, injects=True):
 
 
 @pytest.mark.slow
+@pytest.mark.reports("fault-never-started")
 def test_a_hunt_in_a_subject_reports_the_faults_that_never_started():
     struck = Crash("@leader", start=NOW)
 

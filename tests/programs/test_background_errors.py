@@ -231,6 +231,7 @@ def test_the_error_of_an_exit_function_is_reported():
     assert "handled LookupError" in warning_of(main, as_program=True)
 
 
+@pytest.mark.reports("unhandled-error")
 def test_a_repeated_error_is_reported_once_with_its_count_and_its_first_time():
     async def main():
         kept = asyncio.create_task(fail_after(0.5, LookupError("first")))

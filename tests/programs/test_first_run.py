@@ -175,6 +175,7 @@ def test_a_late_import_shifts_no_numbers(install: Install, kind: str) -> None:
 
 @pytest.mark.parametrize("kind", ["loop", "program"])
 @pytest.mark.parametrize("source", ["time.sleep(1)", "threading.Timer(1, int).start()"])
+@pytest.mark.reports("may-not-repeat")
 def test_a_late_import_that_waits_or_starts_something_gives_a_warning(
     install: Install, kind: str, source: str
 ) -> None:

@@ -499,6 +499,7 @@ def test_a_state_that_cannot_be_compared_is_reported() -> None:
         exercise(Nested)
 
 
+@pytest.mark.reports("state-not-compared")
 def test_a_factory_that_makes_no_new_machine_is_reported() -> None:
     machine = Queue()
     with pytest.warns(UntestedWarning, match="its factory must make a new one"):

@@ -44,6 +44,7 @@ def test_a_storm_turns_no_knob_of_a_missing_component():
     assert components.isdisjoint(("cloud", "autoscaler"))
 
 
+@pytest.mark.reports("unsafe-sysctl")
 def test_the_pods_of_a_job_get_warnings_too():
     once = job("once", 1, seconds=1)
     sysctls = [{"name": "net.core.somaxconn", "value": "1"}]
@@ -54,6 +55,7 @@ def test_the_pods_of_a_job_get_warnings_too():
     assert "jobs/once sets the unsafe sysctl" in warning
 
 
+@pytest.mark.reports("hook-duration-guessed")
 def test_only_hooks_of_unknown_duration_get_warnings():
     scripts = {
         "loop": "while pgrep nginx; do\n echo not done\n sleep 1\ndone",
@@ -76,6 +78,7 @@ def test_only_hooks_of_unknown_duration_get_warnings():
     assert warned == ["loop", "condition", "computed", "request"]
 
 
+@pytest.mark.reports("ignored-input")
 def test_the_selector_of_a_metric_gets_a_warning():
     metrics = ({"name": "queue", "selector": {"matchLabels": {"topic": "a"}}}, {"name": "rate"})
     target = {"type": "Value", "value": "1"}

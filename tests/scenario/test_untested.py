@@ -108,6 +108,7 @@ def test_a_step_that_matches_nothing_gets_a_warning(outcome, kind):
 
 
 @pytest.mark.slow
+@pytest.mark.reports("goal-ambiguous")
 def test_a_goal_that_also_counts_the_pods_of_another_workload_gets_a_warning():
     prefixes = ("web", "web-", "deployment/web", "statefulset/web-db", "statefulset/web")
     outcome = tiny(
@@ -135,6 +136,7 @@ def test_a_misspelled_field_of_a_patch_and_a_misspelled_reason_get_warnings():
 
 
 @pytest.mark.slow
+@pytest.mark.reports("undeclared-port")
 def test_a_probe_of_a_port_that_the_container_does_not_declare_gets_a_warning():
     def probed(name, port):
         probe = {"httpGet": {"port": port}}
@@ -147,6 +149,7 @@ def test_a_probe_of_a_port_that_the_container_does_not_declare_gets_a_warning():
 
 
 @pytest.mark.slow
+@pytest.mark.reports("step-failed")
 def test_an_object_for_a_namespace_that_does_not_exist_fails_its_step():
     lost = deployment("web", 1)
     lost["metadata"]["namespace"] = NOWHERE
@@ -225,6 +228,7 @@ def test_a_warning_names_the_part_and_the_reason(misspelt, warning):
     assert any(warning in text for text in misspelt.warnings), misspelt.warnings
 
 
+@pytest.mark.reports("goal-not-judged", "step-unmatched")
 def test_a_run_that_tested_something_holds_with_its_warnings(misspelt):
     assert misspelt.verdict == "held"
     assert len(misspelt.warnings) == 15
@@ -298,6 +302,7 @@ def unwelcome(history):
 
 
 @pytest.mark.slow
+@pytest.mark.reports("nothing-served")
 def test_a_client_that_is_always_refused_gets_a_warning():
     (warning,) = quick(clients=Clients(unwelcome)).run().warnings
 
@@ -319,6 +324,7 @@ def test_beyond_the_budget_a_client_without_any_answer_gets_only_a_warning():
 
 
 @pytest.mark.slow
+@pytest.mark.reports("program-idle", "step-unfinished")
 def test_an_upgrade_after_the_end_of_the_run_gets_a_warning(tmp_path):
     script = tmp_path / "idle.py"
     script.write_text("import asyncio\nasyncio.run(asyncio.Event().wait())\n")

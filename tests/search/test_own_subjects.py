@@ -60,7 +60,7 @@ def test_a_replay_takes_another_file_without_the_name_of_the_subject(file):
 
 
 def test_the_end_of_a_file_in_a_subject_is_not_taken_for_ctrl_d(file):
-    assert "too short" in str(CliRunner().invoke(main, ["hunt", f"{file}:Short"]).exception)
+    assert "too short" in CliRunner().invoke(main, ["hunt", f"{file}:Short"]).stderr
 
 
 class Lost(Exception):

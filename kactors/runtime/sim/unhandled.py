@@ -175,13 +175,14 @@ class UnhandledErrors:
         self._errors.clear()
         for unread in list(self.unread.values()):
             unread.error = None
-        text = "\n".join(map(str, sorted(errors, key=lambda error: not error.is_assertion)))
+        errors.sort(key=lambda error: not error.is_assertion)
+        text = "\n".join(map(str, errors))
         if not errors:
             return
         if failure is not None:
             failure.add_note(text)
-        elif any(error.is_assertion for error in errors):
-            raise AssertionError(text)
+        elif errors[0].is_assertion:
+            raise AssertionError(errors[0].notice.reworded(text))
         else:
             warnings.warn(UntestedWarning(*(error.notice for error in errors)), stacklevel=4)
 

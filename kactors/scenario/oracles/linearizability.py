@@ -18,11 +18,12 @@ class Linearizability(Oracle):
     def finish(self, *, converged: bool) -> None:
         """Check the complete history."""
         from kactors.checking.linearizability import check
+        from kactors.testing.evidence import history_decided
 
         del converged
         verdict = check(self.scene.operations, more_symptoms=True)
         if self.scene.operations:
-            self.scene.note_history(is_decided=not verdict.undecided)
+            self.scene.evidence.append(history_decided(verdict.undecided))
         for failure in verdict.failures:
             wrong = failure.blocked
             self.object_to(

@@ -126,6 +126,7 @@ class ClientRunner:
     def _check_histories(self, *, is_complete: bool = True) -> None:
         from kactors.checking.linearizability import check
         from kactors.checking.model import KeyValue
+        from kactors.testing.evidence import history_decided
 
         self._checked = True
         needs_answer = is_complete and self._environment.scenario.budget == "recoverable"
@@ -144,7 +145,7 @@ class ClientRunner:
                 text = f"the history cannot be checked with the model {model.__name__}: {problem}"
                 self._report_violation("client", "an operation is not of the model", text)
                 continue
-            self._environment.scene.note_history(is_decided=not result.undecided)
+            self._environment.scene.evidence.append(history_decided(result.undecided))
             for failure in result.failures:
                 signature = f"the history of the application is not linearizable: {failure.symptom}"
                 self._report_violation("linearizability", signature, self._described(failure))

@@ -65,6 +65,7 @@ def test_a_wrong_count_is_objected_to(stage: Stage, wrong: Object, signature: st
     assert stage.signatures == [signature]
 
 
+@pytest.mark.reports("extra-completions")
 def test_each_unanswered_creation_turns_one_surplus_completion_into_a_warning(stage: Stage) -> None:
     probes = stage.cluster.world.probes = Probes(0)
     probes.sometimes(STAYED_UNKNOWN)

@@ -1,0 +1,192 @@
+"""A search groups its failures by cause, goes on past accepted ones, and keeps its findings."""
+
+import json
+from pathlib import Path
+from typing import NamedTuple
+from xml.etree import ElementTree as ET
+
+import pytest
+
+from kactors.evidence.acceptance import Acceptance
+from kactors.faults.injector import Counts
+from kactors.search.campaign import Campaign, fault_evidence, run_of
+from kactors.search.failure_files import FailureFiles
+from kactors.search.journal import Journal
+from kactors.search.junit import as_junit
+from kactors.search.limits import TimeUp
+from kactors.search.overruns import in_time
+from kactors.search.python_source import PythonSource
+from kactors.search.runner import Group, Runner
+from kactors.search.subject import Subject
+from kactors.search.subject_hunt import SubjectHunt, failures_text, untested_faults
+
+LOST, STALE = "violation:toy:lost", "violation:toy:stale"
+SCHEDULES = [("calm",), ("lost", "calm", "calm"), ("lost", "calm"), ("lost", "stale", "calm")]
+
+
+class Outcome(NamedTuple):
+    """The result of a run of `Toy`."""
+
+    schedule: tuple
+    violation: object
+
+
+class Toy(Subject):
+    """Each word of a schedule but ``calm`` is a violation."""
+
+    name = "toy"
+    parts = (lambda schedule: (schedule, tuple),)
+
+    def draw(self, _seed, number):
+        return SCHEDULES[number]
+
+    def run(self, schedule):
+        return Outcome(schedule, next((word for word in schedule if word != "calm"), None))
+
+    def further_violations(self, outcome):
+        return {word: word for word in outcome.schedule if word not in {"calm", outcome.violation}}
+
+
+def hunt(folder, *accepted, **options):
+    runner = Runner(acceptance=Acceptance.of(accepted), forks=True)
+    files = FailureFiles(folder)
+    search = SubjectHunt(source=PythonSource(Toy, ()), runner=runner, files=files, **options)
+    campaign, failed = search.run(len(SCHEDULES))
+    return campaign, failed, runner.judge(campaign)
+
+
+def campaign_of(*schedules):
+    campaign = Campaign()
+    for number, schedule in enumerate(schedules):
+        campaign.add(run_of(Toy(), number, Toy().run(schedule)))
+    return campaign
+
+
+def test_a_search_that_stops_at_a_failure_does_not_miss_what_is_accepted(tmp_path):
+    campaign, failed, judgement = hunt(tmp_path, STALE)
+
+    assert (campaign.runs, failed.schedule, judgement.warnings) == (2, ("lost",), ())
+    assert failures_text(campaign) == f"\nTo accept it as known: --accept {LOST}"
+
+
+def test_each_cause_is_reported_once_with_its_smallest_run(tmp_path):
+    campaign, _, _ = hunt(tmp_path, keep_going=True, shrinks=False)
+
+    failures = campaign.as_json(0)["failures"]
+    assert [(one["id"], one["seed"], one["seeds"]) for one in failures] == [
+        (LOST, 2, [1, 2, 3]),
+        (STALE, 3, [3]),
+    ]
+    assert {Path(one["file"]) for one in failures} == set(tmp_path.glob("*.json"))
+
+
+def test_among_equally_small_runs_the_first_is_shown():
+    (failure,) = campaign_of(("lost 1",), ("lost 2",)).failures.values()
+
+    assert (failure.run.seed, failure.count) == (0, 2)
+
+
+def test_an_accepted_violation_does_not_hide_a_later_one_of_the_same_run(tmp_path):
+    announced = []
+    _, failed, judgement = hunt(tmp_path, LOST, on_found=announced.append)
+
+    assert (judgement.findings, judgement.accepted_findings) == (("stale",), ("lost",))
+    assert (failed.schedule, [one.number for one in announced]) == (("stale",), [3])
+    assert json.loads(failed.file.read_text())["signature"] == "stale"
+
+
+def test_a_search_with_only_accepted_failures_passes_and_lists_them(tmp_path):
+    campaign, failed, judgement = hunt(tmp_path, LOST, STALE, "gone")
+    junit = ET.fromstring(as_junit(campaign, judgement=judgement))
+
+    assert (failed, judgement.verdict, junit.get("failures")) == (None, "held", "0")
+    assert [case.get("name") for case in junit.find("*[@name='accepted']")] == [LOST, STALE]
+    assert [warning.id for warning in judgement.warnings] == ["unused-accept:gone"]
+    assert f"Accepted as known: {LOST}" in failures_text(campaign)
+
+
+def test_a_journal_keeps_the_ids(tmp_path):
+    run = run_of(Toy(), 0, Toy().run(("lost 1", "stale")))
+    Journal(tmp_path / "runs", type(run), "", print).add((), 0, run, ())
+
+    resumed = Journal(tmp_path / "runs", type(run), "", print).find((), 0)
+
+    assert [failed.finding.id for failed in resumed.by_failure()] == [LOST, STALE]
+
+
+@pytest.mark.reports("exception")
+def test_a_subjects_own_signature_comes_before_the_statement_of_an_exception():
+    class Signed(Toy):
+        def signature(self, _outcome):
+            return "rule 7"
+
+    outcome = Outcome((), ValueError("key 3 is lost"))
+
+    assert Toy().finding(outcome).id == "exception:toy:ValueError:key-is-lost"
+    assert Signed().finding(outcome).id == "violation:toy:rule-7"
+
+
+@pytest.mark.parametrize(
+    ("end", "without_violation"),
+    [
+        (KeyboardInterrupt, "inconclusive"),
+        pytest.param(TimeUp, "held", marks=pytest.mark.reports("cut-off")),
+    ],
+)
+def test_a_violation_survives_the_end_of_its_explanation(end, without_violation):
+    runner = Runner()
+    with in_time(runner, "the explanation"):
+        raise end
+
+    assert runner.judge(campaign_of(("lost",))).verdict == "violated"
+    assert runner.judge(campaign_of(("calm",))).verdict == without_violation
+
+
+def test_a_violation_survives_ctrl_c_while_it_is_announced(tmp_path):
+    def press(_failed):
+        raise KeyboardInterrupt
+
+    assert hunt(tmp_path, on_found=press)[2].verdict == "violated"
+
+
+@pytest.mark.reports("runs-left")
+def test_a_search_that_has_runs_left_passes_and_says_so():
+    runner = Runner(wanted=2, out_of_time=True)
+    judgement = runner.judge(campaign_of(()))
+
+    assert judgement.verdict == "held"
+    assert judgement.warnings == ("the time limit ended the search after 1 of 2 runs",)
+    assert not runner.judge(campaign_of((), ())).warnings
+    assert not runner.judge(campaign_of(("lost",))).warnings
+
+
+@pytest.mark.reports("runs-lost")
+def test_a_search_that_has_lost_a_run_is_inconclusive():
+    judgement = Runner(lost=[(Group("toy", (), (4,)), 4)]).judge(campaign_of(()))
+
+    assert judgement.reason == "a run is missing"
+    assert "toy (seed 4)" in judgement.warnings[0]
+
+
+@pytest.mark.parametrize(
+    ("crashes", "verdict"),
+    [
+        pytest.param(
+            Counts(2, 2, 0), "inconclusive", marks=pytest.mark.reports("fault-took-effect")
+        ),
+        (Counts(2, 1, 1), "held"),
+        (Counts(0, 0, 0), "held"),
+    ],
+)
+def test_a_search_that_plans_faults_needs_one_with_an_effect(crashes, verdict):
+    evidence = fault_evidence({"Crash": crashes, "Pause": Counts(0, 0, 0)})
+
+    assert Runner().judge(campaign_of(()), evidence=evidence).verdict == verdict
+
+
+@pytest.mark.reports("fault-without-effect")
+def test_each_kind_of_fault_without_an_effect_has_its_own_id():
+    warnings = untested_faults(campaign_of(()), ["Cut", "Pause"])
+
+    assert [warning.fields for warning in warnings] == [{"fault": "Cut"}, {"fault": "Pause"}]
+    assert not untested_faults(campaign_of(("lost",)), ["Cut"])
