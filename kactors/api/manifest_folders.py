@@ -16,6 +16,7 @@ import attrs
 from kactors.api.manifests import MANIFEST_SUFFIXES
 from kactors.api.other_tools import other_tool_advice
 from kactors.api.registry import REGISTRY
+from kactors.evidence.notice import Notice
 from kactors.plain_text import listed
 from kactors.wire.documents import BYTES_MAX, MalformedDocument, decoded, read_documents
 
@@ -58,21 +59,27 @@ class FolderContents:
     unreadable: list[Path] = attrs.field(factory=list)
 
     @property
-    def ignored(self) -> tuple[str, ...]:
-        """A sentence for each reason for which files are not read."""
-        reasons = {
-            "they are not manifests": self.others,
-            "charts and kustomizations must be named": self.packages,
-            "hidden files and dependencies must be named": self.hidden,
-            "they cannot be opened as files": self.unreadable,
-        }
-        advice = [f"{file}: {text}" for file in self.others if (text := other_tool_advice(file))]
-        sentences = (
-            f"not read, as {reason}: {listed(paths, NAMED_MAX)}"
-            for reason, paths in reasons.items()
-            if paths
-        )
-        return (*sentences, *advice[:NAMED_MAX])
+    def ignored(self) -> tuple[Notice, ...]:
+        """A warning for each reason for which files are not read."""
+        warnings = []
+        for kind, reason, paths in (
+            ("other", "they are not manifests", self.others),
+            ("package", "charts and kustomizations must be named", self.packages),
+            ("hidden", "hidden files and dependencies must be named", self.hidden),
+            ("unreadable", "they cannot be opened as files", self.unreadable),
+        ):
+            text = f"not read, as {reason}: {listed(paths, NAMED_MAX)}"
+            names = " ".join(sorted(path.name for path in paths))
+            if paths and kind == "package":
+                warnings.append(Notice("package-not-read", text, names=names))
+            elif paths:
+                warnings.append(Notice("files-not-read", text, kind=kind, names=names))
+        hints = [
+            Notice("files-not-read", f"{file}: {advice}", kind="other-tool", names=file.name)
+            for file in self.others
+            if (advice := other_tool_advice(file))
+        ]
+        return (*warnings, *hints[:NAMED_MAX])
 
 
 def folder_contents(

@@ -9,11 +9,13 @@ import attrs
 import click
 
 from kactors.cli.detail import detail_option
+from kactors.cli.interrupts import interrupts
 from kactors.cli.options import DURATION, kubernetes_option
 from kactors.cli.output import echo, prints_text
 from kactors.cli.scenarios import ScenarioFile, broken_files_end, images_option
 from kactors.cli.searching import Search, search_options
 from kactors.cli.shared_options import RenamedOption, spelling_of
+from kactors.evidence.acceptance import WarningText
 from kactors.safe_output import write_baseline, write_text
 from kactors.search.dask_workers import Workers
 from kactors.search.limits import family_cpu_s
@@ -82,13 +84,6 @@ _FOR_SAMPLES: Final = ("deployment", "cert_manager", "upgrade_from", "workload",
     help="Fail only on findings that this earlier result of --json does not have.",
 )
 @click.option(
-    "--accept",
-    metavar="[NAME:]CAUSE",
-    multiple=True,
-    help="Accept the findings of a workload with a kind of fault, such as db-create:crash, or "
-    "those of all workloads. Can be repeated.",
-)
-@click.option(
     "--accept-warning",
     metavar="TEXT",
     multiple=True,
@@ -102,7 +97,6 @@ def perturb(
     *,
     max_cpu_time: float | None,
     baseline: Path | None,
-    accept: tuple[str, ...],
     accept_warning: tuple[str, ...],
     **subject: Any,
 ) -> None:
@@ -147,18 +141,21 @@ def perturb(
     _check_programs(context, subject)
     from kactors.faults.names import choose_faults
     from kactors.operators import PATTERNS
-    from kactors.operators.acceptance import Acceptance
+    from kactors.operators.acceptance import marked, sightings_in, with_causes
     from kactors.operators.command import Target, UnknownWorkload, run_campaign
     from kactors.operators.report import as_html, as_json, as_junit, as_text
 
     with broken_files_end(context):
-        acceptance = Acceptance.parse(baseline, accept, accept_warning)
+        acceptance = with_causes(search.acceptance).plus(map(WarningText, accept_warning))
+        known = sightings_in(baseline) if baseline else frozenset()
         try:
             saved = run_campaign(
                 Target(**subject),
                 search.files,
                 search.runner,
                 seed=search.seed,
+                # From then on, Ctrl-C lets the reports of the findings be finished.
+                on_searched=lambda: context.with_resource(interrupts()),
                 patterns=choose_faults(search.faults, PATTERNS, "perturb") or PATTERNS,
                 processes=search.jobs,
                 runs_max=search.runs,
@@ -166,8 +163,8 @@ def perturb(
         except UnknownWorkload as problem:
             raise click.UsageError(str(problem)) from None
     result = attrs.evolve(saved.result, cpu_s=family_cpu_s() - began_cpu_s)
-    result = acceptance.applied_to(result, saved.left_out)
-    judgement = result.judgement(saved.left_out, strict=search.strict)
+    result = marked(result, acceptance, known)
+    judgement = result.judgement(saved.left_out, strict=search.strict, acceptance=acceptance)
     write_baseline(
         as_json(saved.scenario, search.seed, result, saved.files, judgement),
         search.json_file,

@@ -15,8 +15,9 @@ from kactors.cli.options import kubernetes_option
 from kactors.cli.output import OutputPath, echo
 from kactors.cli.progress import StatusLine
 from kactors.cli.scenarios import BROKEN, ScenarioFile
-from kactors.cli.shared_options import max_time_option, refuse_given, shared_option
+from kactors.cli.shared_options import refuse_given, shared_option
 from kactors.errors import KactorsError
+from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage, judge
 from kactors.garbage import loading_modules
 from kactors.safe_output import is_stdout, write_baseline
@@ -24,6 +25,7 @@ from kactors.search.limits import Limits, TimeUp
 from kactors.search_options import JOBS
 
 if TYPE_CHECKING:
+    from kactors.evidence.acceptance import Acceptance
     from kactors.resilience.report.result import Result
 
 CommandT = TypeVar("CommandT", bound=Callable[..., Any])
@@ -144,12 +146,6 @@ _OPTIONS: Final[dict[str, Callable[[Any], Any]]] = {
         help="Fail only on mistakes and on regressions against --baseline, or only on findings of "
         "this severity or a worse one.  [default: advice]",
     ),
-    "accept": click.option(
-        "--accept",
-        metavar="[NAME:]CAUSE",
-        multiple=True,
-        help="Accept a finding, such as db:one-disk, or all with a cause. Can be repeated.",
-    ),
     "accept_warning": click.option(
         "--accept-warning",
         metavar="TEXT",
@@ -164,7 +160,6 @@ _OPTIONS: Final[dict[str, Callable[[Any], Any]]] = {
     "jobs": shared_option(
         JOBS, "-j", default=platforms.usable_cores, default_text="one for each core"
     ),
-    "max_time": max_time_option(),
     "baseline": click.option(
         "--baseline",
         type=_FILE,
@@ -196,7 +191,19 @@ _OPTIONS: Final[dict[str, Callable[[Any], Any]]] = {
     ),
 }
 #: The options of ``kactors run`` that scenarios and manifests have in common.
-_COMMON: Final = ("scenario", "seed", "images", "json_file", "report", "junit", "strict", "detail")
+_COMMON: Final = (
+    "scenario",
+    "seed",
+    "images",
+    "json_file",
+    "report",
+    "junit",
+    "strict",
+    "detail",
+    "accept",
+    "accept_file",
+    "max_time",
+)
 
 
 def release_options(command: CommandT) -> CommandT:
@@ -233,7 +240,7 @@ class ScenarioOrRelease(ScenarioFile):
         return Path(value) if value == "-" else super().convert(value, param, ctx)
 
 
-def run_if_release(context: click.Context, path: Path) -> None:
+def run_if_release(context: click.Context, path: Path, *, acceptance: Acceptance) -> None:
     """Check a release and end the command; return at once if the path is a scenario."""
     from kactors.scenario.path_kinds import is_release
 
@@ -245,10 +252,10 @@ def run_if_release(context: click.Context, path: Path) -> None:
         f"is for scenarios, and {path} has manifests. --write-events turns the events into "
         "scenarios.",
     )
-    context.exit(_run_release(context, path))
+    context.exit(_run_release(context, path, acceptance))
 
 
-def _run_release(context: click.Context, path: Path) -> int:
+def _run_release(context: click.Context, path: Path, acceptance: Acceptance) -> int:
     """Check a release with the options of the command; return the exit status."""
     limits = Limits()
     limits.limit(context.params["max_time"])
@@ -256,9 +263,9 @@ def _run_release(context: click.Context, path: Path) -> int:
         from kactors.resilience.command import WRITERS, BadOptions, check_release, write_files
         from kactors.resilience.report.text import finding_lines, table_lines
         from kactors.scenario.manifest_rendering import RenderingLost
-        from kactors.search.overruns import cut_off_text, killed_if_stuck
+        from kactors.search.overruns import killed_if_stuck
 
-    options, headlines = context.params, []
+    options, headlines = context.params | {"acceptance": acceptance}, []
     is_quiet = any(is_stdout(options[name]) for name in ("json_file", *WRITERS))
     result: Result | None = None
     try:
@@ -276,6 +283,8 @@ def _run_release(context: click.Context, path: Path) -> int:
 
             def show_table(early: Result) -> None:
                 """Print what is known before the search for fixes."""
+                nonlocal result
+                result = attrs.evolve(early, interrupted=True)  # in case no later one comes
                 headlines.append(early.judgement.headline)
                 if not is_quiet:
                     line.clear()
@@ -284,16 +293,10 @@ def _run_release(context: click.Context, path: Path) -> int:
             result = check_release(path, options, look, show_table)
     except (TimeUp, RenderingLost) as problem:
         if result is None:
-            activity = "the rendering or the installation of the release"
-            why = cut_off_text(activity, problem) if isinstance(problem, TimeUp) else str(problem)
-            judgement = judge(Coverage(runs=0), violated=False, warnings=[why])
-            files = options["json_file"], options["baseline"]
-            write_baseline(judgement.as_json(), *files, lack="no event was run")
-            echo(
-                "\n".join((f"{path}: {judgement.headline}", *judgement.warning_lines())),
-                err=is_quiet,
-            )
-            return judgement.exit_status
+            return _end_without_result(path, options, problem, is_quiet=is_quiet)
+    except KeyboardInterrupt:
+        if result is None:
+            raise
     except BadOptions as problem:
         raise click.UsageError(str(problem)) from None
     except KactorsError as problem:
@@ -301,10 +304,29 @@ def _run_release(context: click.Context, path: Path) -> int:
         return BROKEN
     assert result is not None, "every other end has returned"
     if result.interrupted and limits.is_late():
-        result = attrs.evolve(result, warnings=("the time limit ended the check", *result.warnings))
-    write_files(result, options)
-    if not is_quiet:
-        echo("\n".join(finding_lines(result)))
-        if result.judgement.headline not in headlines:  # the search was interrupted
-            echo(f"{result.name}: {result.judgement.headline}")
+        warning = Notice("cut-off", "the time limit ended the check")
+        result = attrs.evolve(result, untested=(warning, *result.untested))
+    with interrupts():  # the verdict stands, so its reports are finished
+        write_files(result, options)
+        if not is_quiet:
+            echo("\n".join(finding_lines(result)))
+            if result.judgement.headline not in headlines:  # the search was interrupted
+                echo(f"{result.name}: {result.judgement.headline}")
     return result.judgement.exit_status
+
+
+def _end_without_result(
+    path: Path, options: dict[str, Any], problem: BaseException, *, is_quiet: bool
+) -> int:
+    """Report that the time limit, or the death of a renderer, came before any run."""
+    from kactors.search.overruns import cut_off_text
+
+    if isinstance(problem, TimeUp):
+        why = cut_off_text("the rendering or the installation of the release", problem)
+    else:
+        why = Notice("runs-lost", str(problem))
+    judgement = judge(Coverage(runs=0), warnings=[why])
+    files = options["json_file"], options["baseline"]
+    write_baseline(judgement.as_json(), *files, lack="no event was run")
+    echo("\n".join((f"{path}: {judgement.headline}", *judgement.warning_lines())), err=is_quiet)
+    return judgement.exit_status

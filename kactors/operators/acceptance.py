@@ -1,14 +1,15 @@
-"""The findings and the warnings that an author has accepted, by name or with a baseline."""
+"""The further ways to accept the findings of a campaign: ``[NAME:]CAUSE``, and a baseline."""
 
 import json
-from collections.abc import Sequence
+from difflib import get_close_matches
 from pathlib import Path
-from typing import Final, Self
+from typing import Final
 
 import attrs
 
-from kactors.evidence.acceptance import Scope, accepted_scopes, accepted_warnings, parse_scope
-from kactors.operators.findings import Found, Perturbation, Sighting
+from kactors.evidence.acceptance import Acceptance, Kind, Rule
+from kactors.evidence.notice import Notice
+from kactors.operators.findings import Perturbation, Sighting
 from kactors.operators.plans import PATTERNS
 from kactors.scenario.errors import InvalidScenario
 
@@ -17,57 +18,67 @@ _CAUSES: Final = (*PATTERNS, "none")
 
 
 @attrs.frozen
-class Acceptance:
-    """The values of ``--baseline``, ``--accept`` and ``--accept-warning``.
+class _CauseRule(Rule):
+    """``[NAME:]CAUSE``: all findings with a kind of fault, in one workload or in all."""
 
-    Attributes:
-        known: what the findings of the baseline have shown.
-        scopes: the workload and the pattern of each ``--accept``, by its text.
+    noun = "finding"
+
+    def matches(self, notice: Notice, kind: Kind) -> bool:
+        name, _, cause = map(str.strip, self.value.rpartition(":"))
+        if kind == "finding" and notice.fields["fault"] == cause:
+            return name in {"", notice.fields["workload"]}
+        return super().matches(notice, kind)
+
+
+def with_causes(acceptance: Acceptance) -> Acceptance:
+    """Return an acceptance that also understands ``[NAME:]CAUSE``.
+
+    Raises:
+        InvalidScenario: an ``--accept`` has a misspelt cause.
     """
+    rules: list[Rule] = []
+    for rule in acceptance.rules:
+        name, _, cause = map(str.strip, rule.value.rpartition(":"))
+        if ":" in name or "*" in rule.value:
+            rules.append(rule)
+        elif cause in _CAUSES:
+            rules.append(_CauseRule(rule.value, rule.origin))
+        # A file also has the entries of other commands.
+        elif rule.origin == "--accept" and (near := get_close_matches(cause, _CAUSES, cutoff=0.8)):
+            raise InvalidScenario(
+                f"--accept {rule.value}: there is no cause {cause!r}; give one of "
+                f"{', '.join(near)}, or an id"
+            )
+        else:
+            rules.append(rule)
+    return Acceptance(tuple(rules))
 
-    known: frozenset[Sighting] = frozenset()
-    scopes: dict[str, Scope] = attrs.field(factory=dict)
-    warnings: Sequence[str] = ()
 
-    @classmethod
-    def parse(cls, baseline: Path | None, accept: Sequence[str], warnings: Sequence[str]) -> Self:
-        """Read the options.
-
-        Raises:
-            InvalidScenario: the baseline is another file, or an ``--accept`` names no cause.
-        """
-        scopes = {text: parse_scope(text, _CAUSES, InvalidScenario) for text in accept}
-        return cls(_sightings_in(baseline) if baseline else frozenset(), scopes, warnings)
-
-    def applied_to(self, result: Perturbation, left_out: Sequence[str]) -> Perturbation:
-        """Return a result in which the accepted findings and warnings are marked."""
-        seen = {
-            (one.workload, one.pattern) for finding in result.found for one in finding.sightings
-        }
-        scopes, unused_scopes = accepted_scopes(seen, self.scopes)
-        findings = tuple(self._marked(finding, scopes) for finding in result.found)
-        accepted, unused = accepted_warnings(result.judgement(left_out).warnings, self.warnings)
-        warnings = (*result.warnings, *(unused + unused_scopes if result.is_exhaustive else ()))
-        return attrs.evolve(
-            result, found=findings, warnings=warnings, accepted_warnings=tuple(accepted)
-        )
-
-    def _marked(self, finding: Found, accepted: set[Scope]) -> Found:
+def marked(
+    result: Perturbation, acceptance: Acceptance, baseline: frozenset[Sighting]
+) -> Perturbation:
+    """Return a result in which the known and the accepted findings are marked."""
+    findings = []
+    for finding in result.found:
         # Runs with similar damage are merged, so a new bug may be a part of an old finding.
-        known = frozenset(filter(self._knows, finding.sightings))
-        new = {(one.workload, one.pattern) for one in finding.sightings - known}
-        return attrs.evolve(finding, known=known, is_accepted=bool(new) and new <= accepted)
-
-    def _knows(self, sighting: Sighting) -> bool:
-        # As in `Found.shares_setting`: another pattern in another workload is another bug.
-        return any(
-            known.damage == sighting.damage
-            and (known.workload == sighting.workload or known.pattern == sighting.pattern)
-            for known in self.known
-        )
+        known = frozenset(one for one in finding.sightings if _is_among(one, baseline))
+        new = [one.notice for one in finding.sightings - known]
+        is_accepted = bool(new) and all(map(acceptance.accepts, new))
+        findings.append(attrs.evolve(finding, known=known, is_accepted=is_accepted))
+    return attrs.evolve(result, found=tuple(findings))
 
 
-def _sightings_in(file: Path) -> frozenset[Sighting]:
+def _is_among(sighting: Sighting, baseline: frozenset[Sighting]) -> bool:
+    # As in `Found.shares_setting`: another pattern in another workload is another bug.
+    return any(
+        known.damage == sighting.damage
+        and (known.workload == sighting.workload or known.pattern == sighting.pattern)
+        for known in baseline
+    )
+
+
+def sightings_in(file: Path) -> frozenset[Sighting]:
+    """Read a baseline; raise `InvalidScenario` if it is another file."""
     try:
         document = json.loads(file.read_bytes())
         failures, _ = document["failures"], document["patterns"]  # other commands have no patterns

@@ -2,13 +2,14 @@
 
 from collections import deque
 from collections.abc import Callable, Collection, Iterator, Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from math import inf
 from typing import Any, Final
 
 import attrs
 
-from kactors.evidence.verdict import Coverage
+from kactors.evidence.notice import Notice
+from kactors.evidence.verdict import Coverage, Evidence
 from kactors.forks.forked_process import Death
 from kactors.operators.diagnosis import stand_in_source
 from kactors.operators.fault_campaign import FaultCampaign, comparable
@@ -90,15 +91,16 @@ def perturb(
         check_importable(workload.scenario)
     callbacks = (progress or (lambda *_: None), until, on_found, on_note, on_tried)
     ledger = Ledger(*callbacks, checkpoint or Checkpoint(), runner)
-    with Stages(name, seed) as stages:
-        specs = SpecCampaign(stages, ledger, patterns, workloads.extend)
-        faults = FaultCampaign(stages, ledger, workloads, patterns, processes, specs.add)
-        campaign = _Campaign(faults, specs, on_total, faults.jobs(), runs_max=runs_max or inf)
-        with runner.searching():
-            campaign.run()
-            if ledger.skipped and not (faults.prepared or specs.samples or ledger.findings):
-                raise InvalidScenario(ledger.skipped[0])
-        return campaign.result()
+    stages = Stages(name, seed)
+    specs = SpecCampaign(stages, ledger, patterns, workloads.extend)
+    faults = FaultCampaign(stages, ledger, workloads, patterns, processes, specs.add)
+    campaign = _Campaign(faults, specs, on_total, faults.jobs(), runs_max=runs_max or inf)
+    # The findings also survive a Ctrl-C while the clusters are closed.
+    with suppress(KeyboardInterrupt), stages, runner.searching():
+        campaign.run()
+        if ledger.skipped and not (faults.prepared or specs.samples or ledger.findings):
+            raise InvalidScenario(ledger.skipped[0])
+    return campaign.result()
 
 
 @attrs.define
@@ -176,7 +178,10 @@ class _Campaign:
     def result(self) -> Perturbation:
         """Return the result so far."""
         faults, ledger, unreached = self.faults, self.faults.ledger, self.faults.unreached
-        no_time = f"no time was left for these workloads: {', '.join(unreached)}"
+        skipped = list(ledger.skipped)
+        if unreached:
+            text = f"no time was left for these workloads: {', '.join(unreached)}"
+            skipped.append(Notice("runs-left", text))
         return Perturbation(
             faults.stages.name,
             {pattern: ledger.planned[pattern] for pattern in faults.patterns},
@@ -185,7 +190,7 @@ class _Campaign:
             not ledger.runner.interrupted,
             ledger.planned.total() - len(ledger.tried),
             tuple(dict.fromkeys(prepared.workload.scenario.name for prepared in faults.prepared)),
-            (*ledger.skipped, *[no_time] * bool(unreached)),
+            tuple(skipped),
             (*ledger.runner.skipped, *ledger.warnings, *self.specs.warnings()),
             unreached,
             self._coverage(),
@@ -202,20 +207,40 @@ class _Campaign:
         untested = {
             key: text for key, text in coverage.untested.items() if not key.startswith("fault ")
         }
-        name, changes = faults.stages.name, self.specs.effective
-        runs, idle = coverage.runs + changes, "" if changes else coverage.idle
-        untested |= {title: f"{title} was not tested: {why}" for title, why in faults.idle.items()}
+        for title, why in faults.idle.items():
+            text = f"{title} was not tested: {why}"
+            untested[title] = Notice("workload-not-tested", text, workload=title, reason="idle")
+        changes = self.specs.effective
+        runs, idle = coverage.runs + changes, self._why_idle()
+        if not runs:
+            idle = self.specs.why_untested() or idle
+        evidence = [Evidence("controller-worked", idle, not idle)]
+        if runs:  # otherwise that is the reason
+            has_struck = coverage.faults_started + changes > 0
+            was_judged = changes > 0 or any(tried.is_judged for tried in ledger.tried)
+            evidence += (
+                Evidence("fault-took-effect", "none of the faults started", has_struck),
+                Evidence("run-judged", "none of the runs with faults was judged", was_judged),
+            )
+        if not changes:  # one that has had an effect shows that the program works
+            evidence += coverage.evidence
+        limits = (*faults.limits, *coverage.limits)
+        coverage = attrs.evolve(coverage, runs=runs, untested=untested, limits=limits, evidence=())
+        return coverage.requiring(*evidence)
+
+    def _why_idle(self) -> str:
+        """Return why the component did nothing that could be tested; empty if it did."""
+        faults, ledger, name = self.faults, self.faults.ledger, self.faults.stages.name
         perturbed = [prepared for prepared in faults.prepared if prepared.workload.since_s < inf]
         names = {prepared.workload.scenario.name for prepared in perturbed}
         if self.specs.samples and not faults.prepared:
-            idle = "no sample comes up even without faults, so no fault was run"
-        elif faults.idle and faults.idle.keys() == names and not changes:
+            return "no sample comes up even without faults, so no fault was run"
+        if faults.idle and faults.idle.keys() == names and not self.specs.effective:
+            if faults.writes:
+                return _UNCHANGED
             has_pods = any(prepared.trial.observed.has_pods for prepared in perturbed)
-            idle = _IDLE.format(name) + _WAITS * has_pods if not faults.writes else _UNCHANGED
-        elif not (ledger.planned.total() or faults.unreached):
+            return _IDLE.format(name) + (_WAITS if has_pods else "")
+        if not (ledger.planned.total() or faults.unreached):
             why = "no workload could be tested" if ledger.skipped else _NO_AIM.format(name)
-            idle = f"no plan was run, because {why}"
-        if not runs:
-            idle = self.specs.why_untested() or idle
-        limits = (*faults.limits, *coverage.limits)
-        return attrs.evolve(coverage, runs=runs, idle=idle, untested=untested, limits=limits)
+            return f"no plan was run, because {why}"
+        return ""

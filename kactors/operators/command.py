@@ -4,12 +4,13 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import nullcontext
 from math import inf
 from pathlib import Path
+from shlex import quote
 from typing import Any, Final
 
 import attrs
 
 from kactors.cluster.topology import FAST
-from kactors.evidence.acceptance import unmatched
+from kactors.evidence.notice import Notice
 from kactors.forks.forked_process import Death
 from kactors.operators.campaign import perturb
 from kactors.operators.findings import Found, Perturbation, Tried
@@ -70,7 +71,7 @@ class SavedCampaign:
     scenario: str
     files: tuple[Path | None, ...]
     stand_ins: Path | None
-    left_out: Sequence[str]
+    left_out: Sequence[Notice]
 
 
 def run_campaign(
@@ -79,12 +80,14 @@ def run_campaign(
     runner: Runner,
     *,
     seed: int = 0,
+    on_searched: Callable[[], object] = lambda: None,
     **options: Any,
 ) -> SavedCampaign:
     """Run a campaign, and save each finding as soon as it is made.
 
     Args:
         runner: has the limits, the display, and the file of ``--resume``.
+        on_searched: called after the last run, before the final files are written.
         options: further arguments of `perturb`.
 
     Raises:
@@ -120,6 +123,7 @@ def run_campaign(
                 checkpoint=checkpoint,
                 **options,
             )
+    on_searched()
     names = samples.names if samples else []
     # Only a campaign that gets to its end comes across all names.
     wanted = target.workload if result.is_exhaustive and not runner.out_of_time else ()
@@ -128,12 +132,17 @@ def run_campaign(
         more = ", ..." * (len(names) > _NAMED_MAX)
         raise UnknownWorkload(f"--workload matches none of {', '.join(names[:_NAMED_MAX])}{more}")
     left_out = samples.installation.left_out if samples else ()
+    unmatched = [
+        Notice("no-such-workload", f"--workload {quote(text)} matches no workload", value=text)
+        for text in wanted
+        if not matches[text]
+    ]
     return SavedCampaign(
         result,
         next(iter(files)),
         tuple(map(saver.save, result.found)),
         folder.write_text(_STAND_INS, result.stand_ins) if result.stand_ins else None,
-        (*left_out, *unmatched("--workload", matches, "workload")),
+        (*left_out, *unmatched),
     )
 
 
@@ -240,7 +249,7 @@ class _Saver:
     def save(self, finding: Found) -> Path | None:
         """Write the files of a finding, replacing those of its kind; return the replay file."""
         outcome, (scenario, signature, subject) = finding.outcome, finding.kind
-        if finding.evidence.field.startswith("at "):  # panics also differ by their lines
+        if finding.evidence.is_panic:  # panics also differ by their lines
             subject = finding.evidence.field
         taken = any(kind[:2] == (scenario, signature) for kind in self.names)
         words = f"{signature} {subject or 'other'}" if taken else signature

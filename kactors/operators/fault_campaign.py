@@ -7,10 +7,9 @@ from math import inf
 from typing import Final, NamedTuple
 
 import attrs
-import cattrs
 
 from kactors.api.meta import finalizers_of, is_being_deleted, kind_of, name_of, namespace_of
-from kactors.evidence.verdict import Coverage
+from kactors.evidence.notice import Notice
 from kactors.faults.fault import Fault
 from kactors.faults.plan import FaultPlan
 from kactors.forks.forked_process import Death, in_copy
@@ -37,7 +36,6 @@ from kactors.search.delta_debugging import ddmin
 from kactors.search.runner import Job
 
 _WITHOUT_FAULTS: Final = Perturbed("none", "without faults", FaultPlan())
-_CANNOT_START: Final = " ends at every start"
 _FRESH: Final = "never lists with resourceVersion=0, so no cache can show it an old state"
 _STREAMS: Final = "streams its lists, which are never old: --kubernetes 1.33 tries old caches"
 
@@ -90,7 +88,7 @@ class FaultCampaign:
     processes: int
     on_prepared: Callable[..., bool]
     prepared: list[Prepared] = attrs.Factory(list)
-    limits: list[str] = attrs.Factory(list)
+    limits: list[Notice] = attrs.Factory(list)
     idle: dict[str, str] = attrs.Factory(dict)
     writes: int = 0
     _doubles: deque[Workload] = attrs.Factory(deque)  # those that wait, with a second replica
@@ -163,13 +161,19 @@ class FaultCampaign:
         scenario = workload.scenario
         if trial.outcome.violations:
             self._note_failure(prepared, _WITHOUT_FAULTS, _explained(trial))
-            ledger.skip(f"{scenario.name} was not tested any further: it fails without faults")
+            ledger.skip(
+                scenario.name,
+                "fails",
+                f"{scenario.name} was not tested any further: it fails without faults",
+            )
             return None
         if workload.since_s < inf and (missing := _held_up_work(workload, observed)):
             self._warn(scenario.name, trial)
             ledger.skip(
+                scenario.name,
+                "waits",
                 f"{scenario.name} was not tested: {name} {missing}, probably because it waits for "
-                "a simulated container"
+                "a simulated container",
             )
             return None
         if workload.is_variant and prepared.effects in (one.effects for one in self.prepared):
@@ -223,12 +227,17 @@ class FaultCampaign:
         ledger, name = self.ledger, self.stages.name
         ledger.note_calls(workload_name, name, trial.observed.calls)
         lasting = f"{name} repeats an error even without faults, so its later work may be untested"
-        if (error := lasting_error(trial.observed)) and lasting not in "".join(ledger.warnings):
-            ledger.warn(f"{workload_name}: {lasting}: {error}")
+        warnings = []
+        if error := lasting_error(trial.observed):
+            warnings.append(Notice("repeated-error", f"{workload_name}: {lasting}: {error}"))
         if (end := trial.ends[0]) and end.omissions.repeated:
-            needless = "; ".join(map(" ".join, sorted(end.omissions.repeated)))
-            if not any(warning.endswith(needless) for warning in ledger.warnings):
-                ledger.warn(f"{workload_name}: even without faults, {needless}")
+            repeated = sorted(end.omissions.repeated)
+            text = f"{workload_name}: even without faults, {'; '.join(map(' '.join, repeated))}"
+            objects = " ".join(title for title, *_ in repeated)
+            warnings.append(Notice("needless-writes", text, objects=objects))
+        for warning in warnings:
+            if all(warning.id != earlier.id for earlier in ledger.warnings):
+                ledger.warn(warning)
 
     def _without_faults(self, workload: Workload, *, replicas: bool) -> Prepared | None:
         """Run a workload without faults; return None if that is no standard for other runs.
@@ -246,20 +255,22 @@ class FaultCampaign:
         trial, problem = reference.trial, reference.problem
         if trial and not problem:
             if replicas and len({write.host for write, _ in trial.observed.writes}) > 1:
-                ledger.skip(f"both replicas in {name} write: they may have one identity")
+                ledger.skip(
+                    name, "replicas", f"both replicas in {name} write: they may have one identity"
+                )
                 return None
             return Prepared(reference.workload, trial, list(reference.ends))
         assert problem is not None, "it is the reason for the lack of a run"
         ledger.calls |= dict.fromkeys(trial.observed.calls if trial else ())
         is_sample = reference.is_unsettled and workload.needs_writes
         if is_sample and self.on_prepared(reference.workload, reference.observed, settles=False):
-            ledger.skip(f"{problem}\n  so it gets no faults, but its spec is changed")
+            ledger.skip(name, "down", f"{problem}\n  so it gets no faults, but its spec is changed")
             return None
         # These would be the same for each workload.
-        is_general = not reference.is_up or _CANNOT_START in str(problem)
+        is_general = not reference.is_up or reference.cannot_start
         if not (self.prepared or ledger.skipped) and (is_general or not self.waiting):
             raise problem
-        ledger.skip(str(problem))
+        ledger.skip(name, "no-reference", str(problem))
         return None
 
     # -- runs with faults ------------------------------------------------------------------------
@@ -268,14 +279,14 @@ class FaultCampaign:
         ledger, scenario = self.ledger, prepared.workload.scenario
         key = f"{scenario.name}: {perturbed.text}: {perturbed.plan!r}"
         tried = Tried(scenario.name, perturbed.pattern, perturbed.text)
-        if (coverage := ledger.checkpoint.get(key)) is not None:
+        if (coverage := ledger.checkpoint.coverage(key)) is not None:
             ledger.tried.append(tried)
-            ledger.cover(cattrs.structure(coverage, Coverage))
+            ledger.cover(coverage)
             return 0.0
 
         def finish(trial: Trial | Death) -> float:
             if isinstance(trial, Death):
-                ledger.lost.append(f"{perturbed.text}: its process {trial.why}")
+                ledger.lose(perturbed.text, trial)
                 ledger.tried.append(attrs.evolve(tried, is_judged=False))
                 ledger.progress(len(ledger.tried), ledger.planned.total(), perturbed, trial)
                 return 0.0
@@ -314,9 +325,14 @@ class FaultCampaign:
             text = trial.differences[0].text
         elif not awaits_replacement(text, *observations):
             return False
-        self.ledger.warn(
+        message = (
             f"{outcome.scenario.name}: this was not judged, as {self.stages.name} may wait for its "
             f"database before it gets there: after a fault, {text}"
+        )
+        self.ledger.warn(
+            Notice(
+                "run-not-judged", message, workload=outcome.scenario.name, fault=perturbed.pattern
+            )
         )
         return True
 

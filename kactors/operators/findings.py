@@ -8,6 +8,8 @@ from typing import Final, NamedTuple
 
 import attrs
 
+from kactors.evidence.acceptance import NOTHING_ACCEPTED, Acceptance, Rule, WarningText
+from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage, Judgement, judge
 from kactors.operators.field_values import shown_json
 from kactors.operators.logs import Line, last_panic, lines_around, panic_place
@@ -23,7 +25,7 @@ _HISTORY_MAX: Final = 8
 
 
 @attrs.frozen
-class Evidence:
+class Circumstances:
     """The events that led to a violation.
 
     Attributes:
@@ -34,6 +36,7 @@ class Evidence:
         log: the lines that programs have printed around the disturbance.
         field: the path in the object that differs, or the place of a panic.
         damage: all objects and paths that differ.
+        is_panic: whether ``field`` is the place of a panic.
     """
 
     subject: str = ""
@@ -43,6 +46,7 @@ class Evidence:
     log: tuple[Line, ...] = ()
     field: str = ""
     damage: frozenset[tuple[str, str]] = frozenset()
+    is_panic: bool = False
 
 
 class Sighting(NamedTuple):
@@ -60,6 +64,15 @@ class Sighting(NamedTuple):
     def of(cls, workload: str, pattern: str, *damage: str) -> "Sighting":
         """Return a sighting from the parts of its damage."""
         return cls(workload, pattern, re.sub(r"\d+", "0", " ".join(filter(None, damage))))
+
+    @property
+    def notice(self) -> Notice:
+        """It as a finding. The workload comes last, so that a final ``*`` accepts it in all."""
+        text = f"{self.workload}: {self.damage} ({self.pattern})"
+        damage = self.damage.replace(":", "")
+        return Notice(
+            "controller-failure", text, fault=self.pattern, damage=damage, workload=self.workload
+        )
 
 
 @attrs.frozen
@@ -80,12 +93,20 @@ class Found:
     perturbed: Perturbed
     outcome: Outcome
     count: int
-    evidence: Evidence = Evidence()
+    evidence: Circumstances = Circumstances()
     cpu_s: float = 0.0
     also: tuple[str, ...] = ()
     sightings: frozenset[Sighting] = frozenset()
     known: frozenset[Sighting] = frozenset()
     is_accepted: bool = False
+
+    @property
+    def notices(self) -> list[Notice]:
+        """One for each sighting, since merged runs may still have different causes."""
+        sightings = self.sightings or {
+            Sighting.of(self.kind[0], self.perturbed.pattern, *self.kind[1:])
+        }
+        return [sighting.notice for sighting in sorted(sightings)]
 
     @property
     def is_known(self) -> bool:
@@ -117,7 +138,7 @@ class Found:
 
     def is_same_bug(self, other: "Found") -> bool:
         """Return whether two findings probably have one cause."""
-        if self.evidence.field.startswith("at "):  # the place of a panic
+        if self.evidence.is_panic:
             return self.evidence.field == other.evidence.field
         smaller, larger = sorted((self.evidence.damage, other.evidence.damage), key=len)
         # Work that is never resumed loses more objects, the earlier it is interrupted.
@@ -167,12 +188,12 @@ class Perturbation:
     component: str
     plans: dict[str, int]
     found: tuple[Found, ...]
-    lost: tuple[str, ...] = ()
+    lost: tuple[Notice, ...] = ()
     complete: bool = True
     untried: int = 0
     workloads: tuple[str, ...] = ()
-    skipped: tuple[str, ...] = ()
-    warnings: tuple[str, ...] = ()
+    skipped: tuple[Notice, ...] = ()
+    warnings: tuple[Notice, ...] = ()
     unreached: tuple[str, ...] = ()
     coverage: Coverage = attrs.field(factory=Coverage)
     tried: tuple[Tried, ...] = ()
@@ -192,30 +213,45 @@ class Perturbation:
         """The number of plans that were run."""
         return sum(self.plans.values()) - self.untried
 
-    def judgement(self, left_out: Sequence[str] = (), *, strict: bool = False) -> Judgement:
+    def judgement(
+        self,
+        left_out: Sequence[Notice] = (),
+        *,
+        strict: bool = False,
+        acceptance: Acceptance = NOTHING_ACCEPTED,
+    ) -> Judgement:
         """Return the verdict of the campaign.
 
         Args:
             left_out: sentences about input that the campaign did not use.
         """
         total = sum(self.plans.values())
-        untried = [f"only {self.runs} of {total} plans were run"] if self.untried else []
+        untried = (
+            [Notice("runs-left", f"only {self.runs} of {total} plans were run")]
+            if self.untried
+            else []
+        )
         if self.has_leftovers and self.complete and not untried:
-            untried = ["a limit has left some of the experiments that follow from the plans"]
+            text = "a limit has left some of the experiments that follow from the plans"
+            untried = [Notice("runs-left", text)]
+        known = [one.notice for found in self.found for one in found.known]
+        known += [notice for found in self.found if found.is_accepted for notice in found.notices]
+        rules = (*(Rule(notice.id) for notice in known), *map(WarningText, self.accepted_warnings))
         return judge(
             self.coverage,
-            violated=any(finding.fails for finding in self.found),
+            findings=[notice for found in self.found for notice in found.notices],
             interrupted=not self.complete,
             lost=len(self.lost),
             warnings=(*untried, *self.lost, *self.skipped, *left_out, *self.warnings),
             strict=strict,
-            accepted=self.accepted_warnings,
+            acceptance=acceptance.plus(rules),
+            reports_unused=self.is_exhaustive,
         )
 
 
 def evidence_of(
     perturbed: Perturbed, trial: Trial, faultless: Observed, about: str = ""
-) -> Evidence:
+) -> Circumstances:
     """Return the evidence for the violation of a run; ``about`` is the object, if it is known."""
     observed, violation = trial.observed, trial.outcome.violations[0]
     titles = [difference.title for difference in trial.differences]
@@ -237,8 +273,10 @@ def evidence_of(
     lines = panic or lines_around(observed.log, at_s, faultless.log)
     log = tuple((line_s, observed.redactor.mask(text)) for line_s, text in lines)
     damage = frozenset((one.title, field_of(one)) for one in trial.differences)
-    field = field or panic_place(observed.log)
-    return Evidence(subject, tuple(steps), history, usual, log, field, damage)
+    place = "" if field else panic_place(observed.log)
+    return Circumstances(
+        subject, tuple(steps), history, usual, log, field or place, damage, bool(place)
+    )
 
 
 def _step_summary(step: AnyStep) -> str:

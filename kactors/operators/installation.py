@@ -21,6 +21,7 @@ from kactors.cluster.manifests import (
     default_storage_class,
 )
 from kactors.controllers.certificates.authority import SigningAuthority
+from kactors.evidence.notice import Notice
 from kactors.images import Images, load_images
 from kactors.operators.manifests import (
     Repository,
@@ -104,7 +105,7 @@ class Installation:
         namespace: str = "",
     ) -> None:
         self.notes: list[str] = []
-        self.left_out: list[str] = []
+        self.left_out: list[Notice] = []
         self._command, self._moved_to = command, namespace
         self._root = self._directory = ""
         self._unused: dict[str, list[str]] = defaultdict(list)
@@ -148,7 +149,9 @@ class Installation:
         known, reasons = pruned(obj, definition)
         if reasons:
             text = f"these parts of {name_of(obj)} were left out, because its CRD refuses them"
-            self.left_out.append(f"{text}: {', '.join(reasons)}")
+            self.left_out.append(
+                Notice("fields-dropped", f"{text}: {', '.join(reasons)}", names=name_of(obj))
+            )
             self.notes.append(self.left_out[-1])
         return known
 
@@ -205,7 +208,12 @@ class Installation:
             names = list(dict.fromkeys(titles))
             more = f" and {len(names) - _NAMED_MAX} more" if names[_NAMED_MAX:] else ""
             listed = ", ".join(names[:_NAMED_MAX]) + more
-            self.left_out.append(f"these manifests were not applied, because {reason}: {listed}")
+            text = f"these manifests were not applied, because {reason}: {listed}"
+            self.left_out.append(
+                Notice(
+                    "objects-left-out", text, reason="not-applied", names=" ".join(sorted(names))
+                )
+            )
 
     def _take_from_image(self, images: Images, manifests: Sequence[Object]) -> Object:
         """Take the command and the files from an image; return the Deployment that uses it."""

@@ -3,10 +3,12 @@
 from collections import Counter
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 import attrs
+import cattrs
 
+from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage
 from kactors.forks.forked_process import Death
 from kactors.node.runtime.access import SimulatedCall
@@ -19,6 +21,11 @@ from kactors.search.inputs import inputs_so_far
 from kactors.search.journal import Journal
 from kactors.search.limits import family_cpu_s
 from kactors.search.runner import Runner
+
+_CONVERTER: Final = cattrs.Converter()
+_CONVERTER.register_structure_hook(
+    str, lambda value, _: Notice.from_json(value) if isinstance(value, dict) else value
+)
 
 
 @attrs.frozen
@@ -50,6 +57,11 @@ class Checkpoint:
         saved = None if self._journal is None else self._journal.find((key,), 0)
         return saved and saved.result
 
+    def coverage(self, key: str) -> Coverage | None:
+        """Return a result that is the coverage of a run; None if there is none."""
+        saved = self.get(key)
+        return None if saved is None else _CONVERTER.structure(saved, Coverage)
+
     def save(self, key: str, result: Any) -> None:
         """Record a result, which may contain the specs of samples."""
         if self._journal is not None:
@@ -80,9 +92,9 @@ class Ledger:
     planned: Counter[str] = attrs.Factory(Counter)
     tried: list[Tried] = attrs.Factory(list)
     findings: list[Found] = attrs.Factory(list)
-    skipped: list[str] = attrs.Factory(list)
-    lost: list[str] = attrs.Factory(list)
-    warnings: list[str] = attrs.Factory(list)
+    skipped: list[Notice] = attrs.Factory(list)
+    lost: list[Notice] = attrs.Factory(list)
+    warnings: list[Notice] = attrs.Factory(list)
     calls: dict[SimulatedCall, None] = attrs.Factory(dict)
     coverage: Coverage | None = None
     is_stopped: bool = False
@@ -96,23 +108,32 @@ class Ledger:
         """Add what a run has tested."""
         self.coverage = self.coverage.combined(coverage) if self.coverage else coverage
 
-    def warn(self, text: str) -> None:
+    def warn(self, text: Notice) -> None:
         """Add a warning, and show it at once."""
         if text not in self.warnings:
             self.warnings.append(text)
             self.on_note(text)
 
+    def lose(self, run: object, death: Death) -> None:
+        """Record a run whose process has died."""
+        self.lost.append(Notice("runs-lost", f"{run}: its process {death.why}"))
+
     def note_calls(self, where: str, program: str, calls: Sequence[SimulatedCall]) -> None:
         """Record calls to simulated containers, and warn once for each image and port."""
         called = {(call.image, call.port) for call in self.calls}
         if new := [call for call in calls if (call.image, call.port) not in called]:
-            self.warn(
+            # Without the tag, so that the id survives a new version of the image.
+            servers = {
+                f"{call.image.rpartition('/')[2].partition(':')[0]}/{call.port}" for call in new
+            }
+            text = (
                 f"{where}: {program} calls {calls_text(new)}, but that container is simulated, "
                 "so the work that follows the answer is not tested"
             )
+            self.warn(Notice("call-not-answered", text, servers=" ".join(sorted(servers))))
         self.calls |= dict.fromkeys(calls)
 
-    def skip(self, text: str) -> None:
+    def skip(self, workload: str, reason: str, text: str) -> None:
         """Record why a workload is left out."""
-        self.skipped.append(text)
+        self.skipped.append(Notice("workload-not-tested", text, workload=workload, reason=reason))
         self.on_note(text)

@@ -16,6 +16,7 @@ from kactors.api.resource import Resource
 from kactors.api.rest import before_create
 from kactors.api.schema.conform import conform
 from kactors.errors import KactorsError
+from kactors.evidence.notice import Notice
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.kustomizations import is_kustomization
 from kactors.scenario.manifest_files import chart_at, files_in, objects_in, read_source
@@ -62,15 +63,16 @@ class Repository:
         self._options = options
         self._read: dict[Path, tuple[Object, ...]] = {}
         self._unreadable: list[str] = []
-        self._ignored: list[str] = []
+        self._ignored: list[Notice] = []
 
     @property
-    def left_out(self) -> list[str]:
+    def left_out(self) -> list[Notice]:
         """A sentence for each part that was not read as it is meant."""
         files = self._unreadable
         if not files:
             return self._ignored
-        return [f"files without manifests were left out ({len(files)}): {files[0]}", *self._ignored]
+        text = f"files without manifests were left out ({len(files)}): {files[0]}"
+        return [Notice("files-not-read", text, kind="invalid"), *self._ignored]
 
     def objects_at(self, path: Path) -> tuple[Object, ...]:
         """Return the objects of a file, a chart, a kustomization or a folder.
@@ -101,7 +103,10 @@ class Repository:
             others = [entry for entry in others if entry.name not in _SAMPLES]
             entries = [entry for entry in entries if entry != main and entry not in others]
             if names := ", ".join(entry.name for entry in others):
-                self._ignored.append(f"of {names} in {folder}, only what {main} includes was read")
+                text = f"of {names} in {folder}, only what {main} includes was read"
+                self._ignored.append(
+                    Notice("files-not-read", text, kind="overlay", names=folder.name)
+                )
         for entry in entries:
             has_suffix = entry.suffix in MANIFEST_SUFFIXES
             if is_hidden(entry):
@@ -121,7 +126,8 @@ class Repository:
             return read_source(package, self._options).objects
         except InvalidScenario as problem:
             reason = " ".join(str(problem).split())[:_REASON_MAX]
-            self._ignored.append(f"the files of {package} were read one by one: {reason}")
+            text = f"the files of {package} were read one by one: {reason}"
+            self._ignored.append(Notice("part-not-built", text, kind="package", name=package.name))
             return ()
 
     def _files(self, files: Iterable[Path]) -> Iterator[Object]:

@@ -132,6 +132,7 @@ class Observed:
         configuration: the titles of the Secrets and ConfigMaps at the end.
         redactor: masks the lines of the log that a report shows; diagnoses need the original ones.
         has_pods: whether a pod of the scenario or the component has not finished at the end.
+        refusals: the requests that RBAC has refused.
     """
 
     events: tuple[ObjectEvent, ...]
@@ -148,6 +149,7 @@ class Observed:
     configuration: frozenset[str] = frozenset()
     redactor: Redactor = attrs.field(factory=Redactor, eq=False, repr=False)
     has_pods: bool = True
+    refusals: tuple[str, ...] = ()
 
     @property
     def writes(self) -> list[tuple[Written, ObjectEvent]]:
@@ -380,6 +382,7 @@ class Observation:
                 for (namespace, name), pod in truth.objects("pods").items()
                 if not is_of_dns(pod) and f"{namespace}/{name}" not in own_pods
             ),
+            refusals=tuple(self._failed_calls.refusals),
         )
 
 

@@ -17,6 +17,7 @@ from kactors.api.objects import Object, field
 from kactors.api.registry import REGISTRY
 from kactors.cluster.cert_manager import GROUP
 from kactors.cluster.cert_manager_issuing import wanted_secret
+from kactors.evidence.notice import Notice
 from kactors.operators.diagnosis import is_held_up, lasting_errors
 from kactors.operators.field_values import REFERENCE
 from kactors.operators.installation import Installation
@@ -64,6 +65,15 @@ class Provisions:
         return attrs.evolve(self, added=(*self.added, *objects))
 
 
+class RefusedStep(str):
+    """The text of a failure, with the step that the API server has refused, and its reason."""
+
+    __slots__ = ("reason", "step")
+
+    step: str
+    reason: str
+
+
 @attrs.frozen
 class Needs:
     """Reads the needs of a sample from its run without faults.
@@ -79,7 +89,7 @@ class Needs:
     observed: Observed | None
     failure: str
 
-    def remedies(self) -> Iterator[tuple[str, Provisions]]:
+    def remedies(self) -> Iterator[tuple[Notice, Provisions]]:
         """Yield the provisions that may get the operator further, each with a sentence."""
         if self.observed is None:
             yield from self._without_refused()
@@ -91,17 +101,22 @@ class Needs:
             yield from self._permissions(self.observed)
             yield from self._webhooks(self.observed)
 
-    def _without_refused(self) -> Iterator[tuple[str, Provisions]]:
-        step, _, reason = self.failure.partition(" is refused: ")
-        words = set(re.findall(r"[\w.:-]+", step))
-        for obj in self.installation.objects if reason else ():
+    def _without_refused(self) -> Iterator[tuple[Notice, Provisions]]:
+        if not isinstance(self.failure, RefusedStep):
+            return
+        words = set(re.findall(r"[\w.:-]+", self.failure.step))
+        for obj in self.installation.objects:
             is_needed = obj == self.installation.definition_of(self.sample) or kind_of(obj) == "Pod"
             if {kind_of(obj), name_of(obj)} <= words and not is_needed:
                 title = f"{kind_of(obj)} {name_of(obj)}"
-                text = f"{title} was not applied: {reason.rpartition(': ')[0][:300]}"
-                yield text, attrs.evolve(self.provisions, omitted=(*self.provisions.omitted, title))
+                text = f"{title} was not applied: {self.failure.reason[:300]}"
+                warning = Notice("setup-changed", text, change="omission", names=title)
+                yield (
+                    warning,
+                    attrs.evolve(self.provisions, omitted=(*self.provisions.omitted, title)),
+                )
 
-    def _definitions(self, observed: Observed) -> Iterator[tuple[str, Provisions]]:
+    def _definitions(self, observed: Observed) -> Iterator[tuple[Notice, Provisions]]:
         lines = [text for _, text in observed.log] if self.failure else lasting_errors(observed)
         built_in = {resource.group for resource in REGISTRY}
         kinds = sorted({kind for text in lines for kind in _NO_MATCH.findall(text)})
@@ -109,12 +124,14 @@ class Needs:
             names = ", ".join(f"{kind}.{group}" for kind, group, _ in foreign)
             definitions = (_open_definition(*kind) for kind in foreign)
             text = f"the operator needs {names}, so a CRD without a schema was added"
-            yield text, self.provisions.adding(*definitions)
+            warning = Notice("setup-changed", text, change="crd", names=names)
+            yield warning, self.provisions.adding(*definitions)
         if any(group == GROUP for _, group, _ in kinds):
             provisions = attrs.evolve(self.provisions, cert_manager=True)
-            yield "the operator needs cert-manager, so its stand-in was started", provisions
+            message = "the operator needs cert-manager, so its stand-in was started"
+            yield (Notice("setup-changed", message, change="cert-manager"), provisions)
 
-    def _secrets(self, observed: Observed) -> Iterator[tuple[str, Provisions]]:
+    def _secrets(self, observed: Observed) -> Iterator[tuple[Notice, Provisions]]:
         """Yield placeholders for the objects that the user is expected to create."""
         own_pod, named = self.installation.program().pod, set(texts_in(self.sample.get("spec")))
         keys = keys_in([self.sample.get("spec"), *(pod["spec"] for pod in observed.unready)])
@@ -132,7 +149,11 @@ class Needs:
                 objects += _trusting(self.installation.objects, made["data"]["ca.crt"])
         if missing:
             titles = ", ".join(thing(*key) for key in missing)
-            yield f"a placeholder was created for {titles}", self.provisions.adding(*objects)
+            text = f"a placeholder was created for {titles}"
+            yield (
+                Notice("setup-changed", text, change="placeholder", names=titles),
+                self.provisions.adding(*objects),
+            )
 
     def _complained_about(self, observed: Observed) -> Iterator[tuple[str, str, str]]:
         """Yield the objects that the sample names, and that the operator seems to miss."""
@@ -145,20 +166,22 @@ class Needs:
             if kind and is_name and name in words:
                 yield f"{kind[0].lower()}s", namespace_of(self.sample) or "default", name
 
-    def _nodes(self, observed: Observed) -> Iterator[tuple[str, Provisions]]:
+    def _nodes(self, observed: Observed) -> Iterator[tuple[Notice, Provisions]]:
         unplaced = [pod for pod in observed.unready if not field(pod, "spec", "nodeName")]
         known = self.provisions.node_labels
         if new := sorted(set(filter(None, map(_required_labels, unplaced))) - set(known)):
             listed = "; ".join(", ".join(map("=".join, labels)) for labels in new)
             provisions = attrs.evolve(self.provisions, node_labels=(*known, *new))
-            yield f"nodes with these labels were added: {listed}", provisions
+            message = f"nodes with these labels were added: {listed}"
+            yield (Notice("setup-changed", message, change="node-labels", names=listed), provisions)
         repelled = any(field(pod, "spec", "affinity", "podAntiAffinity") for pod in unplaced)
         if repelled and self.provisions.more_nodes < _NODES_MAX:
             more = self.provisions.more_nodes + _MORE_NODES
             text = f"{_MORE_NODES} nodes were added for pods that do not share a node"
-            yield text, attrs.evolve(self.provisions, more_nodes=more)
+            warning = Notice("setup-changed", text, change="nodes")
+            yield warning, attrs.evolve(self.provisions, more_nodes=more)
 
-    def _namespaces(self, observed: Observed) -> Iterator[tuple[str, Provisions]]:
+    def _namespaces(self, observed: Observed) -> Iterator[tuple[Notice, Provisions]]:
         """Yield the namespaces that an operator may be watching, if it has ignored the sample."""
         old, own_pod = namespace_of(self.sample), self.installation.program().pod
         if observed.writes or not (observed.custom and old and own_pod):
@@ -181,9 +204,10 @@ class Needs:
                     {**obj, "metadata": {**obj["metadata"], "namespace": new}} for obj in needed
                 )
                 text = f"the operator has ignored the sample in {old}, so it was moved to {new}"
-                yield text, attrs.evolve(self.provisions.adding(*moved), namespace=new)
+                warning = Notice("setup-changed", text, change="namespace", names=new)
+                yield warning, attrs.evolve(self.provisions.adding(*moved), namespace=new)
 
-    def _webhooks(self, observed: Observed) -> Iterator[tuple[str, Provisions]]:
+    def _webhooks(self, observed: Observed) -> Iterator[tuple[Notice, Provisions]]:
         """Yield the setting for webhooks in simulated containers, which cannot answer."""
         texts = " ".join((self.failure, *lasting_errors(observed)))
         if (call := _FAILED_WEBHOOK.search(texts)) and not self.provisions.skips_webhooks:
@@ -191,13 +215,15 @@ class Needs:
                 f"the webhook {call[1]} cannot be called, so such webhooks are skipped; a finding "
                 "may have a spec that they would refuse"
             )
-            yield text, attrs.evolve(self.provisions, skips_webhooks=True)
+            warning = Notice("setup-changed", text, change="webhooks")
+            yield warning, attrs.evolve(self.provisions, skips_webhooks=True)
 
-    def _permissions(self, observed: Observed) -> Iterator[tuple[str, Provisions]]:
-        refusals = [text for text in observed.failed_calls if " was refused: " in text]
+    def _permissions(self, observed: Observed) -> Iterator[tuple[Notice, Provisions]]:
+        refusals = observed.refusals
         if self.failure and refusals and (binding := self.installation.administrator_binding()):
             text = f"{refusals[0]}, so it was bound to the ClusterRole cluster-admin"
-            yield text, self.provisions.adding(binding)
+            warning = Notice("setup-changed", text, change="cluster-admin")
+            yield warning, self.provisions.adding(binding)
 
 
 def progress_of(observed: Observed | None) -> tuple[int, ...]:

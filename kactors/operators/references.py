@@ -1,6 +1,5 @@
 """The run of a workload without faults, with which its runs with faults are compared."""
 
-import re
 from collections.abc import Callable
 from contextlib import closing
 from functools import partial
@@ -9,20 +8,24 @@ from typing import Any, Final
 
 import attrs
 
+from kactors.evidence.notice import Notice, as_warning
 from kactors.forks.forked_process import Death, in_copies
 from kactors.operators.diagnosis import causes
 from kactors.operators.logs import failed_handlers
 from kactors.operators.observation import Observed
-from kactors.operators.provisions import progress_of
+from kactors.operators.provisions import RefusedStep, progress_of
 from kactors.operators.stage import Stages, Trial
 from kactors.operators.workloads import Workload
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.oracles.busy_loops import BUSY_LOOP
 from kactors.scenario.oracles.end_state import VARIANTS
 from kactors.scenario.runner.end_state import EndState
+from kactors.scenario.script.steps import Patch
 from kactors.search.signatures import is_covered_by
 
-_REFUSAL: Final = re.compile(r"^Patch.*? is refused: (.*): make it fit the cluster$")
+#: The beginnings of signatures, which replay files keep from changing.
+_UNSETTLED: Final = "liveness: did not settle"
+_CANNOT_START: Final = "program: ends at every start"
 #: The further runs that a sample gets, each with something that it may lack.
 _REMEDIES_MAX: Final = 6
 
@@ -50,10 +53,26 @@ class Reference:
         return self.trial.observed if self.trial else None
 
     @property
+    def failure(self) -> str:
+        """The problem as `Workload.remedies` takes it; empty if there is none."""
+        if self.problem is None or self.problem.refusal is None:
+            return str(self.problem or "")
+        failure = RefusedStep(self.problem)
+        failure.step, failure.reason = self.problem.refusal
+        return failure
+
+    @property
     def is_unsettled(self) -> bool:
         """True if the operator has done some work, but its pods have not all become ready."""
         trial = self.trial
-        return bool(trial and trial.observed.writes and "did not settle" in trial.outcome.signature)
+        return bool(
+            trial and trial.observed.writes and trial.outcome.signature.startswith(_UNSETTLED)
+        )
+
+    @property
+    def cannot_start(self) -> bool:
+        """True if a program ends at every start."""
+        return bool(self.trial and is_covered_by(self.trial.outcome.signature, _CANNOT_START))
 
     def is_better_than(self, other: "Reference") -> bool:
         """Return whether the operator has come further; one failure may only uncover the next."""
@@ -64,19 +83,19 @@ class Reference:
 
 
 def best_reference(
-    workload: Workload, run: Callable[[Workload], Reference], warn: Callable[[str], None]
+    workload: Workload, run: Callable[[Workload], Reference], warn: Callable[[Notice], None]
 ) -> Reference:
     """Run a workload, and again with each remedy for as long as that gets the operator further."""
     best, tried = run(workload), list[str]()
     for _ in range(_REMEDIES_MAX):
-        remedies = best.workload.remedies(best.observed, str(best.problem or ""))
+        remedies = best.workload.remedies(best.observed, best.failure)
         if (remedy := next((one for one in remedies if one.text not in tried), None)) is None:
             break
         tried.append(remedy.text)
         remedied, adopt = remedy.make()
         if (reference := run(remedied)).is_better_than(best):
             adopt()
-            warn(f"{workload.scenario.name}: {remedy.text}")
+            warn(as_warning(remedy.text).reworded(f"{workload.scenario.name}: {remedy.text}"))
             best, tried = reference, []
     return best
 
@@ -99,11 +118,12 @@ def run_reference(stages: Stages, workload: Workload, processes: int = 1) -> Ref
     except InvalidScenario as problem:
         text = str(problem)
         # A derived change is not the user's, who therefore has nothing to correct.
-        if workload.since_s and (refusal := _REFUSAL.search(text)):
-            text = f"left out, because its change is refused: {refusal[1][:300]}"
-        return Reference(
-            workload, problem=InvalidScenario(f"{name}: {text}", literal=problem.literal)
-        )
+        is_patch = problem.step is not None and isinstance(scenario.script[problem.step], Patch)
+        if workload.since_s and problem.refusal and is_patch:
+            text = f"left out, because its change is refused: {problem.refusal[1][:300]}"
+        named = InvalidScenario(f"{name}: {text}", literal=problem.literal)
+        named.refusal = problem.refusal
+        return Reference(workload, problem=named)
     if isinstance(trial, Death):
         text = f"the process of {name} without faults {trial.why}"
         return Reference(workload, problem=InvalidScenario(text))

@@ -6,7 +6,7 @@ from html import escape
 from pathlib import Path
 from typing import Any, Final
 
-from kactors.evidence.verdict import Judgement
+from kactors.evidence.verdict import Judgement, accept_line
 from kactors.operators.findings import Found, Perturbation, Sighting, Tried
 from kactors.operators.logs import Line
 from kactors.safe_output import shell_command
@@ -31,12 +31,13 @@ def as_json(
     judgement: Judgement | None = None,
 ) -> dict[str, Any]:
     """Return the JSON object of ``kactors perturb --json``; see the manual."""
+    judgement = judgement or result.judgement()
     return {
         "scenario": scenario,
         "seed": seed,
         "controller": result.component,
-        **(judgement or result.judgement()).as_json(),
-        "accepted_warnings": list(result.accepted_warnings),
+        **judgement.as_json(),
+        "accepted_warnings": list(map(str, judgement.accepted_warnings)),
         "runs": result.runs,
         "plans": sum(result.plans.values()),
         "patterns": result.plans,
@@ -62,6 +63,7 @@ def _finding_json(finding: Found, file: Path | None) -> dict[str, Any]:
         "log": evidence.log,
     }
     return {
+        "ids": [notice.id for notice in finding.notices],
         "workload": outcome.scenario.name,
         "pattern": finding.perturbed.pattern,
         "what": finding.perturbed.text,
@@ -117,11 +119,11 @@ def as_text(
     same_end = ": all findings are known or accepted" if result.found else same_end
     yield f"  {judgement.headline}{same_end if judgement.verdict == 'held' else ''}"
     yield from judgement.warning_lines()
-    yield from (f"  accepted: {warning}" for warning in result.accepted_warnings)
+    yield from (f"  accepted: {warning.with_id}" for warning in judgement.accepted_warnings)
     for finding, file in zip(result.found, files, strict=True):
         yield f"\n  {_title(finding)}"
         *details, command = _details(finding, file)
-        lines = (*details, _how_to_accept(finding)) if finding.fails else details[:1]
+        lines = details if finding.fails else details[:1]
         for line in (finding.outcome.violations[0].text, *lines, command):
             yield f"    {line}"
     if result.stand_ins:
@@ -141,11 +143,6 @@ def _title(finding: Found) -> str:
 
 def _new_parts(finding: Found) -> list[Sighting]:
     return sorted(finding.sightings - finding.known)
-
-
-def _how_to_accept(finding: Found) -> str:
-    scopes = sorted({f"{one.workload}:{one.pattern}" for one in _new_parts(finding)})
-    return f"To accept it: {' '.join(shell_command('--accept', scope) for scope in scopes)}"
 
 
 def _details(finding: Found, file: Path | None) -> Iterator[str]:
@@ -169,6 +166,10 @@ def _details(finding: Found, file: Path | None) -> Iterator[str]:
     if finding.known and not finding.is_known:
         yield "The baseline has this finding, but not these parts of it:"
         yield from (f"  {one.workload}: {one.damage}" for one in _new_parts(finding))
+    if finding.fails:
+        yield from (accept_line(one.notice) for one in _new_parts(finding))
+    else:
+        yield from (f"Accepted: {notice.id}" for notice in finding.notices)
     yield repr(outcome.scenario.plan) if file is None else _replay_command(file)
 
 

@@ -10,6 +10,7 @@ from typing import Final
 import attrs
 
 from kactors.api.meta import name_of, namespace_of
+from kactors.evidence.notice import Notice
 from kactors.forks.forked_process import Death, in_copy
 from kactors.node.runtime.access import SimulatedCall
 from kactors.operators.diagnosis import is_held_up, possible_wait, unfinished_state
@@ -38,6 +39,17 @@ __all__ = ["PATTERN", "SpecCampaign"]
 
 _QUIET_S: Final = (4, 30)
 _NAMED_MAX: Final = 8
+_NOT_JUDGED: Final = {
+    "not-tried": "no time was left to see whether these changes need workloads with faults",
+    "refused": "these changes were refused, and do not count as runs",
+    "no-effect": "these fields had no effect on any object",
+    "vanished": "these were gone after a change was taken back, which is a bug unless they only "
+    "serve the creation",
+    "amended": "the operator or a webhook has added to the spec, so it was not judged what stays "
+    "of these changes",
+    "not-confirmed": "no time was left to confirm what these changes suggest",
+    "waits": "these changes were not judged, as the operator {wait}",
+}
 
 
 @attrs.frozen
@@ -99,12 +111,14 @@ class SpecCampaign:
         )
         state = unfinished_state(subject.stored)
         if state and settles and not observed.has_pods:
-            self.ledger.warn(f"{baseline.title} keeps {state}, so the operator may not be done")
+            message = f"{baseline.title} keeps {state}, so the operator may not be done"
+            self.ledger.warn(Notice("sample-not-ready", message, sample=baseline.title))
         elif state and settles:
-            self.ledger.warn(
+            message = (
                 f"{baseline.title} still has {state} when its pods are ready, so the operator "
                 "probably waits for something that simulated containers do not do"
             )
+            self.ledger.warn(Notice("sample-not-ready", message, sample=baseline.title))
         checks = SpecChecks(baseline, steps, asks=is_held_up(observed) or not settles)
         checks.may_wait = observed.has_pods or observed.delegates
         owned = [
@@ -159,7 +173,9 @@ class SpecCampaign:
 
     def _give_up(self, sample: Sample, reason: str) -> float:
         name = name_of(sample.subject.sample)
-        self.ledger.skip(f"the spec of {name} was not changed any further, because {reason}")
+        self.ledger.skip(
+            name, "spec", f"the spec of {name} was not changed any further, because {reason}"
+        )
         sample.checks.queue.clear()
         return 0.0
 
@@ -211,7 +227,7 @@ class SpecCampaign:
             if isinstance(batch, Death) and not sample.is_watched:
                 return self._give_up(sample, f"the process that watched it {batch.why}")
             if isinstance(batch, Death):
-                ledger.lost.append(f"{probes[0]}: its process {batch.why}")
+                ledger.lose(probes[0], batch)
                 checks.queue += probes[1:]
                 return 0.0
             if batch.watched:
@@ -281,34 +297,28 @@ class SpecCampaign:
         is_refused = any(one.refused for one in self.samples) and not self.ledger.planned[PATTERN]
         return "every change of the spec was refused" * is_refused
 
-    def warnings(self) -> Iterator[str]:
+    def warnings(self) -> Iterator[Notice]:
         """Yield a sentence for each kind of change that could not be judged."""
         for sample in self.samples:
             name, checks = name_of(sample.subject.sample), sample.checks
             wait = possible_wait(sample.observed)
             suspected = [(one.probe.name, one.has_control()) for one in checks.suspicions]
             names_by_reason = {
-                "no time was left to see whether these changes need workloads with faults": [
+                "not-tried": [
                     one.name for one in checks.queue if sample.unjudged & set(one.changes)
                 ],
-                "these changes were refused, and do not count as runs": sample.refused,
-                "these fields had no effect on any object": [
-                    edit.field for edit in checks.effects.without_effect()
-                ],
-                "these were gone after a change was taken back, which is a bug unless they only "
-                "serve the creation": list(checks.vanished),
-                "the operator or a webhook has added to the spec, so it was not judged what stays "
-                "of these changes": checks.amended,
-                "no time was left to confirm what these changes suggest": [
-                    change for change, is_judged in suspected if is_judged
-                ],
-                f"these changes were not judged, as the operator {wait}": [
-                    change for change, is_judged in suspected if not is_judged
-                ],
+                "refused": sample.refused,
+                "no-effect": [edit.field for edit in checks.effects.without_effect()],
+                "vanished": list(checks.vanished),
+                "amended": checks.amended,
+                "not-confirmed": [change for change, is_judged in suspected if is_judged],
+                "waits": [change for change, is_judged in suspected if not is_judged],
             }
             for reason, names in names_by_reason.items():
                 if names:
-                    yield f"{name}: {reason}: {listed(list(dict.fromkeys(names)), _NAMED_MAX)}"
+                    why = _NOT_JUDGED[reason].format(wait=wait)
+                    text = f"{name}: {why}: {listed(names, _NAMED_MAX)}"
+                    yield Notice("change-not-judged", text, sample=name, reason=reason)
 
 
 def _run_experiments(

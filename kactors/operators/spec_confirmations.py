@@ -110,7 +110,7 @@ class Confirmations:
         def finish(trial: Trial | Death) -> float:
             self._running.remove(key)
             if isinstance(trial, Death):
-                self.ledger.lost.append(f"{probe}: its process {trial.why}")
+                self.ledger.lose(probe, trial)
                 return 0.0
             # The run of a correct operator need not settle, for example after a bad value.
             if trial.outcome.violations and trial.outcome.violations[0].by != "liveness":

@@ -6,21 +6,24 @@ from typing import Final
 import attrs
 
 from kactors.api.dumps.dump import Dump
+from kactors.api.meta import name_of
 from kactors.api.objects import Object, field
 from kactors.api.redaction import Redactor
 from kactors.api.releases import DEFAULT_RELEASE, minor_of
 from kactors.cluster.topology import FAST
-from kactors.evidence.acceptance import accepted_scopes, accepted_warnings
+from kactors.evidence.acceptance import Acceptance, WarningText
+from kactors.evidence.notice import Notice
 from kactors.plain_text import listed
+from kactors.resilience.accept_rules import for_release
 from kactors.resilience.diagnosis.findings import Finding, findings_of
-from kactors.resilience.diagnosis.limits import Baseline, Limits, parse_accepted
+from kactors.resilience.diagnosis.limits import Baseline, Limits
 from kactors.resilience.diagnosis.near_misses import budget_miss, meant_budget
 from kactors.resilience.diagnosis.services import untested_services
 from kactors.resilience.fixes.search import FixSearch
 from kactors.resilience.fixes.value_search import ValueSearch
 from kactors.resilience.inputs.intake import Intake, InvalidObjects, take_in
 from kactors.resilience.inputs.lifecycle import UPGRADE, Lifecycle
-from kactors.resilience.inputs.reading import LEFT_OUT
+from kactors.resilience.inputs.reading import UNREAD
 from kactors.resilience.inputs.release import Release, template_of
 from kactors.resilience.inputs.resource_table import Table
 from kactors.resilience.inputs.sync_rules import deployer_of
@@ -30,19 +33,16 @@ from kactors.resilience.runs.assumptions import Assumptions
 from kactors.resilience.runs.events import ALL_EVENTS
 from kactors.resilience.runs.installation import Installation
 from kactors.resilience.runs.sizing import like_dump, sized_for
-from kactors.resilience.runs.trial import Progress, Trial, run_trial
+from kactors.resilience.runs.trial import Progress, Trial, cut_off, run_trial
 from kactors.resilience.terms import DRAIN_ALL, MISTAKE, Severity, event_name
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import Origins
 from kactors.scenario.script.helm import HelmFailed
-from kactors.search.limits import TimeUp
-from kactors.search.overruns import cut_off_text
+from kactors.search.user_code import users_line
 
 #: Leaders renew their Leases half as often, which is most of the work of an idle cluster.
 _KNOBS: Final = {"election.retry_period": 4.0}
 _DEFAULT_NAME: Final = "The release has the name `release`. To change that: --release NAME"
-#: Users' values of ``--accept-warning`` may have any of these names for that event.
-_DRAIN_ALL_NAMES: Final = ("drain-all", DRAIN_ALL, "the upgrade")
 
 
 @attrs.frozen(kw_only=True)
@@ -57,8 +57,7 @@ class Check:
         lifecycle: the old release, and what a chart renders for an upgrade.
         table: the effects of custom resources.
         images: the paths of images whose containers are real programs.
-        assume, max_outage, max_lost, accept, accept_warning, fail_on, fixes, strict: the values of
-            the options with these names.
+        assume, max_outage, max_lost, fail_on, fixes, strict: the values of these options.
         processes: the number of events that run at the same time.
         ignored: sentences about input that was not read.
         origins: the file of each object.
@@ -77,15 +76,14 @@ class Check:
     assume: Sequence[str] = ()
     max_outage: Sequence[str] = ()
     max_lost: Sequence[str] = ()
-    accept: Sequence[str] = ()
-    accept_warning: Sequence[str] = ()
+    acceptance: Acceptance = attrs.field(factory=Acceptance)
     fail_on: str = Severity.ADVICE
     fixes: bool = True
     strict: bool = False
     baseline: Baseline | None = None
     seed: int = 0
     processes: int = 1
-    ignored: Sequence[str] = ()
+    ignored: Sequence[Notice] = ()
     origins: Origins = attrs.field(factory=dict)
     chart: ValueSearch | None = None
 
@@ -132,14 +130,28 @@ class Check:
             refused = tuple(refusal.subject for refusal in problem.refusals)
             warning = "the chart does not install, so no event was run, and nothing is accepted"
             intake = Intake(
-                Release((), left_out=refused), warnings=(warning,), refusals=(*problem.refusals,)
+                Release((), left_out=refused),
+                warnings=(Notice("chart-not-installed", warning),),
+                refusals=(*problem.refusals,),
             )
             lifecycle = Lifecycle(deployer=self.lifecycle.deployer)
+            texts = tuple(rule for rule in self.acceptance.rules if isinstance(rule, WarningText))
             check = attrs.evolve(
-                self, lifecycle=lifecycle, assume=(), max_outage=(), max_lost=(), accept=()
+                self,
+                lifecycle=lifecycle,
+                assume=(),
+                max_outage=(),
+                max_lost=(),
+                acceptance=Acceptance(texts),
             )
             return check, intake
         if not any(workload.replicas for workload in intake.release.workloads):
+            # Scripts let an application without pods pass, so these must not look like one.
+            gaps: list[str] = [warning for warning in self.ignored if warning.code in UNREAD]
+            if custom := intake.release.custom.workloads:
+                gaps.append(f"only an operator can run the pods of {listed(custom)}")
+            if gaps:
+                raise InvalidScenario(f"{self.name} cannot be checked: {'; '.join(gaps)}")
             kinds = [
                 obj["kind"] + " with 0 replicas" * (field(obj, "spec", "replicas") == 0)
                 for obj in intake.given
@@ -168,9 +180,9 @@ class Check:
     ) -> Result:
         installation = self._installation(intake)
         limits = Limits.parse(self.max_outage, self.max_lost, intake.release)
-        scopes = {text: parse_accepted(text, intake.release) for text in self.accept}
+        acceptance = for_release(self.acceptance, intake.release, redactor.mask)
         phases = iter(["the events"])
-        cut_off: list[str] = []
+        unfinished: list[Notice] = []
 
         def run(version: Installation, kinds: Collection[str]) -> Trial:
             phase = next(phases, "verifying fixes")
@@ -180,14 +192,13 @@ class Check:
                 version, kinds, seed=self.seed, processes=self.processes,
                 progress=lambda activity: progress(f"{phase}: {activity}"),
             )  # fmt: skip
-            cut_off.extend(f"{phase}: {text}" for text in trial.cut_off)
+            unfinished.extend(one.reworded(f"{phase}: {one}") for one in trial.cut_off)
             mask_trial(redactor, trial)
             return trial
 
         def diagnose(trial: Trial) -> list[Finding]:
             baseline = self.baseline
             by_key = findings_of(trial, limits, baseline)
-            accepted, _ = accepted_scopes({key[:2] for key in by_key}, scopes)
             for key, finding in by_key.items():
                 mask_finding(redactor, finding)
                 finding.is_known = bool(
@@ -196,11 +207,14 @@ class Check:
                 if baseline and finding.is_mistake and self.fail_on == MISTAKE:
                     breaks = finding.severity is Severity.BROKEN and UPGRADE in finding.events
                     finding.is_known &= baseline.knows_mistake(key, breaks_upgrade=breaks)
-                finding.is_accepted = key[:2] in accepted
+                finding.is_accepted = all(map(acceptance.accepts, finding.notices))
             return list(by_key.values())
 
         trial = run(installation, self.events) if intake.release.objects else Trial(installation)
-        findings = diagnose(trial)
+        try:
+            findings = diagnose(trial)
+        except KeyboardInterrupt:  # also the time limit; without this step, all runs are in vain
+            findings = diagnose(trial)
         fix_search = FixSearch(
             findings,
             installation,
@@ -211,20 +225,23 @@ class Check:
             take_in=self._take_in,
             chart=self.chart,
         )
-        unused = accepted_scopes({f.key[:2] for f in findings}, scopes)[1] * trial.is_complete
-        result = self._result(intake, trial, findings, fix_search, unused, redactor=redactor)
-        warnings, interrupted = result.warnings, progress("the events: done")
-        on_table(attrs.evolve(result, warnings=(*warnings, *cut_off), interrupted=interrupted))
-        if trial.is_complete and self.fixes:
-            try:
+        result = self._result(intake, trial, findings, fix_search, acceptance, redactor=redactor)
+
+        def so_far(*, interrupted: bool) -> Result:
+            untested = (*result.untested, *unfinished)
+            return attrs.evolve(
+                result, findings=_worst_first(findings), untested=untested, interrupted=interrupted
+            )
+
+        try:
+            on_table(so_far(interrupted=progress("the events: done")))
+            if trial.is_complete and self.fixes:
                 fix_search.search()
-            except TimeUp as problem:
-                fix_search.final = None  # it may be of a release without the latest fixes
-                cut_off.append(cut_off_text("the search for fixes", problem))
-        return attrs.evolve(
-            result, findings=_worst_first(findings), warnings=(*warnings, *cut_off),
-            interrupted=progress("done"),
-        )  # fmt: skip
+        except KeyboardInterrupt as interrupt:
+            fix_search.final = None  # it may be of a release without the latest fixes
+            unfinished.append(cut_off("the search for fixes", users_line(interrupt)))
+            return so_far(interrupted=True)
+        return so_far(interrupted=progress("done"))
 
     def _result(
         self,
@@ -232,24 +249,12 @@ class Check:
         trial: Trial,
         findings: list[Finding],
         fix_search: FixSearch,
-        unused: list[str],
+        acceptance: Acceptance,
         *,
         redactor: Redactor,
     ) -> Result:
         installation = trial.installation
         simulated = filter(installation.is_simulated, intake.release.workloads)
-        texts = (*self.ignored, *intake.warnings, *self._untested(trial, findings), *unused)
-        warnings = dict.fromkeys(map(redactor.mask, texts))
-        # A warning that was accepted stays so when a new variable has one of its words as a value.
-        spellings = {
-            text.replace("drain-all", name): text
-            for text in (*texts, *warnings)
-            for name in _DRAIN_ALL_NAMES
-        }
-        matched, unmatched = accepted_warnings([*spellings], self.accept_warning)
-        accepted = dict.fromkeys(redactor.mask(spellings[text]) for text in matched)
-        warnings |= dict.fromkeys(map(redactor.mask, unmatched) if trial.is_complete else ())
-        unrendered = [text for text in self.ignored if LEFT_OUT in text and self.fail_on == MISTAKE]
         has_default_name = self.chart is not None and self.chart.options.release == "release"
         return Result(
             name=self.name,
@@ -259,9 +264,8 @@ class Check:
             findings=_worst_first(findings),
             fix_search=fix_search,
             regressions=None if self.baseline is None else dict(_regressions(trial, self.baseline)),
-            warnings=tuple(warning for warning in warnings if warning not in accepted),
-            accepted_warnings=tuple(accepted),
-            doubts=tuple(map(redactor.mask, (*trial.doubts, *unrendered))),
+            untested=(*self.ignored, *intake.warnings, *self._untested(trial, findings)),
+            acceptance=acceptance,
             assumptions=(
                 *(installation.assumptions.sentences(simulated) if intake.given else ()),
                 *installation.sentences(),
@@ -296,7 +300,7 @@ class Check:
 
         return attrs.evolve(installation, images=self.images, is_real=is_real)
 
-    def _untested(self, trial: Trial, findings: Sequence[Finding]) -> Iterator[str]:
+    def _untested(self, trial: Trial, findings: Sequence[Finding]) -> Iterator[Notice]:
         """Yield a sentence for each part of the release that the events did not test."""
         installation = trial.installation
         release = installation.release
@@ -304,14 +308,19 @@ class Check:
         yield from trial.doubts
         for _, failure in trial.failures:
             if (failure.reason, failure.obj["kind"]) == ("not-ready", "Job"):
-                yield f"the check went on although a Job did not succeed: {HelmFailed([failure])}"
+                text = f"the check went on although a Job did not succeed: {HelmFailed([failure])}"
+                yield Notice("job-not-finished", text, name=name_of(failure.obj))
         yield from untested_services(release)
         yield from installation.warnings()
         yield from _untested_workloads(trial, findings, self.events)
         if left_out := [event_name(event) for event in trial.columns if event not in self.events]:
-            yield f"these events were not selected: {', '.join(left_out)}"
+            yield Notice(
+                "events-not-selected", f"these events were not selected: {', '.join(left_out)}"
+            )
         if "zone-loss" in self.events and len({n.zone for n in installation.cluster.nodes}) == 1:
-            yield "the loss of a zone was not tested, because the cluster has only one"
+            yield Notice(
+                "single-zone", "the loss of a zone was not tested, because the cluster has only one"
+            )
         if self.images:
             yield from _unused_images(installation)
 
@@ -326,7 +335,7 @@ def _worst_first(findings: Iterable[Finding]) -> tuple[Finding, ...]:
 
 def _untested_workloads(
     trial: Trial, findings: Sequence[Finding], events: Collection[str]
-) -> Iterator[str]:
+) -> Iterator[Notice]:
     release = trial.installation.release
     is_stuck = any(i.stuck for _, run in trial.runs for i in run.values() if i.event == DRAIN_ALL)
     for workload in release.workloads:
@@ -334,33 +343,40 @@ def _untested_workloads(
         if label in trial.down:
             is_finding = any((f.workload, f.severity) == (label, Severity.BROKEN) for f in findings)
             why = "" if is_finding else f": {trial.down[label]}"
-            yield f"{label} was not tested, because it did not come up{why}"
+            text = f"{label} was not tested, because it did not come up{why}"
+            yield Notice("workload-not-tested", text, workload=label, reason="down")
         elif not trial.is_complete:
             continue
         elif not trial.installation.cluster.fewest_pods(workload):
-            yield f"{label} was not tested, because it has no pods"
+            text = f"{label} was not tested, because it has no pods"
+            yield Notice("workload-not-tested", text, workload=label, reason="no-pods")
         elif not workload.rolls_out and workload.kind != "Pod":
             why = workload.rollout_obstacle
-            yield f"{label} had no rollout, because a change does not replace all its pods: {why}"
+            text = f"{label} had no rollout, because a change does not replace all its pods: {why}"
+            yield Notice("workload-not-tested", text, workload=label, reason="rollout")
         elif "bad-rollout" in events and "bad-rollout" not in row and workload.rolls_out:
-            yield f"{label} had no bad rollout: without a probe or a Service, nothing notices one"
+            text = f"{label} had no bad rollout: without a probe or a Service, nothing notices one"
+            yield Notice("workload-not-tested", text, workload=label, reason="bad-rollout")
         is_unprotected = workload.kind != "DaemonSet" and not release.budgets_of(workload)
         if is_unprotected and DRAIN_ALL in row and not (row[DRAIN_ALL].outage_s or is_stuck):
             meant = meant_budget(release, workload)
-            yield (
+            text = (
                 f"{label} has no PodDisruptionBudget, and survived drain-all only because its "
                 "pods started faster than the nodes were drained"
             ) + (f": {budget_miss(meant, workload)}" if meant else "")
+            yield Notice("survived-by-timing", text, workload=label)
         if DRAIN_ALL in row and row[DRAIN_ALL].stuck and release.workloads[1:]:
-            yield f"drain-all got stuck at {label}, so the other workloads saw only a part of it"
+            text = f"drain-all got stuck at {label}, so the other workloads saw only a part of it"
+            yield Notice("drain-incomplete", text, workload=label)
 
 
-def _unused_images(installation: Installation) -> Iterator[str]:
+def _unused_images(installation: Installation) -> Iterator[Notice]:
     templates = filter(None, map(template_of, installation.release.objects))
     specs = [template["spec"] for template in templates]
     names = [c["image"] for s in specs for c in (*s["containers"], *s.get("initContainers", ()))]
     if simulated := [name for name in names if not installation.is_real(name)]:
-        yield f"--images lacks {listed(simulated)}, so these containers were simulated"
+        text = f"--images lacks {listed(simulated)}, so these containers were simulated"
+        yield Notice("containers-simulated", text)
 
 
 def _regressions(trial: Trial, baseline: Baseline) -> Iterator[tuple[tuple[str, str], str]]:

@@ -12,13 +12,14 @@ from typing import IO, Any, Final
 
 from kactors.api.dumps.dump import read_dump
 from kactors.errors import KactorsError
+from kactors.evidence.acceptance import WarningText
 from kactors.plain_text import listed
 from kactors.resilience.check import Check
 from kactors.resilience.diagnosis.limits import Baseline
 from kactors.resilience.fixes.application_values import ApplicationValueSearch
 from kactors.resilience.fixes.value_search import ValueSearch
 from kactors.resilience.inputs.lifecycle import Lifecycle, read_lifecycle
-from kactors.resilience.inputs.reading import Reading, read_release, with_notes
+from kactors.resilience.inputs.reading import Reading, read_release, unrendered, with_notes
 from kactors.resilience.inputs.resource_table import read_table
 from kactors.resilience.patches import MARK
 from kactors.resilience.report import page, text
@@ -121,6 +122,7 @@ def _check_of(path: Path, new: Reading, old: Source | None, options: Mapping[str
         if options.get(key)
     }
     name = f"{path} --release {new.application}" if new.application else str(path)
+    unread = [] if new.in_repository else unrendered(source.objects)
     return Check(
         name="standard input" if path == STDIN else name,
         dump=options["cluster"] and read_dump(options["cluster"]),
@@ -130,14 +132,13 @@ def _check_of(path: Path, new: Reading, old: Source | None, options: Mapping[str
         max_outage=options["max_outage"],
         max_lost=options["max_lost"],
         baseline=baseline and Baseline.parse(baseline.read_bytes(), str(baseline)),
-        accept=options["accept"],
-        accept_warning=options["accept_warning"],
+        acceptance=options["acceptance"].plus(map(WarningText, options["accept_warning"])),
         fixes=options["fixes"],
         strict=options["strict"],
         processes=options["jobs"],
         origins=origins,
         chart=search,
-        ignored=(*source.ignored, *(old.ignored if old else ()), *lifecycle.warnings),
+        ignored=(*source.ignored, *unread, *(old.ignored if old else ()), *lifecycle.warnings),
         lifecycle=lifecycle,
         **chosen,
     )
@@ -192,12 +193,11 @@ def write_files(result: Result, options: Mapping[str, Any]) -> None:
         file: IO[str] | None = options[name]
         if file is not None:
             write_text(writer(result), file)
-    lack = "" if result.trial.runs and result.trial.is_complete else "not all events were run"
     write_baseline(
         result.as_json(),
         options["json_file"],
         options["baseline"],
-        lack="the check was interrupted" if result.interrupted else lack,
+        lack=result.why_incomplete,
         has_failed=result.judgement.verdict == "violated",
     )
     if (folder := options["patches"]) and not result.given:

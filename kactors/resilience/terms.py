@@ -1,5 +1,6 @@
 """The terms that all parts of a check share: cause, severity, diagnosis and fix."""
 
+from collections.abc import Iterable
 from enum import StrEnum
 from typing import Final, NamedTuple
 
@@ -25,6 +26,11 @@ def event_name(key: str) -> str:
 def event_key(name: str) -> str:
     """Return the key of an event that is given by its name or its key."""
     return DRAIN_ALL if name == "drain-all" else name
+
+
+def as_field(names: Iterable[object]) -> str:
+    """Return names as a field of a notice, whose id then does not accept a further name."""
+    return " ".join(sorted(set(map(str, names))))
 
 
 class Severity(StrEnum):
@@ -121,6 +127,7 @@ class Refusal(NamedTuple):
     Attributes:
         version_advice: what to do about an API version that the cluster lacks; otherwise empty.
         helm: the only major version of Helm that fails; 0 if all do.
+        detail: as in `Diagnosis`.
     """
 
     event: str
@@ -128,6 +135,7 @@ class Refusal(NamedTuple):
     text: str
     version_advice: str = ""
     helm: int = 0
+    detail: str = ""
 
 
 @attrs.frozen
@@ -152,6 +160,7 @@ class Diagnosis:
         title: the cause as a sentence without a full stop.
         subject: the object that has to change; its file and line are those of the finding.
         workload: the label of the workload that suffers; by default the subject stands for it.
+        detail: tells it from other mistakes with this cause in the subject, such as by a port.
         event: the event in which it shows. Diagnoses that differ only in this are one finding.
         effect: what it leads to, as a clause without a full stop; by default the measured impact.
         replaces: the causes that would otherwise be blamed for the workload's impact in the event.
@@ -162,6 +171,7 @@ class Diagnosis:
     title: str
     subject: Object
     workload: str = attrs.field(default="", kw_only=True)
+    detail: str = attrs.field(default="", kw_only=True)
     event: str = attrs.field(default=INSTALL, kw_only=True)
     effect: str = attrs.field(default="", kw_only=True)
     fix: Fix | None = attrs.field(default=None, kw_only=True)

@@ -14,6 +14,7 @@ from kactors import classes
 from kactors.api.manifests import MalformedManifest, ManifestEntry, manifest_entries
 from kactors.api.objects import Object, deep_copy, field
 from kactors.errors import UntestedWarning
+from kactors.evidence.notice import Notice
 from kactors.plain_text import listed
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.kustomizations import index_of, is_kustomization, render_kustomization
@@ -28,8 +29,6 @@ if TYPE_CHECKING:
     from kactors.api.manifest_folders import FolderContents
 
 
-#: The beginning of the warning about a ``lookup`` whose result depends on the cluster.
-LOOKS_UP: Final = "the chart looks up"
 #: The name of a chart and a file in it. For a CRD, older versions of Helm 3 leave out the name.
 _TEMPLATE: Final = re.compile(
     rb"---\n# Source: (?:([^/\n]+)/(?=templates/|charts/|crds/)|(?=crds/))(.+)"
@@ -72,7 +71,7 @@ def manifests(
     for path in map(Path, paths):
         source = read_source(path, options)
         # A scenario is about a new cluster, so it does not matter what the user's one has.
-        warn_ignored(path, [text for text in source.ignored if not text.startswith(LOOKS_UP)])
+        warn_ignored(path, [one for one in source.ignored if one.code != "chart-lookup"])
         if not chart_at(path):
             objects += source.objects
             continue
@@ -83,7 +82,8 @@ def manifests(
                 f"{path} renders differently each time, as with random passwords, so only a replay "
                 "file in YAML repeats a run exactly: set those values"
             )
-            warnings.warn(text, UnrepeatableChart, stacklevel=2)
+            warning = Notice("unrepeatable-chart", text, chart=path.name)
+            warnings.warn(UnrepeatableChart(warning), stacklevel=2)
     # A further field would change the digests in replay tokens.
     return tuple(_without_prefix(obj) if is_generated_hook(obj) else obj for obj in objects)
 
@@ -116,7 +116,7 @@ class Source:
     """
 
     objects: tuple[Object, ...]
-    ignored: tuple[str, ...] = ()
+    ignored: tuple[Notice, ...] = ()
     origins: Origins = attrs.field(factory=dict)
     chart: Path | None = None
     original: "Source | None" = None
@@ -218,7 +218,7 @@ def parse_source(data: bytes, origin: str) -> Source:
     return Source(tuple(deep_copy(entry.obj) for entry in _parse_manifests(data, origin, False)))
 
 
-def _source_of(found: Iterable[tuple[Object, Origin]], ignored: tuple[str, ...] = ()) -> Source:
+def _source_of(found: Iterable[tuple[Object, Origin]], ignored: tuple[Notice, ...] = ()) -> Source:
     pairs = list(found)
     origins = {_key_of(obj): origin for obj, origin in pairs}
     return Source(tuple(deep_copy(obj) for obj, _ in pairs), ignored, origins)

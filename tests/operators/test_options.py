@@ -7,7 +7,8 @@ from pathlib import Path
 import attrs
 import pytest
 
-from kactors.operators.acceptance import Acceptance
+from kactors.evidence.acceptance import Acceptance, Rule, WarningText
+from kactors.operators.acceptance import marked, sightings_in, with_causes
 from kactors.operators.findings import Found, Perturbation, Sighting
 from kactors.operators.option_workloads import OptionWorkloads
 from kactors.operators.spec_changes import spec_changes
@@ -60,7 +61,7 @@ def test_a_port_that_switches_an_object_gets_faults_and_the_baseline_accepts_the
 
     assert (done.exit_code, result["workloads"]) == (1, ["g-create", "g-uiPort-off-and-on"])
     assert "Service g was deleted and recreated" in result["failures"][0]["text"]
-    assert "To accept it: --accept g-uiPort-off-and-on:stale" in done.stdout
+    assert f"--accept {result['failures'][0]['ids'][0]}" in done.stdout
     replayed = kactors("replay", result["failures"][0]["file"])
     assert (replayed.exit_code, "Service g was deleted and recreated" in replayed.stdout) == (
         1,
@@ -164,8 +165,16 @@ def result_with(*sightings, warnings=()):
     return Perturbation("db", {"crash": 1}, (finding,) * bool(sightings), warnings=warnings)
 
 
-def verdict(acceptance, result, **options):
-    return acceptance.applied_to(result, ()).judgement(**options).verdict
+def judgement(result, *values, texts=(), known=(), strict=False):
+    acceptance = with_causes(Acceptance.of(values)).plus(map(WarningText, texts))
+    result = marked(result, acceptance, frozenset(known))
+    judged = result.judgement(strict=strict, acceptance=acceptance)
+    assert any(found.fails for found in result.found) == (judged.verdict == "violated")
+    return judged
+
+
+def verdict(*arguments, **options):
+    return judgement(*arguments, **options).verdict
 
 
 @pytest.mark.parametrize(
@@ -179,7 +188,7 @@ def verdict(acceptance, result, **options):
     ],
 )
 def test_a_finding_is_known_only_if_the_baseline_has_all_its_damage(now, expected):
-    assert verdict(Acceptance(known=frozenset([LOST])), result_with(*now)) == expected
+    assert verdict(result_with(*now), known=[LOST]) == expected
 
 
 @pytest.mark.parametrize(
@@ -189,31 +198,50 @@ def test_a_finding_is_known_only_if_the_baseline_has_all_its_damage(now, expecte
         ("db-create:crash", "held"),
         ("db:crash", "violated"),
         ("spec", "violated"),
+        ("controller-failure", "held"),
+        ("controller-failure:crash:end-state-Secret-tls:db-create", "held"),
+        ("controller-failure:crash:end-state-Secret-tls:*", "held"),
+        ("controller-failure:crash:end-state-Secret-ca:*", "violated"),
+        ("*:crash:*", "held"),
     ],
 )
 def test_accept_names_a_kind_of_fault_and_perhaps_a_whole_workload(text, expected):
-    assert verdict(Acceptance.parse(None, [text], []), result_with(LOST)) == expected
+    assert verdict(result_with(LOST), text) == expected
 
 
 def test_a_finding_is_accepted_only_in_all_its_new_workloads():
     result = result_with(LOST, LOST._replace(workload="db-larger", damage="end state: Secret ca"))
-    one = Acceptance.parse(None, ["db-larger:crash"], [])
-    assert verdict(one, result) == "violated"
-    assert verdict(attrs.evolve(one, known=frozenset([LOST])), result) == "held"
+    assert verdict(result, "db-larger:crash") == "violated"
+    assert verdict(result, "db-larger:crash", known=[LOST]) == "held"
+
+
+@pytest.mark.reports("controller-failure")
+def test_an_id_does_not_hide_other_damage_in_the_same_finding():
+    other = LOST._replace(damage="end state: Secret ca")
+    judged = judgement(result_with(LOST, other), LOST.notice.id)
+    assert (judged.findings, judged.accepted_findings) == ((other.notice,), (LOST.notice,))
+
+
+@pytest.mark.parametrize("end", [{"complete": False}, {"lost": ("it died",)}])
+def test_an_early_end_keeps_a_finding_and_prevents_a_pass(end):
+    result = attrs.evolve(result_with(LOST), **end)
+    assert (verdict(result), verdict(result, "crash")) == ("violated", "inconclusive")
+    assert not result.is_exhaustive
 
 
 def test_strict_mode_allows_accepted_warnings_but_no_outdated_acceptance():
     result = result_with(warnings=("it calls\n  port 80",))
-    assert verdict(Acceptance(), result, strict=True) == "inconclusive"
-    assert verdict(Acceptance(warnings=["calls port"]), result, strict=True) == "held"
-    assert verdict(Acceptance(warnings=[""]), result, strict=True) == "inconclusive"
+    assert verdict(result, strict=True) == "inconclusive"
+    assert verdict(result, texts=["calls port"], strict=True) == "held"
+    assert verdict(result, texts=[""], strict=True) == "inconclusive"
 
-    outdated = Acceptance.parse(None, ["crash"], ["calls port", "port 81"])
-    assert outdated.applied_to(result, ()).judgement().warnings == (
-        "--accept-warning 'port 81' matches no warning",
+    texts = ["calls port", "port 81"]
+    assert judgement(result, "crash", texts=texts).warnings == (
         "--accept crash matches no finding",
+        "--accept-warning 'port 81' matches no warning",
     )
-    assert verdict(outdated, attrs.evolve(result, unreached=("db-larger",)), strict=True) == "held"
+    partial = attrs.evolve(result, unreached=("db-larger",))
+    assert verdict(partial, "crash", texts=texts, strict=True) == "held"
 
 
 @pytest.mark.parametrize(
@@ -222,12 +250,12 @@ def test_strict_mode_allows_accepted_warnings_but_no_outdated_acceptance():
 def test_another_file_is_refused_as_a_baseline(tmp_path, text):
     (tmp_path / "other.json").write_text(text)
     with pytest.raises(InvalidScenario, match="is not a result of `kactors perturb --json"):
-        Acceptance.parse(tmp_path / "other.json", [], [])
+        sightings_in(tmp_path / "other.json")
 
 
 def test_experiments_that_a_limit_has_left_are_a_warning():
     result = attrs.evolve(result_with(), has_leftovers=True)
-    assert (result.is_exhaustive, verdict(Acceptance(), result, strict=True)) == (
+    assert (result.is_exhaustive, verdict(result, strict=True)) == (
         False,
         "inconclusive",
     )
@@ -235,4 +263,6 @@ def test_experiments_that_a_limit_has_left_are_a_warning():
 
 def test_an_unknown_cause_is_refused():
     with pytest.raises(InvalidScenario, match="there is no cause 'crashes'; give one of crash, "):
-        Acceptance.parse(None, ["db:crashes"], [])
+        with_causes(Acceptance.of(["db:crashes"]))
+    from_file = Acceptance((Rule("db:crashes", "known.txt:1"),))
+    assert with_causes(from_file) == from_file

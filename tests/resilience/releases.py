@@ -3,6 +3,7 @@
 import attrs
 
 from kactors.api.objects import deep_copy
+from kactors.evidence.acceptance import Acceptance, WarningText
 
 HOSTNAME, ZONE = "kubernetes.io/hostname", "topology.kubernetes.io/zone"
 
@@ -232,3 +233,8 @@ def misspelt_port(web, right):
 def forgotten_target_port(web, right):
     if not right:
         del web.service["ports"][0]["targetPort"]
+
+
+def accepting(*values, texts=()):
+    """Return the values of ``--accept`` and ``--accept-warning`` as a setting of a check."""
+    return Acceptance.of(values).plus(map(WarningText, texts))

@@ -19,7 +19,7 @@ from kactors.resilience.runs.impact import Impact, Second, WaitReason
 from kactors.resilience.runs.trial import Trial
 from kactors.resilience.terms import Cause
 from tests.resilience import test_contradictions, test_whole_release
-from tests.resilience.releases import HOSTNAME, MISTAKES, ZONE, Web
+from tests.resilience.releases import HOSTNAME, MISTAKES, ZONE, Web, accepting
 from tests.resilience.small_cluster import small_cluster
 from tests.resilience.test_mistakes import FURTHER
 from tests.resilience.test_upgrades import add_job, versioned
@@ -398,8 +398,11 @@ def test_a_title_says_that_the_cause_is_unknown_and_denies_no_rule_that_exists()
     ("settings", "verdict"),
     [
         ({"max_outage": ["db=any"], "fail_on": "outage"}, "violated"),
-        ({"max_outage": ["db:rollout=any"], "accept": ["db:too-few-replicas"]}, "violated"),
-        ({"accept": ["db:too-few-replicas"]}, "held"),
+        (
+            {"max_outage": ["db:rollout=any"], "acceptance": accepting("db:too-few-replicas")},
+            "violated",
+        ),
+        ({"acceptance": accepting("db:too-few-replicas")}, "held"),
     ],
 )
 def test_only_the_finding_about_an_outage_stands_for_its_dependents(settings, verdict):
@@ -411,7 +414,7 @@ def test_only_the_finding_about_an_outage_stands_for_its_dependents(settings, ve
         for event in ("rollout", "drain")
     ]
     check = Check(fixes=False, **settings)
-    check = attrs.evolve(check, accept=[*check.accept, "grace-period"])
+    check = attrs.evolve(check, acceptance=check.acceptance.plus(accepting("grace-period").rules))
     assert result_with(check, [*db.objects, *Web().objects], *runs).judgement.verdict == verdict
 
 

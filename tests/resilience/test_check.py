@@ -10,6 +10,7 @@ import pytest
 
 from kactors.api.dumps.dump import Dump
 from kactors.api.objects import deep_copy
+from kactors.evidence.notice import Notice
 from kactors.resilience.check import Check
 from kactors.resilience.diagnosis.limits import Baseline
 from kactors.resilience.fixes.proposals import fix_for
@@ -420,7 +421,9 @@ def test_the_worst_event_of_the_page_is_one_whose_outage_never_ends(single):
 
 @pytest.mark.slow
 def test_braces_are_no_placeholders_in_sarif(single):
-    assert "the value {{0}}" in sarif(attrs.evolve(single, warnings=("the value {0}",)))
+    assert "the value {{0}}" in sarif(
+        attrs.evolve(single, untested=(Notice("quote", "the value {0}"),))
+    )
 
 
 @pytest.mark.slow

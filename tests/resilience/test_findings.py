@@ -7,8 +7,10 @@ import attrs
 import pytest
 
 from kactors.api.objects import deep_copy
+from kactors.evidence.notice import Notice
+from kactors.resilience.accept_rules import for_release
 from kactors.resilience.check import Check
-from kactors.resilience.diagnosis.limits import Baseline, parse_accepted
+from kactors.resilience.diagnosis.limits import Baseline
 from kactors.resilience.diagnosis.near_misses import budget_miss, meant_budget, meant_spreading
 from kactors.resilience.inputs.intake import take_in
 from kactors.resilience.patches import as_yaml
@@ -17,7 +19,7 @@ from kactors.resilience.report.sarif import sarif
 from kactors.resilience.terms import Severity
 from kactors.scenario.manifest_files import Origin, origin_in, read_source
 from tests.resilience.passwords import with_passwords
-from tests.resilience.releases import MISTAKES, ZONE, Web
+from tests.resilience.releases import MISTAKES, ZONE, Web, accepting
 from tests.resilience.small_cluster import small_cluster
 
 ROLLOUT = Check(events=("rollout",), fixes=False)
@@ -69,12 +71,11 @@ def test_a_worse_cell_fails_only_if_its_finding_would(mixed):
 @small_cluster()
 def test_a_finding_is_accepted_for_one_workload_and_gets_no_fix():
     objects = [*WRONG_PORT.objects(name="shop-db"), *WRONG_PORT.objects()]
-    result = Check(events=(), accept=["db:service-port", "pinned"]).run(objects)
+    result = Check(events=(), acceptance=accepting("db:service-port")).run(objects)
     assert [(f.workload, result.fails(f), bool(f.fix)) for f in result.findings] == [
         ("web", True, True),
         ("shop-db", False, False),
     ]
-    assert "--accept pinned matches no finding" in result.warnings
     assert [bool(r["suppressions"]) for r in json.loads(sarif(result))["runs"][0]["results"]] == [
         False,
         True,
@@ -84,14 +85,16 @@ def test_a_finding_is_accepted_for_one_workload_and_gets_no_fix():
 @pytest.mark.slow
 @small_cluster()
 def test_strict_mode_allows_accepted_warnings_and_no_stale_acceptance(monkeypatch):
-    check = Check(events=("drain",), strict=True, accept_warning=["were not\n  selected"])
+    check = Check(
+        events=("drain",), strict=True, acceptance=accepting(texts=["were not\n  selected"])
+    )
     result = check.run(Web().objects)
-    assert (result.judgement.verdict, len(result.accepted_warnings)) == ("held", 1)
+    assert (result.judgement.verdict, len(result.judgement.accepted_warnings)) == ("held", 1)
 
     monkeypatch.setattr("kactors.resilience.check.run_trial", lambda *_, **__: result.trial)
-    check = attrs.evolve(check, accept_warning=[*check.accept_warning, "Ingress"])
+    check = attrs.evolve(check, acceptance=accepting(texts=["not selected", "Ingress"]))
     stale = check.run(Web().objects)
-    assert (stale.judgement.verdict, len(stale.accepted_warnings)) == ("inconclusive", 1)
+    assert (stale.judgement.verdict, len(stale.judgement.accepted_warnings)) == ("inconclusive", 1)
 
 
 @pytest.mark.slow
@@ -223,7 +226,8 @@ def test_a_baseline_excuses_no_worse_severity_and_no_other_object(earlier, is_kn
 def test_a_finding_about_an_object_that_is_not_installed_can_be_accepted():
     route = {"apiVersion": "gateway.networking.k8s.io/v1", "kind": "HTTPRoute", "spec": {}}
     release = release_of(*WRONG_PORT.objects(), route | {"metadata": {"name": "web"}})
-    assert parse_accepted("HTTPRoute/web:missing-backend", release)[0] == "HTTPRoute/web"
+    acceptance = for_release(accepting("HTTPRoute/web:missing-backend"), release, str)
+    assert acceptance.accepts(Notice("missing-backend", "", workload="HTTPRoute/web"))
 
 
 def test_objects_of_one_name_in_two_namespaces_keep_their_files(tmp_path):

@@ -7,13 +7,13 @@ from pathlib import Path
 import attrs
 import pytest
 
+from kactors.evidence.notice import Notice
 from kactors.resilience.check import Check
 from kactors.resilience.diagnosis.causes import is_mistake
 from kactors.resilience.diagnosis.limits import Baseline, Limits
 from kactors.resilience.fixes.proposals import fix_for
 from kactors.resilience.fixes.value_search import ValueSearch
 from kactors.resilience.inputs.intake import take_in
-from kactors.resilience.inputs.reading import LEFT_OUT
 from kactors.resilience.inputs.release import REQUIRED
 from kactors.resilience.report import text, wording
 from kactors.resilience.report.sarif import sarif
@@ -25,7 +25,7 @@ from kactors.resilience.terms import Cause, Severity
 from kactors.scenario.manifest_files import Origin, read_source
 from kactors.scenario.manifest_rendering import ChartOptions
 from tests.resilience.passwords import with_passwords
-from tests.resilience.releases import HOSTNAME, MISTAKES, Web
+from tests.resilience.releases import HOSTNAME, MISTAKES, Web, accepting
 from tests.resilience.small_cluster import small_cluster
 
 GATE = Check(events=("bad-rollout", "drain"), fixes=False, fail_on="mistake")
@@ -107,7 +107,7 @@ def test_a_choice_that_is_worse_than_the_baseline_fails_until_it_is_accepted(cho
     result = judge(baseline=baseline)
     assert result.judgement.verdict == "violated"
     assert alerts_of(result)["too-few-replicas"]["level"] == "error"
-    accepted = judge(baseline=baseline, accept=["too-few-replicas"])
+    accepted = judge(baseline=baseline, acceptance=accepting("too-few-replicas"))
     assert accepted.judgement.verdict == "held"
     assert "but tolerated" in next(wording.regressions(accepted))
 
@@ -118,8 +118,8 @@ def test_accepting_the_new_finding_excuses_a_cell_that_also_has_a_known_one(choi
     earlier["findings"] = [f for f in earlier["findings"] if f["cause"] == "no-recovery"]
     earlier["workloads"][0]["events"]["bad-rollout"] |= {"outage_s": 0, "unending": False}
     baseline = Baseline.parse(json.dumps(earlier), "")
-    assert judge(baseline=baseline, accept=["no-recovery"]).failing_cells
-    assert not judge(baseline=baseline, accept=["too-few-replicas"]).failing_cells
+    assert judge(baseline=baseline, acceptance=accepting("no-recovery")).failing_cells
+    assert not judge(baseline=baseline, acceptance=accepting("too-few-replicas")).failing_cells
 
 
 @pytest.mark.slow
@@ -179,7 +179,9 @@ def test_a_service_that_only_the_baseline_called_is_a_regression(choices, judge)
     assert [entry["workload"] for entry in result.as_json()["regressions"]] == ["Service/admin"]
     assert text.junit(result).count("<failure") == 1
     assert alerts_of(result)["service-gone"]["level"] == "error"
-    assert not judge(baseline=baseline, accept=["Service/admin:service-gone"]).judgement.exit_status
+    assert not judge(
+        baseline=baseline, acceptance=accepting("Service/admin:service-gone")
+    ).judgement.exit_status
 
 
 def test_a_service_that_has_lost_its_port_or_its_selector_is_no_longer_called():
@@ -195,7 +197,7 @@ def test_a_service_that_has_lost_its_port_or_its_selector_is_no_longer_called():
 
 @pytest.mark.slow
 def test_an_accepted_finding_is_no_error_in_code_scanning(judge):
-    alerts = alerts_of(judge(fail_on="outage", accept=["too-few-replicas"]))
+    alerts = alerts_of(judge(fail_on="outage", acceptance=accepting("too-few-replicas")))
     assert {rule: (a["level"], len(a["suppressions"])) for rule, a in alerts.items()} == {
         "no-recovery": ("error", 0),
         "too-few-replicas": ("note", 1),
@@ -284,15 +286,18 @@ def test_a_value_that_also_scales_a_database_is_no_fix(tmp_path):
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["drain-all", "upgrade"])
 def test_a_warning_is_accepted_with_either_name_of_the_drain_of_all_nodes(judge, name):
-    result = judge(strict=True, accept_warning=[f"not selected: rollout, {name}"])
+    result = judge(strict=True, acceptance=accepting(texts=[f"not selected: rollout, {name}"]))
     assert result.judgement.verdict == "held"
 
 
 @pytest.mark.slow
 def test_the_gate_does_not_pass_without_an_application_that_did_not_render(judge):
-    ignored = [f"HelmRelease db {LEFT_OUT}: no chart"]
+    ignored = [Notice("application-not-rendered", "HelmRelease db did not render")]
     assert judge(ignored=ignored).judgement.reason == "a part of the application was left out"
-    assert judge(ignored=ignored, accept_warning=["HelmRelease db"]).judgement.verdict == "held"
+    assert (
+        judge(ignored=ignored, acceptance=accepting(texts=["HelmRelease db"])).judgement.verdict
+        == "held"
+    )
 
 
 @pytest.mark.parametrize(("event", "is_known"), [("install", False), ("rollout", True)])

@@ -4,7 +4,6 @@ import pytest
 
 from kactors.resilience.inputs.gitops.chart_sources import is_in_range
 from kactors.resilience.inputs.gitops.variables import Variables
-from kactors.resilience.inputs.reading import LEFT_OUT
 from kactors.scenario.errors import InvalidScenario
 from tests.resilience.checkouts import (
     application,
@@ -54,7 +53,7 @@ def test_the_folder_of_a_cluster_sets_the_variables_in_paths(read):
         "other/kustomization.yaml": {"patches": [{"path": "../defaults.yaml"}]},
     })  # fmt: skip
     warnings = warnings_of(read("apps/prod"))
-    assert f"{LEFT_OUT}: cluster/all.yaml" in warnings
+    assert "so the check is incomplete: cluster/all.yaml" in warnings
     assert "CLUSTER_FOLDER --release a/web" in warnings
     reading = read("cluster", "a/web")
     assert (values_of(reading), warnings_of(reading)) == ({"replicas": 5}, "")
@@ -162,7 +161,7 @@ def test_a_helm_release_that_a_cluster_deletes_is_not_replaced_by_its_sibling(re
     })  # fmt: skip
     reading = read("base/web.yaml")
     assert reading.options.release == "web"
-    assert LEFT_OUT in warnings_of(reading)
+    assert "so the check is incomplete" in warnings_of(reading)
 
 
 @pytest.mark.parametrize("holders", [[], [resource("ConfigMap")]])

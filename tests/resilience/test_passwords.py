@@ -6,6 +6,7 @@ import attrs
 import pytest
 
 from kactors.api.redaction import Redactor
+from kactors.evidence.notice import Notice
 from kactors.resilience.check import Check
 from kactors.resilience.fixes.value_search import ValueSearch
 from kactors.resilience.inputs.lifecycle import Lifecycle
@@ -38,7 +39,7 @@ from tests.resilience.passwords import (
     reports,
     with_passwords,
 )
-from tests.resilience.releases import MISTAKES, ZONE, Web
+from tests.resilience.releases import MISTAKES, ZONE, Web, accepting
 from tests.scenario.test_helm import CHART, needs_helm, plain
 from tests.scenario.test_manifest_sources import write
 
@@ -52,7 +53,9 @@ def check(objects, impact=CALM, wait_reason=None, **settings):
     """Check a release of which ``web`` has an impact, or with an obstacle does not come up."""
 
     def run_trial(installation, kinds, **_):
-        trial = Trial(installation, kinds, is_complete=True, warnings=[QUOTE])
+        trial = Trial(
+            installation, kinds, is_complete=True, warnings=[Notice("quote", QUOTE, line=IN_SECRET)]
+        )
         if wait_reason:
             trial.down["web"], trial.wait_reasons["web"] = QUOTE, wait_reason
         else:
@@ -180,8 +183,8 @@ def test_an_invalid_object_does_not_quote_the_secret_beside_it():
 
 @pytest.mark.parametrize("part", [QUOTE, "with <redacted token>"])
 def test_a_warning_is_accepted_by_its_original_text_or_by_the_shown_one(part):
-    result = check([*Web().objects, SECRET], accept_warning=[part])
-    assert result.accepted_warnings == ("login with <redacted token> failed",)
+    result = check([*Web().objects, SECRET], acceptance=accepting(texts=[part]))
+    assert result.judgement.accepted_warnings == ("login with <redacted token> failed",)
     assert "<redacted" not in str(result.warnings)
 
 
@@ -194,7 +197,7 @@ def test_a_patch_keeps_the_namespace_that_a_secret_repeats(namespace):
 
 
 def test_the_verdict_does_not_depend_on_the_values_of_later_renderings():
-    with patch.object(Trial, "doubts", [QUOTE]):
+    with patch.object(Trial, "doubts", [Notice("deployer-failed", QUOTE)]):
         result = check(Web().objects)
         result.redactor.add(SECRET)
         assert result.judgement.verdict == "inconclusive"

@@ -2,7 +2,6 @@
 
 import json
 
-import attrs
 import pytest
 
 from kactors.api.objects import deep_copy, put
@@ -214,9 +213,7 @@ def test_a_wave_that_needs_a_later_one_never_ends_and_the_fixes_move_its_needs()
     ]
     assert all(finding.verified for finding in result.findings)
     assert any(sentence.startswith("Argo CD deploys") for sentence in result.assumptions)
-    trial = attrs.evolve(result.trial, down={}, runs=[], is_complete=True)
-    doubtful = attrs.evolve(result, trial=trial, findings=(), doubts=("a",), warnings=("a",))
-    assert "Argo CD has failed" in str(doubtful.judgement)
+    assert "Argo CD has failed" in str(result.judgement.evidence)
 
 
 def with_jobs(version, jobs):

@@ -30,7 +30,7 @@ from kactors.scenario.script.hooks import phases_of
 from kactors.scenario.script.release_client import Failure
 from kactors.wire.yaml_writer import yaml_text
 from tests.resilience.passwords import with_passwords
-from tests.resilience.releases import Web
+from tests.resilience.releases import Web, accepting
 from tests.resilience.small_cluster import small_cluster
 from tests.resilience.test_contradictions import add_binding
 from tests.scenario.test_helm import CHART, DEFINITION, needs_helm, plain
@@ -783,7 +783,7 @@ def test_a_failure_of_helm_without_a_cause_is_inconclusive_unless_it_is_accepted
     web.container["env"] = [{"name": "PHASE", "value": "post-install"}]  # masked in the warning
     result = check(web, "rollout")
     assert result.judgement.verdict == "inconclusive"
-    assert attrs.evolve(result, warnings=()).judgement.verdict == "held"
+    assert attrs.evolve(result, acceptance=accepting("deployer-failed")).judgement.verdict == "held"
 
 
 def test_helm_4_updates_a_hook_that_is_left_over_and_runs_nothing(monkeypatch):

@@ -36,7 +36,7 @@ def failing_connections(release: Release) -> Iterator[Diagnosis]:
             yield from _of_address(release, caller, namespace, name, int(match["port"] or 0))
         if policy := blocker_of_dns(policies, _pod_of(caller)):
             title = f"the NetworkPolicy {name_of(policy)} lets {caller.label} send no DNS queries"
-            yield _advice(Cause.POLICY_BLOCKS, title, policy, caller)
+            yield _advice(Cause.POLICY_BLOCKS, title, policy, caller, "dns")
 
 
 def _of_address(
@@ -53,17 +53,17 @@ def _of_address(
             name = f"{name}.{namespace}"
             (near,) = get_close_matches(name, known, n=1, cutoff=0)
             title = f"{start} the host {name}, which is no Service; the closest one is {near}"
-            yield _advice(Cause.ADDRESS, title, caller.manifest, caller)
+            yield _advice(Cause.ADDRESS, title, caller.manifest, caller, name)
         return
     if caller.spec.get("hostNetwork") and caller.spec.get("dnsPolicy") == "ClusterFirst":
         title = f"{start} Service {name}, which hostNetwork without ClusterFirstWithHostNet hides"
-        yield _advice(Cause.ADDRESS, title, caller.manifest, caller)
+        yield _advice(Cause.ADDRESS, title, caller.manifest, caller, f"{name} hostNetwork")
     spec = services[name]["spec"]
     numbers = [port["port"] for port in spec.get("ports") or ()]
     is_proxied = spec.get("selector") and spec.get("clusterIP") != "None"
     if number and number not in numbers and is_proxied:
         title = f"{start} {name}:{number}, but that Service has only {listed(map(str, numbers))}"
-        yield _advice(Cause.ADDRESS, title, caller.manifest, caller)
+        yield _advice(Cause.ADDRESS, title, caller.manifest, caller, f"{name}/{number}")
     blocked = [port.port for port in release.ports if port.is_broken]  # `services` reports these
     for entry in spec.get("ports") or ():
         is_meant = entry["port"] == number if number else len(numbers) == 1
@@ -78,7 +78,7 @@ def _of_address(
                     f"{start} {name}:{number}, but that Service is headless, so calls are not "
                     f"passed on to the port {target[0]}"
                 )
-                yield _advice(Cause.ADDRESS, title, caller.manifest, caller)
+                yield _advice(Cause.ADDRESS, title, caller.manifest, caller, f"{name}/{number}")
             policies, labels = release.of_kind("NetworkPolicy"), release.namespace_labels
             policy = blocker_of(policies, _pod_of(caller), _pod_of(callee), target, labels)
             has_peers = port.is_headless and caller.replicas > 1
@@ -87,7 +87,7 @@ def _of_address(
                     f"the NetworkPolicy {name_of(policy)} keeps {caller.label} from calling "
                     f"Service {name} at the port {entry['port']}, which its settings name"
                 )
-                yield _advice(Cause.POLICY_BLOCKS, title, policy, caller)
+                yield _advice(Cause.POLICY_BLOCKS, title, policy, caller, f"{name}/{entry['port']}")
 
 
 def _pod_of(workload: Workload) -> Object:
@@ -95,6 +95,8 @@ def _pod_of(workload: Workload) -> Object:
     return (template_of(workload.manifest) or {}) | {"metadata": metadata}
 
 
-def _advice(cause: Cause, title: str, subject: Object, caller: Workload) -> Diagnosis:
+def _advice(cause: Cause, title: str, subject: Object, caller: Workload, detail: str) -> Diagnosis:
     effect = "these connections fail"
-    return Diagnosis(Severity.ADVICE, cause, title, subject, workload=caller.label, effect=effect)
+    return Diagnosis(
+        Severity.ADVICE, cause, title, subject, workload=caller.label, effect=effect, detail=detail
+    )

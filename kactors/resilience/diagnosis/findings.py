@@ -7,6 +7,7 @@ import attrs
 
 from kactors.api.meta import name_of
 from kactors.api.objects import Object
+from kactors.evidence.notice import Notice
 from kactors.resilience.diagnosis.causes import (
     CHOICES,
     cause_at_start,
@@ -43,6 +44,7 @@ class Finding:
         diagnosis: the report that it stems from; None if `causes` has named the cause.
         impacts: the worst impact of each event in which it showed, the worst of them first.
         also: the titles of further mistakes with the same cause, severity and object.
+        parts: the title of each diagnosis that it stands for, by the `Diagnosis.detail`.
         dependents: the labels of the workloads that it takes down, too.
         fix: the one change that is offered for it.
         values: the values with which the chart makes that change; empty if it has none.
@@ -52,7 +54,7 @@ class Finding:
         was_hidden: whether it showed only when other findings had been fixed.
         is_mistake: whether no author intends it; otherwise it is a choice, or advice.
         is_known: whether the baseline has it.
-        is_accepted: whether the user has accepted it.
+        is_accepted: whether the user has accepted all its parts.
     """
 
     workload: str
@@ -63,6 +65,7 @@ class Finding:
     subject: Object = attrs.field(repr=False)
     diagnosis: Diagnosis | None = attrs.field(default=None, repr=False)
     also: list[str] = attrs.field(factory=list)
+    parts: dict[str, str] = attrs.field(factory=dict)
     dependents: list[str] = attrs.field(factory=list)
     fix: Fix | None = None
     values: Object = attrs.field(factory=dict)
@@ -85,6 +88,24 @@ class Finding:
     def key(self) -> Key:
         """The parts that identify it in another result."""
         return self.workload, self.cause.value, self.other_object
+
+    @property
+    def notices(self) -> list[Notice]:
+        """A notice for each of its parts, so that accepting one does not hide the others."""
+        place = {"workload": self.workload}
+        if self.other_object:
+            place["object"] = self.other_object
+        parts = self.parts or {"": self.title}
+        return [
+            Notice(self.cause.value, title, **place, detail=detail)
+            for detail, title in parts.items()
+        ]
+
+    def add_part(self, detail: str, title: str) -> None:
+        """Add a mistake; it gets a number if another one has the same detail."""
+        if detail in self.parts:
+            detail = f"{detail} {len(self.parts) + 1}"
+        self.parts[detail] = title
 
     @property
     def events(self) -> list[str]:
@@ -203,6 +224,9 @@ def _reported(trial: Trial, diagnoses: Iterable[Diagnosis]) -> dict[Key, Finding
         is_alike = finding.events[:1] == [event] and finding.severity is new.severity
         if is_alike and new.title not in {finding.title, *finding.also}:
             finding.also.append(new.title)
+            finding.add_part(diagnosis.detail, new.title)
+        elif new.title not in finding.parts.values():
+            finding.parts.setdefault(diagnosis.detail, new.title)
         if event not in finding.events:
             unmeasured = _at_start(trial, label) if event == INSTALL else Impact(event=event)
             finding.impacts.append(trial.row(label).get(event, unmeasured))

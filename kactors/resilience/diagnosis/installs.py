@@ -48,12 +48,14 @@ def diagnose_install(trial: Trial) -> Iterator[Diagnosis]:
     """Yield the failures of Helm, and what would fail only with real programs or clusters."""
     installation = trial.installation
     release, deployer = installation.release, installation.lifecycle.deployer
-    for event, subject, text, fix, helm in installation.lifecycle.refusals:
+    for event, subject, text, fix, helm, detail in installation.lifecycle.refusals:
         if event == INSTALL or event in trial.kinds:
             effect = f"{command_of(deployer, 'install' if event == INSTALL else 'upgrade')} fails"
             effect += f" with Helm {helm}" * bool(helm) + f": {fix}" * bool(fix)
             severity = severity_with_helm(helm)
-            yield Diagnosis(severity, Cause.REFUSED, text, subject, event=event, effect=effect)
+            yield Diagnosis(
+                severity, Cause.REFUSED, text, subject, event=event, effect=effect, detail=detail
+            )
     for event, failure in trial.failures:
         yield from _failed(trial, event, failure)
     for workload in release.workloads:
@@ -122,7 +124,7 @@ def _failed(trial: Trial, event: str, failure: Failure) -> Iterator[Diagnosis]:
     label = next((w.label for w in release.workloads if w.manifest is subject), "")
     yield Diagnosis(
         severity, cause, title, subject,
-        workload=label, event=event, effect=effect, fix=fix,
+        workload=label, event=event, effect=effect, fix=fix, detail=failure.reason,
     )  # fmt: skip
 
 
@@ -221,7 +223,7 @@ def _late_products(release: Release) -> Iterator[Diagnosis]:
                     f"{_names([obj])} in {wave_name(obj)} needs {_names([need])}, which "
                     f"{_names(owners[:1])} makes only in {wave_name(owners[0])}",
                     obj, workload=user.label if user in release.workloads else "",
-                    effect="Argo CD's first sync never gets past that wave",
+                    effect="Argo CD's first sync never gets past that wave", detail=name_of(need),
                 )  # fmt: skip
 
 

@@ -1,4 +1,4 @@
-"""The outages, lost calls and findings that the user accepts, and the baseline."""
+"""The outages and lost calls that the user accepts, and the baseline."""
 
 import json
 import re
@@ -8,7 +8,6 @@ from typing import Any, Final
 
 import attrs
 
-from kactors.evidence.acceptance import parse_scope
 from kactors.plain_text import parse_seconds
 from kactors.resilience.inputs.lifecycle import ROLLOUT, UPGRADE
 from kactors.resilience.inputs.release import Identity, Release, ServicePort, Workload, identity_of
@@ -94,23 +93,6 @@ def _parse(
     return limits
 
 
-def parse_accepted(setting: str, release: Release) -> tuple[str, str]:
-    """Return the label and the cause of ``--accept``; the label is empty if it stands for all.
-
-    Raises:
-        InvalidScenario: it names no cause, or nothing in the release.
-    """
-    name, cause = parse_scope(setting, list(Cause), InvalidScenario)
-    objects = [f"{o['kind']}/{o['metadata']['name']}" for o in release.objects + release.left_out]
-    try:
-        return release.workload(name).label if name else "", cause
-    except InvalidScenario as problem:
-        is_of_old_release = cause in {Cause.LOST_DATA, Cause.REFUSED, Cause.SERVICE_GONE}
-        if name in objects or (is_of_old_release and "/" in name):
-            return name, cause
-        raise InvalidScenario(f"--accept {setting}: {problem}") from None
-
-
 @attrs.frozen
 class Baseline:
     """The findings and the table of an earlier result.
@@ -182,7 +164,7 @@ class Baseline:
                 Severity.OUTAGE, Cause.SERVICE_GONE,
                 f"the baseline called Service {name} at the port {number}, but now {reason}",
                 service or {"kind": kind, "metadata": {"name": name, "namespace": namespace}},
-                effect="its clients may have lost it, and no event tests it",
+                effect="its clients may have lost it, and no event tests it", detail=str(number),
             )  # fmt: skip
 
     def knows(self, key: tuple[str, str, str], severity: Severity, further: int = 0) -> bool:

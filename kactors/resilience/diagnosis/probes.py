@@ -126,7 +126,7 @@ def _unknown_ports(trial: Trial, probes: list[_Probe]) -> Iterator[Diagnosis]:
         f"{first.name} names the port {first.spec.get('port', first.number)}, which its container "
         f"{container['name']} does not declare",
         workload.manifest, workload=workload.label, fix=fix,
-        effect="no pod ever becomes ready" if is_sure else effect,
+        effect="no pod ever becomes ready" if is_sure else effect, detail=container["name"],
     )  # fmt: skip
 
 
@@ -178,7 +178,9 @@ def _wrong_hosts(
                 f"container {container['name']} of {workload.label} listens only on localhost at "
                 f"the port {number}, which a probe or a Service calls from outside"
             )
-            yield _advice(Cause.LOOPBACK, workload, title, "these calls are refused")
+            yield _advice(
+                Cause.LOOPBACK, workload, title, "these calls are refused", detail=str(number)
+            )
 
 
 def _unused_port_setting(
@@ -192,7 +194,13 @@ def _unused_port_setting(
             f"container {container['name']} of {workload.label} declares the port {declared[0]}, "
             f"but its setting {told[1]} is {told[2]}"
         )
-        yield _advice(Cause.TARGET_PORT, workload, title, "calls to that port are refused")
+        yield _advice(
+            Cause.TARGET_PORT,
+            workload,
+            title,
+            "calls to that port are refused",
+            detail=container["name"],
+        )
 
 
 def _impatient_liveness(workload: Workload, container: Object) -> Iterator[Diagnosis]:
@@ -219,11 +227,32 @@ def _shared_ports(workload: Workload) -> Iterator[Diagnosis]:
     )
     for number in sorted(number for (number, _), count in counts.items() if count > 1):
         title = f"several containers of {workload.label} declare the port {number}"
-        yield _advice(Cause.PORT_CONFLICT, workload, title, "only one of them can listen on it")
+        yield _advice(
+            Cause.PORT_CONFLICT,
+            workload,
+            title,
+            "only one of them can listen on it",
+            detail=str(number),
+        )
 
 
 def _advice(
-    cause: Cause, workload: Workload, title: str, effect: str, fix: Fix | None = None
+    cause: Cause,
+    workload: Workload,
+    title: str,
+    effect: str,
+    fix: Fix | None = None,
+    *,
+    detail: str = "",
 ) -> Diagnosis:
     subject, label = workload.manifest, workload.label
-    return Diagnosis(Severity.ADVICE, cause, title, subject, workload=label, effect=effect, fix=fix)
+    return Diagnosis(
+        Severity.ADVICE,
+        cause,
+        title,
+        subject,
+        workload=label,
+        effect=effect,
+        fix=fix,
+        detail=detail,
+    )

@@ -115,7 +115,15 @@ def _wrong_backend(release: Release, backend: Backend) -> Iterator[Diagnosis]:
         summary = f"name the Service {right['name']}" if "name" in right else "use that port"
         fix = Fix(summary, (patch_of(obj, {"spec": fixed["spec"]}),))
     severity = Severity.OUTAGE if is_sure else Severity.ADVICE
-    yield Diagnosis(severity, Cause.BACKEND, title, obj, effect="these calls fail", fix=fix)
+    yield Diagnosis(
+        severity,
+        Cause.BACKEND,
+        title,
+        obj,
+        effect="these calls fail",
+        fix=fix,
+        detail=f"{name} {port}",
+    )
 
 
 def _missing_objects(release: Release, owner: Workload) -> Iterator[Diagnosis]:
@@ -127,6 +135,7 @@ def _missing_objects(release: Release, owner: Workload) -> Iterator[Diagnosis]:
                 Severity.BROKEN, Cause.MISSING_OBJECT,
                 f"{owner.label} needs {title_of(need)}, but no object can have that name",
                 owner.manifest, workload=_label_of(release, owner), effect="no pod starts",
+                detail=f"{kind}/{name}",
             )  # fmt: skip
         if name not in map(name_of, filter(is_stand_in, release.of_kind(kind, owner.namespace))):
             continue
@@ -169,7 +178,7 @@ def _missing_objects(release: Release, owner: Workload) -> Iterator[Diagnosis]:
         yield Diagnosis(
             Severity.BROKEN if is_sure and not is_guessed else Severity.ADVICE,
             Cause.MISSING_OBJECT, title, owner.manifest, workload=_label_of(release, owner),
-            effect="no pod starts until somebody creates it",
+            effect="no pod starts until somebody creates it", detail=f"{kind}/{name}",
         )  # fmt: skip
 
 

@@ -45,7 +45,7 @@ def _unknown_volume(installation: Installation, workload: Workload) -> Iterator[
             f"a new pod of {workload.label} cannot get the volume {name} while the old one has it, "
             "if that PVC, which the release lacks, is ReadWriteOnce",
             workload.manifest, workload=workload.label, event="rollout",
-            effect="a rollout to another node then never ends",
+            effect="a rollout to another node then never ends", detail=name,
         )  # fmt: skip
 
 
@@ -82,7 +82,7 @@ def _taken_host_ports(release: Release, workload: Workload) -> Iterator[Diagnosi
             yield Diagnosis(
                 Severity.BROKEN if is_sure else Severity.ADVICE, Cause.PORT_CONFLICT,
                 f"{workload.label} and {other.label} need the port {shared[0][0]} of their nodes",
-                workload.manifest, workload=workload.label,
+                workload.manifest, workload=workload.label, detail=other.label,
             )  # fmt: skip
 
 

@@ -8,6 +8,7 @@ import attrs
 
 from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object, deep_copy, field
+from kactors.evidence.notice import Notice
 from kactors.plain_text import listed
 from kactors.resilience.diagnosis.selectors import excuse_for, wrong_selector
 from kactors.resilience.inputs.application import is_exposed
@@ -15,7 +16,7 @@ from kactors.resilience.inputs.program_settings import is_auxiliary, repository_
 from kactors.resilience.inputs.release import Release, ServicePort, Workload
 from kactors.resilience.patches import patch_of
 from kactors.resilience.runs.real_programs import Program
-from kactors.resilience.terms import Cause, Diagnosis, Fix, Severity
+from kactors.resilience.terms import Cause, Diagnosis, Fix, Severity, as_field
 from kactors.scenario.script.hooks import phases_of
 
 
@@ -39,7 +40,7 @@ def broken_services(
         yield from wrong_selector(release, service)
 
 
-def untested_services(release: Release) -> Iterator[str]:
+def untested_services(release: Release) -> Iterator[Notice]:
     """Yield a sentence for each reason for which Services or their ports get no calls."""
     by_reason: dict[str, list[str]] = {}
     for service in release.of_kind("Service"):
@@ -51,9 +52,13 @@ def untested_services(release: Release) -> Iterator[str]:
             reason = "no NetworkPolicy admits them" if port.is_blocked else guess
             by_reason.setdefault(reason, []).append(f"{name_of(port.service)}:{port.port['port']}")
     if names := [f"Ingress {name_of(obj)}" for obj in release.of_kind("Ingress")]:
-        yield f"Services were called directly, not through the Ingress: {listed(names)}"
+        text = f"Services were called directly, not through the Ingress: {listed(names)}"
+        yield Notice("ingress-not-called", text)
     for reason, names in by_reason.items():
-        yield f"no calls were made to Service {listed(names)}: {reason}"
+        text = f"no calls were made to Service {listed(names)}: {reason}"
+        yield Notice(
+            "service-not-called", text, names=as_field(name.replace(":", "/") for name in names)
+        )
 
 
 def _of_port(release: Release, port: ServicePort) -> Iterator[Diagnosis]:
@@ -126,7 +131,7 @@ def _with_strays(port: ServicePort, stray: Workload, why: str = "") -> Diagnosis
         f"Service {name_of(port.service)} also selects the pods of {stray.kind} {stray.label}, "
         f"which {why or f'do not serve the port {port.target}'}",
         port.service, workload=workload.label, fix=fix,
-        effect="calls that go to these pods are refused",
+        effect="calls that go to these pods are refused", detail=stray.label,
     )  # fmt: skip
 
 
@@ -176,6 +181,7 @@ def _with_wrong_policy(
             f"{name_of(port.service)} sends calls to the port {number}/{port.protocol} of "
             f"{workload.label}",
             policy, workload=workload.label, effect="no call gets through", fix=fix,
+            detail=f"{name_of(port.service)}/{port.port['port']}",
         )  # fmt: skip
 
 
@@ -197,7 +203,13 @@ def _with_wrong_port(port: ServicePort, severity: Severity) -> Diagnosis:
         change = patch_of(port.service, {"spec": {"ports": ports}})
         fix = Fix(f"use the targetPort {declared[0]}", (change,))
     return Diagnosis(
-        severity, Cause.TARGET_PORT, title, port.service, workload=workload.label, fix=fix
+        severity,
+        Cause.TARGET_PORT,
+        title,
+        port.service,
+        workload=workload.label,
+        fix=fix,
+        detail=str(port.port["port"]),
     )
 
 

@@ -96,7 +96,7 @@ def _still_needed(new: Release, gone: Objects, event: str) -> Iterator[Diagnosis
                 lost if phases_of(lost) else user.manifest,
                 workload=user.label, event=event, replaces=OF_ROLLOUTS,
                 effect=f"new pods cannot start{'' if sure else ' unless a program makes it again'}:"
-                f" {lost_kind} {lost_name} {_why_deleted(lost)}",
+                f" {lost_kind} {lost_name} {_why_deleted(lost)}", detail=names,
             )  # fmt: skip
 
 
@@ -289,7 +289,7 @@ def _duplicate_keys(old: Object, new: Object, event: str) -> Iterator[Diagnosis]
                 f"{name_of(new)}",
                 new, event=event,
                 effect=f"{tool} cannot tell them apart, and may change or remove the wrong one, "
-                "which the table does not show",
+                "which the table does not show", detail=str(key),
             )  # fmt: skip
 
 

@@ -15,7 +15,7 @@ from kactors.resilience.inputs.stand_ins import needs_of
 from kactors.resilience.patches import patch_of
 from kactors.resilience.runs.trial import Trial
 from kactors.resilience.runs.upgrades import Upgrade, upgraded
-from kactors.resilience.terms import INSTALL, OF_ROLLOUTS, Cause, Diagnosis, Fix, Severity
+from kactors.resilience.terms import INSTALL, OF_ROLLOUTS, Cause, Diagnosis, Fix, Severity, as_field
 from kactors.scenario.manifest_rendering import Deployer
 from kactors.scenario.script.hooks import (
     applier_of,
@@ -112,6 +112,7 @@ def _immutable(trial: Trial, event: str, failure: Failure) -> Diagnosis:
     return Diagnosis(
         severity, Cause.IMMUTABLE, title, subject,
         workload=label, event=event, effect=effect, fix=fix, replaces=OF_ROLLOUTS,
+        detail=as_field(fields),
     )  # fmt: skip
 
 
@@ -175,7 +176,7 @@ def _version_labels(release: Release) -> Iterator[Diagnosis]:
                     Severity.BROKEN if is_sure else Severity.ADVICE, Cause.VERSION_LABEL,
                     f"the immutable {place} of {label} has the label {key}",
                     obj, workload=label, event=ROLLOUT,
-                    effect="the upgrade to any version with another value fails",
+                    effect="the upgrade to any version with another value fails", detail=key,
                 )  # fmt: skip
     for job in release.jobs:
         is_sure, key = _version_in(job.pod_labels)
@@ -187,6 +188,7 @@ def _version_labels(release: Release) -> Iterator[Diagnosis]:
                 f"the immutable template of Job {job.label} has the label {key}",
                 job.manifest, event=ROLLOUT,
                 effect="the upgrade to another version fails, unless the Job gets another name",
+                detail=key,
             )  # fmt: skip
     for service in {port.host: port.service for port in release.ports}.values():
         is_sure, key = _version_in(service["spec"]["selector"])
@@ -200,6 +202,7 @@ def _version_labels(release: Release) -> Iterator[Diagnosis]:
                 f"Service {name_of(service)} selects the label {key}",
                 service, event=ROLLOUT, fix=fix if selector.keys() - keys else None,
                 effect="an upgrade to another version leaves it no pod until a new one is ready",
+                detail=key,
             )  # fmt: skip
 
 

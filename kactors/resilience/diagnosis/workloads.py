@@ -121,7 +121,14 @@ def _unreachable_webhook(release: Release, webhook: Webhook) -> Iterator[Diagnos
     else:
         return
     effect = "the API server cannot call it"
-    yield Diagnosis(severity, Cause.WEBHOOK_SERVICE, title, webhook.configuration, effect=effect)
+    yield Diagnosis(
+        severity,
+        Cause.WEBHOOK_SERVICE,
+        title,
+        webhook.configuration,
+        effect=effect,
+        detail=webhook.spec["name"],
+    )
 
 
 def _blocked_servers(trial: Trial, webhook: Webhook) -> Iterator[Diagnosis]:
@@ -149,6 +156,7 @@ def _blocked_servers(trial: Trial, webhook: Webhook) -> Iterator[Diagnosis]:
                 f"the webhook {webhook.spec['name']} must admit the pods of {server.label}, which "
                 "serve it, so none can be created once all are down",
                 webhook.configuration, workload=server.label, event=event, fix=fix,
+                detail=webhook.spec["name"],
             )  # fmt: skip
 
 

@@ -17,6 +17,7 @@ from kactors.api.objects import Object
 from kactors.api.patch.merge_patch import apply_merge_patch
 from kactors.api.patch.strategic import apply_strategic_patch
 from kactors.api.registry import REGISTRY
+from kactors.evidence.notice import Notice
 from kactors.resilience.diagnosis.findings import Finding, Key
 from kactors.resilience.fixes.proposals import fix_for, why_standalone
 from kactors.resilience.fixes.value_search import Goal, ValueSearch, budget_goal, patch_goals
@@ -111,7 +112,7 @@ class FixSearch:
         self.chart, self.take_in, self._progress = chart, take_in, progress
         self.fixed: list[Finding] = []
         self.failures: dict[Finding, str] = {}
-        self.lost: list[str] = []
+        self.lost: list[Notice] = []
         self.is_done = False
         self.final: Trial | None = None
         self.remaining: list[Finding] = []
@@ -124,7 +125,7 @@ class FixSearch:
         try:
             self._search()
         except RenderingLost as problem:
-            self.final, self.lost = None, [str(problem)]
+            self.final, self.lost = None, [Notice("runs-lost", str(problem))]
 
     def _search(self) -> None:
         while True:

@@ -8,8 +8,9 @@ from typing import Final
 import attrs
 
 from kactors.api.meta import name_of, namespace_of
-from kactors.api.objects import Object, put
+from kactors.api.objects import Object, field, put
 from kactors.api.registry import REGISTRY
+from kactors.evidence.notice import Notice
 from kactors.plain_text import listed
 from kactors.resilience.inputs.resource_table import (
     Entry,
@@ -22,6 +23,7 @@ from kactors.resilience.inputs.resource_table import (
     values_at,
 )
 from kactors.resilience.patches import Change, patch_of
+from kactors.resilience.terms import as_field
 from kactors.scenario.manifest_files import leaves_of
 
 ANY: Final = "*"
@@ -189,7 +191,13 @@ class CustomResources:
         scaler = self.scaler_of(change.document)
         return scaler.patch_for(change.document["spec"]) if scaler else change
 
-    def warnings(self) -> Iterator[str]:
+    @property
+    def workloads(self) -> list[str]:
+        """The titles of those with a pod template of the user's, such as Argo Rollouts."""
+        path = ("spec", "template", "spec", "containers")
+        return [title_of(obj) for obj, _ in self.entries if field(obj, *path)]
+
+    def warnings(self) -> Iterator[Notice]:
         """Yield the warning about the effects that are missing or guessed without operators.
 
         It is a single one that begins with all resources, because users accept it by that text.
@@ -200,7 +208,8 @@ class CustomResources:
                 parts.append(text.format(listed(titles, len(titles))))
         parts += [text for scaler in self.scalers for text in scaler.warnings()]
         if self.entries:
-            yield "; ".join(parts)
+            names = as_field(title_of(obj) for obj, _ in self.entries)
+            yield Notice("operator-not-run", "; ".join(parts), names=names)
 
 
 def is_custom(obj: Object) -> bool:

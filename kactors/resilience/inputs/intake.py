@@ -29,6 +29,7 @@ from kactors.api.releases import (
 )
 from kactors.api.resource import Resource
 from kactors.api.schema.conform import conform
+from kactors.evidence.notice import Notice
 from kactors.plain_text import listed
 from kactors.resilience.inputs.custom_resources import CustomResources, is_custom, title_of
 from kactors.resilience.inputs.release import (
@@ -46,7 +47,7 @@ from kactors.resilience.inputs.stand_ins import (
     with_produced_keys,
 )
 from kactors.resilience.inputs.sync_rules import marked, sync_warnings, unmarked
-from kactors.resilience.terms import INSTALL, Refusal
+from kactors.resilience.terms import INSTALL, Refusal, as_field
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_rendering import Deployer
 from kactors.scenario.script.hooks import HOOK, SYNC_HOOK, is_synced, phases_of, sync_phases_of
@@ -65,6 +66,10 @@ _SERVER_FIELDS: Final = (
 _BEFORE_OLDEST: Final = re.compile(r"(apps|extensions)/v1beta[12]")
 #: Kinds without which the rest of a chart can be tested, as their absence causes no finding.
 _DISPENSABLE: Final = ("Ingress", "IngressClass", "CronJob", "RoleBinding", "ClusterRoleBinding")
+_LEFT_OUT: Final = {
+    "Node": "Nodes among the manifests were ignored (give them with --cluster)",
+    "APIService": "aggregated APIs were not called",
+}
 
 
 class InvalidObjects(InvalidScenario):
@@ -88,7 +93,7 @@ class Intake:
 
     release: Release
     given: tuple[Object, ...] = ()
-    warnings: tuple[str, ...] = ()
+    warnings: tuple[Notice, ...] = ()
     assumptions: tuple[str, ...] = ()
     refusals: tuple[Refusal, ...] = ()
 
@@ -126,7 +131,8 @@ def take_in(
             reader.add(obj)
         except InvalidScenario as problem:
             if is_chart and _is_never_run(obj):
-                reader.note("a hook that is not run here would fail", str(problem))
+                warning = Notice("invalid-hook", "a hook that is not run here would fail")
+                reader.note(warning, title_of(obj), str(problem))
             else:
                 invalid.append(Refusal(INSTALL, obj, str(problem)))
         _check_count(len(reader.workloads), _WORKLOADS_MAX, "workloads")
@@ -140,7 +146,10 @@ def take_in(
     kept = [*with_produced_keys([*reader.kept.values()], custom), *autoscalers_for(custom)]
     missing = missing_objects(kept, custom)
     release = Release((*missing, *kept), left_out=unused, table=table)
-    notes = (f"{reason}: {listed(names)}" for reason, names in reader.notes.items())
+    notes = (
+        Notice(note.code, f"{note}: {listed(names.values())}", **note.fields, names=as_field(names))
+        for note, names in reader.notes.items()
+    )
     _check_pods(release)
     return Intake(
         release,
@@ -157,7 +166,7 @@ class _Reader:
 
     Attributes:
         kept: those that are installed, with their defaults.
-        notes: the names to which each warning applies.
+        notes: the names to which each warning applies, each with the text that stands for it.
         groups: the API groups of the installed CRDs.
     """
 
@@ -170,14 +179,21 @@ class _Reader:
     given: dict[Identity, Object] = attrs.field(factory=dict)
     kept: dict[Identity, Object] = attrs.field(factory=dict)
     workloads: set[Identity] = attrs.field(factory=set)
-    notes: dict[str, list[str]] = attrs.field(factory=dict)
+    notes: dict[Notice, dict[str, str]] = attrs.field(factory=dict)
     refusals: list[Refusal] = attrs.field(factory=list)
     groups: set[str] = attrs.field(factory=set)
 
     def add(self, original: Object) -> None:
         name = title_of(original)
         if (obj := self._converted(original)) is None:
-            self.note("objects in old API versions were left out", name)
+            self.note(
+                Notice(
+                    "objects-left-out",
+                    "objects in old API versions were left out",
+                    reason="old-version",
+                ),
+                name,
+            )
             return
         resource = _resource_of(obj)
         self._check_version(original, resource)
@@ -190,9 +206,16 @@ class _Reader:
         if identity in self.given and (phases_of(obj) or phases_of(self.given[identity])):
             obj = _joined_hooks(self.given[identity], obj)
         elif identity in self.given:
-            self.note("of several objects with the same name, the last one was used", name)
+            self.note(
+                Notice(
+                    "objects-left-out",
+                    "of several objects with the same name, the last one was used",
+                    reason="duplicate",
+                ),
+                name,
+            )
             if obj["kind"] != "CustomResourceDefinition":
-                self._refuse(obj, "is in the chart more than once", helm=3)
+                self._refuse(obj, "is in the chart more than once", helm=3, detail="duplicate")
         given = obj
         if resource is not None:
             obj, unknown = validated(obj, resource, self.minor)
@@ -203,39 +226,45 @@ class _Reader:
             self.note(warning, name)
         # An operator may define further kinds at run time, but hardly those of other projects.
         is_defined = group in self.groups or bool(self.groups and not self.table.entry_of(obj))
-        reason = _why_left_out(obj, resource, self.has_programs, is_defined=is_defined)
-        if reason is None:
+        if _is_installed(obj, resource, self.has_programs, is_defined=is_defined):
             self.kept[identity] = obj
             if resource is not None and keeps_running(obj):
                 self.workloads.add(identity)
-        elif reason:
-            self.note(reason, name)
+        elif resource is not None and obj["kind"] in _LEFT_OUT and not _is_never_run(obj):
+            self.note(Notice("objects-left-out", _LEFT_OUT[obj["kind"]], reason="kind"), name)
 
-    def note(self, warning: str, name: str) -> None:
-        self.notes.setdefault(warning, []).append(name)
+    def note(self, warning: Notice, name: str, text: str = "") -> None:
+        self.notes.setdefault(warning, {})[name] = text or name
 
-    def _refuse(self, obj: Object, text: str, *, helm: int) -> None:
+    def _refuse(self, obj: Object, text: str, *, helm: int, detail: str) -> None:
         if self.is_chart and not is_synced(obj) and not _is_never_run(obj):
             title = f"{obj['kind']}/{name_of(obj)} {text}"
-            self.refusals.append(Refusal(INSTALL, obj, title, helm=helm))
+            self.refusals.append(Refusal(INSTALL, obj, title, helm=helm, detail=detail))
 
     def _check_fields(self, obj: Object, resource: Resource, unknown: Sequence[str]) -> None:
         """Report the fields that are dropped, and those that only server-side apply refuses."""
         for path in unknown:
-            self.note("unknown fields were dropped", f"{path} of {title_of(obj)}")
+            self.note(
+                Notice("fields-dropped", "unknown fields were dropped"),
+                f"{path} of {title_of(obj)}",
+            )
         if obj["kind"] == "CustomResourceDefinition":  # most of it is a schema of any content
             return
         if unknown:
-            self._refuse(obj, f"has the unknown field {listed(unknown)}", helm=4)
+            self._refuse(
+                obj, f"has the unknown field {listed(unknown)}", helm=4, detail=as_field(unknown)
+            )
         elif self.is_chart and (fault := find_fault(shape_of(resource.schema), obj)):
-            self._refuse(obj, f"cannot be applied: {' '.join(fault.split())}", helm=4)
+            self._refuse(
+                obj, f"cannot be applied: {' '.join(fault.split())}", helm=4, detail="apply"
+            )
 
     def _note_later_fields(self, obj: Object, name: str, resource: Resource) -> None:
         warning = f"these fields worked, although Kubernetes 1.{self.minor} lacks them"
         for plural, part in {resource.plural: obj, "pods": template_of(obj)}.items():
             if part and plural in FIELDS_SINCE:
                 for path, _ in later_fields(plural, part, self.minor):
-                    self.note(warning, f"{path} of {name}")
+                    self.note(Notice("newer-than-cluster", warning), f"{path} of {name}")
 
     def _converted(self, obj: Object) -> Object | None:
         """Return an object in today's API version; None if it cannot be tested in that."""
@@ -272,11 +301,17 @@ class _Reader:
         text = f"{obj['kind']}/{name_of(obj)} has an API version that 1.{self.minor} does not serve"
         remedy = f"for {version}, {' or '.join(remedies)}"
         if self.is_chart:
-            self.refusals.append(Refusal(INSTALL, obj, text, remedy))
+            self.refusals.append(Refusal(INSTALL, obj, text, remedy, detail=version))
         elif MINOR not in minors:
             raise InvalidScenario(f"{text}: {remedy}")
         else:
-            self.note(f"these API versions worked, although 1.{self.minor} lacks them", version)
+            self.note(
+                Notice(
+                    "newer-than-cluster",
+                    f"these API versions worked, although 1.{self.minor} lacks them",
+                ),
+                version,
+            )
 
 
 def _joined_hooks(first: Object, second: Object) -> Object:
@@ -386,17 +421,12 @@ def with_namespace(obj: Object, namespace: str) -> Object:
     return {**obj, "metadata": metadata}
 
 
-def _why_left_out(
+def _is_installed(
     obj: Object, resource: Resource | None, has_programs: bool, *, is_defined: bool
-) -> str | None:
-    """Return why an object is not installed: empty if that makes no difference, None if it is."""
-    kind = obj["kind"]
+) -> bool:
     if resource is None:
-        return None if is_defined else ""  # `CustomResources` warns
-    if _is_never_run(obj):
-        return ""
-    if kind == "Node":
-        return "Nodes among the manifests were ignored (give them with --cluster)"
+        return is_defined  # `CustomResources` warns of the others
+    if _is_never_run(obj) or obj["kind"] == "Node":
+        return False
     # Only a running program gives a meaning to these.
-    reasons = {"APIService": "aggregated APIs were not called", "CustomResourceDefinition": ""}
-    return None if has_programs else reasons.get(kind)
+    return has_programs or obj["kind"] not in {"APIService", "CustomResourceDefinition"}

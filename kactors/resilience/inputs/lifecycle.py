@@ -8,6 +8,7 @@ import attrs
 
 from kactors.api.objects import Object
 from kactors.api.patch.merge_patch import apply_merge_patch
+from kactors.evidence.notice import Notice
 from kactors.resilience.inputs.intake import Intake, InvalidObjects, with_namespace
 from kactors.resilience.inputs.prerequisites import (
     early_hooks,
@@ -61,7 +62,7 @@ class Lifecycle:
     previous_given: Sequence[Object] = ()
     refusals: Sequence[Refusal] = ()
     diagnoses: Sequence[Diagnosis] = ()
-    warnings: Sequence[str] = ()
+    warnings: Sequence[Notice] = ()
 
     def taken_in(self, intake: Intake, take: Callable[[Sequence[Object]], Intake]) -> "Lifecycle":
         """Return it with valid objects, like those of the release itself.
@@ -77,7 +78,7 @@ class Lifecycle:
         # Helm reads all objects of the installed release, even if the new one has replaced them.
         refusals += [
             Refusal(UPGRADE, subject, f"in the old release, {text}", "run helm mapkubeapis first")
-            for _, subject, text, other_version, _ in (old.refusals if old else ())
+            for _, subject, text, other_version, *_ in (old.refusals if old else ())
             if other_version
             and applier_of(subject) is Deployer.HELM
             and not phases_of(subject)
@@ -160,9 +161,8 @@ def read_lifecycle(
         except InvalidScenario as problem:
             text = f"the chart does not render for an upgrade: {reason_of(problem)}"
             if excuse := excuse_for(problem, source, upgrade):
-                warnings.append(
-                    f"upgrades use the objects of the installation: {excuse}, and {text}"
-                )
+                message = f"upgrades use the objects of the installation: {excuse}, and {text}"
+                warnings.append(Notice("upgrade-not-rendered", message, reason="lookup"))
             else:
                 chart = {"kind": "Chart", "metadata": {"name": path.resolve().name}}
                 refusals.append(Refusal(event, chart, text))

@@ -4,8 +4,12 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from kactors.api.meta import name_of
 from kactors.api.objects import Object
+from kactors.evidence.notice import Notice
+from kactors.plain_text import listed
 from kactors.resilience.inputs.release import CONTROLLERS
+from kactors.resilience.terms import as_field
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.kustomizations import is_kustomization
 from kactors.scenario.manifest_files import Origin, Source, chart_at, read_source, texts_in
@@ -18,8 +22,13 @@ APPLICATION_GROUPS: Final = {
     "Kustomization": "kustomize.toolkit.fluxcd.io/",
     "HelmRelease": "helm.toolkit.fluxcd.io/",
 }
-#: Part of the warning about a missing application or overlay, which makes the gate inconclusive.
-LEFT_OUT: Final = "so the check is incomplete"
+#: The codes of the warnings about applications that were not read, or not as they are deployed.
+UNREAD: Final = (
+    "application-not-rendered",
+    "application-set-not-expanded",
+    "overlay-not-applied",
+    "package-not-read",
+)
 #: Parts of the errors of helm and kustomize that `gitops` avoids.
 _AVOIDABLE: Final = (
     "missing in charts/",
@@ -54,6 +63,14 @@ def is_application(obj: Object) -> bool:
     """Return whether an object tells Argo CD or Flux to deploy other manifests."""
     group = APPLICATION_GROUPS.get(obj["kind"])
     return bool(group and obj["apiVersion"].startswith(group))
+
+
+def unrendered(objects: Iterable[Object]) -> list[Notice]:
+    """Return a warning if there are applications among objects that are checked as they are."""
+    if not (names := [name_of(obj) for obj in objects if is_application(obj)]):
+        return []
+    text = f"applications were not rendered: {listed(names)}. Save each in a file, and check that"
+    return [Notice("application-not-rendered", text, names=as_field(names))]
 
 
 def has_workloads(objects: Iterable[Object]) -> bool:

@@ -4,6 +4,7 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from kactors.api.objects import Object
+from kactors.evidence.notice import Notice
 from kactors.scenario.manifest_rendering import Deployer
 from kactors.scenario.script.hooks import (
     DEPLOYER,
@@ -63,26 +64,30 @@ def unmarked(obj: Object) -> Object:
     return obj | {"metadata": metadata | ({"annotations": annotations} if annotations else {})}
 
 
-def sync_warnings(obj: Object, deployer: Deployer) -> Iterator[str]:
+def sync_warnings(obj: Object, deployer: Deployer) -> Iterator[Notice]:
     """Yield the warnings about annotations of a marked object that have no effect in the check."""
     if not (annotations := _annotations(obj)):
         return
     if is_synced(obj):
         if phases_of(obj) == ["never"] and not str(annotations.get(HOOK)).startswith("test"):
-            yield "these objects were left out, as a successful sync does not apply them"
+            text = "these objects were left out, as a successful sync does not apply them"
+            yield Notice("objects-left-out", text, reason="not-synced")
         return
     if phases_of(obj) == ["never"]:
-        yield "these objects were left out, as Helm skips hooks with an unknown phase"
+        text = "these objects were left out, as Helm skips hooks with an unknown phase"
+        yield Notice("objects-left-out", text, reason="unknown-phase")
     if HOOK in annotations and applier_of(obj) is Deployer.FLUX:
-        yield "Flux applies these hooks of Helm as ordinary objects, since they are in no chart"
+        text = "Flux applies these hooks of Helm as ordinary objects, since they are in no chart"
+        yield Notice("annotations-ignored", text, tool="helm")
     # Many charts annotate their hooks for both tools, and their CRDs for server-side apply.
     options = str(annotations.get(SYNC_OPTIONS))
     has_effect = "Force=true" in options or "Prune=false" in options
     if (has_effect or annotations.keys() & {SYNC_HOOK, SYNC_WAVE}) and not phases_of(obj):
-        yield (
+        text = (
             f"{deployer} ignores Argo CD's annotations on these objects (if Argo CD deploys them, "
             "check their Application)"
         )
+        yield Notice("annotations-ignored", text, tool="argo-cd")
 
 
 def _annotations(obj: Object) -> Object:

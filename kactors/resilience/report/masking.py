@@ -24,6 +24,7 @@ _PUBLIC: Final = frozenset({
 })  # fmt: skip
 #: Any other header may carry a credential, whatever its name is.
 _PUBLIC_HEADER: Final = re.compile(r"(?i)host|user-agent|content-type|accept.*")
+_WORD: Final = re.compile(r"(\w+)")
 
 
 def learn(redactor: Redactor, objects: Iterable[Object]) -> None:
@@ -56,6 +57,13 @@ def mask_finding(redactor: Redactor, finding: Finding) -> None:
     """Mask the texts that a finding has from a `Problem`; other findings quote only the trial."""
     if diagnosis := finding.diagnosis:
         finding.title, *finding.also = map(redactor.mask, (finding.title, *finding.also))
+        parts, finding.parts = finding.parts, {}
+        for detail, title in parts.items():
+            shown = redactor.mask(title)
+            # A detail may have pieces of a value that the redactor knows only as a whole.
+            hidden = {*_WORD.findall(title)} - {*_WORD.findall(shown)}
+            pieces = _WORD.split(redactor.mask(detail))
+            finding.add_part("".join(piece for piece in pieces if piece not in hidden), shown)
         effect = redactor.mask(diagnosis.effect)
         finding.diagnosis = attrs.evolve(diagnosis, title=finding.title, effect=effect)
 

@@ -233,7 +233,7 @@ def _card(result: Result, number: int, group: Sequence[Finding]) -> str:
     caveats = tag("span", escape(wording.caveats(result, group)), class_="soft")
     title = f"{number}. {wording.heading(group)}"
     parts = [
-        _list(wording.effects(group)),
+        _list((*wording.effects(group), *wording.id_lines(group))),
         tag("p", f"{tag('b', escape(wording.fix_text(result, group)))} {caveats}"),
     ]
     if impact.chain:
@@ -253,10 +253,10 @@ def _card(result: Result, number: int, group: Sequence[Finding]) -> str:
 
 def _notes(result: Result) -> Iterator[str]:
     yield heading("Assumptions") + _list(result.assumptions)
-    if warnings := result.judgement.warnings:
+    if warnings := [warning.with_id for warning in result.warnings]:
         yield tag("section", heading("Not tested") + _list(warnings), id="untested")
-    if result.accepted_warnings:
-        yield heading("Accepted warnings") + _list(result.accepted_warnings)
+    if accepted := [warning.with_id for warning in result.judgement.accepted_warnings]:
+        yield heading("Accepted warnings") + _list(accepted)
 
 
 def _list(sentences: Iterable[str]) -> str:

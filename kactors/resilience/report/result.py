@@ -1,7 +1,7 @@
 """The result of a check: its verdict, its table, its findings, and its JSON object."""
 
 from collections.abc import Mapping
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Any, Final
 
 import attrs
@@ -9,21 +9,31 @@ import attrs
 from kactors.api.meta import name_of
 from kactors.api.objects import Object
 from kactors.api.redaction import Redactor, redacted
-from kactors.evidence.verdict import Coverage, Judgement, judge
+from kactors.evidence.acceptance import Acceptance, Rule
+from kactors.evidence.notice import Notice
+from kactors.evidence.verdict import Coverage, Evidence, Judgement, judge
+from kactors.plain_text import listed
 from kactors.resilience.diagnosis.findings import Finding
 from kactors.resilience.fixes.proposals import why_standalone
 from kactors.resilience.fixes.search import FixSearch
-from kactors.resilience.inputs.reading import LEFT_OUT
+from kactors.resilience.inputs.reading import UNREAD
 from kactors.resilience.inputs.release import Workload
 from kactors.resilience.patches import as_yaml, kustomization
 from kactors.resilience.report.masking import without_copies
 from kactors.resilience.runs.trial import Trial
-from kactors.resilience.terms import INSTALL, MISTAKE, Cause, Severity
+from kactors.resilience.terms import INSTALL, MISTAKE, Cause, Severity, event_name
 from kactors.scenario.manifest_files import Origin, Origins, origin_in
 
 PLACEHOLDERS: Final = (
     "Do not apply this as shown: some values are redacted. --patches DIR writes the real ones."
 )
+_UNREAD: Final = "a part of the application was left out"
+#: The codes of the warnings that say why evidence is missing.
+_REASONS: Final = {
+    "applications-read": UNREAD,
+    "pod-templates-ran": ("operator-not-run",),
+    "deployer-succeeded": ("deployer-failed",),
+}
 
 
 @attrs.frozen(kw_only=True, eq=False, slots=False)
@@ -36,9 +46,7 @@ class Result:
         findings: the worst first.
         regressions: how a cell is worse than in the baseline, by workload and event; None without
             a baseline.
-        warnings: a sentence for each part that was not tested.
-        accepted_warnings: those that the user has accepted, which ``warnings`` lacks.
-        doubts: the warnings that make the result inconclusive unless they are accepted.
+        untested: a warning for each part that was not tested, which is not masked yet.
         assumptions: a sentence for each property of the application that was assumed.
         origins: the file of each object.
         redactor: knows the values that no report may show.
@@ -53,10 +61,9 @@ class Result:
     findings: tuple[Finding, ...]
     fix_search: FixSearch = attrs.field(repr=False)
     regressions: Mapping[tuple[str, str], str] | None
-    warnings: tuple[str, ...]
+    untested: tuple[Notice, ...] = attrs.field(repr=False)
+    acceptance: Acceptance = attrs.field(repr=False)
     assumptions: tuple[str, ...]
-    accepted_warnings: tuple[str, ...]
-    doubts: tuple[str, ...]
     origins: Origins = attrs.field(repr=False)
     redactor: Redactor = attrs.field(repr=False)
     fail_on: str
@@ -68,30 +75,87 @@ class Result:
         """The rows of the table."""
         return self.trial.installation.release.workloads
 
-    @property
+    @cached_property
     def judgement(self) -> Judgement:
         """The verdict: violated by a finding that fails, or by a worse cell that has no excuse."""
-        trial = self.trial
-        violated = any(map(self.fails, self.findings)) or bool(self.failing_cells)
-        lost = [*trial.lost, *(f"verifying fixes: {text}" for text in self.fix_search.lost)]
-        idle = ""
-        if trial.down:
-            idle = f"{next(iter(trial.down))} did not come up"
-        elif not (trial.is_complete or lost):
-            idle = "not all events were run"
-        elif trial.runs and not any(impacts for _, impacts in trial.runs):
-            idle = "no event applied to any workload"
-        elif any(LEFT_OUT in doubt and doubt in self.warnings for doubt in self.doubts):
-            idle = "a part of the application was left out"
-        elif any(doubt in self.warnings for doubt in self.doubts):
-            deployer = trial.installation.lifecycle.deployer
-            idle = f"{deployer} has failed, perhaps only in the simulation"
-        coverage = Coverage(runs=len(trial.runs), idle=idle)
-        warnings = (*self.warnings, *map(self.redactor.mask, lost))
-        return judge(
-            coverage, violated=violated, interrupted=self.interrupted, lost=len(lost),
-            warnings=warnings, strict=self.strict,
-        )  # fmt: skip
+        own = [finding for finding in self.findings if not finding.was_hidden]
+        findings = [notice for finding in own for notice in finding.notices]
+        findings += [self.regression(*cell) for cell in self.regressions or ()]
+        failing = {notice.id for finding in filter(self.fails, own) for notice in finding.notices}
+        failing |= {self.regression(*cell).id for cell in self.failing_cells}
+        # --baseline and --fail-on accept the other findings.
+        implied = [Rule(finding.id) for finding in findings if finding.id not in failing]
+        evidence = self._evidence()
+        implied += [Rule(one.warning.id) for one in evidence if self._is_waived(one)]
+        of_fixes = (one.reworded(f"verifying fixes: {one}") for one in self.fix_search.lost)
+        lost = [*self.trial.lost, *of_fixes]
+        judgement = judge(
+            Coverage(runs=len(self.trial.runs), evidence=evidence),
+            findings=findings,
+            warnings=(*self.untested, *lost),
+            acceptance=self.acceptance.plus(implied),
+            interrupted=self.interrupted,
+            lost=len(lost),
+            strict=self.strict,
+        )
+        mask = self.redactor.mask
+        return attrs.evolve(
+            judgement,
+            warnings=tuple(warning.masked(mask) for warning in judgement.warnings),
+            accepted_warnings=tuple(one.masked(mask) for one in judgement.accepted_warnings),
+        )
+
+    def _evidence(self) -> tuple[Evidence, ...]:
+        """Return what a pass needs."""
+        trial, codes = self.trial, {warning.code for warning in self.untested}
+        custom = trial.installation.release.custom.workloads
+        has_impacts = any(impacts for _, impacts in trial.runs)
+        doubt = (
+            f"{trial.installation.lifecycle.deployer} has failed, perhaps only in the simulation"
+        )
+        # A run whose process has died counts as a missing one.
+        has_ended = trial.is_complete or bool(trial.lost)
+        return (
+            Evidence("workloads-came-up", f"{listed(trial.down)} did not come up", not trial.down),
+            Evidence("events-ran", "not all events were run", has_ended),
+            Evidence("workload-checked", "no event applied to any workload", has_impacts),
+            Evidence("applications-read", _UNREAD, codes.isdisjoint(UNREAD), can_be_waived=True),
+            Evidence(
+                "pod-templates-ran",
+                f"the pods of {listed(custom)} were not tested",
+                not custom,
+                can_be_waived=True,
+            ),
+            Evidence("deployer-succeeded", doubt, not trial.doubts, can_be_waived=True),
+        )
+
+    def _is_waived(self, evidence: Evidence) -> bool:
+        """Return whether evidence is missing, and the user has accepted that or all its reasons."""
+        if evidence.observed or not evidence.can_be_waived:
+            return False
+        reasons = [one for one in self.untested if one.code in _REASONS[evidence.code]]
+        accepts = partial(self.acceptance.accepts, kind="warning")
+        return accepts(evidence.warning) or (bool(reasons) and all(map(accepts, reasons)))
+
+    @property
+    def why_incomplete(self) -> str:
+        """Why it must not replace a baseline; empty if it may."""
+        if self.interrupted:
+            return "the check was interrupted"
+        if not (self.trial.runs and self.trial.is_complete):
+            return "not all events were run"
+        gaps = (one for one in self._evidence() if one.can_be_waived and not one.observed)
+        return next((gap.lack for gap in gaps if not self._is_waived(gap)), "")
+
+    @property
+    def warnings(self) -> tuple[Notice, ...]:
+        """The warnings that are not accepted, as a report may show them."""
+        return self.judgement.warnings
+
+    def regression(self, label: str, event: str) -> Notice:
+        """Return the finding that a cell is worse than in the baseline."""
+        text = f"worse than the baseline: {(self.regressions or {})[label, event]}"
+        return Notice("worse-than-baseline", text, workload=label, event=event_name(event))
 
     def fails(self, finding: Finding) -> bool:
         """Return whether a finding violates. A hidden one is about another release."""
@@ -103,6 +167,8 @@ class Result:
         return finding.severity.rank <= Severity(self.fail_on).rank and not finding.is_accepted
 
     def _is_excused(self, label: str, event: str) -> bool:
+        if self.acceptance.accepts(self.regression(label, event)):
+            return True
         if not (findings := self.findings_in(label, event)):
             return False
         if self.fail_on != MISTAKE:
@@ -216,7 +282,7 @@ class Result:
                 {"workload": label, "event": event, "text": text}
                 for (label, event), text in (*(self.regressions or {}).items(), *lost.items())
             ],
-            "accepted_warnings": list(self.accepted_warnings),
+            "accepted_warnings": list(map(str, self.judgement.accepted_warnings)),
             "assumptions": list(self.assumptions),
         }
 
@@ -237,6 +303,7 @@ class Result:
         origin, fixes = self.origin_of(finding.subject), [*filter(None, [finding.fix])]
         return {
             "number": self.number_of(finding),
+            "ids": [notice.id for notice in finding.notices],
             "workload": finding.workload,
             "cause": finding.cause.value,
             "object": finding.other_object,

@@ -32,11 +32,12 @@ def sarif(result: Result) -> str:
     findings = [finding for finding in result.findings if not finding.was_hidden]
     rules = list(map(_rule, Cause))
     judgement = result.judgement
+    warnings = [warning.with_id for warning in judgement.warnings]
     invocation = {
         "executionSuccessful": judgement.verdict != "inconclusive",
         "toolExecutionNotifications": [
             {"level": "warning", "message": {"text": _escaped(text)}}
-            for text in (judgement.reason, *wording.regressions(result), *judgement.warnings)
+            for text in (judgement.reason, *wording.regressions(result), *warnings)
             if text
         ],
     }
@@ -54,7 +55,7 @@ def _rule(cause: Cause) -> Object:
     full = f"kactors installed the release in a simulated cluster, and found the cause {cause}."
     advice = (
         f"The table of causes in docs/reference/charts.md of kactors explains {cause}. "
-        f"If you intend it, run the check with --accept NAME:{cause}."
+        "If you intend it, give the id of the finding to --accept."
     )
     return {
         "id": cause.value,
@@ -66,16 +67,21 @@ def _rule(cause: Cause) -> Object:
 
 def _fields(result: Result, finding: Finding) -> Iterator[tuple[str, Any]]:
     group, key = [finding], ":".join(filter(None, finding.key))
-    sentences = (f"{wording.title(finding)}.", *wording.effects(group))
+    sentences = (
+        f"{wording.title(finding)}.",
+        *wording.effects(group),
+        wording.fix_text(result, group),
+    )
     # GitHub reads only this fingerprint. One made from the line would merge the findings of a line.
     digest = f"{sha256(key.encode(errors='replace')).hexdigest()[:16]}:1"
     properties = {"severity": finding.severity.value, "category": finding.category}
     yield "ruleId", finding.cause.value
     yield "level", _level(result, finding)
-    yield "message", {"text": _escaped(" ".join((*sentences, wording.fix_text(result, group))))}
+    yield "message", {"text": _escaped(" ".join((*sentences, *wording.id_lines(group))))}
     yield "locations", [_location(result, finding.subject)]
     yield "partialFingerprints", {"workloadAndCause/v1": key, "primaryLocationLineHash": digest}
-    yield "properties", properties | {"events": finding.events}
+    ids = [notice.id for notice in finding.notices]
+    yield "properties", properties | {"events": finding.events, "ids": ids}
     if result.regressions is not None:
         yield "baselineState", "unchanged" if finding.is_known else "new"
     if any(other.is_accepted for other in result.findings):  # SARIF wants it on all or on none

@@ -41,6 +41,8 @@ def finding_lines(result: Result) -> Iterator[str]:
         else:
             yield from _wrapped(wording.heading(group), f"{number}. ")
             yield from (f"   {line}" for line in _details(result, group))
+        for line in wording.id_lines(group):
+            yield from _wrapped(line, "   ")
     yield ""
     if values := wording.values_file(result):
         yield from ("The values of all fixes:", *indent(values, "    ").splitlines(), "")
@@ -50,9 +52,9 @@ def finding_lines(result: Result) -> Iterator[str]:
     for sentence in result.assumptions:
         yield from _wrapped(sentence, "- ")
     for warning in result.judgement.warnings:
-        yield from _wrapped(warning, "warning: ")
-    for warning in result.accepted_warnings:
-        yield from _wrapped(warning, "accepted: ")
+        yield from _wrapped(warning.with_id, "warning: ")
+    for warning in result.judgement.accepted_warnings:
+        yield from _wrapped(warning.with_id, "accepted: ")
     yield wording.conditions(result)
 
 
@@ -114,8 +116,8 @@ def markdown(result: Result) -> str:
         lines += [_escaped(sentence), ""]
     for number, group in enumerate(result.groups, 1):
         lines += _markdown_finding(result, number, group)
-    notes = [*result.assumptions, *(f"Warning: {text}" for text in result.judgement.warnings)]
-    notes += [f"Accepted: {text}" for text in result.accepted_warnings]
+    notes = [*result.assumptions, *(f"Warning: {one.with_id}" for one in result.judgement.warnings)]
+    notes += [f"Accepted: {one.with_id}" for one in result.judgement.accepted_warnings]
     if values := wording.values_file(result):
         lines += ["The values of all fixes:", "", *_fenced(values), ""]
     lines += [_escaped(wording.outlook(result)), ""]
@@ -128,7 +130,8 @@ def markdown(result: Result) -> str:
 
 def _markdown_finding(result: Result, number: int, group: Sequence[Finding]) -> list[str]:
     title = f"{number}\\. {_escaped(wording.heading(group))}"
-    summary = [*(f"- {_escaped(effect)}" for effect in wording.effects(group)), ""]
+    facts = (*wording.effects(group), *wording.id_lines(group))
+    summary = [*(f"- {_escaped(fact)}" for fact in facts), ""]
     summary += [_escaped(f"{wording.fix_text(result, group)} {wording.caveats(result, group)}"), ""]
     details = [f"- {c.at_s:.1f} s: {_escaped(c.text)}" for c in group[0].impacts[0].chain]
     if patch := wording.patch_text(result, group):
@@ -164,8 +167,8 @@ def _cases(result: Result, label: str) -> Iterator[Case]:
     events = {*(event for finding in new for event in finding.events), *result.trial.row(label)}
     for event in filter(events.__contains__, (INSTALL, *ALL_EVENTS)):
         shown = [finding for finding in new if event in finding.events]
-        messages = [finding.title for finding in shown]
-        if worse := result.failing_cells.get((label, event)):
-            messages.append(f"worse than the baseline: {worse}")
+        messages = [notice.with_id for finding in shown for notice in finding.notices]
+        if (label, event) in result.failing_cells:
+            messages.append(result.regression(label, event).with_id)
         details = "\n\n".join("\n".join(_details(result, [finding])) for finding in shown)
         yield Case(event, "failure" if messages else "passed", "; ".join(messages), details)

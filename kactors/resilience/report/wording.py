@@ -251,7 +251,17 @@ def regressions(result: Result) -> Iterator[str]:
     """Yield a sentence for each cell that is worse than in the baseline."""
     for (label, event), text in (result.regressions or {}).items():
         excuse = "" if (label, event) in result.failing_cells else ", but tolerated"
-        yield f"Worse than the baseline{excuse}: {label} in {ALL_EVENTS[event]}: {text}."
+        sentence = f"Worse than the baseline{excuse}: {label} in {ALL_EVENTS[event]}: {text}."
+        yield result.regression(label, event).reworded(sentence).with_id
+
+
+def id_lines(group: Sequence[Finding]) -> Iterator[str]:
+    """Yield the ids of findings, with the title of each part if a finding has several."""
+    if ids := [finding.notices[0].id for finding in group if len(finding.notices) == 1]:
+        yield f"For --accept: {', '.join(ids)}"
+    for finding in group:
+        if len(finding.notices) > 1:
+            yield from (f"For --accept: {notice.id} ({notice})" for notice in finding.notices)
 
 
 def outlook(result: Result) -> str:

@@ -12,6 +12,7 @@ from kactors.api.behaviour_annotations import PREFIX, SIMULATED_WEBHOOKS
 from kactors.api.meta import annotations_of, name_of
 from kactors.api.objects import Object, core_object, deep_copy, field, put
 from kactors.cluster.dns import node_local_dns_manifests
+from kactors.evidence.notice import Notice
 from kactors.plain_text import listed, parse_seconds
 from kactors.resilience.inputs.application import why_not_application
 from kactors.resilience.inputs.lifecycle import Lifecycle
@@ -31,6 +32,7 @@ from kactors.resilience.inputs.webhooks import KINDS, Webhook, all_webhooks, web
 from kactors.resilience.runs.assumptions import HOOK_S, Assumptions
 from kactors.resilience.runs.sizing import Cluster, sized_for, with_node_selector
 from kactors.resilience.runs.volumes import storage_assumptions, storage_for
+from kactors.resilience.terms import as_field
 from kactors.scenario.manifest_files import leaves_of
 from kactors.scenario.manifest_rendering import in_release
 from kactors.scenario.scenario import Scenario
@@ -170,12 +172,14 @@ class Installation:
         is_closed = any(p.service is webhook.service and not p.is_open for p in self.release.ports)
         return bool(webhook.servers) and webhook.has_port and not is_closed
 
-    def warnings(self) -> Iterator[str]:
+    def warnings(self) -> Iterator[Notice]:
         """Yield a sentence for each part of the release that is installed without its effect."""
         if hooks := [h.spec["name"] for h in all_webhooks(self.release) if not self._is_called(h)]:
-            yield f"webhooks that no pod of the release serves were left out: {listed(hooks)}"
+            text = f"webhooks that no pod of the release serves were left out: {listed(hooks)}"
+            yield Notice("objects-left-out", text, reason="webhook", names=as_field(hooks))
         if idle := [job.label for job, is_started in self._cron_jobs.items() if not is_started]:
-            yield f"these CronJobs were not started: {listed(idle)}"
+            text = f"these CronJobs were not started: {listed(idle)}"
+            yield Notice("cron-job-not-started", text, names=as_field(idle))
 
     def with_release(self, release: Release) -> "Installation":
         """Return the installation of a changed release, which may need a larger cluster."""

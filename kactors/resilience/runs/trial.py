@@ -11,7 +11,9 @@ from kactors.api.meta import is_being_deleted, is_true, name_of, namespace_of, o
 from kactors.api.objects import Object, field
 from kactors.api.registry import REGISTRY
 from kactors.controllers.pods import node_of
+from kactors.evidence.notice import Notice
 from kactors.forks.forked_process import Death, in_copies
+from kactors.resilience.inputs.custom_resources import title_of
 from kactors.resilience.inputs.release import REQUIRED, Workload, identity_of, template_of
 from kactors.resilience.inputs.stand_ins import needs_of
 from kactors.resilience.runs.events import (
@@ -40,7 +42,7 @@ from kactors.scenario.script.hooks import never_ends
 from kactors.scenario.script.release_client import Failure
 from kactors.scenario.why.records import Records
 from kactors.scenario.why.unready import not_created, reason_of
-from kactors.search.limits import TimeUp
+from kactors.search.user_code import users_line
 
 _LOG_LINES: Final = 5
 
@@ -71,9 +73,9 @@ class Trial:
     down: dict[str, str] = attrs.field(factory=dict)
     wait_reasons: dict[str, WaitReason] = attrs.field(factory=dict)
     programs: dict[str, Program] = attrs.field(factory=dict)
-    warnings: list[str] = attrs.field(factory=list)
-    lost: list[str] = attrs.field(factory=list)
-    cut_off: list[str] = attrs.field(factory=list)
+    warnings: list[Notice] = attrs.field(factory=list)
+    lost: list[Notice] = attrs.field(factory=list)
+    cut_off: list[Notice] = attrs.field(factory=list)
     failures: list[tuple[str, Failure]] = attrs.field(factory=list)
     is_complete: bool = False
 
@@ -83,11 +85,16 @@ class Trial:
         return list(EVENTS if self.installation.lifecycle.previous is None else ALL_EVENTS)
 
     @property
-    def doubts(self) -> list[str]:
+    def doubts(self) -> list[Notice]:
         """The warnings about the failures of Helm for which the simulation may be to blame."""
         deployer = self.installation.lifecycle.deployer
         return [
-            f"{deployer} has failed, perhaps only in the simulation: {HelmFailed([failure])}"
+            Notice(
+                "deployer-failed",
+                f"{deployer} has failed, perhaps only in the simulation: {HelmFailed([failure])}",
+                object=title_of(failure.obj),
+                reason=failure.reason,
+            )
             for _, failure in self.failures
             if failure.reason != "not-ready" and not self.is_at_fault(failure)
         ]
@@ -143,6 +150,22 @@ def run_trial(
         InvalidScenario: the API server refuses an object.
     """
     trial = Trial(installation, kinds)
+    try:
+        _run_events(trial, seed, processes, progress)
+    except KeyboardInterrupt as interrupt:  # also the time limit; the runs so far still count
+        trial.is_complete = False
+        trial.cut_off.append(cut_off("the installation", users_line(interrupt)))
+    return trial
+
+
+def cut_off(activity: str, line: str) -> Notice:
+    """Return the warning about work that Ctrl-C or the time limit has ended at a user's line."""
+    place = f" (in {line})" if line else ""
+    return Notice("cut-off", f"{activity} was cut off{place}")
+
+
+def _run_events(trial: Trial, seed: int, processes: int, progress: Progress) -> None:
+    installation, kinds = trial.installation, trial.kinds
 
     def run(environment: RunEnvironment, version: Installation, events: list[Event]) -> bool:
         """Run events in copies of a cluster; return whether all have ended."""
@@ -152,9 +175,8 @@ def run_trial(
             """Run some of the events; return False if the command has to end."""
 
             def note_cut_off(index: int, place: Callable[[], str]) -> None:
-                line = place()
-                text = f"the run of {events[numbers[index]].description} was cut off"
-                trial.cut_off.append(text + f" (in {line})" * bool(line))
+                event = events[numbers[index]]
+                trial.cut_off.append(cut_off(f"the run of {event.description}", place()))
 
             runs = [partial(_observe, environment, version, events[number]) for number in numbers]
             with closing(in_copies(runs, processes, note_cut_off)) as finished:
@@ -164,7 +186,7 @@ def run_trial(
                         return False
             return True
 
-        with suppress(TimeUp):
+        with suppress(KeyboardInterrupt):
             if attempt(range(len(events))):  # the machine may have lacked memory only for a moment
                 attempt([number for number in results if isinstance(results[number], Death)])
         before = len(trial.runs)
@@ -172,7 +194,7 @@ def run_trial(
             event = events[number]
             if isinstance(result, Death):
                 text = f"the run of {event.description} is missing, because its process"
-                trial.lost.append(f"{text} {result.why}")
+                trial.lost.append(Notice("runs-lost", f"{text} {result.why}"))
             else:
                 trial.runs.append((event, result.impacts))
                 trial.warnings += result.warnings
@@ -181,8 +203,10 @@ def run_trial(
 
     with _installed(installation, installation.scenario, seed, progress) as environment:
         if not environment.is_up:
-            trial.warnings += [violation.text for violation in environment.violations]
-            return trial
+            trial.warnings += [
+                Notice("cluster-not-up", violation.text) for violation in environment.violations
+            ]
+            return
         refused = _refused_objects(environment)
         trial.failures += [(INSTALL, failure) for failure in _failures_in(environment)]
         placement = _placement(environment, trial)
@@ -195,7 +219,6 @@ def run_trial(
         with _installed(upgrade.old, upgrade.scenario, seed, progress) as environment:
             events = list(_changes(environment, upgrade, trial)) if environment.is_up else []
             trial.is_complete = environment.is_up and run(environment, upgrade.new, events)
-    return trial
 
 
 @contextmanager
@@ -222,12 +245,16 @@ def _changes(environment: RunEnvironment, upgrade: Upgrade, trial: Trial) -> Ite
         # Its StorageClass may be made up, and then nobody knows whether it waits for a pod.
         is_pending = (failure.reason, failure.obj["kind"]) == ("not-ready", "PersistentVolumeClaim")
         verb = "may" if is_pending else "does"
-        trial.warnings.append(f"the old release {verb} not install: {HelmFailed([failure])}")
+        text = f"the old release {verb} not install: {HelmFailed([failure])}"
+        trial.warnings.append(
+            Notice("upgrade-not-tested", text, reason="old-install", name=title_of(failure.obj))
+        )
     for old, new in upgrade.pairs:
         pods, fewest = pods_of.get(new.label, ()), upgrade.old.cluster.fewest_pods(old)
         if len(pods) < fewest or not all(is_true(pod, "Ready") for pod in pods):
+            text = f"the upgrade of {new.label} was not measured: its old version did not come up"
             trial.warnings.append(
-                f"the upgrade of {new.label} was not measured: its old version did not come up"
+                Notice("upgrade-not-tested", text, reason="old-down", name=new.label)
             )
         elif pods and new.replicas and new.label not in trial.down:
             labels.append(new.label)
@@ -288,8 +315,12 @@ def _placement(environment: RunEnvironment, trial: Trial) -> dict[str, list[str]
         if pods and not trial.installation.is_simulated(workload):
             program = trial.programs[workload.label] = Program.of(environment, (unready or pods)[0])
             trial.warnings += (
-                f"no calls were made to Service {name_of(port.service)}: declare the port "
-                f"{port.target}, at which {workload.label} listens"
+                Notice(
+                    "service-not-called",
+                    f"no calls were made to Service {name_of(port.service)}: declare the port "
+                    f"{port.target}, at which {workload.label} listens",
+                    names=f"{name_of(port.service)}/{port.target}",
+                )
                 for port in release.ports
                 if not port.is_open and workload in port.workloads and port.target in program.ports
             )
@@ -298,7 +329,10 @@ def _placement(environment: RunEnvironment, trial: Trial) -> dict[str, list[str]
             if any(trial.installation.is_real(c["image"]) for c in workload.containers):
                 for tail in environment.logs.tails_of_pod(workload.namespace, name_of(unready[0])):
                     lines = " | ".join(printable(line.text) for line in tail.lines[-_LOG_LINES:])
-                    trial.warnings.append(f"the log of {tail.source} ends with: {lines}")
+                    text = f"the log of {tail.source} ends with: {lines}"
+                    trial.warnings.append(
+                        Notice("workload-not-tested", text, workload=workload.label, reason="down")
+                    )
         elif len(pods) < trial.installation.cluster.fewest_pods(workload):
             refusal = not_created(records, workload.namespace, name_of(workload.manifest))
             trial.down[workload.label] = refusal or "too few of its pods were created"
@@ -313,7 +347,7 @@ def _placement(environment: RunEnvironment, trial: Trial) -> dict[str, list[str]
 
 class _Observed(NamedTuple):
     impacts: dict[str, Impact]
-    warnings: tuple[str, ...]
+    warnings: tuple[Notice, ...]
     failures: Sequence[Failure] = ()
 
 
@@ -324,7 +358,8 @@ def _observe(
     with environment.bugs_found():
         environment.admin.helm_failures.clear()
         if event.prelude and not _has_upgraded(environment, installation, event):
-            warning = "the rollback was not tested, as the upgrade has failed"
+            text = "the rollback was not tested, as the upgrade has failed"
+            warning = Notice("upgrade-not-tested", text, reason="rollback")
             results.append(_Observed({}, (warning,)))
         else:
             impacts = Observation(environment, installation, event).run()

@@ -10,6 +10,7 @@ from kactors.api.meta import name_of
 from kactors.api.objects import Object, deep_copy, put
 from kactors.api.patch.strategic import apply_strategic_patch
 from kactors.api.registry import REGISTRY
+from kactors.evidence.notice import Notice
 from kactors.plain_text import listed
 from kactors.resilience.inputs.lifecycle import ROLLOUT, UPGRADE, Lifecycle
 from kactors.resilience.inputs.release import (
@@ -23,6 +24,7 @@ from kactors.resilience.inputs.release import (
 from kactors.resilience.inputs.stand_ins import produced_in
 from kactors.resilience.runs.assumptions import Assumptions
 from kactors.resilience.runs.installation import WORKLOAD, Installation
+from kactors.resilience.terms import as_field
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.script.helm import HelmUpgrade
 from kactors.scenario.script.hooks import (
@@ -144,11 +146,12 @@ class Upgrade:
             put(template, label, "metadata", "annotations", WORKLOAD)
         return attrs.evolve(self.old.scenario, workload=objects)
 
-    def warnings(self) -> Iterator[str]:
+    def warnings(self) -> Iterator[Notice]:
         """Yield a sentence for each workload and port of the old release that the new one lacks."""
         paired = dict(self.pairs)
         if gone := [w.label for w in self.old.release.workloads if w not in paired]:
-            yield f"the upgrade removes {listed(gone)}, for which no outage was measured"
+            text = f"the upgrade removes {listed(gone)}, for which no outage was measured"
+            yield Notice("removed-by-upgrade", text, names=as_field(gone))
         new = self.new.release
         kept = {port.address for port in new.all_ports}
         kept |= {
@@ -159,9 +162,14 @@ class Upgrade:
         }
         for port in self.old.release.ports:
             if not port.is_broken and port.address not in kept:
-                yield (
+                text = (
                     f"the new release lacks {port.host}:{port.called_port} ({port.protocol}), so "
                     "the upgrade was not tested with calls to it, and cuts off its clients"
+                )
+                yield Notice(
+                    "removed-by-upgrade",
+                    text,
+                    names=f"{port.host} {port.called_port} {port.protocol}",
                 )
 
     def steps(self, at_s: float, *, rollback: bool = False) -> list[Step]:

@@ -11,11 +11,11 @@ import attrs
 from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object, field
 from kactors.api.registry import REGISTRY
+from kactors.evidence.notice import Notice
 from kactors.scenario.charts.api import Lookup, RenderingApi, type_of
 from kactors.scenario.charts.commands import has_lookup, helm_template, helm_upgrade
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import (
-    LOOKS_UP,
     Source,
     leaves_of,
     parse_rendering,
@@ -50,7 +50,9 @@ def render_chart(chart: Path, options: ChartOptions) -> Source:
         own = [_as_installed(obj, options) for obj in earlier.objects if stays(obj)]
         options = attrs.evolve(options, installed=[*options.installed, *own])
         source = _upgrade(chart, _with_definitions(options, own), earlier)
-    return source if has_lookup(chart) else _with_warning(source, _WITHOUT_LOOKUP)
+    if has_lookup(chart):
+        return source
+    return _with_warning(source, Notice("helm-too-old", _WITHOUT_LOOKUP))
 
 
 def _as_installed(obj: Object, options: ChartOptions) -> Object:
@@ -101,7 +103,7 @@ def _template(chart: Path, options: ChartOptions) -> Source:
         except RenderingRefused:
             raise problem from None
         text = f"{_WITHOUT_CLUSTER}, since it fails in a new cluster: {reason_of(problem)}"
-        return _with_warning(parse_rendering(output, chart), text)
+        return _with_warning(parse_rendering(output, chart), Notice("empty-lookup", text))
 
 
 def _upgrade(chart: Path, options: ChartOptions, installation: Source) -> Source:
@@ -128,7 +130,7 @@ def _upgrade(chart: Path, options: ChartOptions, installation: Source) -> Source
         return render(RenderingApi(options, map(type_of, first_revision.objects)))
     except RenderingRefused:  # its message may quote a whole Secret
         text = "the upgrade was rendered with the revision 1, since helm refuses one of its objects"
-        return _with_warning(first_revision, text)
+        return _with_warning(first_revision, Notice("upgrade-not-rendered", text, reason="invalid"))
 
 
 def _source_of(output: bytes, chart: Path, options: ChartOptions, api: RenderingApi) -> Source:
@@ -147,8 +149,9 @@ def _source_of(output: bytes, chart: Path, options: ChartOptions, api: Rendering
     return attrs.evolve(source, ignored=tuple(dict.fromkeys(warnings)))
 
 
-def _warning_about(call: Lookup) -> str:
-    return f"{LOOKS_UP} {call}, and may render differently in your cluster"
+def _warning_about(call: Lookup) -> Notice:
+    text = f"the chart looks up {call}, and may render differently in your cluster"
+    return Notice("chart-lookup", text, kind=call.kind, namespace=call.namespace, name=call.name)
 
 
 def _forget_allocations(source: Source, stored: Sequence[Object], options: ChartOptions) -> None:
@@ -178,7 +181,7 @@ def excuse_for(problem: InvalidScenario, installation: Source, options: ChartOpt
         return ""
     if installation.chart and not has_lookup(installation.chart):
         return "this helm has no `lookup`"
-    if any(_WITHOUT_CLUSTER in text for text in installation.ignored):
+    if any(warning.code == "empty-lookup" for warning in installation.ignored):
         return "the chart needs more than a new cluster has"
     if problem.lookups and _needs_controller(problem.lookups[-1], reason_of(problem)):
         return f"`lookup` lacks what controllers add to {problem.lookups[-1]}"
@@ -210,7 +213,7 @@ def _users_objects(
         is_shared = any(name == call.name for _, name in own)
         is_used = any(not is_shared or call.kind.lower() in text for text in fields)
         is_foreign = not call.name or call.namespace != (options.namespace or "default")
-        is_optional = _warning_about(call) in installation.ignored
+        is_optional = _warning_about(call).id in {warning.id for warning in installation.ignored}
         if is_used or (is_foreign and not is_optional):
             yield call
 
@@ -224,5 +227,5 @@ def _with_definitions(options: ChartOptions, objects: Iterable[Object]) -> Chart
     return attrs.evolve(options, definitions=[*options.definitions, *versions])
 
 
-def _with_warning(source: Source, text: str) -> Source:
-    return attrs.evolve(source, ignored=(*source.ignored, text))
+def _with_warning(source: Source, warning: Notice) -> Source:
+    return attrs.evolve(source, ignored=(*source.ignored, warning))

@@ -14,6 +14,7 @@ from typing import Any, Final
 from kactors.api.manifest_folders import folder_contents
 from kactors.api.objects import Object, field
 from kactors.api.patch.merge_patch import apply_merge_patch
+from kactors.evidence.notice import Notice
 from kactors.plain_text import listed
 from kactors.resilience.inputs.gitops import kustomize
 from kactors.resilience.inputs.gitops.chart_sources import (
@@ -26,6 +27,7 @@ from kactors.resilience.inputs.gitops.chart_sources import (
 from kactors.resilience.inputs.gitops.fields import Fields, Manifest, parse_map, parse_values
 from kactors.resilience.inputs.gitops.variables import map_strings, placeholder
 from kactors.resilience.inputs.gitops.workspace import Rendering, Workspace, combined, manifests_of
+from kactors.resilience.terms import as_field
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.kustomizations import is_kustomization
 from kactors.scenario.manifest_files import leaves_of, read_source, texts_in
@@ -58,7 +60,10 @@ def render_application(space: Workspace, application: Manifest) -> Rendering:
     options = spec.map("syncPolicy").texts("syncOptions")
     inherited = [option for option in options if option in _OF_OBJECTS]
     if ignored := [o for o in options if o not in inherited and not _HARMLESS_OPTION.match(o)]:
-        space.warnings.append(f"sync options of {application} were ignored: {listed(ignored, 20)}")
+        message = f"sync options of {application} were ignored: {listed(ignored, 20)}"
+        space.warnings.append(
+            Notice("settings-ignored", message, object=application, names=as_field(ignored))
+        )
     space.warn_unread(spec, _HARMLESS)
     automated = spec.map("syncPolicy").data.get("automated")
     inherited += ["Prune=false"] * (automated is not None and not field(automated, "prune"))
@@ -89,7 +94,10 @@ def _render_source(
     if not folder.is_dir() and not is_chart(folder):
         raise InvalidScenario(f"{source.owner}: there is no folder {folder}")
     if overrides := sorted(folder.glob(".argocd-source*.yaml")):
-        space.warnings.append(f"overrides of parameters were ignored: {listed(overrides)}")
+        text = f"overrides of parameters were ignored: {listed(overrides)}"
+        space.warnings.append(
+            Notice("values-not-read", text, object=application, source="overrides")
+        )
     expanded = partial(_expanded, space, application)
 
     def locate(file: str) -> Path:
@@ -120,10 +128,16 @@ def _expanded(space: Workspace, application: Manifest, text: str) -> str:
         if (name := match[1].strip("{}")) in known:
             return known[name]
         if name.startswith(("ARGOCD_APP_", "KUBE_")):
-            space.warnings.append(f"the variable {name} of Argo CD got a placeholder")
+            text = f"the variable {name} of Argo CD got a placeholder"
+            space.warnings.append(
+                Notice("variable-not-resolved", text, reason="no-value", names=name)
+            )
             return placeholder(name)
         # Its name may be a part of a password.
-        space.warnings.append(f"Argo CD drops an unknown $VARIABLE in {application}: $$ is a $")
+        text = f"Argo CD drops an unknown $VARIABLE in {application}: $$ is a $"
+        space.warnings.append(
+            Notice("variable-not-resolved", text, reason="unset", names=application)
+        )
         return ""
 
     return re.sub(r"\$([$\d]|\w+|\{\w+\})", value_of, text)
@@ -144,7 +158,10 @@ def _render_chart(
     for name in helm.texts("valueFiles"):
         local = re.sub(r"^secrets[\w+-]*://(.*\?)?", "", name)  # of helm-secrets
         if "://" in local:
-            space.warnings.append(f"a remote values file of {application} was not read")
+            message = f"a remote values file of {application} was not read"
+            space.warnings.append(
+                Notice("values-not-read", message, object=application, source="remote")
+            )
         else:
             files.append(locate(local))
     for file in files:
@@ -206,7 +223,10 @@ def _directory(space: Workspace, fields: Fields, folder: Path) -> Iterator[Manif
     contents = folder_contents(folder, recursive=recurse)
     space.warnings += contents.ignored
     if programs := sorted(folder.glob("**/" * recurse + "*.jsonnet")):
-        space.warnings.append(f"Jsonnet was not evaluated: {listed(programs)}")
+        text = f"Jsonnet was not evaluated: {listed(programs)}"
+        space.warnings.append(
+            Notice("package-not-read", text, names=as_field(file.name for file in programs))
+        )
     for file in contents.manifests:
         name = file.relative_to(folder).as_posix()
         is_chosen = _matches(name, include or "*") and not _matches(name, exclude)
@@ -227,7 +247,15 @@ def generated_applications(space: Workspace, application_set: Manifest) -> Itera
     template = spec.get("template", dict) | header
     for number, generator in enumerate(spec.maps("generators"), 1):
         if not (sets := list(_parameters(space, generator, {}))):
-            space.warnings.append(f"generator {number} of {application_set} yields nothing here")
+            message = f"generator {number} of {application_set} yields nothing here"
+            space.warnings.append(
+                Notice(
+                    "application-set-not-expanded",
+                    message,
+                    name=application_set.name,
+                    part=f"generator {number}",
+                )
+            )
         for parameters in sets:
             obj = _filled(template, parameters)
             name = field(obj, "metadata", "name")
@@ -237,9 +265,17 @@ def generated_applications(space: Workspace, application_set: Manifest) -> Itera
                 yield Manifest(obj, application_set.origin)
             else:
                 folder = f", or check the folder {parameters.get('path')}" * ("path" in parameters)
-                space.warnings.append(
+                message = (
                     f"the template of {application_set} needs Argo CD: save the output of "
                     f"`argocd appset generate -o yaml` in the repository and check that{folder}"
+                )
+                space.warnings.append(
+                    Notice(
+                        "application-set-not-expanded",
+                        message,
+                        name=application_set.name,
+                        part="template",
+                    )
                 )
     space.warn_unread(spec, _HARMLESS_IN_SETS)
 

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from kactors.api.objects import Object
+from kactors.evidence.notice import Notice
 from kactors.resilience.inputs.gitops.fields import Fields, parse_map
 from kactors.resilience.inputs.gitops.repository import plain_url, shortened
 from kactors.resilience.inputs.gitops.workspace import Workspace
@@ -83,9 +84,11 @@ def _stored_chart(space: Workspace, name: str, version: str) -> Path | None:
 
     best = max(charts, key=fit, default="")
     if best and not fit(best)[0]:
+        text = f"version {best} of the chart {name} from --charts was used in place of " + (
+            version or "the latest"
+        )
         space.warnings.append(
-            f"version {best} of the chart {name} from --charts was used in place of "
-            + (version or "the latest")
+            Notice("source-replaced", text, source=name, version=version or "latest")
         )
     return charts.get(best)
 
@@ -140,7 +143,8 @@ def prepared(space: Workspace, chart: Path) -> Path:
     schemas = [n for n in files if n.name == "values.schema.json" and _REFERENCE.search(files[n])]
     if not schemas:
         return chart
-    space.warnings.append("with --charts, values were not validated against remote schemas")
+    text = "with --charts, values were not validated against remote schemas"
+    space.warnings.append(Notice("values-not-validated", text))
     copy = space.new_folder() / chart.resolve().name
     _write(((name, data) for name, data in files.items() if name not in schemas), copy)
     space.stand_ins[copy] = chart
@@ -173,9 +177,12 @@ def _with_dependencies(space: Workspace, chart: Path, dependents: tuple[Path, ..
             part = remote_chart(space, url, name, version, Origin(chart / "Chart.yaml"))
             ranges = [entry.text("version") for entry in entries if entry.text("name") == name]
             if others := [r for r in ranges if r and not _allows(r, version)]:
-                space.warnings.append(
+                text = (
                     f"version {version} of the chart {name} was used in place of {others[0]}, as "
                     f"the lock file of {chart} or another alias has it"
+                )
+                space.warnings.append(
+                    Notice("source-replaced", text, source=name, version=others[0])
                 )
         target = copy / "charts" / f"dependency-{number}"
         _write(_files(_with_dependencies(space, part, (*dependents, chart))), target)
@@ -238,9 +245,11 @@ def git_path(
                 f"{origin.file} needs {path or '.'} of {address}, which is not this repository: "
                 f"clone it to DIR/{name}, and give --charts DIR"
             )
-        space.warnings.append(f"this checkout was used for {address}, which is not its remote")
+        text = f"this checkout was used for {address}, which is not its remote"
+        space.warnings.append(Notice("source-replaced", text, source=address))
     if revision not in {"", "HEAD", "main", "master"}:
-        space.warnings.append(f"the working tree was used in place of the revision {revision}")
+        text = f"the working tree was used in place of the revision {revision}"
+        space.warnings.append(Notice("source-replaced", text, source=address, version=revision))
     return root, inside(root, root / path)
 
 

@@ -21,11 +21,13 @@ class Fields:
     Attributes:
         owner: the name of the object in messages.
         prefix: the path of the map in that object.
+        title: the kind and the name of the object, for ids.
     """
 
     data: Object
     owner: str
     prefix: str = ""
+    title: str = ""
     _read: dict[str, list["Fields"]] = attrs.field(factory=dict, init=False)
 
     def get(self, key: str, kind: type) -> Any:
@@ -44,7 +46,9 @@ class Fields:
     def map(self, key: str) -> "Fields":
         """Return a nested map."""
         if not self._read.get(key):
-            self._read[key] = [Fields(self.get(key, dict), self.owner, f"{self.prefix}{key}.")]
+            self._read[key] = [
+                Fields(self.get(key, dict), self.owner, f"{self.prefix}{key}.", self.title)
+            ]
         return self._read[key][0]
 
     def maps(self, key: str) -> list["Fields"]:
@@ -99,7 +103,7 @@ class Manifest:
 
     def fields(self, key: str = "spec") -> Fields:
         """Return a top-level map, with no field read yet."""
-        return Fields(self.obj, f"{self} in {self.origin.file}").map(key)
+        return Fields(self.obj, f"{self} in {self.origin.file}", title=str(self)).map(key)
 
     def with_metadata(self, part: str, pairs: Object) -> "Manifest":
         """Return it with further ``labels`` or ``annotations``."""

@@ -15,6 +15,7 @@ import attrs
 
 from kactors.api.manifest_folders import folder_contents
 from kactors.api.objects import Object
+from kactors.evidence.notice import Notice
 from kactors.plain_text import listed
 from kactors.resilience.inputs.gitops import kustomize
 from kactors.resilience.inputs.gitops.chart_sources import (
@@ -104,10 +105,11 @@ class Flux:
             return None
         owner, folder = owners[0]
         if len(owners) > 1:
-            self.space.warnings.append(
+            text = (
                 f"several Kustomizations deploy {path}, of which that in {owner.origin.file}"
                 f" was used: check {listed(m.origin.file for m, _ in owners[1:])} for the others"
             )
+            self.space.warnings.append(Notice("ambiguous-source", text, object=owner))
         versions = self.as_deployed(owner.origin.file, (), (*children, owner)) or ()
         owner = next(
             (m for m in versions if m.origin == owner.origin and m.name == owner.name), owner
@@ -118,9 +120,8 @@ class Flux:
             return self.build(owner, kustomize.included_by(*parts))
         except InvalidScenario as problem:
             reason = " ".join(str(problem).split())
-            self.space.warnings.append(
-                f"{owner} in {owner.origin.file} was ignored: it does not build: {reason}"
-            )
+            text = f"{owner} in {owner.origin.file} was ignored: it does not build: {reason}"
+            self.space.warnings.append(Notice("overlay-not-applied", text, object=owner))
             return None
 
     @cached_property
@@ -155,7 +156,8 @@ class Flux:
         )
         parts = ("data", "stringData", "spec")
         if best and any(m.obj.get(part) != best.obj.get(part) for m in matches for part in parts):
-            self.space.warnings.append(f"of several files with {best}, {best.origin.file} was used")
+            text = f"of several files with {best}, {best.origin.file} was used"
+            self.space.warnings.append(Notice("ambiguous-source", text, object=best))
         return best
 
     def _refuse_slip(self, reference: Fields, user: Manifest, kind: str) -> None:
@@ -187,9 +189,12 @@ class Flux:
         if not is_generated and not self._find(reference, user, kind):
             self._refuse_slip(reference, user, kind)
             namespace = reference.text("namespace") or user.namespace
-            self.space.warnings.append(
+            text = (
                 f"{user} refers to {kind} {name}, which the repository lacks"
                 + f" in the namespace {namespace}" * bool(namespace)
+            )
+            self.space.warnings.append(
+                Notice("source-not-found", text, object=user, source=f"{kind} {name}")
             )
 
     def _in_source(self, reference: Fields, user: Manifest, path: str) -> tuple[Path, Path]:
@@ -205,8 +210,9 @@ class Flux:
                 if root.is_relative_to(top) and (folder := root / path.lstrip("/")).exists():
                     if root == top:
                         break
+                    text = f"{shortened(root)} was taken for the artifact {reference.text('name')}"
                     self.space.warnings.append(
-                        f"{shortened(root)} was taken for the artifact {reference.text('name')}"
+                        Notice("source-replaced", text, source=reference.text("name"))
                     )
                     return root, inside(root, folder)
         revisions = map(spec.map("ref").text, ("commit", "name", "semver", "tag", "branch"))
@@ -238,9 +244,8 @@ class Flux:
             if not reference.get("optional", bool):
                 self._refuse_slip(reference, user, reference.text("kind"))
             name = f"{reference.text('kind')} {reference.text('name')}"
-            self.space.warnings.append(
-                f"{user} takes values from {name}, which the repository lacks"
-            )
+            message = f"{user} takes values from {name}, which the repository lacks"
+            self.space.warnings.append(Notice("values-not-read", message, object=user, source=name))
             return None
         self.space.redactor.add(holder.obj)
         data, plain = holder.fields("data"), holder.fields("stringData")
@@ -273,7 +278,10 @@ class Flux:
         if not is_kustomization(folder):
             others = folder_contents(folder, is_package=is_kustomization).others
             if files := listed(file for file in others if file.suffix != ".json"):
-                self.space.warnings.append(f"Flux may fail on files that are no manifests: {files}")
+                message = f"Flux may fail on files that are no manifests: {files}"
+                self.space.warnings.append(
+                    Notice("files-not-read", message, kind="flux", names=folder.name)
+                )
         manifests = kustomize.build(self.space, folder, overrides, scope).manifests
         policies = {FLUX_FORCE: "enabled"} if spec.get("force", bool) else {}
         policies |= {} if spec.get("prune", bool) else {FLUX_PRUNE: "disabled"}
@@ -300,7 +308,7 @@ class Flux:
     def substituted(self, manifests: list[Manifest], variables: Variables) -> list[Manifest]:
         """Replace the variables in objects."""
         manifests = [Manifest(variables.substituted(m.obj), m.origin) for m in manifests]
-        self.space.warnings += (f"{text}: {listed(n, 20)}" for text, n in variables.notes.items())
+        self.space.warnings += variables.warnings()
         for manifest in manifests:
             manifest.obj["metadata"]["name"] = manifest.fields("metadata").required("name")
         self.built[:0] = manifests
@@ -368,8 +376,9 @@ class Flux:
                 raise InvalidScenario(f"{spec.owner}: there is no chart at {chart}")
         files = [inside(root, root / file) for file in template.texts("valuesFiles")]
         if files and chart / "values.yaml" not in files:
+            text = f"values.yaml was used, though valuesFiles of {release} omits it"
             self.space.warnings.append(
-                f"values.yaml was used, though valuesFiles of {release} omits it"
+                Notice("settings-ignored", text, object=release, names="valuesFiles")
             )
         optional = template.get("ignoreMissingValuesFiles", bool)
         return chart, [
@@ -391,8 +400,15 @@ class Flux:
             text = (data or {}).get(key)
             if data is not None and (text is None or is_encrypted(text)):
                 state = "missing" if text is None else "encrypted"
+                message = f"{release} takes values from {subject}, which is {state}"
                 self.space.warnings.append(
-                    f"{release} takes values from {subject}, which is {state}"
+                    Notice(
+                        "values-not-read",
+                        message,
+                        object=release,
+                        source=reference.text("name"),
+                        key=key,
+                    )
                 )
             if target in spec.get("values", dict):
                 continue  # Flux merges these last, and a target changes only their nested maps

@@ -18,6 +18,7 @@ import attrs
 
 from kactors.api.manifest_folders import folder_contents
 from kactors.api.objects import Object, field
+from kactors.evidence.notice import Notice
 from kactors.resilience.inputs.gitops.chart_sources import prepared, remote_chart
 from kactors.resilience.inputs.gitops.fields import Fields, Manifest, parse_map, parse_values
 from kactors.resilience.inputs.gitops.repository import plain_url, shortened
@@ -177,9 +178,10 @@ class _Copy:
         """Copy the entries of a list of paths, and yield those that can be built."""
         is_needed = self.scope is None or shortened(folder) in self.scope
         for name in filter(None, settings.texts(key)):
-            path, warning = folder / name, ""
+            path, warning = folder / name, None
             if _REMOTE.match(name) and (self.space.charts or not is_needed):
-                warning = f"with --charts, a remote resource was left out: {plain_url(name)}"
+                message = f"with --charts, a remote resource was left out: {plain_url(name)}"
+                warning = Notice("part-not-built", message, kind="remote", name=plain_url(name))
                 self._lacking_remotes.add(shortened(folder))
             elif "\n" not in name and index_of(path):
                 self.add(path.resolve(), {}, namespace)
@@ -190,7 +192,10 @@ class _Copy:
                 for plugin in parse_values(text, settings.owner):
                     self._add_files(folder, plugin)
                     if field(plugin, "apiVersion") != "builtin":
-                        warning = f"a plugin of kustomize was not run: {field(plugin, 'kind')}"
+                        message = f"a plugin of kustomize was not run: {field(plugin, 'kind')}"
+                        warning = Notice(
+                            "part-not-built", message, kind="plugin", name=field(plugin, "kind")
+                        )
             if not warning:
                 yield name
             elif is_needed:
@@ -214,8 +219,9 @@ class _Copy:
         self._write(stub, header | {"metadata": {"name": name, "namespace": namespace}})
         settings.data["resources"] = [*settings.texts("resources"), stub.name]
         self._write(index_of(folder) or folder / "kustomization.yaml", settings.data)
+        text = f"a patch in {shortened(folder)} was left out, as its {kind} {name} may be remote"
         self.space.warnings.append(
-            f"a patch in {shortened(folder)} was left out, as its {kind} {name} may be remote"
+            Notice("part-not-built", text, kind="patch", name=f"{kind} {name}")
         )
         return True
 

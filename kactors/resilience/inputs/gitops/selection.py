@@ -9,6 +9,7 @@ from typing import Final, NoReturn
 
 import attrs
 
+from kactors.evidence.notice import Notice
 from kactors.plain_text import listed
 from kactors.resilience.inputs.gitops import argo_cd, kustomize
 from kactors.resilience.inputs.gitops.chart_sources import prepared
@@ -25,12 +26,13 @@ from kactors.resilience.inputs.gitops.workspace import (
 )
 from kactors.resilience.inputs.reading import (
     APPLICATION_GROUPS,
-    LEFT_OUT,
     Reading,
     has_workloads,
     is_application,
+    unrendered,
     with_notes,
 )
+from kactors.resilience.terms import as_field
 from kactors.safe_output import shell_command
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.kustomizations import is_kustomization
@@ -39,6 +41,7 @@ from kactors.scenario.manifest_rendering import ChartOptions
 
 #: An application may have a HelmRelease for its database, too. More are taken for a root folder.
 _RELEASES_MAX: Final = 4
+_OF_SIBLINGS: Final = ("application-set-not-expanded", "package-not-read")
 
 
 def read_application(
@@ -70,10 +73,11 @@ def read_application(
         options = attrs.evolve(options, post_render=post_render)
         source = attrs.evolve(source, chart=original.chart, original=original)
     elif rendering.charts:
-        space.warnings.append(
+        text = (
             "several charts were installed as one release, so fixes are patches, and the charts "
             f"were not rendered for upgrades: {listed(o.release for o, _ in rendering.charts)}"
         )
+        space.warnings.append(Notice("charts-combined", text))
     source = attrs.evolve(source, ignored=tuple(dict.fromkeys(space.warnings)))
     return Reading(
         source,
@@ -165,10 +169,12 @@ class _Selection:
             commands = [self._command(Path("CLUSTER_FOLDER"), m.name, name) for m in owners]
             commands += [self._command(folder, name) for folder in patches if patches[folder]]
             if files:
-                self.space.warnings.append(
-                    f"{release} was read without its overlays, {LEFT_OUT}: {listed(files, 8)}. "
-                    f"Check it as it is deployed, such as with `{commands[0]}`"
+                text = (
+                    f"{release} was read without its overlays, so the check is incomplete: "
+                    f"{listed(files, 8)}. Check it as it is deployed, such as with "
+                    f"`{commands[0]}`"
                 )
+                self.space.warnings.append(Notice("overlay-not-applied", text, object=release))
 
     def _read_chart(self, chart: Path) -> Rendering:
         space = self.space
@@ -213,7 +219,7 @@ class _Selection:
         except InvalidScenario as problem:
             if not below:
                 raise
-            source = Source((), (str(problem),))
+            source = Source((), (Notice("files-not-read", str(problem), kind="invalid"),))
         own = [*filter(is_application, source.objects)]
         has_versions = len({(str(m), m.namespace) for m in below}) < len(below)
         is_root = len(parents) > 1 or len(below) > _RELEASES_MAX or has_versions
@@ -222,7 +228,10 @@ class _Selection:
             self.space.warnings += () if source.objects else source.ignored
             self._refuse(self._command(m.origin.file, m.name) for m in self._expanded(below))
         if len(source.objects) == len(own) == len(parents) == 1 and own[0] == parents[0].obj:
-            self.space.warnings.append(f"of {path}, only {parents[0]} was checked")
+            text = f"of {path}, only {parents[0]} was checked"
+            self.space.warnings.append(
+                Notice("objects-left-out", text, reason="below", names=parents[0])
+            )
             return parents
         self.space.warnings += source.ignored
         return manifests_of(source)
@@ -236,6 +245,10 @@ class _Selection:
         if is_chosen:
             self.chosen.append(name := self.wanted.pop(0))
             applications = {name: applications[name]}
+            # The applications beside the chosen one are not expected in this check.
+            self.space.warnings[:] = [
+                one for one in self.space.warnings if one.code not in _OF_SIBLINGS
+            ]
         parents = [m for m in applications.values() if m.obj["kind"] != "HelmRelease"]
         if len(parents) == len(applications) == 1 and (is_chosen or not is_runnable):
             inner = self._follow(parents[0])
@@ -247,25 +260,32 @@ class _Selection:
                 or (m.obj["kind"] == "HelmRelease" and str(m) not in reached)
             ]
             if others and not is_chosen:
-                self.space.warnings.append(
-                    f"objects beside {parents[0]} were left out: {listed(others)}"
-                )
+                text = f"objects beside {parents[0]} were left out: {listed(others)}"
+                if unread := as_field(m.name for m in others if is_application(m.obj)):
+                    warning = Notice("application-not-rendered", text, names=unread)
+                else:
+                    warning = Notice("objects-left-out", text, reason="beside", names=parents[0])
+                self.space.warnings.append(warning)
             return self.resolved(inner)
         releases = [m for m in applications.values() if m not in parents]
         releases = releases if len(releases) <= _RELEASES_MAX else []
         commands = {n: self._command(self.path, *self.chosen, n) for n in applications}
         if commands and (self.wanted or not (is_runnable or releases)):
             self._refuse(commands.values())
-        if skipped := [f"`{commands[n]}`" for n, m in applications.items() if m not in releases]:
-            self.space.warnings.append(f"applications were not rendered: run {listed(skipped)}")
+        if skipped := {n: f"`{commands[n]}`" for n, m in applications.items() if m not in releases}:
+            text = f"applications were not rendered: run {listed(skipped.values())}"
+            warning = Notice("application-not-rendered", text, names=as_field(skipped))
+            self.space.warnings.append(warning)
         if encrypted := [manifest for manifest in manifests if is_encrypted(manifest.obj)]:
+            message = f"values that SOPS has encrypted got placeholders: {listed(encrypted)}"
             self.space.warnings.append(
-                f"values that SOPS has encrypted got placeholders: {listed(encrypted)}"
+                Notice("values-encrypted", message, names=as_field(encrypted))
             )
         self.flux.built[:0], parts = manifests, []
         for release in releases:
             with self._optional(release):
                 parts.append(self.flux.render(release))
+        self.space.warnings += unrendered(m.obj for part in parts for m in part.manifests)
         return combined([rendering.then(_siblings), *parts]) if parts else rendering
 
     @contextmanager
@@ -277,9 +297,10 @@ class _Selection:
             if self.chosen or self.followed or not self.has_own_workloads:
                 raise
             reason = " ".join(str(problem).split())
-            self.space.warnings.append(
-                f"{subject} did not render, and was left out, {LEFT_OUT}: {reason}"
+            text = (
+                f"{subject} did not render, and was left out, so the check is incomplete: {reason}"
             )
+            self.space.warnings.append(Notice("application-not-rendered", text, names=subject))
 
     def _follow(self, parent: Manifest) -> Rendering:
         self.followed.append(parent)

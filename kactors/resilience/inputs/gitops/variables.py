@@ -3,7 +3,7 @@
 import json
 import re
 from base64 import b64encode
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from typing import Any, Final
 from zlib import crc32
@@ -11,8 +11,11 @@ from zlib import crc32
 import attrs
 
 from kactors.api.objects import Object, field
+from kactors.evidence.notice import Notice
+from kactors.plain_text import listed
 from kactors.resilience.inputs.custom_resources import title_of
 from kactors.resilience.inputs.gitops.fields import parse_map
+from kactors.resilience.terms import as_field
 from kactors.scenario.errors import InvalidScenario
 
 _CIPHERTEXT: Final = re.compile(r"ENC\[AES256_GCM,[^\]]*type:(\w+)\]")
@@ -21,6 +24,12 @@ _VARIABLE: Final = re.compile(
 )
 #: Such as ``${__field.name}`` in a dashboard, or ``${1}`` beside a regular expression.
 _NO_VARIABLE: Final = re.compile(r"\$\{(?![A-Za-z_]\w*[}:=/#%^,])")
+_WARNINGS: Final = {
+    "malformed": "Flux refuses or changes a ${ that begins no variable (write $${)",
+    "no-value": "variables of unknown value got placeholders",
+    "unset": "Flux replaces unset variables by nothing",
+    "function": "string functions of variables were ignored",
+}
 _SWITCH: Final = "kustomize.toolkit.fluxcd.io/substitute"
 _NUMERIC_KEY: Final = re.compile(r"(^port|Port|[rR]eplicas|Count|^number|^runAs\w+|^fsGroup)$")
 #: Values that pass validation, by the last word of a field's or a variable's name.
@@ -106,9 +115,14 @@ class Variables:
         if "disabled" in switches:
             return obj
         if self.values and _NO_VARIABLE.search(str(obj).replace("$$", "")):
-            warning = "Flux refuses or changes a ${ that begins no variable (write $${)"
-            variables.notes.setdefault(warning, []).append(title_of(obj))
+            variables.notes.setdefault("malformed", []).append(title_of(obj))
         return dict(map_strings(obj, variables._scalar))
+
+    def warnings(self) -> Iterator[Notice]:
+        """Yield a warning for each way in which variables did not get their real values."""
+        for reason, names in self.notes.items():
+            text = f"{_WARNINGS[reason]}: {listed(names, 20)}"
+            yield Notice("variable-not-resolved", text, reason=reason, names=as_field(names))
 
     def _scalar(self, text: str, key: str) -> Any:
         self._has_guessed = False
@@ -132,15 +146,15 @@ class Variables:
         if has_default and value == "":
             return self._expanded(argument, key)
         if value is None or not (name in self.values or self.is_complete):
-            self.notes.setdefault("variables of unknown value got placeholders", []).append(name)
+            self.notes.setdefault("no-value", []).append(name)
             self._has_guessed, value = True, placeholder(name, key)
         elif name not in self.values:
-            self.notes.setdefault("Flux replaces unset variables by nothing", []).append(name)
+            self.notes.setdefault("unset", []).append(name)
         if operator == "/" and not argument.startswith(("#", "%")):
             old, _, new = argument.removeprefix("/").partition("/")
             return value.replace(old, new, -1 if argument.startswith("/") else 1)
         if operator == ":" and (span := re.fullmatch(r"(\d+)(?::(\d+))?", argument)):
             return value[int(span[1]) :][: int(span[2] or len(value))]
         if operator and not has_default:
-            self.notes.setdefault("string functions of variables were ignored", []).append(name)
+            self.notes.setdefault("function", []).append(name)
         return value

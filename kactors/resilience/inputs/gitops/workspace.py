@@ -12,11 +12,13 @@ import attrs
 
 from kactors.api.objects import Object, field
 from kactors.api.redaction import Redactor
+from kactors.evidence.notice import Notice
 from kactors.plain_text import listed
 from kactors.resilience.inputs.gitops.fields import Fields, Manifest, parse_map
 from kactors.resilience.inputs.gitops.repository import Repository
 from kactors.resilience.inputs.gitops.variables import is_encrypted, without_ciphertext
 from kactors.resilience.inputs.intake import with_namespace
+from kactors.resilience.terms import as_field
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import Origin, Source, origin_in, read_source
 from kactors.scenario.manifest_rendering import ChartOptions, Deployer, values_in
@@ -112,7 +114,7 @@ class Workspace:
     options: ChartOptions
     namespace: str = ""
     deployer: Deployer = Deployer.HELM
-    warnings: list[str] = attrs.field(factory=list)
+    warnings: list[Notice] = attrs.field(factory=list)
     stand_ins: dict[Path, Path | Origin] = attrs.field(factory=dict)
     redactor: Redactor = attrs.field(factory=Redactor)
     built_folders: set[Path] = attrs.field(factory=set)
@@ -124,7 +126,10 @@ class Workspace:
     def warn_unread(self, fields: Fields, harmless: str) -> None:
         """Warn of the fields that were not read, unless their names match a pattern."""
         if paths := [p for p in fields.unread() if not re.search(rf"(^|\.)({harmless})$", p)]:
-            self.warnings.append(f"fields of {fields.owner} were ignored: {listed(paths, 20)}")
+            text = f"fields of {fields.owner} were ignored: {listed(paths, 20)}"
+            self.warnings.append(
+                Notice("settings-ignored", text, object=fields.title, names=as_field(paths))
+            )
 
     def in_repository(self, origin: Origin) -> Origin:
         """Return the place in the repository that is responsible for a file."""
@@ -179,7 +184,8 @@ class Workspace:
         if isinstance(values, Path):
             if not is_encrypted(text := values_in(values)):
                 return values
-            self.warnings.append(f"values that SOPS has encrypted got placeholders: {values}")
+            message = f"values that SOPS has encrypted got placeholders: {values}"
+            self.warnings.append(Notice("values-encrypted", message, names=values.name))
             values = parse_map(text, values)
         file = self.new_folder() / "values.yaml"
         file.write_text(yaml_text(without_ciphertext(values)), "utf-8")
@@ -190,7 +196,10 @@ class Workspace:
         if "[" in key:  # a values file would replace the whole list
             settings.append(key + "=" + re.sub(r"[\\,{]", r"\\\g<0>", text))
             if re.fullmatch(r"(?i)-?\d+|true|false|null", text):
-                self.warnings.append(f"the value {key} was not forced to be a string")
+                message = f"the value {key} was not forced to be a string"
+                self.warnings.append(
+                    Notice("settings-ignored", message, object=key, names="forceString")
+                )
         else:
             leaf: Any = text
             values.append(reduce(lambda inner, name: {name: inner}, reversed(_names_in(key)), leaf))

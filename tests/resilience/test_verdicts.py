@@ -1,0 +1,208 @@
+"""A pass of a release needs evidence, and accepting one cause does not hide another."""
+
+import json
+from unittest.mock import patch
+
+import attrs
+import pytest
+
+from kactors.evidence.acceptance import Acceptance, Rule
+from kactors.evidence.notice import Notice
+from kactors.resilience.check import Check
+from kactors.resilience.diagnosis.limits import Baseline
+from kactors.resilience.inputs.reading import UNREAD
+from kactors.resilience.report import page, text
+from kactors.resilience.report.sarif import sarif
+from kactors.resilience.runs.events import Event
+from kactors.resilience.runs.impact import Impact, Second
+from kactors.resilience.runs.trial import Trial
+from kactors.scenario.errors import InvalidScenario
+from kactors.scenario.script.release_client import Failure
+from kactors.search.limits import TimeUp
+from tests.operators.test_operators import kactors
+from tests.resilience.checkouts import application, write, write_chart
+from tests.resilience.releases import MISTAKES, Web, accepting
+
+CALM = Impact(event="rollout", nodes=("n1", "n2"), seconds=(Second(2, down=False),))
+OUTAGE = attrs.evolve(CALM, seconds=(Second(0, down=True),), own_outage_s=1)
+ROLLOUT = Web("canary").workload | {"apiVersion": "argoproj.io/v1alpha1", "kind": "Rollout"}
+WRONG_PORT = "service-port:web:Service/web:81"
+
+
+def simulated(impact=CALM, **fields):
+    """Replace the events by one run, which has an impact on web."""
+    runs = [(Event("rollout", "", ("web",), None), {"web": impact} if impact else {})]
+    fields = {"runs": runs, "is_complete": True} | fields
+    return patch("kactors.resilience.check.run_trial", lambda *args, **_: Trial(*args, **fields))
+
+
+def check(objects=None, *, accept=(), trial=(), **settings):
+    settings = {"fixes": False, "acceptance": accepting(*accept)} | settings
+    with simulated(**dict(trial)):
+        return Check(**settings).run(objects or Web().objects)
+
+
+def missing(result):
+    return [one["code"] for one in result.as_json()["evidence"] if not one["observed"]]
+
+
+def with_wrong_ports(*ports):
+    web = Web()
+    web.service["ports"] = [{"name": f"p{n}", "port": n, "targetPort": f"no{n}"} for n in ports]
+    return web.objects
+
+
+def test_a_whole_check_passes_and_may_become_a_baseline():
+    result = check()
+    assert (result.judgement.verdict, missing(result), result.why_incomplete) == ("held", [], "")
+    assert check(strict=True).judgement.verdict == "inconclusive"
+    interrupted = attrs.evolve(result, interrupted=True)
+    assert interrupted.judgement.verdict == "inconclusive"
+    assert interrupted.why_incomplete == "the check was interrupted"
+
+
+@pytest.mark.reports("events-ran", "workload-checked", "workloads-came-up")
+def test_the_basic_evidence_cannot_be_waived():
+    for code, trial in {
+        "events-ran": {"is_complete": False},
+        "workload-checked": {"impact": None},
+        "workloads-came-up": {"down": {"web": "it waits"}},
+    }.items():
+        result = check(trial=trial, accept=["*"])
+        assert (result.judgement.verdict, missing(result)) == ("inconclusive", [code])
+
+
+def test_a_run_whose_process_has_died_prevents_a_pass_and_a_new_baseline():
+    result = check(trial={"is_complete": False, "lost": [Notice("runs-lost", "it died")]})
+    assert result.judgement.reason == "a run is missing"
+    assert result.why_incomplete == "not all events were run"
+
+
+@pytest.mark.reports("applications-read")
+@pytest.mark.parametrize("code", UNREAD)
+def test_each_unread_application_has_to_be_accepted(code):
+    unread = [Notice(code, f"{name} is left out", names=name) for name in ("blog", "shop")]
+    partly = check(ignored=unread, accept=[unread[0].id])
+    assert partly.judgement.reason == "a part of the application was left out"
+    assert partly.why_incomplete == partly.judgement.reason
+    for accept in ([one.id for one in unread], ["missing-evidence:applications-read"]):
+        result = check(ignored=unread, accept=accept)
+        assert (result.judgement.verdict, result.why_incomplete) == ("held", "")
+        assert missing(result) == ["applications-read"]
+
+
+@pytest.mark.slow
+@pytest.mark.reports("application-not-rendered")
+@pytest.mark.usefixtures("read")
+@pytest.mark.parametrize("options", [(), ("--charts", "../charts")])
+def test_an_app_of_apps_does_not_pass_with_only_its_own_workload(options):
+    write_chart("root")
+    write({"root/templates/shop.yaml": application("shop", path="apps/shop")})
+    with simulated():
+        done = kactors("run", "root", "--release", "shop", *options)
+    assert done.exit_code == 3
+    assert "[application-not-rendered:shop]" in done.stdout
+
+
+@pytest.mark.reports("pod-templates-ran", "operator-not-run")
+def test_an_argo_rollout_counts_neither_as_checked_nor_as_empty():
+    objects = [*Web().objects, ROLLOUT]
+    assert check(objects).judgement.reason == "the pods of Rollout canary were not tested"
+    assert check(objects, accept=["operator-not-run:Rollout-canary"]).judgement.verdict == "held"
+    with pytest.raises(InvalidScenario, match="cannot be checked: only an operator can run"):
+        check([ROLLOUT])
+
+
+@pytest.mark.reports("deployer-succeeded", "deployer-failed")
+def test_a_doubtful_failure_of_helm_has_to_be_accepted():
+    trial = {"failures": [("install", Failure("refused", "install", ROLLOUT, "no such kind"))]}
+    assert check(trial=trial).judgement.reason == "Helm has failed, perhaps only in the simulation"
+    assert check(trial=trial, accept=["deployer-failed"]).judgement.verdict == "held"
+
+
+@pytest.mark.parametrize(
+    "value", [WRONG_PORT, "service-port", "web:service-port", "service-port:web:*"]
+)
+def test_a_finding_is_accepted_by_its_id_its_code_its_workload_or_a_pattern(value):
+    result = check(with_wrong_ports(81), accept=[value])
+    assert (result.judgement.verdict, result.findings[0].is_accepted) == ("held", True)
+    assert "unused-accept" not in [warning.code for warning in result.warnings]
+
+
+def test_an_id_does_not_hide_another_mistake_in_the_same_finding():
+    result = check(with_wrong_ports(80, 81), accept=[WRONG_PORT])
+    assert [finding.is_accepted for finding in result.findings] == [False]
+    assert [one.id for one in result.judgement.findings] == ["service-port:web:Service/web:80"]
+
+
+@pytest.mark.parametrize(
+    "rule",
+    [
+        Rule("pinned"),
+        Rule("web:pinned"),
+        Rule("pinned:db"),
+        Rule("single-zone"),
+        Rule("db:service-port", "known.txt:1"),
+        Rule("web:crash", "known.txt:2"),
+    ],
+)
+def test_a_value_that_matches_nothing_is_pointed_out(rule):
+    judgement = check(with_wrong_ports(81), acceptance=Acceptance((rule,))).judgement
+    assert (judgement.verdict, judgement.warnings[-1].code) == ("violated", "unused-accept")
+
+
+@pytest.mark.parametrize("value", ["no-budgte", "web:nonsense", "wb:no-budget"])
+def test_a_misspelt_cause_or_workload_is_refused(value):
+    with pytest.raises(InvalidScenario, match=f"--accept {value}: .*give one of"):
+        check(accept=[value])
+
+
+@pytest.mark.parametrize("accept", [(), ("*",)])
+def test_every_report_has_the_id_of_a_finding(accept):
+    result = check(with_wrong_ports(81), accept=accept)
+    reports = [write(result) for write in (page.draw, sarif, text.junit, text.markdown)]
+    for report in (*reports, str(result.as_json()), "".join(text.finding_lines(result))):
+        assert WRONG_PORT in report
+        assert accept or "workload-not-tested:web:bad-rollout" in report
+
+
+@pytest.mark.parametrize(
+    ("fail_on", "verdict"), [("broken", "held"), ("outage", "violated"), ("mistake", "violated")]
+)
+def test_a_finding_fails_from_its_severity_on_unless_the_baseline_has_it(fail_on, verdict):
+    result = check(with_wrong_ports(81), fail_on=fail_on)
+    assert result.judgement.verdict == verdict
+    baseline = Baseline.parse(json.dumps(result.as_json()), "")
+    assert (
+        check(with_wrong_ports(81), fail_on=fail_on, baseline=baseline).judgement.verdict == "held"
+    )
+
+
+@pytest.mark.reports("worse-than-baseline")
+@pytest.mark.parametrize(
+    ("settings", "verdict"),
+    [
+        ({"fail_on": "mistake"}, "violated"),
+        ({"fail_on": "mistake", "accept": ["worse-than-baseline:web:drain"]}, "held"),
+        ({"fail_on": "mistake", "accept": ["too-few-replicas:web"]}, "held"),
+        ({"fail_on": "broken"}, "held"),
+        ({"max_outage": ["any"]}, "violated"),
+    ],
+)
+def test_a_worse_cell_fails_unless_it_has_an_excuse(settings, verdict):
+    baseline = Baseline({}, {("web", "drain"): (0, 0, False)})
+    trial = {"impact": attrs.evolve(OUTAGE, event="drain", nodes=("n1",))}
+    result = check(MISTAKES["single_replica"].objects(), trial=trial, baseline=baseline, **settings)
+    assert result.judgement.verdict == verdict
+    assert bool(result.failing_cells) == (verdict == "violated")
+
+
+@pytest.mark.parametrize("interrupt", [KeyboardInterrupt, TimeUp])
+def test_a_finding_survives_an_interrupt_in_the_installation_and_in_the_fixes(interrupt):
+    with patch("kactors.resilience.runs.trial.prepare", side_effect=interrupt):
+        early = Check().run(with_wrong_ports(81))
+    with patch("kactors.resilience.check.FixSearch.search", side_effect=interrupt):
+        late = check(with_wrong_ports(81), fixes=True)
+    for result in (early, late):
+        assert (result.judgement.verdict, result.warnings[-1].code) == ("violated", "cut-off")
+        assert result.why_incomplete
