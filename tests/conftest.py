@@ -28,7 +28,7 @@ from kactors.preloading import modules_on_demand, preload
 from kactors.runtime.sim.huge_pages import heap_ranges
 from tests.seeds import PROFILE, usually
 
-pytest_plugins = ["tests.leaks", "tests.codes"]
+pytest_plugins = ["tests.leaks", "tests.codes", "tests.checks"]
 
 WORLD_KINDS = ("sim", "trio", "asyncio")
 SLOW_MODULE = re.compile(rb"^pytestmark = \[?\s*pytest\.mark\.slow\b", re.MULTILINE)

@@ -1,11 +1,13 @@
 """The sentence with which each property reports a violation; ``pytest -rP`` prints the table."""
 
 import itertools
+import re
 from collections.abc import Callable, Iterator
+from pathlib import Path
 
 import pytest
 
-from kactors.checking.raft_invariants import Invariant, RaftObserver
+from kactors.checking.raft_invariants import Invariant, RaftCheck, RaftObserver
 from kactors.checking.raft_view import Ack, Role
 from kactors.etcd.messages.kv import Put
 from kactors.raft.core import Raft
@@ -17,6 +19,7 @@ from kactors.testing.etcd.workers import KeptAlive, lease_violations
 from kactors.testing.raft import OURS, Calm, Knobs, Members
 from kactors.testing.raft.checks import recovery_phase
 from kactors.testing.raft.checks.recovery_phase import Goal, RecoveryPhase, run_recovery_phase
+from kactors.testing.raft.hosted.promises import Durability
 from kactors.testing.raft.simulation.world import Broken, World
 from tests.checking.test_raft_invariants import Cluster
 from tests.testing.etcd.replicas import Replica
@@ -174,3 +177,16 @@ def test_each_violation_begins_with_a_sentence_about_what_happened() -> None:
         assert text[0].isupper(), text
         assert text.endswith("."), text
         assert not {"None", "()", "[]"} & set(text.split()), text
+
+
+def test_each_named_check_has_a_test_in_which_it_objects() -> None:
+    """The rules of single steps have theirs in ``test_rules.py``, which takes each of them."""
+    sources = (file.read_text() for file in Path(__file__).parent.glob("testing/**/test_*.py"))
+    markers = re.findall(r"mark\.objects\(([^)]*)\)", "".join(sources))
+    marked = set(re.findall(r"[\w.]+", " ".join(markers)))
+    in_tables = {*RAFT, *RECOVERY, *dict(_store())}
+    groups = {Promise, Durability, *RaftCheck.__subclasses__()}
+
+    others = (check for group in groups for check in group if check not in in_tables)
+
+    assert {f"{type(check).__name__}.{check.name}" for check in others} - marked == set()

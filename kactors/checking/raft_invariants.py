@@ -9,8 +9,8 @@ promises that those rest on: section 5.2 (one vote in a term), section 5.1 (term
 back), section 5.5 and Figure 2 (persist before answering), thesis 6.4 (reads).
 """
 
-from collections.abc import Sequence
-from enum import StrEnum
+from collections.abc import Callable, Mapping, Sequence
+from enum import StrEnum, nonmember
 from typing import Any
 
 import attrs
@@ -27,10 +27,24 @@ from kactors.checking.raft_view import (
     is_majority,
     members_text,
 )
+from kactors.evidence.notice import Notice, without_details
 
 
-class Invariant(StrEnum):
+class RaftCheck(StrEnum):
+    """The base of the groups of checks. The id of a finding has the group and the check's name."""
+
+    group = nonmember("")
+
+    @property
+    def is_of_progress(self) -> bool:
+        """Whether a violation means that the cluster as a whole gets nowhere."""
+        return False
+
+
+class Invariant(RaftCheck):
     """The safety properties of Raft; the values are readable descriptions."""
+
+    group = nonmember("safety")
 
     ELECTION_SAFETY = "election safety: a term has at most one leader"
     LEADER_APPEND_ONLY = "leader append-only: a leader never replaces its own entries"
@@ -55,15 +69,44 @@ class Violation:
         text: a description that names the members and their entries.
         member: the member concerned; 0 if it is not a specific one.
         place: the line that has raised an exception, which tells it from others of its class.
+        cause: the fields of its finding.
+        is_stuck: whether the cluster as a whole gets nowhere, so that the run cannot go on.
+        is_exception: whether a member has raised an exception.
+        is_misuse: whether that is the harness's own, which does not know how to drive the member.
     """
 
     invariant: str
     text: str
     member: int
     place: str = attrs.field(default="", eq=False, repr=False)
+    cause: Mapping[str, str] = attrs.field(factory=dict, eq=False, repr=False)
+    is_stuck: bool = attrs.field(default=False, eq=False, repr=False)
+    is_exception: bool = attrs.field(default=False, eq=False, repr=False)
+    is_misuse: bool = attrs.field(default=False, eq=False, repr=False)
+
+    @classmethod
+    def of(cls, check: str, text: str, member: int, place: str = "") -> "Violation":
+        """Return the violation of a `RaftCheck`, or of a user's rule, which is only a sentence."""
+        if not isinstance(check, RaftCheck):
+            return cls(str(check), text, member, place)
+        cause = cause_of(check.group, check.name)
+        return cls(check.value, text, member, place, cause, is_stuck=check.is_of_progress)
+
+    @property
+    def finding(self) -> Notice:
+        """The violation with the id of its cause."""
+        if self.is_exception:
+            return Notice("member-stopped", str(self), **self.cause)
+        cause = self.cause or cause_of("custom", without_details(self.invariant))
+        return Notice("raft-violation", str(self), **cause)
 
     def __str__(self) -> str:
         return f"{self.text} Violated: {self.invariant}."
+
+
+def cause_of(group: str, name: str) -> dict[str, str]:
+    """Return the fields of the finding of a check."""
+    return {"group": group, "check": name.lower().replace("_", "-")}
 
 
 @attrs.frozen
@@ -90,6 +133,7 @@ class RaftObserver:
 
     Attributes:
         broken: the first violation; ``None`` if there is none.
+        excuses: returns whether a violation is passed over, so that it hides no later one.
         leaders: ``{term: member}`` of all leaders so far.
         highest: the highest index known to be committed.
         unseen: members that have run without being observed, and so may hold any entry.
@@ -97,6 +141,7 @@ class RaftObserver:
 
     def __init__(self) -> None:
         self.broken: Violation | None = None
+        self.excuses: Callable[[Violation], bool] = lambda _: False
         self.leaders: dict[int, int] = {}
         self.highest = 0
         self.unseen: set[int] = set()
@@ -532,7 +577,9 @@ class RaftObserver:
     def note(self, invariant: str, text: str, member: int, place: str = "") -> None:
         """Record a violation, unless there is an earlier one; other monitors may call this, too."""
         if self.broken is None:
-            self.broken = Violation(str(invariant), text, member, place)
+            violation = Violation.of(invariant, text, member, place)
+            if not self.excuses(violation):
+                self.broken = violation
 
 
 def _double_vote_message(member: int, term: int, first: int | None, then: int | None) -> str:

@@ -12,6 +12,7 @@ from kactors.cli.options import POSITIVE_DURATION, fault_plan_option
 from kactors.cli.output import writable_directory
 from kactors.cli.searching import Search, all_failures_option, search_options, shrink_option
 from kactors.cli.shared_options import spelling_of, warn_given
+from kactors.evidence.notice import Notice
 from kactors.plain_text import counted
 from kactors.search_options import MAX_TIME, RUNS
 
@@ -253,7 +254,8 @@ def maelstrom(
 
     folder = context.with_resource(writable_directory(store))
     log_length = 10 if options.pop("log_stderr") else 3
-    settings, warnings = _settings(folder, search.faults, **options)
+    accepted = tuple(rule.value for rule in search.acceptance.rules)
+    settings, warnings = _settings(folder, search.faults, accepted=accepted, **options)
     outcomes: list[MaelstromOutcome] = []
 
     def keep_latest(run: Run) -> None:
@@ -272,9 +274,8 @@ def maelstrom(
     if outcome is not None:
         save(outcome)
         if outcome.real_time:
-            warnings.append(
-                f"the test ran in real time, and may differ when it is repeated: {why_no_tracer()}"
-            )
+            text = "the test ran in real time, and may differ when it is repeated"
+            warnings.append(Notice("ran-in-real-time", f"{text}: {why_no_tracer()}"))
     judgement = search.runner.judge(campaign, (*warnings, *untested_faults(campaign)))
     lines = [verdict_text(judgement, f"No violation in {counted(campaign.runs, 'run')}.")]
     if outcome is not None:
@@ -298,7 +299,7 @@ def _settings(
     nemesis: str,
     plan: IO[str] | None,
     **others: Any,
-) -> tuple[Settings, list[str]]:
+) -> tuple[Settings, list[Notice]]:
     """Return the settings that the options give, and warnings about input that is not used."""
     from kactors.testing.maelstrom.settings import Settings
     from kactors.testing.maelstrom.source import NoProgram, find_program
@@ -351,7 +352,7 @@ def _fault_kinds(faults: tuple[str, ...], nemesis: str) -> tuple[str, ...]:
 
 def _read_plan(
     file: IO[str] | None, node_count: int, time_limit: float
-) -> tuple[FaultPlan | None, list[str]]:
+) -> tuple[FaultPlan | None, list[Notice]]:
     """Return the faults of ``--fault-plan``, with a warning for each part that was left out."""
     if file is None:
         return None, []
@@ -364,4 +365,7 @@ def _read_plan(
         )
     except KactorsError as problem:
         raise click.UsageError(f"--fault-plan: {problem}") from problem
-    return fault_file.plan, [f"left out: {note}" for note in fault_file.ignored]
+    return fault_file.plan, [
+        Notice("ignored-input", f"left out: {note}", input=note, of="fault-plan")
+        for note in fault_file.ignored
+    ]

@@ -5,13 +5,13 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Callable
-from functools import cache
 from pathlib import Path
 from typing import IO, TYPE_CHECKING, Any, Final, TypeVar
 
 import attrs
 import click
 
+from kactors.cli.frame import restart_command
 from kactors.cli.options import seed_option
 from kactors.cli.output import OutputPath, echo
 from kactors.cli.progress import Terminal
@@ -22,15 +22,15 @@ from kactors.cli.searching import (
     search_options,
     shrink_option,
 )
-from kactors.cli.shared_options import fault_option, is_given, warn_given
+from kactors.cli.shared_options import accept_options, fault_option, is_given, warn_given
 from kactors.safe_output import write_text
 from kactors.search.user_code import import_from
 from kactors.search_options import MAX_TIME, RUNS
 
 if TYPE_CHECKING:
+    from kactors.evidence.acceptance import Acceptance
     from kactors.raft.trace import TraceEvent
     from kactors.testing.raft.run import RaftOutcome
-    from kactors.testing.raft.schedules.schedule import Schedule
     from kactors.testing.raft.subject import Scope
 
 CommandT = TypeVar("CommandT", bound=Callable[..., Any])
@@ -44,11 +44,12 @@ def fix_hash_seed(implementation: str) -> None:
     Such Rafts often iterate over a set of addresses, whose order would differ in the next process,
     so that no failure could be replayed.
     """
+    from kactors.testing.raft.adapters.load import is_hosted
+
     is_own_process = sys.stdout is sys.__stdout__ and {"raft", "replay", "shrink"} & {*sys.argv}
     is_random = os.environ.get("PYTHONHASHSEED", "random") == "random"
-    if implementation and ":" not in implementation and is_own_process and is_random:
-        environment = os.environ | {"PYTHONHASHSEED": "0"}
-        os.execve(sys.executable, [sys.executable, *sys.orig_argv[1:]], environment)  # noqa: S606 - this very command
+    if implementation and is_own_process and is_random and is_hosted(implementation):
+        restart_command(os.environ | {"PYTHONHASHSEED": "0"})
 
 
 def _with_fixed_hashes(_context: click.Context, _parameter: click.Parameter, value: str) -> str:
@@ -91,7 +92,7 @@ implementation_option: Final = click.option(
     default="",
     metavar="MODULE[:NAME]",
     help="Raft implementation to test: a module with the functions start and submit, or a class "
-    "or an adapter in a module.  [default: the built-in one]",
+    "or an adapter in a module. MODULE may be a path, FILE.py.  [default: the built-in one]",
 )
 members_option: Final = click.option(
     "--members",
@@ -109,8 +110,8 @@ known_option: Final = click.option(
     metavar="TEXT",
     multiple=True,
     callback=_known,
-    help="Count a failure and go on with its run, if TEXT is a part of the violated rule, or of "
-    "the name, message or place of the exception. May be repeated.",
+    help="Accept failures as --accept does, if TEXT is a part of the violated rule, or of the "
+    "name, message or place of the exception. May be repeated.",
 )
 spec_option: Final = click.option(
     "--spec",
@@ -186,8 +187,7 @@ def hunt_command(
       3  inconclusive: nothing was tested, runs are missing or unfinished, or it was interrupted
     """
     from kactors.search.campaign import cpu_s
-    from kactors.search.overruns import in_time
-    from kactors.search.subject_hunt import UNLIMITED, FailedSchedule, SubjectHunt, failures_text
+    from kactors.search.subject_hunt import UNLIMITED, SubjectHunt, failures_text
     from kactors.testing.raft.checks.adapter_check import BrokenImplementation
     from kactors.testing.raft.report import hunt_report
     from kactors.testing.raft.source import RaftSource
@@ -197,6 +197,7 @@ def hunt_command(
         scope = _scope(
             implementation, members, only, search.faults, specification, known, aimed=True
         )
+    scope = attrs.evolve(scope, accepted=[rule.value for rule in search.acceptance.rules])
     # Earlier releases had no --replays, and their users look for the diagram where it was.
     pages = search.replays if is_given("replays") and not is_given("pages") else pages
     source = RaftSource(implementation, scope, pages)
@@ -214,33 +215,15 @@ def hunt_command(
         raise click.UsageError(str(problem)) from None
     checks_s = cpu_s() - began_s
 
-    explained: dict[int, str] = {}
-
-    @cache  # a failure that is not shrunk is explained only once
-    def document(number: int, schedule: Schedule, outcome: RaftOutcome, file: Path | None) -> str:
-        failed = FailedSchedule(number, schedule, outcome, file)
-        text = f"{failed.outcome.violation}" + f"\nAgain: {failed.command}" * bool(failed.command)
-        text += f"\n\nBefore shrinking:\n{explained[number]}" if number in explained else ""
-        with in_time(runner, "the explanation of the failure"):
-            text = explained[number] = source.document(failed, search.seed)
-        return text
-
-    def announce(failed: FailedSchedule) -> None:
-        news = [failed.outcome.violation.text] * (failed.number >= 0)
-        if news := news + [f"Saved in {failed.file}"] * bool(failed.file):
-            runner.display.say(" ".join(news))
-        cause = document(*attrs.astuple(failed, recurse=False)).partition("\n\n")[0]
-        if shrink and not cause.startswith(failed.outcome.violation.text):
-            runner.display.say(cause)
-
+    explainer = hunt_report.Explainer(source, runner, search.seed, shrinks=shrink)
     campaign, failed = SubjectHunt(
         source=source, runner=runner, files=search.files, seed=search.seed, shrinks=shrink,
-        keep_going=keep_going, on_found=announce,
+        keep_going=keep_going, on_found=explainer.announce,
     ).run(runs, failed_check)  # fmt: skip
     campaign.sums["cpu_s"] = campaign.sums.get("cpu_s", 0.0) + checks_s
-    explanation = "" if failed is None else document(*attrs.astuple(failed, recurse=False))
+    explanation = "" if failed is None else explainer.document(failed)
     body, judgement = hunt_report.conclude(
-        source, campaign, runner, runs or UNLIMITED, explanation, source.doubt(checks)
+        source, campaign, runner, runs or UNLIMITED, explanation, checks
     )
     if failed is None:
         text = hunt_report.as_text(body, explanation, judgement)
@@ -264,12 +247,12 @@ def _scope(
     aimed: bool,
 ) -> Scope:
     """Load the implementation, and return the restrictions that the options give."""
-    from kactors.testing.raft.adapters.load import NoImplementation, load_implementation
+    from kactors.testing.raft.adapters.load import NoImplementation, is_hosted, load_implementation
     from kactors.testing.raft.schedules.fault_choice import kinds_named
     from kactors.testing.raft.subject import Scope
 
     import_from()
-    if implementation and ":" not in implementation:
+    if implementation and is_hosted(implementation):
         purpose = "to find its state and its timeout"
         echo(f"Running {implementation} without faults, {purpose} ...", err=True)
     try:
@@ -289,6 +272,7 @@ def _scope(
 @members_option
 @only_option
 @known_option
+@accept_options
 @spec_option
 @fault_option(default_text="all")
 @click.option(
@@ -320,6 +304,7 @@ def replay(
     known: tuple[str, ...],
     faults: tuple[str, ...],
     trace: IO[str] | None,
+    acceptance: Acceptance,
     *,
     specification: bool,
     aimed: bool,
@@ -339,9 +324,11 @@ def replay(
       0  the run passed
       1  the run violated a property
       2  usage error
-      3  inconclusive: the run was ended early
+      3  inconclusive: the run was ended early, or its history was too hard to check
     """
+    from kactors.evidence.verdict import judge
     from kactors.raft.trace import ndjson
+    from kactors.search.overruns import in_time
     from kactors.search.runner import Runner
     from kactors.search.subject_hunt import shrink_in_time
     from kactors.testing.raft.checks.adapter_check import checks_of
@@ -352,6 +339,7 @@ def replay(
 
     with search_errors():
         scope = _scope(implementation, members, only, faults, specification, known, aimed=aimed)
+    scope = attrs.evolve(scope, accepted=[rule.value for rule in acceptance.rules])
     subject = RaftSubject(implementation, scope)
     if check:
         warn_given(["seed", "aimed"], "with --check: the first checks are always the same")
@@ -373,9 +361,19 @@ def replay(
         echo(f"warning: the trace is empty, because {subject.name} has reported no step", err=True)
     elif trace is not None and (unknown := unknown_to_the_specification(schedule)):
         echo(f"warning: the trace specification does not support: {', '.join(unknown)}", err=True)
+    runner = Runner(display=Terminal())
     if shrink and outcome.violation is not None:
-        schedule, outcome = shrink_in_time(Runner(display=Terminal()), subject, outcome)
-    echo(RaftSource(implementation, scope, pages).explain(schedule, outcome).text)
-    for sentence in outcome.limits:
-        echo(f"warning: {sentence}", err=True)
-    context.exit(1 if outcome.violation is not None else 3 if outcome.unfinished else 0)
+        schedule, outcome = shrink_in_time(runner, subject, outcome)
+    text = str(outcome.violation or "")
+    with in_time(runner, "the explanation of the failure"):
+        text = RaftSource(implementation, scope, pages).explain(schedule, outcome).text
+    echo(text)
+    findings = [] if outcome.violation is None else [outcome.violation.finding]
+    judgement = judge(
+        outcome.coverage, findings=findings, acceptance=acceptance, reports_unused=False
+    )
+    for warning in judgement.warnings:
+        echo(f"warning: {warning.with_id}", err=True)
+    for finding in dict.fromkeys(outcome.accepted_findings):
+        echo(f"accepted: {finding.with_id}", err=True)
+    context.exit(judgement.exit_status)

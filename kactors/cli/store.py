@@ -17,6 +17,7 @@ from kactors.safe_output import write_text
 from kactors.search_options import MAX_TIME, RUNS
 
 if TYPE_CHECKING:
+    from kactors.evidence.verdict import Judgement
     from kactors.search.campaign import Campaign
     from kactors.search.subject_hunt import SubjectHunt
     from kactors.testing.stores.run import StoreOutcome
@@ -76,11 +77,12 @@ def store(
 ) -> None:
     """Test a replicated store in any language with random faults.
 
-    STORE is a Python file with the commands of the members and a client, or one of etcd,
-    etcd-serializable and redis-sentinel, which have to be installed. The unmodified members run in
-    virtual time, with reboots, power losses of one member or all, stopped processes, partitions,
-    slow links and wrong clocks, most of them aimed at the leader. The responses to clients have to
-    be linearizable, or to meet the weaker guarantee that the file names.
+    STORE is a Python file with the commands of the members and a client (FILE.py, FILE.py:NAME or
+    module:NAME), or one of etcd, etcd-serializable and redis-sentinel, which have to be installed.
+    The unmodified members run in virtual time, with reboots, power losses of one member or all,
+    stopped processes, partitions, slow links and wrong clocks, most of them aimed at the leader.
+    The responses to clients have to be linearizable, or to meet the weaker guarantee that the file
+    names.
 
     A failure is saved in --replays at once, and then shrunk. Ctrl-C ends the hunt and reports the
     runs so far.
@@ -95,36 +97,39 @@ def store(
       0  every run passed
       1  a run failed
       2  usage error, or a store that does not work without faults
-      3  inconclusive: too few requests were answered, no fault started, runs are missing, or the
-         hunt was interrupted
+      3  inconclusive: too few requests were answered, no fault started, the store never failed
+         over, a history was too hard to check, runs are missing, or the hunt was interrupted
     """
     from kactors.checking import write_history
-    from kactors.search.subject_hunt import SubjectHunt, failures_text
+    from kactors.search.subject_hunt import SubjectHunt, failures_text, untested_faults
     from kactors.testing.stores import StoreError, report
     from kactors.testing.stores.source import StoreSource
 
     if replay is not None and number is not None:
         raise click.UsageError("--replay and --schedule both name a schedule: give one of them")
     is_hunt = replay is None and number is None and not no_faults
+    accepted = tuple(rule.value for rule in search.acceptance.rules)
     try:
         hunt = SubjectHunt(
-            source=StoreSource(name, search.faults, operations),
+            source=StoreSource(name, search.faults, operations, accepted),
             runner=search.runner, files=search.files, seed=search.seed, shrinks=shrink,
             keep_going=keep_going and is_hunt,
         )  # fmt: skip
         if is_hunt:
-            campaign, outcome = _hunt(hunt, search.runs_wanted, needs_outcome=history is not None)
+            campaign, outcome, judgement = _hunt(
+                hunt, search.runs_wanted, needs_outcome=history is not None
+            )
         else:
             campaign, outcome = _run_one(hunt, replay, number or 0, no_faults=no_faults)
+            judgement = search.runner.judge(campaign, untested_faults(campaign))
     except StoreError as problem:
         raise click.UsageError(str(problem)) from problem
-    failed = outcome if outcome is not None and outcome.violation else None
+    failed = outcome if outcome is not None and outcome.new_findings else None
     if history is not None and outcome is not None:
         lines = io.StringIO()
         write_history(outcome.history, lines)
         write_text(lines.getvalue(), history)
     body = report.as_json(campaign, failed, search.runner.wall_s, is_hunt=is_hunt)
-    judgement = report.judge_store(search.runner, campaign, enough_answers=body["enough_answers"])
     shown = report.log_lines(outcome, whole=logs) if outcome and (logs or failed) else []
     text = "\n".join((report.as_text(body, failed, judgement), *shown)) + failures_text(campaign)
     search.write(campaign, body, text, judgement)
@@ -133,23 +138,39 @@ def store(
 
 def _hunt(
     hunt: SubjectHunt, runs: int | None, *, needs_outcome: bool
-) -> tuple[Campaign, StoreOutcome | None]:
-    """Return the runs, and the outcome of the failure, or else that of schedule 0 if needed."""
+) -> tuple[Campaign, StoreOutcome | None, Judgement]:
+    """Return the runs, the outcome of the failure or else of schedule 0, and the verdict."""
     from kactors.search.overruns import in_time
+    from kactors.search.subject_hunt import untested_faults
+    from kactors.testing.evidence import with_accepted
+    from kactors.testing.stores.report import hunt_evidence
     from kactors.testing.stores.run import StoreSubject, check_store
 
     subject = hunt.subject
     assert isinstance(subject, StoreSubject), "its source is a store"
     with hunt.runner.enforced(), progress("running the store without faults"):
-        violation = check_store(subject.store)
-    campaign, failed = hunt.run(runs)
-    if violation and not campaign.failures:
-        raise click.UsageError(f"the store does not work without faults: {violation}")
+        check = check_store(subject.store, subject.accepted)
+    runner = hunt.runner
+    # A hunt that stops at one failure shows a run with faults, which has a number to repeat it by.
+    counts_as_run = hunt.keep_going and check.new_findings
+    campaign, failed = hunt.run(runs, (-1, check) if counts_as_run else None)
+    if check.new_findings and failed is None:
+        if not (runner.interrupted or runner.out_of_time):
+            raise click.UsageError(
+                f"the store does not work without faults: {check.new_findings[0]}"
+            )
+        hunt.shrinks = False
+        campaign, failed = hunt.run(runs, (-1, check))
     outcome = None if failed is None else failed.outcome
     if outcome is None and needs_outcome:
         with in_time(hunt.runner, "the run for --history"):
             outcome = subject.run(subject.draw(hunt.seed, 0))
-    return campaign, outcome
+    judgement = runner.judge(
+        with_accepted(campaign, filter(runner.acceptance.accepts, check.findings)),
+        untested_faults(campaign),
+        evidence=hunt_evidence(subject.store.members, campaign),
+    )
+    return campaign, outcome, judgement
 
 
 def _run_one(
@@ -166,5 +187,6 @@ def _run_one(
     schedule = hunt.subject.draw(hunt.seed, number)
     if file is not None:
         warn_given(["seed", "faults"], "with --replay, whose file has the schedule")
-        schedule = Schedule.from_json(decoded(file.read_bytes(), lenient=True))
+        saved = Schedule.from_json(decoded(file.read_bytes(), lenient=True))
+        schedule = attrs.evolve(saved, accepted=schedule.accepted)
     return hunt.run_one(attrs.evolve(schedule, plan=FaultPlan()) if no_faults else schedule)

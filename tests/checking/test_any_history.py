@@ -12,6 +12,7 @@ from hypothesis import strategies as st
 from kactors.checking.any_history import AnyHistory, read_any_history
 from kactors.checking.edn import MalformedEdn, parse_edn
 from kactors.checking.errors import MalformedHistory
+from kactors.checking.events import _parse_event
 from kactors.checking.linearizability import check
 from kactors.checking.object_models import OBJECT_MODELS, Call, SetModel
 from kactors.checking.operation import Operation
@@ -517,3 +518,8 @@ def test_growing_sets_have_the_verdicts_of_the_plain_model(monkeypatch):
             history.append(Operation(client=str(at % 3), action=action, result=result, **times))
 
         assert check(history, SetModel()).verdict == check(history, PlainSet()).verdict
+
+
+def test_a_number_is_not_an_event():
+    with pytest.raises(MalformedHistory, match="is no event"):
+        _parse_event(1, 7)

@@ -101,7 +101,7 @@ def test_faults_that_were_never_felt_are_named() -> None:
     result = run("hunt", "--schedules", "1", "--strict")
 
     assert result.exit_code == 3
-    assert "never had an effect, so they were not tested: " in result.stdout.splitlines()[1]
+    assert "never had an effect, so it was not tested: " in result.stdout.splitlines()[1]
     assert "not counting setup, shrinking and explanations" in result.stdout
 
 

@@ -643,3 +643,20 @@ def test_a_file_has_no_dot_entry(world, path):
 
     on(world, "a", main)
     main()
+
+
+def test_the_rename_of_a_folder_does_not_sync_its_files():
+    def publish():
+        Path("/var/lib/draft").mkdir()
+        Path("/var/lib/draft/data").write_text("x")
+        os.rename("/var/lib/draft", "/var/lib/final")
+
+    def after_a_power_failure(seed):
+        with World(seed=seed) as world:
+            world.add_host("a")
+            on(world, "a", publish)
+            world.crash("a")
+            world.hosts["a"].machine.restart()
+            return on(world, "a", Path("/var/lib/final/data").read_text)
+
+    assert {*map(after_a_power_failure, range(10))} != {"x"}

@@ -512,3 +512,9 @@ def test_two_daemon_sets_cannot_have_the_same_host_port():
 )
 def test_a_quantity_or_the_port_of_a_public_host_is_no_port_of_the_pod(settings, is_port):
     assert has_port(settings, 80) == is_port
+
+
+def test_a_single_pod_has_no_peers_to_wait_for():
+    MISTAKES["peers_hidden_until_ready"][0](web := Web(), right=False)
+    web.spec["replicas"] = 1
+    assert "unready-addresses" not in [one.cause for one in diagnoses_of(release_of(web.objects))]

@@ -347,3 +347,8 @@ def test_keda_scales_a_workload_up_that_an_upgrade_sets_to_zero():
     lifecycle = Lifecycle(previous=deep_copy(web.objects))
     check = Check(events=("helm-upgrade",), fixes=False, lifecycle=lifecycle)
     assert not check.run(deep_copy(web.objects)).findings
+
+
+def test_a_pod_that_names_the_certificate_instead_of_its_secret_is_broken():
+    web = user_of(("cert-manager.io/v1", "Certificate", {"secretName": "site"}))
+    assert causes_in(web) == [("broken", "missing-object")]

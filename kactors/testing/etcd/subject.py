@@ -5,14 +5,18 @@ from collections.abc import Callable, Iterable, Iterator
 import attrs
 
 from kactors import search
+from kactors.evidence.notice import Notice
+from kactors.evidence.verdict import Evidence
 from kactors.faults.injector import Counts
 from kactors.search import Hunt as AnyHunt
 from kactors.search import Subject, explore, items_of, milder, plainer
+from kactors.search.campaign import fault_evidence
 from kactors.search.subject import with_ideal_timing
 from kactors.testing.etcd.run import EtcdOutcome, run
 from kactors.testing.etcd.schedule import Schedule
 from kactors.testing.etcd.storm import storm
 from kactors.testing.raft.schedules.dice import Dice
+from kactors.testing.raft.survive import require
 
 _KEY = 0xE7CD
 
@@ -76,6 +80,12 @@ class StoreSubject(Subject[Schedule, EtcdOutcome]):
         """Return the violated property with its kind."""
         return None if outcome.violation is None else outcome.violation.signature
 
+    def finding(self, outcome: EtcdOutcome) -> Notice:
+        """Return the violation of a failed run."""
+        name, detail = self.signature(outcome) or ("", "")
+        check = name.lower().replace("_", "-")
+        return Notice("etcd-violation", str(outcome.violation), check=check, detail=detail)
+
     def has_failure(self, outcome: EtcdOutcome, saved: str) -> bool:
         """Also accept the signatures of earlier releases, which had less of the detail."""
         promise, detail = self.signature(outcome) or ("", "")
@@ -91,8 +101,15 @@ def hunt(
         seed: the seed of the series of schedules.
         numbers: the numbers of the schedules, for instance ``range(1000)``.
         schedule_of: returns the schedules.
+
+    Raises:
+        Inconclusive: no run has failed, but no request was answered or no fault had an effect.
     """
-    return explore(StoreSubject(schedule_of), seed, numbers, Hunt())
+    result = explore(StoreSubject(schedule_of), seed, numbers, Hunt())
+    if result.found is None:
+        answers = Evidence("operation-acknowledged", "no request was answered", result.answered > 0)
+        require((answers, *fault_evidence(result.counts)))
+    return result
 
 
 def shrink(

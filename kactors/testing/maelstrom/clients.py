@@ -11,6 +11,7 @@ import attrs
 
 from kactors.actors import Actor, handles
 from kactors.checking.events import Event as HistoryEvent
+from kactors.evidence.notice import Notice
 from kactors.runtime import Event, current_time_ns, move_on_after, open_nursery, sleep
 from kactors.runtime.clock import NANOSECONDS
 from kactors.testing.maelstrom.messages import (
@@ -151,7 +152,8 @@ class Clients(Actor):
             for number in range(len(self._cluster.nodes)):
                 await self._workload.prepare(self._new_client(number))
         except (NodeFailed, RequestFailed) as problem:
-            self._cluster.fail(f"the nodes could not be prepared: {problem}")
+            text = f"the nodes could not be prepared: {problem}"
+            self._cluster.fail(Notice("node-not-ready", text, step="topology"))
             return
         self._cluster.begin_faults()
         with move_on_after(self._settings.time_limit):
@@ -207,16 +209,18 @@ class Clients(Actor):
         self._record_event(process, "invoke", name, value)
         try:
             answer = await self._workload.invoke(client, name, value)
-        except RequestFailed as problem:
-            certain = problem.definite or name in self._workload.idempotent
+        except (RequestFailed, NodeFailed) as problem:
+            if isinstance(problem, NodeFailed):
+                self._cluster.fail(problem.finding, can_go_on=True)
+                if self._cluster.ended_early:
+                    return True
+            is_refused = isinstance(problem, RequestFailed) and problem.definite
+            certain = is_refused or name in self._workload.idempotent
             self._record_event(process, "fail" if certain else "info", name, value, str(problem))
             if not certain:  # Its process may still be at it: a new one goes on.
                 self._processes[worker] += len(self._processes)
                 client.name = next(self._names)
             return False
-        except NodeFailed as failure:
-            self._cluster.fail(str(failure))
-            return True
         self._record_event(process, "ok", name, answer)
         if name != "read":
             self.last_acknowledger = client.node

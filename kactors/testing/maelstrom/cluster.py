@@ -8,6 +8,8 @@ from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from kactors.actors import Address, World
+from kactors.evidence.acceptance import Acceptance
+from kactors.evidence.notice import Notice
 from kactors.faults.vocabulary import add_roles, damaged_hosts
 from kactors.runtime import Event
 from kactors.testing.maelstrom.clients import Clients
@@ -45,7 +47,8 @@ class Cluster:
     Attributes:
         starter: the client that initialises them.
         ready: set once all have answered.
-        failure: the failure that ended the run early; empty if there is none.
+        failures: the first failure of a node with each id.
+        ended_early: whether one of them has ended the run.
         over: whether the run has ended.
         injector: counts the faults, once they have begun.
         between_nodes: the number of messages between nodes.
@@ -56,7 +59,8 @@ class Cluster:
 
     def __init__(self, settings: Settings, workload: Workload) -> None:
         self.nodes = settings.nodes
-        self.failure = ""
+        self.failures: dict[str, Notice] = {}
+        self.ended_early = False
         self.over = False
         self.injector: Injector | None = None
         self.between_nodes = 0
@@ -91,7 +95,8 @@ class Cluster:
         events = 0
         while not self.world.run_until(self._is_over, timeout=limit):
             if events == len(self.clients.history):  # long logs take long to read
-                self.fail(f"the clients have done nothing for {limit:g} s of virtual time")
+                text = f"the clients have done nothing for {limit:g} s of virtual time"
+                self.fail(Notice("clients-stalled", text))
             events = len(self.clients.history)
 
     def close(self) -> None:
@@ -131,10 +136,13 @@ class Cluster:
         if not self._waiting:
             self.ready.set()
 
-    def fail(self, text: str) -> None:
-        """End the run because a node has violated the protocol."""
-        self.failure = self.failure or text
-        self.over = True
+    def fail(self, finding: Notice, *, can_go_on: bool = False) -> None:
+        """Record a failure; it ends the run, unless that can go on and the failure is accepted."""
+        if self.ended_early:
+            return
+        self.failures.setdefault(finding.id, finding)
+        if not (can_go_on and Acceptance.of(self._settings.accepted).accepts(finding)):
+            self.ended_early = self.over = True
 
     def end(self) -> None:
         """End the run regularly."""

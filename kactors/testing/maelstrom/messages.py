@@ -7,6 +7,7 @@ from typing import Any, Final, TypeAlias
 import orjson
 
 from kactors.errors import KactorsError
+from kactors.evidence.notice import Notice
 from kactors.wire import message
 
 
@@ -15,7 +16,15 @@ class CannotStart(KactorsError):
 
 
 class NodeFailed(KactorsError):
-    """A node has ended, or has violated the protocol."""
+    """A node has violated the protocol.
+
+    Args:
+        mistake: a few words that tell it from other mistakes, for the id of the finding.
+    """
+
+    def __init__(self, text: str, mistake: str = "") -> None:
+        super().__init__(text)
+        self.finding = Notice("protocol-violated", text, mistake=mistake)
 
 
 class RequestFailed(Exception):
@@ -68,7 +77,8 @@ def parse(name: str, text: str) -> dict[str, Any]:
     except orjson.JSONDecodeError as problem:
         raise NodeFailed(
             f"{name} has printed a line that is not JSON ({problem}): {text[:200]!r}; write "
-            "messages to standard output, and everything else to standard error"
+            "messages to standard output, and everything else to standard error",
+            "not JSON",
         ) from problem
     wrong = (
         "an object" if not isinstance(decoded, dict)
@@ -78,7 +88,9 @@ def parse(name: str, text: str) -> dict[str, Any]:
         else ""
     )  # fmt: skip
     if wrong:
-        raise NodeFailed(f"{name} has printed {text[:200]!r}, and a message needs {wrong}")
+        raise NodeFailed(
+            f"{name} has printed {text[:200]!r}, and a message needs {wrong}", "not a message"
+        )
     message_: dict[str, Any] = decoded
     return message_
 
@@ -97,16 +109,19 @@ def check_answer(
     expected = {"type": f"{request['type']}_ok", "in_reply_to": int, **fields}
     if "msg_id" in body:
         expected["msg_id"] = int
-    problems = [
-        f"the field {name!r} {wrong}"
+    problems = {
+        name: f"the field {name!r} {wrong}"
         for name, shape in expected.items()
         if (wrong := _difference(body[name], shape) if name in body else "is missing")
-    ]
-    problems += [f"there is no field {key!r} in this answer" for key in body if key not in expected]
+    }
+    extra = (key for key in body if key not in expected)
+    problems |= {key: f"there is no field {key!r} in this answer" for key in extra}
     if problems:
+        first = next(iter(problems.values()))
         raise NodeFailed(
-            f"{node} has answered {request['type']!r} with {json_text(body):.300}: {problems[0]}. "
-            f"Maelstrom accepts only the fields {', '.join(expected)}"
+            f"{node} has answered {request['type']!r} with {json_text(body):.300}: {first}. "
+            f"Maelstrom accepts only the fields {', '.join(expected)}",
+            f"{expected['type']} {' '.join(sorted(problems))}",
         )
 
 

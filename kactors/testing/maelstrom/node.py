@@ -6,8 +6,10 @@ from signal import NSIG
 from typing import TYPE_CHECKING, Final
 
 from kactors.actors import Actor, handles
+from kactors.evidence.notice import Notice, without_details
 from kactors.programs.native.supervisor import TracerError
 from kactors.runtime import sleep
+from kactors.search.signatures import LAST_WORDS
 from kactors.testing.maelstrom.messages import CannotStart, Line, NodeFailed, line_of, parse
 
 if TYPE_CHECKING:
@@ -28,11 +30,11 @@ class Node(Actor):
     async def on_start(self) -> None:
         """Start the process, and send it its name."""
         process = self._process
-        process.on_line = self._route_message
+        process.on_line = self._take_line
         try:
             process.start()
         except CannotStart as problem:
-            self._cluster.fail(str(problem))
+            self._cluster.fail(Notice("node-not-ready", str(problem), step="start"))
             return
         names = self._cluster.nodes
         body = {"type": "init", "msg_id": 1, "node_id": process.name, "node_ids": names}
@@ -49,15 +51,30 @@ class Node(Actor):
         """Run the node's process, and fail the run if it ends although its disk works."""
         try:
             status = await self._process.run()
-        except (CannotStart, NodeFailed, TracerError) as problem:
-            self._cluster.fail(str(problem))
+        except NodeFailed as problem:
+            self._cluster.fail(problem.finding)
+            return
+        except (CannotStart, TracerError) as problem:
+            self._cluster.fail(Notice("node-not-ready", str(problem), step="start"))
             return
         if self._cluster.has_broken_disk(self._process.name):
             return
         ending = f"signal {status - 128}" if 0 < status - 128 < NSIG else f"exit status {status}"
         errors = self._process.last_errors()
         stderr_text = f"; it wrote to standard error:\n{errors}" if errors else ""
-        self._cluster.fail(f"{self._process.name} exited unexpectedly, with {ending}{stderr_text}")
+        text = f"{self._process.name} exited unexpectedly, with {ending}{stderr_text}"
+        last_words = LAST_WORDS.search(errors)
+        message = without_details(" ".join(last_words[0].split())) if last_words else ""
+        finding = Notice("member-exited", text, status=status, message=message)
+        self._cluster.fail(finding, can_go_on=self._initialised)
+
+    def _take_line(self, text: str) -> None:
+        try:
+            self._route_message(text)
+        except NodeFailed as problem:
+            self._cluster.fail(problem.finding, can_go_on=True)
+            if self._cluster.ended_early:
+                raise
 
     def _route_message(self, text: str) -> None:
         message = parse(self._process.name, text)
@@ -71,7 +88,8 @@ class Node(Actor):
         if address is None:
             raise NodeFailed(
                 f"{self._process.name} has sent a message to {target!r}, and there is none: "
-                f"{text[:200]}"
+                f"{text[:200]}",
+                "unknown destination",
             )
         self._cluster.count(self._process.name, target)
         self.send(address, Line(text))
@@ -81,7 +99,8 @@ class Node(Actor):
         cluster, name, calm_s = self._cluster, self._process.name, 0
         while not self._initialised and not cluster.has_broken_disk(name):
             if calm_s == _INIT_TIMEOUT_S:
-                cluster.fail(f"{name} has not answered 'init' with 'init_ok' within {calm_s} s")
+                text = f"{name} has not answered 'init' with 'init_ok' within {calm_s} s"
+                cluster.fail(Notice("node-not-ready", text, step="init"))
                 return
             await sleep(1)
             calm_s += cluster.injector is None or not cluster.injector.active()

@@ -129,7 +129,8 @@ class NodeProcess(ABC):
         if self._bytes > _BYTES_MAX or self._lines > _LINES_MAX:
             raise NodeFailed(
                 f"{self.name} has printed more than {_BYTES_MAX >> 20} MiB or {_LINES_MAX:,} "
-                "messages in one second: is there an endless loop?"
+                "messages in one second: is there an endless loop?",
+                "endless output",
             )
 
 

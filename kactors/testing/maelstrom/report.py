@@ -22,7 +22,7 @@ def as_json(campaign: Campaign, outcome: MaelstromOutcome | None, wall_s: float)
         outcome: the outcome of the failed test, or of the last one; None if there was none.
         wall_s: the duration in real seconds.
     """
-    saved = next(iter(campaign.failures.values()), None)
+    saved = next(iter(campaign.new_failures), None)
     return {
         "tests": campaign.runs,
         "failed": campaign.runs - campaign.held,
@@ -43,9 +43,9 @@ def as_text(outcome: MaelstromOutcome, count: int, judgement: Judgement) -> str:
     """Return the text for the failed test, or for the last of ``count`` tests."""
     settings = outcome.settings
     lines = []
-    if outcome.problems:
+    if judgement.verdict == "violated":
         lines.append(f"{settings.workload} failed with seed {settings.seed}:")
-        lines += [*outcome.problems, *judgement.warning_lines()]
+        lines += [*(outcome.new_problems or outcome.problems), *judgement.warning_lines()]
         if outcome.plan:
             lines += ["", "Faults:", *(f"  {fault!r}" for fault in outcome.plan)]
     else:

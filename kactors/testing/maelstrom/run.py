@@ -11,13 +11,15 @@ from typing import TYPE_CHECKING, Any
 import attrs
 import orjson
 
-from kactors.evidence.notice import without_details
-from kactors.evidence.verdict import Coverage
+from kactors.evidence.acceptance import Acceptance
+from kactors.evidence.notice import Notice, without_details
+from kactors.evidence.verdict import Coverage, Evidence
 from kactors.faults import FaultPlan, to_yaml
 from kactors.runtime.random import stream
 from kactors.safe_output import NewFile, replace_files, warns_unwritten
 from kactors.search import Subject, items_of
 from kactors.search.signatures import LAST_WORDS, refined
+from kactors.testing.evidence import add_by_signature, history_decided
 from kactors.testing.maelstrom.cluster import Cluster
 from kactors.testing.maelstrom.messages import json_text
 from kactors.testing.maelstrom.workloads import WORKLOADS
@@ -45,19 +47,28 @@ class MaelstromOutcome:
         real_time: whether the programs had the machine's clocks, so that the test took as long.
         faults: the numbers of planned, started and effective faults by kind.
         limits: the limits of the simulation and of the checker that the test has met.
-        signatures: as in `Finding`.
+        signatures, undecided: as in `Finding`.
+        is_complete: whether the run has reached its end, so that its history was checked.
     """
 
     settings: Settings
-    problems: tuple[str, ...]
+    problems: tuple[Notice, ...]
     facts: dict[str, Any]
     events: tuple[Event, ...]
     plan: FaultPlan
     virtual_s: float
     real_time: bool
     faults: dict[str, Counts] = attrs.field(factory=dict)
-    limits: tuple[str, ...] = ()
+    limits: tuple[Notice, ...] = ()
     signatures: dict[str, str] = attrs.field(factory=dict)
+    undecided: int = 0
+    is_complete: bool = True
+
+    @property
+    def new_problems(self) -> list[Notice]:
+        """The problems that are not accepted."""
+        acceptance = Acceptance.of(self.settings.accepted)
+        return [problem for problem in self.problems if not acceptance.accepts(problem)]
 
     @property
     def coverage(self) -> Coverage:
@@ -66,18 +77,25 @@ class MaelstromOutcome:
         started = sum(counts.fired for counts in self.faults.values())
         untested = {}
         if self.settings.nemesis and given is None and not started:
-            untested["nemesis"] = (
+            untested["nemesis"] = Notice(
+                "fault-never-started",
                 "the nemesis started no fault: give a longer --time-limit, or a shorter "
-                "--nemesis-interval"
+                "--nemesis-interval",
+                fault="nemesis",
             )
+        idle = "no request was answered" if self.requests else "the clients made no request"
         return Coverage(
             faults_listed=len(self.plan) or len(untested),
             faults_started=started,
             random_faults=given is None,
-            idle="" if self.requests else "the clients made no request",
             untested=untested,
             limits=self.limits,
-            ended_early=bool(self.problems),
+            ended_early=bool(self.new_problems),
+            evidence=(
+                Evidence("run-completed", "no run has reached its end", self.is_complete),
+                Evidence("operation-acknowledged", idle, self.answered > 0),
+                history_decided(self.undecided),
+            ),
         )
 
     @property
@@ -96,19 +114,20 @@ class MaelstromOutcome:
         return int(self.facts["answered"])
 
     @property
-    def violation(self) -> str | None:
+    def violation(self) -> Notice | None:
         """The first violation."""
         return self.problems[0] if self.problems else None
 
     @property
-    def violations(self) -> dict[str, str]:
+    def violations(self) -> dict[str, Notice]:
         """The first problem with each signature."""
-        violations: dict[str, str] = {}
+        violations: dict[str, Notice] = {}
         for problem in self.problems:
             cause = LAST_WORDS.search(problem)  # in the output of a node that has crashed
             lines = cause[0].splitlines() if cause else ()  # Rust says why on a second line
             signature = reduce(refined, map(without_details, lines), without_details(problem))
-            violations.setdefault(self.signatures.get(problem, signature or "a problem"), problem)
+            signature = self.signatures.get(problem, signature or "a problem")
+            add_by_signature(violations, signature, problem)
         return violations
 
 
@@ -165,7 +184,11 @@ class ProgramSubject(Subject["Settings", MaelstromOutcome]):
         """Return the first violation without names and numbers."""
         return next(iter(outcome.violations), None)
 
-    def further_violations(self, outcome: MaelstromOutcome) -> dict[str, str]:
+    def finding(self, outcome: MaelstromOutcome) -> Notice:
+        """Return the first problem."""
+        return outcome.problems[0]
+
+    def further_violations(self, outcome: MaelstromOutcome) -> dict[str, Notice]:
         """Return the problems besides the first."""
         return dict(list(outcome.violations.items())[1:])
 
@@ -202,26 +225,23 @@ def run_test(settings: Settings) -> MaelstromOutcome:
         cluster.close()
     events = tuple(cluster.clients.history)
     history = OperationHistory(events, cluster.clients.final_from)
-    never_done = list(history.never_done())
-    if cluster.failure:
-        finding = Finding((cluster.failure,))
-    elif never_done:
-        signatures = {text: re.sub(r"\d+", "the", text.partition(";")[0]) for text in never_done}
-        finding = Finding(tuple(never_done), signatures=signatures)
-    else:
-        finding = workload.check(history)
+    finding, never_done = Finding(()), []
+    if not cluster.ended_early:
+        finding, never_done = workload.check(history), list(history.never_done())
+    signatures = {str(text): re.sub(r"\d+", "the", text.partition(";")[0]) for text in never_done}
     asked = sum(event.type == "invoke" for event in events)
     answered = sum(event.type == "ok" for event in events)
-    problems = list(finding.problems)
+    problems = [*cluster.failures.values(), *never_done, *finding.problems]
     if asked and settings.availability is not None and answered / asked < settings.availability:
         share = 1000 * answered // asked / 1000  # rounded down, so that it never shows as enough
-        problems.append(
-            f"available for {share:.1%} of the requests, less than {settings.availability:.1%}"
-        )
+        text = f"available for {share:.1%} of the requests, less than {settings.availability:.1%}"
+        problems.append(Notice("availability-too-low", text))
     unread = [
-        f"the final reads of {node} failed, so its state was not checked"
+        Notice(
+            "node-not-checked", f"the final reads of {node} failed, so its state was not checked"
+        )
         for node in sorted(cluster.clients.unread_nodes)
-        if not cluster.failure
+        if not cluster.ended_early
     ]
     facts = {
         "requests": asked,
@@ -239,8 +259,10 @@ def run_test(settings: Settings) -> MaelstromOutcome:
         virtual_s=cluster.world.time,
         real_time=cluster.real_time,
         faults=faults,
-        limits=(*cluster.world.simulation.limits_met, *finding.limits, *unread),
-        signatures=finding.signatures,
+        limits=(*cluster.world.simulation.limits_met, *unread),
+        signatures=signatures | finding.signatures,
+        undecided=finding.undecided,
+        is_complete=not cluster.ended_early,
     )
 
 

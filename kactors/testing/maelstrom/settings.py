@@ -31,6 +31,7 @@ class Settings:
         consistency_model: the consistency models of transactions, separated by commas.
         availability: the share of requests that must succeed; None if any will do.
         timing: the races that the seed explores, as for `kactors.actors.World`.
+        accepted: the values of ``--accept``; the run goes on after these findings if it can.
     """
 
     workload: str
@@ -53,6 +54,7 @@ class Settings:
     consistency_model: str = "strict-serializable"
     availability: float | None = None
     timing: TimingName = "ideal"
+    accepted: tuple[str, ...] = ()
 
     @property
     def nodes(self) -> list[str]:

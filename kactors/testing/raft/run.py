@@ -2,32 +2,35 @@
 
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import attrs
 
 from kactors.checking.operation import Operation
 from kactors.checking.raft_invariants import Violation
 from kactors.checking.raft_specification import Specification
+from kactors.evidence.notice import Notice
+from kactors.evidence.verdict import Coverage, Evidence
 from kactors.faults.injector import Counts
+from kactors.testing.evidence import coverage_of_faults, history_decided
 from kactors.testing.raft.adapters.load import implementation_of
 from kactors.testing.raft.adapters.ours import OURS
 from kactors.testing.raft.adapters.protocol import Testable
 from kactors.testing.raft.checks.progress_phase import run_progress_phase
 from kactors.testing.raft.checks.recovery_phase import run_recovery_phase
 from kactors.testing.raft.checks.specification import compared
+from kactors.testing.raft.known import acceptance_of, summary_of
 from kactors.testing.raft.schedules.schedule import Calm, Schedule, Tally
 from kactors.testing.raft.simulation.injector import Injector
 from kactors.testing.raft.simulation.recorder import Recorder
 from kactors.testing.raft.simulation.world import Broken, Ignored, World
 
+if TYPE_CHECKING:
+    from kactors.testing.raft.subject import Hunt
+
 _MS = 1_000_000
 #: Election timeouts for which a fault waits for its moment.
 _WAIT_TIMEOUTS = 3
-#: The prefix of the probes by which a campaign counts the runs with each known failure.
-KNOWN = "known failure: "
-#: The same for the runs that have ended early, by their reason.
-ENDED_EARLY = "ended early: "
 _NOT_COMPARED = "no step was compared with the specification: pass trace events to Seat.observe"
 
 
@@ -48,6 +51,8 @@ class RaftOutcome:
         ignored: 1 for each text of `Schedule.known` that has matched a failure.
         unfinished: the reason why the run has ended early; it has then not passed, even without a
             violation. Empty if it has come to its end.
+        undecided: the parts of the clients' history that were too hard to check.
+        accepted_findings: those after which the run has gone on.
     """
 
     schedule: Schedule
@@ -61,9 +66,17 @@ class RaftOutcome:
     terms: int
     history: tuple[Operation, ...] = ()
     probes: dict[str, int] = attrs.field(factory=dict)
-    limits: tuple[str, ...] = ()
+    limits: tuple[Notice, ...] = ()
     ignored: dict[str, int] = attrs.field(factory=dict)
     unfinished: str = ""
+    undecided: int = 0
+    accepted_findings: tuple[Notice, ...] = ()
+
+    @property
+    def coverage(self) -> Coverage:
+        """What the run has tested."""
+        coverage = coverage_of_faults(self.faults).requiring(*run_evidence(self))
+        return attrs.evolve(coverage, limits=self.limits, ended_early=self.violation is not None)
 
     @property
     def virtual_s(self) -> float:
@@ -77,6 +90,14 @@ class RaftOutcome:
             kind.value: Counts(counts.armed, counts.fired, counts.felt)
             for kind, counts in self.tally.counts.items()
         }
+
+
+def run_evidence(runs: "RaftOutcome | World | Hunt") -> tuple[Evidence, ...]:
+    """Return the evidence that each run needs for a pass."""
+    # The runs that are stuck take longest, so those that have reached a limit may be the failures.
+    lack = f"a run was ended early: {runs.unfinished}"
+    completion = Evidence("run-completed", lack, not runs.unfinished, in_every_run=True)
+    return completion, history_decided(runs.undecided)
 
 
 def run(
@@ -111,7 +132,7 @@ def run(
         observe=observe,
         liveness=liveness,
     ) as world:
-        world.known = schedule.known
+        world.acceptance = acceptance_of(schedule.accepted, schedule.known)
         try:
             with suppress(Ignored):
                 _run_chaos_phase(world, schedule)
@@ -123,11 +144,9 @@ def run(
             violation = broken.violation
             world.note(violation.member, "violation", str(violation))
     if schedule.specification and not specification.steps:
-        world.limits[_NOT_COMPARED] = None
+        world.warn(Notice("specification-not-compared", _NOT_COMPARED))
     world.count_effects()
     clients = world.clients
-    probes = [KNOWN + text for text in world.ignored]
-    probes += [ENDED_EARLY + world.unfinished] * bool(world.unfinished)
     return RaftOutcome(
         schedule=schedule,
         violation=violation,
@@ -139,10 +158,12 @@ def run(
         served=clients.served,
         terms=max(world.observer.leaders, default=0),
         history=tuple(clients.history()) if with_history else (),
-        probes=world.coverage.states | dict.fromkeys(probes, 1),
+        probes=world.coverage.states,
         limits=tuple(world.limits),
         ignored=world.ignored,
         unfinished=world.unfinished,
+        undecided=world.undecided,
+        accepted_findings=tuple(map(summary_of, world.accepted.values())),
     )
 
 

@@ -1,6 +1,6 @@
 """A Raft implementation by its name: its checks before a hunt, and the files of its failures."""
 
-from collections.abc import Callable, Generator, Sequence
+from collections.abc import Callable, Generator
 from contextlib import closing, suppress
 from pathlib import Path
 from shlex import join
@@ -9,18 +9,19 @@ from typing import Any, Final, Self
 import attrs
 import cattrs
 
+from kactors.evidence.notice import Notice
 from kactors.safe_output import replace_file
 from kactors.search.cpu_limit import EndlessLoop, endless_loops_end
-from kactors.search.replay_file import Explanation, SavedFailure, SubjectSource
+from kactors.search.overruns import in_time
+from kactors.search.replay_file import Explanation, SavedFailure, SubjectSource, relative_to_here
 from kactors.search.runner import Runner
 from kactors.search.subject_hunt import FailedSchedule
-from kactors.search.user_code import import_from
+from kactors.search.user_code import Reference, import_from
 from kactors.testing.raft.adapters.class_adapter import ClassRaft
 from kactors.testing.raft.adapters.load import load_implementation
 from kactors.testing.raft.checks.adapter_check import (
     NOT_REPEATABLE,
     BrokenImplementation,
-    calibration_doubt,
     check_adapter,
     checks_of,
     purpose_of,
@@ -62,23 +63,29 @@ class RaftSource(SubjectSource):
     def modules(self) -> tuple[str, ...]:
         """Return the modules that the workers need."""
         # A module that starts members is imported only by these, within the simulation.
-        return ("kactors.testing.raft", *filter(None, [self.implementation.rpartition(":")[0]]))
+        reference = Reference.parse(self.implementation)
+        if reference.name and not reference.is_file:
+            return "kactors.testing.raft", reference.place
+        return ("kactors.testing.raft",)
 
     def fields_of(self, schedule: Schedule) -> dict[str, Any]:
         """Return the name of the implementation, the schedule, and the sizes for shrinking."""
         plain = cattrs.unstructure(schedule)
-        if not schedule.known:
-            del plain["known"]  # so that earlier releases open the file
+        for name in ("known", "accepted"):
+            if not plain[name]:
+                del plain[name]  # so that earlier releases open the file
         if schedule.timing == "ideal":
             del plain["timing"]
         sizes = {"members": self.scope.members} if self.scope.members else {}
-        return {"implementation": self.implementation, **sizes, "schedule": plain}
+        name = Reference.parse(self.implementation).moved(relative_to_here)
+        return {"implementation": name, **sizes, "schedule": plain}
 
     @classmethod
     def from_saved(cls, saved: SavedFailure, scratch: Path) -> tuple[Self, Schedule]:
         """Load the implementation, and return it with the schedule."""
         del scratch
         implementation = saved.other_subject or saved.fields["implementation"]
+        implementation = Reference.parse(implementation).moved(saved.locate)
         import_from(saved.directory)
         load_implementation(implementation)
         converter = cattrs.Converter(detailed_validation=False, forbid_extra_keys=True)
@@ -101,35 +108,40 @@ class RaftSource(SubjectSource):
         subject = RaftSubject(self.implementation, self.scope)
         tested = subject.implementation
 
-        def in_time(checks: list[Schedule]) -> Generator[Schedule]:
+        def until_late(checks: list[Schedule]) -> Generator[Schedule]:
             with runner.display.progress("making the first checks", len(checks)) as advance:
                 for done, check in enumerate(checks):
                     if runner.is_late():
                         text = (
                             f"the time limit ended the first checks after {done} of {len(checks)}"
                         )
-                        runner.skipped.append(text)
+                        runner.skipped.append(Notice("cut-off", text))
                         return
                     advance(0, purpose_of(check))
                     yield check
                     advance(1, None)
 
+        failed: list[RaftOutcome] = []
+
+        def note(outcome: RaftOutcome) -> None:
+            if outcome.violation is not None:
+                failed.append(outcome)
+            on_outcome(outcome)
+
         try:
             with runner.enforced(), endless_loops_end(subject.limit_s):
                 count = len(checks_of(tested, self.scope.members))
                 checks = [subject.draw(0, -1 - index) for index in range(count)]
-                with closing(in_time(list(dict.fromkeys(checks)))) as timely:
-                    outcome = check_adapter(tested, timely, on_outcome)
+                with closing(until_late(list(dict.fromkeys(checks)))) as timely:
+                    check_adapter(tested, timely, note)
         except EndlessLoop as endless:
             raise BrokenImplementation(f"{tested.name} cannot be tested: {endless}") from None
-        return None if outcome is None else (-1 - checks.index(outcome.schedule), outcome)
-
-    def doubt(self, checks: Sequence[RaftOutcome]) -> str:
-        """Return why a hunt cannot pass after its calibration and these checks; empty if it can."""
-        for check in checks:
-            if check.unfinished:
-                return f"one of the first checks was ended early: {check.unfinished}"
-        return calibration_doubt(load_implementation(self.implementation), self.scope.known)
+        except KeyboardInterrupt:
+            if not failed:
+                raise
+            with in_time(runner, "the repetition of a failed check"):
+                raise  # so that the runner takes note of it, while the violation stands
+        return (-1 - checks.index(failed[0].schedule), failed[0]) if failed else None
 
     def _with_size(self, text: str, schedule: Schedule) -> str:
         """Return the text of a failure, with a caution if the cluster may have a wrong size."""
@@ -185,6 +197,7 @@ class RaftSource(SubjectSource):
             words += ["--fault", ",".join(kind.label for kind in scope.faults)]
         words += ["--only", "safety"] * scope.safety_only + ["--aimed"] * scope.aims(number)
         words += ["--check"] * (number < 0) + [f"--known={text}" for text in scope.known]
+        words += [f"--accept={value}" for value in scope.accepted]
         return join(words + ["--spec"] * scope.specification)
 
     def can_affect(self, kind: Kind) -> bool:

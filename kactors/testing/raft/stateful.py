@@ -21,13 +21,14 @@ from kactors.testing.raft.adapters.load import implementation_of
 from kactors.testing.raft.adapters.ours import OURS
 from kactors.testing.raft.adapters.protocol import Capability, Testable
 from kactors.testing.raft.checks.adapter_check import untested_sizes
-from kactors.testing.raft.run import recover
+from kactors.testing.raft.known import acceptance_of
+from kactors.testing.raft.run import recover, run_evidence
 from kactors.testing.raft.schedules.knobs import Knobs
 from kactors.testing.raft.schedules.schedule import Calm, Kind, RaftFault, Schedule, Target, fitted
 from kactors.testing.raft.simulation.injector import Injector
 from kactors.testing.raft.simulation.world import Broken, Ignored, World
 from kactors.testing.raft.subject import Scope
-from kactors.testing.raft.survive import NoViolation, explain, require_finished, warn_of
+from kactors.testing.raft.survive import NoViolation, explain, require, warn_of
 
 _MS = 1_000_000
 _TIMEOUT_MS = 1000
@@ -88,7 +89,7 @@ class RaftMachine(RuleBasedStateMachine):
         self.schedule = attrs.evolve(self._scope.prepare(drawn, self._tested), wind_down_ms=0)
         opened = World.open(self._tested, self.schedule.knobs, seed, self.schedule.timing)
         self.world = self._opened.enter_context(opened)
-        self.world.known = self.schedule.known
+        self.world.acceptance = acceptance_of(self.schedule.accepted, self.schedule.known)
         self.injector = Injector(self.world)
         self._step(self.world.begin)
         self._step(self.world.run_for, self.schedule.warm_up_ms * _MS)
@@ -214,4 +215,5 @@ class RaftMachine(RuleBasedStateMachine):
             self.broken = self.world.observer.broken is not None
             self._step(self.world.clients.check_history)
         warn_of((*untested_sizes(self._tested, self._scope.members), *self.world.limits))
-        require_finished(self.world.unfinished * (not self.broken))
+        if not self.broken:
+            require(run_evidence(self.world))

@@ -9,9 +9,11 @@ from typing import Any, Final, Self
 import attrs
 
 from kactors import search
-from kactors.evidence.acceptance import unmatched
+from kactors.evidence.notice import Notice
+from kactors.faults.injector import Counts
 from kactors.search import Hunt as AnyHunt
 from kactors.search import Subject, explore
+from kactors.search.campaign import fault_evidence
 from kactors.search.signatures import refined
 from kactors.search.subject import with_ideal_timing
 from kactors.testing.raft.adapters.load import implementation_of, load_implementation
@@ -19,14 +21,15 @@ from kactors.testing.raft.adapters.ours import OURS
 from kactors.testing.raft.adapters.protocol import Implementation, Testable
 from kactors.testing.raft.adapters.traits import traits_of
 from kactors.testing.raft.checks.adapter_check import (
-    calibration_doubt,
     checks_of,
+    hunt_evidence,
     untested_sizes,
     working_sizes,
 )
 from kactors.testing.raft.checks.specification import with_specification
-from kactors.testing.raft.errors import Inconclusive, InvalidSchedule
-from kactors.testing.raft.run import RaftOutcome, run
+from kactors.testing.raft.errors import InvalidSchedule
+from kactors.testing.raft.known import acceptance_of
+from kactors.testing.raft.run import RaftOutcome, run, run_evidence
 from kactors.testing.raft.schedules.aimed_storm import aimed_storm
 from kactors.testing.raft.schedules.dice import Dice
 from kactors.testing.raft.schedules.fault_choice import kinds_named, with_only_kinds
@@ -42,7 +45,7 @@ from kactors.testing.raft.schedules.schedule import (
     known_texts,
 )
 from kactors.testing.raft.schedules.storm import storm
-from kactors.testing.raft.survive import require_finished, warn_of
+from kactors.testing.raft.survive import require, warn_of
 
 _MILD: Final = Knobs()
 
@@ -60,6 +63,7 @@ class Scope:
             so that the numbers in users' tests and replay commands keep their schedules.
         faults: the only kinds of faults; empty for all. See `schedules.fault_choice`.
         known: texts of failures to ignore; see `Schedule.known`.
+        accepted: the ids of accepted findings and warnings, as for ``--accept``.
     """
 
     members: tuple[int, ...] = ()
@@ -68,6 +72,7 @@ class Scope:
     aimed: bool = False
     faults: tuple[Kind, ...] = ()
     known: tuple[str, ...] = attrs.field(default=(), converter=known_texts)
+    accepted: tuple[str, ...] = attrs.field(default=(), converter=known_texts)
 
     def aims(self, number: int) -> bool:
         """Return whether schedule ``number`` is an aimed storm."""
@@ -85,6 +90,8 @@ class Scope:
             schedule = with_specification(schedule)
         if self.known:
             schedule = attrs.evolve(schedule, known=self.known)
+        if self.accepted:
+            schedule = attrs.evolve(schedule, accepted=self.accepted)
         return attrs.evolve(schedule, calm=Calm.NONE) if self.safety_only else schedule
 
     def prepare(self, drawn: Schedule, implementation: Implementation) -> Schedule:
@@ -99,7 +106,7 @@ EVERYTHING: Final = Scope()
 AIMED: Final = Scope(aimed=True)
 
 
-def _unique(sentences: Iterable[str]) -> tuple[str, ...]:
+def _unique(sentences: Iterable[Notice]) -> tuple[Notice, ...]:
     return tuple(dict.fromkeys(sentences))
 
 
@@ -113,6 +120,7 @@ class Hunt(AnyHunt[RaftOutcome]):
         ignored: the number of runs with each known failure.
         limits: sentences about what the runs could not check.
         unfinished: the first reason why a run has ended early; empty if none has.
+        undecided, accepted_findings: those of all outcomes.
     """
 
     virtual_ns: int = 0
@@ -121,8 +129,10 @@ class Hunt(AnyHunt[RaftOutcome]):
     served: int = 0
     tally: Tally = attrs.field(factory=Tally)
     ignored: dict[str, int] = attrs.field(factory=dict)
-    limits: tuple[str, ...] = attrs.field(default=(), converter=_unique)
+    limits: tuple[Notice, ...] = attrs.field(default=(), converter=_unique)
     unfinished: str = ""
+    undecided: int = 0
+    accepted_findings: tuple[Notice, ...] = attrs.field(default=(), converter=_unique)
 
     def _add_counters(self, other: Any) -> None:
         first = self.unfinished or other.unfinished
@@ -181,6 +191,11 @@ class RaftSubject(Subject[Schedule, RaftOutcome]):
         """Return the violated property, or the exception that has stopped a member."""
         violation = outcome.violation
         return None if violation is None else refined(violation.invariant, violation.place)
+
+    def finding(self, outcome: RaftOutcome) -> Notice:
+        """Return the violation of a failed run."""
+        assert outcome.violation is not None, "the run has failed"
+        return outcome.violation.finding
 
     def size(self, schedule: Schedule) -> tuple[int, ...]:
         """Return the numbers of faults, of members and of unusual settings, and the seconds."""
@@ -254,23 +269,24 @@ def hunt(
         known: texts of failures to ignore; see `Schedule.known`.
 
     Raises:
-        Inconclusive: no run has failed, but one has ended at a limit, the calibration failed, or no
-            write was ever committed.
+        Inconclusive: no run has failed, but evidence is missing, such as a committed write.
     """
     scope = attrs.evolve(scope, known=(*scope.known, *known_texts(known)))
     subject = RaftSubject(implementation, scope)
     result = explore(subject, seed, numbers, Hunt())
-    result.limits += (
-        *untested_sizes(subject.implementation, scope.members),
-        *unmatched("--known", {text: result.ignored.get(text) for text in scope.known}, "failure"),
+    acceptance = acceptance_of(scope.accepted, scope.known)
+    faults = {kind.value: Counts(*attrs.astuple(n)) for kind, n in result.tally.counts.items()}
+    evidence = (
+        *run_evidence(result),
+        *hunt_evidence(subject.implementation, acceptance, result.acknowledged),
+        *fault_evidence(faults),
     )
-    warn_of(result.limits)
+    lacks = [needed.warning for needed in evidence if not needed.observed]
+    result.limits += tuple(untested_sizes(subject.implementation, scope.members))
+    result.limits += tuple(acceptance.unused(result.accepted_findings, (*result.limits, *lacks)))
+    warn_of(result.limits, scope.accepted)
     if result.found is None:
-        require_finished(result.unfinished)
-        # A cluster that does nothing is safe, and its liveness may have been left out.
-        idle = "" if result.acknowledged else "no write was ever committed"
-        if doubt := calibration_doubt(subject.implementation, scope.known) or idle:
-            raise Inconclusive(f"the test is inconclusive, because {doubt}")
+        require(evidence, scope.accepted)
     return result
 
 

@@ -6,11 +6,13 @@ import warnings
 import zlib
 from collections.abc import Iterable
 from pathlib import Path
-from shlex import quote
 
 import attrs
 
 from kactors.checking.raft_invariants import Violation
+from kactors.evidence.acceptance import Acceptance
+from kactors.evidence.notice import Notice
+from kactors.evidence.verdict import Coverage, Evidence, judge
 from kactors.safe_output import replace_file
 from kactors.search.signatures import refined
 from kactors.testing.raft.adapters.class_adapter import ClassRaft
@@ -22,10 +24,10 @@ from kactors.testing.raft.errors import HarnessError, Inconclusive, NotChecked
 from kactors.testing.raft.report.diagnosis import hint, repetitions
 from kactors.testing.raft.report.diagram import draw
 from kactors.testing.raft.report.transcript import transcript
-from kactors.testing.raft.run import RaftOutcome, run
+from kactors.testing.raft.run import RaftOutcome, run, run_evidence
 from kactors.testing.raft.schedules.schedule import Schedule, known_texts
 from kactors.testing.raft.simulation.recorder import Recorder
-from kactors.testing.raft.simulation.world import STOPPED, STORM, is_stuck
+from kactors.testing.raft.simulation.world import Conduct
 
 
 class PropertyBroken(AssertionError):
@@ -69,27 +71,30 @@ def survives(
 
     Raises:
         PropertyBroken: a property does not hold.
-        Inconclusive: the run has ended at a limit.
+        Inconclusive: the run has ended at a limit, or its history was too hard to check.
     """
     schedule = attrs.evolve(schedule, known=(*schedule.known, *known_texts(known)))
     outcome = run(schedule, implementation)
     if outcome.violation is not None:
         raise explain(schedule, implementation, pages=pages)
-    warn_of(outcome.limits)
-    require_finished(outcome.unfinished)
+    warn_of(outcome.limits, schedule.accepted)
+    require(run_evidence(outcome), schedule.accepted)
     return outcome
 
 
-def require_finished(unfinished: str) -> None:
-    """Raise `Inconclusive` if there is a reason why a run has ended early."""
-    if unfinished:
-        raise Inconclusive(f"the test is inconclusive, because a run was ended early: {unfinished}")
+def require(evidence: Iterable[Evidence], accepted: Iterable[str] = ()) -> None:
+    """Raise `Inconclusive` if evidence is missing, unless the id of that warning is accepted."""
+    judgement = judge(Coverage().requiring(*evidence), acceptance=Acceptance.of(accepted))
+    if judgement.verdict != "held":
+        raise Inconclusive(f"the test is inconclusive, because {judgement.reason}")
 
 
-def warn_of(limits: Iterable[str]) -> None:
-    """Warn the caller of the calling function of what was not checked."""
-    for sentence in limits:
-        warnings.warn(sentence, NotChecked, stacklevel=3)
+def warn_of(limits: Iterable[Notice], accepted: Iterable[str] = ()) -> None:
+    """Warn the caller of the calling function of what was not checked, unless it is accepted."""
+    acceptance = Acceptance.of(accepted)
+    for limit in limits:
+        if not acceptance.accepts(limit, "warning"):
+            warnings.warn(NotChecked(limit), stacklevel=3)
 
 
 def explain(
@@ -142,7 +147,9 @@ def explain(
         drawn = f"The run cannot be drawn in {page.parent}: {problem.strerror}"
         page = None
     paragraphs = "".join(f"{paragraph}\n\n" for paragraph in details + limits * with_limits)
-    name = signature.removeprefix(STOPPED)
+    name = signature
+    if violation.is_exception:
+        name = refined(violation.cause["exception"], violation.place)
     text = (
         f"{opening}{violation.text}\n"
         f"{headline(implementation.name, violation)} "
@@ -151,7 +158,8 @@ def explain(
         f"The schedule, as Python for a test:\n{schedule}\n"
         f"To run it: {_code_to_reproduce(implementation)}, with names from kactors.testing.raft\n\n"
         f"The last events:\n{transcript(recorder, implementation)}\n\n"
-        f"To look for other failures, pass --known {quote(name)}, or known=[{name!r}] in Python.\n"
+        f"To look for other failures, pass --accept {violation.finding.id}, "
+        f"or known=[{name!r}] in Python.\n"
         f"{drawn}"
     )
     return PropertyBroken(text, schedule, violation, page)
@@ -166,8 +174,8 @@ def _details(
     has_cause: bool,
 ) -> list[str]:
     """Return the paragraphs that help to understand a violation."""
-    stuck = is_stuck(violation)
-    is_idle = stuck and violation.invariant != STORM
+    stuck = violation.is_stuck
+    is_idle = stuck and violation.invariant != Conduct.MESSAGES_END
     likely = hint(recorder, outcome.schedule, implementation, is_stuck=is_idle)
     paragraphs = (
         recorder.traceback,
@@ -193,7 +201,7 @@ def _code_to_reproduce(implementation: Implementation) -> str:
 def headline(name: str, violation: Violation) -> str:
     """Return a sentence with the violated property."""
     invariant = violation.invariant
-    if invariant.startswith(STOPPED):
+    if violation.is_exception:
         return f"No member of {name} may stop by itself."
     kind, colon, detail = invariant.partition(": ")
     return f"{name} violates {kind}: {detail}." if colon else f"{name} violates this rule: {kind}."

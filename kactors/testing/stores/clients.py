@@ -14,15 +14,21 @@ import attrs
 
 from kactors.actors import World
 from kactors.checking import Cas, Get, Operation, Put
+from kactors.evidence.acceptance import Acceptance
+from kactors.evidence.notice import Notice, without_details
 from kactors.faults import For, Stop
 from kactors.faults.injector import Injector
 from kactors.runtime import Random, stream
+from kactors.runtime.statements import exception_fields
 from kactors.search.user_code import located
+from kactors.testing.stores.failover import Acknowledgement
 from kactors.testing.stores.schedule import Schedule, Step
 from kactors.testing.stores.store import BrokenPromise, Refused, Store
 
 Action = Get | Put | Cas
 
+#: The client that checks the recovery.
+FINAL_CLIENT: Final = "reader-0"
 _KEYS: Final = ("x", "y")
 #: Bounds of the pause between two requests of a client, in seconds.
 PAUSE_S: Final = (0.02, 0.4)
@@ -77,7 +83,9 @@ class Clients:
         history: the reads and writes.
         acknowledger: the member that has most recently acknowledged a write.
         mistake: describes a mistake in the user's client.
-        broken: describes a promise that the user's client has found broken.
+        acknowledgements: the acknowledged writes, in the order of their answers.
+        broken: the symptom and the finding of each promise that the user's client has found
+            broken, by its id.
         last_errors: why the final client is still waiting.
         stopping: set to end the random requests.
         awaited: the kind and description of what the final client still waits for, if anything.
@@ -89,7 +97,9 @@ class Clients:
         self._sequence = count(1)
         self.history: list[Operation] = []
         self.mistake = ""
-        self.broken = ""
+        self.acknowledgements: list[Acknowledgement] = []
+        self.broken: dict[str, tuple[str, Notice]] = {}
+        self._has_failed = False
         self.last_errors = self._last_error = ""
         self.stopping = False
         self.awaited: tuple[str, str] | None = ("recovery", "no member has answered reads")
@@ -109,7 +119,7 @@ class Clients:
     @property
     def ended(self) -> bool:
         """True if the run is decided before its end."""
-        return bool(self.mistake or self.broken)
+        return bool(self.mistake) or self._has_failed
 
     def leader(self) -> str:
         """Return the member that has most recently begun to lead, or else acknowledged a write."""
@@ -125,7 +135,7 @@ class Clients:
 
     def start_final_client(self, damaged: tuple[str, ...]) -> None:
         """Start the client that checks the recovery; ``damaged`` members need not catch up."""
-        self._start_program("reader-0", partial(self._check_recovery, damaged=damaged))
+        self._start_program(FINAL_CLIENT, partial(self._check_recovery, damaged=damaged))
 
     def _start_program(self, name: str, main: Callable[[str], None]) -> None:
         self._world.add_host(name).run_program(partial(main, name), name="client", may_exit=True)
@@ -215,6 +225,8 @@ class Clients:
                 raise
             if not isinstance(action, Get):
                 self.acknowledger = member
+                times = self.history[index].call_ns, self._now_ns()
+                self.acknowledgements.append(Acknowledgement(*times, member, self.leader()))
             self.succeeded["cas"] += isinstance(action, Cas)
         return self.history[index]
 
@@ -226,7 +238,10 @@ class Clients:
         except Refused as refusal:
             self._last_error = str(refusal) or "refused"
         except BrokenPromise as problem:
-            self.broken = self.broken or f"{name}: {problem}"
+            finding = Notice("promise-broken", f"{name}: {problem}", **exception_fields(problem))
+            self.broken.setdefault(finding.id, (without_details(str(problem)), finding))
+            self._has_failed |= not Acceptance.of(self._schedule.accepted).accepts(finding)
+            self._last_error = str(problem)
         except _MISTAKES as problem:
             self.mistake = f"client: {type(problem).__name__}: {located(problem)}"
         except Exception as problem:  # noqa: BLE001 - a client may raise what it likes

@@ -1,14 +1,13 @@
 """The result of ``kactors store``: its verdict, its JSON and its text."""
 
+from collections.abc import Collection
 from typing import Any, Final
 
-import attrs
-
-from kactors.evidence.verdict import Judgement
+from kactors.evidence.verdict import Evidence, Judgement
 from kactors.plain_text import counted
 from kactors.search.campaign import Campaign
-from kactors.search.runner import Runner
-from kactors.search.subject_hunt import untested_faults, verdict_text
+from kactors.search.subject_hunt import verdict_text
+from kactors.testing.stores.failover import failover_evidence
 from kactors.testing.stores.run import ANSWERS_MIN, StoreOutcome
 
 #: Lines of each member's output that a failure shows without --logs.
@@ -31,11 +30,15 @@ def as_json(
         is_hunt: whether the schedules were random ones, in which enough requests must be answered.
     """
     answered = campaign.sums.get("answered", 0)
-    saved = next(iter(campaign.failures.values()), None)
+    saved = next(iter(campaign.new_failures), None)
+    violation = promise = None
+    if failure is not None:
+        violation = failure.new_findings[0]
+        promise = failure.kinds[violation.id]
     return {
         "schedules": campaign.runs,
-        "violation": None if failure is None else failure.violation,
-        "promise": None if failure is None else failure.kind,
+        "violation": violation,
+        "promise": promise,
         "faults": [] if failure is None else [repr(fault) for fault in failure.schedule.plan],
         "operations": [] if failure is None else [str(step) for step in failure.schedule.steps],
         "clients": None if failure is None else failure.schedule.clients,
@@ -43,25 +46,30 @@ def as_json(
         "file": str(saved.file) if saved and saved.file else None,
         "failures": [failure.as_json() for failure in campaign.failures.values()],
         "answered": answered,
-        "enough_answers": not is_hunt or answered >= ANSWERS_MIN * campaign.runs,
+        "enough_answers": not is_hunt or _has_enough_answers(campaign),
         "unknown": campaign.sums.get("unknown", 0),
         "complete": campaign.complete,
         "wall_s": round(wall_s, 3),
     }
 
 
-def judge_store(runner: Runner, campaign: Campaign, *, enough_answers: bool) -> Judgement:
-    """Return the verdict; a hunt in which few requests were answered is inconclusive."""
-    if not enough_answers:
-        for name, coverage in campaign.coverage.items():
-            campaign.coverage[name] = attrs.evolve(coverage, idle=_TOO_FEW_ANSWERS)
-    return runner.judge(campaign, untested_faults(campaign))
+def _has_enough_answers(campaign: Campaign) -> bool:
+    return campaign.sums.get("answered", 0) >= ANSWERS_MIN * campaign.runs
+
+
+def hunt_evidence(members: Collection[str], campaign: Campaign) -> list[Evidence]:
+    """Return the evidence that a hunt needs, besides that of a single run."""
+    answers = Evidence("enough-answers", _TOO_FEW_ANSWERS, _has_enough_answers(campaign))
+    if campaign.new_failures:  # so the hunt may have ended before it came to a failover
+        return [answers]
+    return [answers, *failover_evidence(members, campaign.probes)]
 
 
 def as_text(body: dict[str, Any], failure: StoreOutcome | None, judgement: Judgement) -> str:
     """Return the text for the JSON object of a hunt."""
     schedules = counted(body["schedules"], "schedule")
-    result = body["violation"] or f"No promise was broken in {schedules}."
+    promise = "other promise" if judgement.accepted_findings else "promise"
+    result = body["violation"] or f"No {promise} was broken in {schedules}."
     lines = [verdict_text(judgement, result)]
     if failure is not None:
         lines += failure_lines(failure)
@@ -74,7 +82,7 @@ def as_text(body: dict[str, Any], failure: StoreOutcome | None, judgement: Judge
 def failure_lines(outcome: StoreOutcome) -> list[str]:
     """Return the faults and the operations of a failing run."""
     schedule = outcome.schedule
-    lines = [f"Also: {text}" for text in outcome.further.values()]
+    lines = [f"Also: {finding.with_id}" for finding in outcome.new_findings[1:]]
     lines += ["", f"Faults, with {counted(schedule.clients, 'client')}:"]
     lines += [f"  {fault!r}" for fault in schedule.plan] or ["  none"]
     if schedule.steps:

@@ -1,25 +1,28 @@
 """Runs a store under faults, as a subject of the engine."""
 
 import io
-from collections.abc import Hashable, Iterator, Mapping
+from collections.abc import Hashable, Iterator, Mapping, Sequence
 from contextlib import redirect_stderr
 from typing import Any, Final
 
 import attrs
 
 from kactors.actors import World
-from kactors.checking import Get, Operation, Put, Verdict
-from kactors.checking.linearizability import UNDECIDED
+from kactors.checking import Get, Operation, Put
+from kactors.checking.linearizability import Check
 from kactors.errors import KactorsError
-from kactors.evidence.notice import without_details
-from kactors.evidence.verdict import Coverage
+from kactors.evidence.acceptance import Acceptance
+from kactors.evidence.notice import Notice, without_details
+from kactors.evidence.verdict import Coverage, Evidence
 from kactors.faults import FaultPlan
 from kactors.faults.injector import Counts
 from kactors.faults.vocabulary import add_roles, damaged_hosts
 from kactors.search import Subject, items_of, milder
 from kactors.search.signatures import LAST_WORDS, refined
 from kactors.search.subject import with_ideal_timing
-from kactors.testing.stores.clients import PAUSE_S, Clients
+from kactors.testing.evidence import add_by_signature, coverage_of_faults, history_decided
+from kactors.testing.stores.clients import FINAL_CLIENT, PAUSE_S, Clients
+from kactors.testing.stores.failover import failover_probes
 from kactors.testing.stores.history import check_history
 from kactors.testing.stores.schedule import (
     CLIENTS,
@@ -56,36 +59,55 @@ class StoreOutcome:
         limits: the limits of the simulation and of the checker that the run has met.
         untested: the store's operations, and its ``cas``, that have not succeeded in this run.
         symptom: what tells the violation from others of its kind.
-        further: the texts of the other violations, by their signatures.
+        further: the other violations, by their signatures.
+        kinds: the kind of each violation, by its id.
+        undecided: the parts of the history that were too hard to check.
+        probes: what the run shows about failovers.
     """
 
     schedule: Schedule
-    violation: str | None
+    violation: Notice | None
     kind: str
     answered: int
     unknown: int
     history: tuple[Operation, ...] = attrs.field(repr=False, eq=False)
     logs: Mapping[str, str] = attrs.field(repr=False, eq=False)
     faults: dict[str, Counts] = attrs.field(factory=dict, repr=False, eq=False)
-    limits: tuple[str, ...] = ()
+    limits: tuple[Notice, ...] = ()
     untested: tuple[str, ...] = ()
     symptom: str = ""
-    further: Mapping[str, str] = attrs.field(factory=dict, repr=False, eq=False)
+    further: Mapping[str, Notice] = attrs.field(factory=dict, repr=False, eq=False)
+    kinds: Mapping[str, str] = attrs.field(factory=dict, repr=False, eq=False)
+    undecided: int = 0
+    probes: dict[str, int] = attrs.field(factory=dict, repr=False, eq=False)
+
+    @property
+    def findings(self) -> list[Notice]:
+        """All violations, the gravest first."""
+        return [] if self.violation is None else [self.violation, *self.further.values()]
+
+    @property
+    def new_findings(self) -> list[Notice]:
+        """The violations that are not accepted."""
+        acceptance = Acceptance.of(self.schedule.accepted)
+        return [finding for finding in self.findings if not acceptance.accepts(finding)]
 
     @property
     def coverage(self) -> Coverage:
         """What the run has tested."""
-        return Coverage(
-            faults_listed=sum(counts.armed for counts in self.faults.values()),
-            faults_started=sum(counts.fired for counts in self.faults.values()),
-            random_faults=True,
-            untested={
-                name: f"the operation {name} never succeeded, so it was not tested"
-                for name in (self.untested if self.violation is None else ())
-            },
-            limits=self.limits,
-            ended_early=self.violation is not None,
+        has_failed, untested = bool(self.new_findings), {}
+        for name in () if has_failed else self.untested:
+            text = f"the operation {name} never succeeded, so it was not tested"
+            untested[name] = Notice("operation-not-tested", text, operation=name)
+        has_written = any(
+            isinstance(operation.action, Put) and operation.return_ns is not None
+            for operation in self.history
         )
+        coverage = coverage_of_faults(self.faults).requiring(
+            Evidence("operation-acknowledged", "no write was acknowledged", has_written),
+            history_decided(self.undecided),
+        )
+        return attrs.evolve(coverage, untested=untested, limits=self.limits, ended_early=has_failed)
 
 
 class StoreSubject(Subject[Schedule, StoreOutcome]):
@@ -105,13 +127,14 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
         ),
     )
 
-    def __init__(self, store: Store, name: str = "store") -> None:
+    def __init__(self, store: Store, name: str = "store", accepted: Sequence[str] = ()) -> None:
         self.store = store
         self.name = name
+        self.accepted = tuple(accepted)
 
     def draw(self, seed: int, number: int) -> Schedule:
         """Return a schedule with a few random faults and operations."""
-        return draw_schedule(self.store, seed, number)
+        return attrs.evolve(draw_schedule(self.store, seed, number), accepted=self.accepted)
 
     def run(self, schedule: Schedule) -> StoreOutcome:
         """Run the store and its clients.
@@ -139,6 +162,8 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
             clients.start(injector)
             world.run_until(lambda: clients.ended, timeout=schedule.seconds)
             injector.heal()
+            last_call_ns = clients.history[-1].call_ns if clients.history else 0
+            probes = [*failover_probes(injector.spans(), clients.acknowledgements, last_call_ns)]
             damaged = damaged_hosts(span.fault for span in injector.spans())
             self._recover(world, clients, damaged)
             if clients.mistake:
@@ -154,17 +179,23 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
             limits += tuple(text for program in programs.values() for text in program.limits())
             assertions = world.simulation.unhandled.assertions()
         history = tuple(clients.history)
-        violations, own_limits = self._judge(clients, exits)
-        violations += [("assertion", error.kind, str(error)) for error in assertions]
+        result = self._check(history)
+        violations = list(self._violations(clients, result, exits))
+        violations += [("assertion", error.kind, error.notice) for error in assertions]
         kind, symptom, violation = violations[0] if violations else ("", "", None)
-        further = {refined(other, detail): text for other, detail, text in violations}
+        further: dict[str, Notice] = {}
+        for other, detail, finding in violations:
+            add_by_signature(further, refined(other, detail), finding)
         further.pop(refined(kind, symptom), None)
+        limits += tuple(self._limits(has_exits=bool(exits)))
         operations = store.operations + ("cas",) * ("cas" in clients.methods)
         return StoreOutcome(
             schedule, violation, kind, symptom=symptom, further=further,
             answered=sum(operation.return_ns is not None for operation in history),
             unknown=sum(operation.unknown for operation in history),
-            history=history, logs=logs, faults=faults, limits=(*limits, *own_limits),
+            history=history, logs=logs, faults=faults, limits=limits,
+            kinds={finding.id: other for other, _, finding in violations},
+            undecided=result.undecided, probes=dict.fromkeys(probes, 1),
             untested=tuple(name for name in operations if not clients.succeeded[name]),
         )  # fmt: skip
 
@@ -199,74 +230,85 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
                 yield (f"{member} {number + 1}" if number else member), program
             world.hosts[member].programs.clear()  # the fault `reboot` has to kill a member
 
-    def _judge(
-        self, clients: Clients, exits: list[str]
-    ) -> tuple[list[tuple[str, str, str]], tuple[str, ...]]:
-        """Return kind, symptom and text of each violation, the gravest first, and the limits."""
-        violations = []
-        if clients.broken:
-            symptom = without_details(clients.broken.partition(": ")[2])
-            violations.append(("client", symptom, clients.broken))
-        promise = self.store.promise
-        result = check_history(
+    def _check(self, history: Sequence[Operation]) -> Check:
+        """Check a history, without the reads that may be stale."""
+        return check_history(
             [
                 operation
-                for operation in clients.history
+                for operation in history
                 if not isinstance(operation.action, Get)
-                or promise == "linearizable"
-                or operation.client.startswith("reader")
+                or self.store.promise == "linearizable"
+                or operation.client == FINAL_CLIENT
             ]
         )
-        limits: tuple[str, ...] = (UNDECIDED,) if result.verdict is Verdict.UNKNOWN else ()
-        if exits and self.store.may_exit:
-            limits += (_MEMBER_ENDED,)
-        limits += tuple(
-            f"the fault {name} needs more members, so it was not tested"
-            for name in self.store.faults
-            if self.store.faults != FAULTS and not possible_faults(self.store, name)
-        )
-        violations += [
-            (promise, failure.symptom, f"not {promise}: {failure}") for failure in result.failures
-        ]
-        for text in () if self.store.may_exit else exits:
-            # Only a known kind of last words names the cause; any other is a line of the log.
-            cause = LAST_WORDS.match(text.partition(": ")[2])
-            violations.append(("exit", without_details(cause[0]) if cause else "", text))
-        if clients.awaited is not None and not violations:  # which have ended the run early
+
+    def _violations(
+        self, clients: Clients, result: Check, exits: list[tuple[str, Notice]]
+    ) -> Iterator[tuple[str, str, Notice]]:
+        """Yield the kind, the symptom and the finding of each violation, the gravest first."""
+        for symptom, finding in clients.broken.values():
+            yield "client", symptom, finding
+        promise = self.store.promise
+        for failure in result.failures:
+            text, symptom = f"not {promise}: {failure}", failure.symptom
+            yield promise, symptom, Notice("not-linearizable", text, symptom=symptom)
+        for symptom, finding in () if self.store.may_exit else exits:
+            yield "exit", symptom, finding
+        if clients.awaited is not None and not clients.ended:
             kind, awaited = clients.awaited
-            violation = f"{awaited} {self.store.recovery:g} s after the last fault"
+            text = f"{awaited} {self.store.recovery:g} s after the last fault"
             if clients.last_errors:
-                violation += f": {clients.last_errors}"
-            violations.append((kind, "", violation))
-        return violations, limits
+                text += f": {clients.last_errors}"
+            yield kind, "", Notice("store-not-recovered", text, check=kind)
+
+    def _limits(self, *, has_exits: bool) -> Iterator[Notice]:
+        if has_exits and self.store.may_exit:
+            yield Notice("member-restarted", _MEMBER_ENDED)
+        for name in self.store.faults:
+            if self.store.faults != FAULTS and not possible_faults(self.store, name):
+                text = f"the fault {name} needs more members, so it was not tested"
+                yield Notice("fault-impossible", text, fault=name)
+
+    def finding(self, outcome: StoreOutcome) -> Notice:
+        """Return the gravest violation."""
+        return outcome.findings[0]
 
     def signature(self, outcome: StoreOutcome) -> Hashable:
         """Return the violated property and the symptom, without values and times."""
         return refined(outcome.kind, outcome.symptom) or None
 
-    def further_violations(self, outcome: StoreOutcome) -> Mapping[str, str]:
+    def further_violations(self, outcome: StoreOutcome) -> Mapping[str, Notice]:
         """Return the violations besides the gravest."""
         return outcome.further
 
 
-def _describe_exit(name: str, ending: Any) -> str:
+def _describe_exit(name: str, ending: Any) -> tuple[str, Notice]:
+    """Return the symptom and the finding of a member that has ended by itself."""
     last_words = LAST_WORDS.search(ending.output)
     cause = last_words[0] if last_words else _last_lines(ending.output, 1) or ending.error or ""
     text = f"{name} has ended by itself with status {ending.status}"
-    return f"{text}: {' '.join(str(cause).split())}" if cause else text
+    line = " ".join(str(cause).split())
+    # Only a known kind of last words names the cause; any other is a line of the log.
+    symptom = without_details(line) if LAST_WORDS.match(line) else ""
+    words = without_details(line) if last_words else symptom
+    return symptom, Notice(
+        "member-exited", refined(text, line), status=ending.status, message=words
+    )
 
 
 def _last_lines(text: str, count: int = _LOG_LINES) -> str:
     return "\n".join(text.splitlines()[-count:])
 
 
-def check_store(store: Store) -> str | None:
-    """Run a store without faults; return the violation of that run, if it has one.
+def check_store(store: Store, accepted: tuple[str, ...] = ()) -> StoreOutcome:
+    """Run a store without faults; return the outcome, which may have a violation.
 
     Raises:
         StoreError: the store does not work; the message contains the output of its members.
     """
-    outcome = StoreSubject(store).run(Schedule(0, FaultPlan(), 2, open_loop=True))
+    outcome = StoreSubject(store).run(
+        Schedule(0, FaultPlan(), 2, open_loop=True, accepted=accepted)
+    )
     writes = [operation for operation in outcome.history if isinstance(operation.action, Put)]
     if outcome.kind in {"recovery", "writes"} or all(write.return_ns is None for write in writes):
         why = outcome.violation or "no write was acknowledged"
@@ -274,4 +316,4 @@ def check_store(store: Store) -> str | None:
             f"\n--- {name}\n{_last_lines(text, 10)}" for name, text in outcome.logs.items() if text
         )
         raise StoreError(f"the store does not work without faults: {why}{logs}")
-    return outcome.violation
+    return outcome

@@ -71,6 +71,7 @@ class Schedule:
             deposed leader has time for one or two requests, and earlier ones would be in front.
         processors: the value of ``GOMAXPROCS``; with 1, Go nearly always runs timers before input.
         timing: the races that the seed explores, as for `kactors.actors.World`.
+        accepted: the values of ``--accept``; the run goes on after these findings.
     """
 
     seed: int
@@ -83,10 +84,13 @@ class Schedule:
     late_reads: int = 0
     processors: int = 1
     timing: TimingName = "ideal"
+    accepted: tuple[str, ...] = ()
 
     def to_json(self) -> str:
         """Return the schedule as the contents of a replay file."""
         body = attrs.asdict(self, filter=attrs.filters.exclude("plan"))
+        if not self.accepted:
+            del body["accepted"]
         return json.dumps(body | {"faults": json.loads(to_json(self.plan))}, indent=2) + "\n"
 
     @classmethod
@@ -106,6 +110,7 @@ class Schedule:
             late_reads = max(0, int(body.get("late_reads", 0)))
             processors = max(1, int(body.get("processors", 1)))
             timing = timing_named(body.get("timing", "ideal"))
+            accepted = tuple(map(str, body.get("accepted", ())))
         except (ValueError, KeyError, TypeError, OverflowError, KactorsError) as problem:
             raise StoreError(f"this is not a replay file of a store: {problem!r}") from problem
         numbers = type(seed) is int and type(clients) is int
@@ -116,6 +121,7 @@ class Schedule:
         return cls(
             seed, plan, clients, seconds, open_loop=bool(body.get("open_loop")), steps=steps,
             idle_from=idle_from, late_reads=late_reads, processors=processors, timing=timing,
+            accepted=accepted,
         )  # fmt: skip
 
 

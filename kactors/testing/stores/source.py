@@ -10,6 +10,7 @@ import attrs
 from kactors.faults.names import choose_faults
 from kactors.faults.vocabulary import VOCABULARY
 from kactors.search.replay_file import Explanation, SavedFailure, SubjectSource, relative_to_here
+from kactors.search.user_code import Reference, import_from
 from kactors.testing.stores.ready_made import READY_MADE
 from kactors.testing.stores.report import failure_lines, log_lines
 from kactors.testing.stores.run import StoreOutcome, StoreSubject
@@ -27,6 +28,7 @@ class StoreSource(SubjectSource):
     Attributes:
         name: its Python file, or the name of a ready-made one.
         faults, operations: replace those of the store, unless they are empty.
+        accepted: as in `Schedule`.
     """
 
     kind = "store"
@@ -35,10 +37,11 @@ class StoreSource(SubjectSource):
     name: str
     faults: tuple[str, ...] = ()
     operations: tuple[str, ...] = ()
+    accepted: tuple[str, ...] = ()
 
     def job(self) -> tuple[Callable[..., StoreSubject], tuple[Any, ...]]:
         """Return the function that creates the subject, and its arguments."""
-        return named_subject, (self.name, self.faults, self.operations)
+        return named_subject, (self.name, self.faults, self.operations, self.accepted)
 
     def modules(self) -> tuple[str, ...]:
         """Return the modules that the workers need."""
@@ -46,7 +49,11 @@ class StoreSource(SubjectSource):
 
     def fields_of(self, schedule: Schedule) -> dict[str, Any]:
         """Return the name of the store, and the fields of the schedule."""
-        name = self.name if self.name in READY_MADE else relative_to_here(self.name)
+        name = (
+            self.name
+            if self.name in READY_MADE
+            else Reference.parse(self.name).moved(relative_to_here)
+        )
         return {"store": name, **json.loads(schedule.to_json())}
 
     @classmethod
@@ -55,13 +62,17 @@ class StoreSource(SubjectSource):
         del scratch
         schedule = Schedule.from_json(json.dumps(saved.fields))
         name = saved.other_subject or saved.fields.get("store") or _name_in(saved.path)
-        return cls(name if name in READY_MADE else saved.locate(name)), schedule
+        if name not in READY_MADE:
+            import_from(saved.directory)
+            name = Reference.parse(name).moved(saved.locate)
+        return cls(name), schedule
 
     def explain(self, schedule: Schedule, outcome: StoreOutcome) -> Explanation:
         """Return the violation with its faults, and the last lines of each member."""
         lines = ["No promise was broken."]
         if outcome.violation:
-            lines = [outcome.violation, *failure_lines(outcome), *log_lines(outcome)]
+            first, *_ = outcome.new_findings or outcome.findings
+            lines = [first, *failure_lines(outcome), *log_lines(outcome)]
         del schedule  # the outcome has it
         return Explanation("\n".join(lines), logs=outcome.logs)
 
@@ -77,7 +88,10 @@ def _name_in(path: Path) -> str:
 
 
 def named_subject(
-    name: str, faults: Sequence[str] = (), operations: Sequence[str] = ()
+    name: str,
+    faults: Sequence[str] = (),
+    operations: Sequence[str] = (),
+    accepted: Sequence[str] = (),
 ) -> StoreSubject:
     """Return the subject for a store's name, with other faults or operations if they are given.
 
@@ -90,12 +104,12 @@ def named_subject(
     narrowed = attrs.evolve(
         whole, faults=chosen or whole.faults, operations=operations or whole.operations
     )
-    return StoreSubject(narrowed, Path(name).stem)
+    return StoreSubject(narrowed, Path(Reference.parse(name).place).stem, accepted)
 
 
 def _find(name: str) -> Store:
     if name in READY_MADE:
         return READY_MADE[name]
-    if not Path(name).is_file():
+    if not Reference.parse(name).name and not Path(name).is_file():
         raise StoreError(f"there is no file {name!r}: give one, or {', '.join(READY_MADE)}")
-    return load_store(Path(name))
+    return load_store(name)

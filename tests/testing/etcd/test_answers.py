@@ -104,6 +104,7 @@ def test_each_lie_has_its_promise(
     assert wrong in judge(*asked)
 
 
+@pytest.mark.objects(Promise.LINEARIZABLE)
 def test_the_history_itself_is_judged_without_the_log() -> None:
     """A read that goes back is found by the search for an order, too."""
     back = (FIRST, SECOND, read(45, A2, 3), read(60, A1, 2))

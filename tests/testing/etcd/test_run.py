@@ -138,6 +138,7 @@ PLAIN = attrs.evolve(
 
 
 @pytest.mark.slow
+@pytest.mark.objects(Promise.LEASE_LATE)
 def test_a_lease_that_never_ends_is_late(monkeypatch: pytest.MonkeyPatch) -> None:
     """A lease must end once no client keeps it alive."""
     monkeypatch.setattr("kactors.etcd.lease.keeper.Expiry.expired", lambda *_, **__: ())
@@ -148,6 +149,7 @@ def test_a_lease_that_never_ends_is_late(monkeypatch: pytest.MonkeyPatch) -> Non
     assert violation.promise is Promise.LEASE_LATE
 
 
+@pytest.mark.objects(Promise.PROGRESS)
 def test_who_never_leads_makes_no_progress(monkeypatch: pytest.MonkeyPatch) -> None:
     """A cluster that nothing disturbs must have a leader soon."""
     monkeypatch.setattr(MODULE, "_START", 2.0)
@@ -160,6 +162,7 @@ def test_who_never_leads_makes_no_progress(monkeypatch: pytest.MonkeyPatch) -> N
     assert violation.detail == "no member became leader"
 
 
+@pytest.mark.objects(Promise.NO_BUG)
 def test_an_assertion_of_a_member_is_a_finding() -> None:
     """A member may not end by itself without a fault that is a reason."""
     with planted(

@@ -14,6 +14,8 @@ from kactors.testing.etcd import (
     Worker,
     shrink,
 )
+from kactors.testing.etcd.subject import StoreSubject, hunt
+from kactors.testing.raft import Inconclusive
 
 BIG = Schedule(
     knobs=Knobs(members=5, keys=6, latency_ms=50, sync_ms=60),
@@ -102,3 +104,15 @@ def test_what_breaks_nothing_cannot_be_made_smaller() -> None:
     """The error says that the schedule broke nothing."""
     with pytest.raises(AssertionError, match="did not fail"):
         shrink(outcome(BIG, None))
+
+
+@pytest.mark.reports("etcd-violation")
+def test_the_id_of_a_violation_has_its_promise_and_its_detail() -> None:
+    failed = outcome(Schedule(), Violation(Promise.ONE_STATE, "Any text.", "keys"))
+
+    assert StoreSubject().finding(failed).id == "etcd-violation:one-state:keys"
+
+
+def test_a_hunt_without_an_answer_is_inconclusive() -> None:
+    with pytest.raises(Inconclusive, match="no request was answered"):
+        hunt(0, [])

@@ -59,6 +59,7 @@ def test_another_term_at_an_index() -> None:
     assert broken(truth) == (Promise.ONE_LOG, "entry")
 
 
+@pytest.mark.objects(Promise.EXACTLY_ONCE)
 def test_an_entry_that_is_left_out() -> None:
     for index in (1, 3):
         truth, _, other = two()
@@ -98,6 +99,7 @@ def test_a_start_from_nowhere() -> None:
     assert broken(truth) == (Promise.ONE_LOG, "start")
 
 
+@pytest.mark.objects(Promise.ONE_STATE)
 def test_a_start_with_another_state() -> None:
     """A snapshot at an index that is known must hold what was true there."""
     truth, _, _ = two()

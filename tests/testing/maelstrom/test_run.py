@@ -8,6 +8,7 @@ from statistics import mean
 import attrs
 import pytest
 
+from kactors.evidence.notice import Notice
 from kactors.faults import At, FaultPlan, For, Kill, Partition, Pause
 from kactors.testing.maelstrom import cluster
 from kactors.testing.maelstrom.process import why_no_tracer
@@ -223,8 +224,9 @@ def test_a_message_overtakes_slower_ones(tmp_path: Path, distribution: str, mean
 
 def test_two_panics_of_rust_are_two_failures(tmp_path: Path) -> None:
     crash = "n0 exited:\nthread 'main' panicked at src/main.rs:1:1:\n"
+    problems = tuple(Notice("member-exited", crash + why) for why in ("no key", "overflow"))
     outcome = MaelstromOutcome(
-        settings=settings(tmp_path, "ids"), problems=(f"{crash}no key", f"{crash}overflow"),
+        settings=settings(tmp_path, "ids"), problems=problems,
         facts={}, events=(), plan=FaultPlan(), virtual_s=0, real_time=False,
     )  # fmt: skip
 

@@ -1,12 +1,18 @@
 """Small nodes that are right or wrong in one way, and the verdicts about them."""
 
+import json
 import sys
 from pathlib import Path
 from typing import Any
 
 import pytest
+from click.testing import CliRunner
 
+from kactors.cli.main import main
+from kactors.evidence.verdict import judge
 from kactors.faults import At, Bounce, FaultPlan, For, Isolate, Kill, LoseDisk, Reboot
+from kactors.runtime import sleep
+from kactors.testing.maelstrom.clients import Clients
 from kactors.testing.maelstrom.process import why_no_tracer
 from kactors.testing.maelstrom.run import MaelstromOutcome, run_test, save
 from kactors.testing.maelstrom.settings import Settings
@@ -182,9 +188,55 @@ def test_a_node_loses_the_writes_that_its_fault_destroys(
     assert ["after the recovery, instead of" in text for text in outcome.problems] == [True] * loses
 
 
+@pytest.mark.reports("node-not-checked")
 def test_a_node_that_cannot_be_read_in_the_end_is_named(tmp_path: Path) -> None:
     code = "store.clear()\nif name == 'n1' and count > 1: answer = error(11)\n"
     outcome = outcome_of(tmp_path, "g-counter", code, node_count=2, concurrency=2, rate=0.0)
 
     assert outcome.problems == ()
     assert outcome.limits == ("the final reads of n1 failed, so its state was not checked",)
+
+
+@pytest.mark.reports("protocol-violated")
+@pytest.mark.usefixtures("jobs_here")
+def test_each_accepted_failure_is_listed_and_reveals_the_next(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    code = "if count == 2: print('hello')\nif count == 3: answer['x'] = 1\n"
+    code += "if count == 6: answer['id'] = 5\nif count == 8: raise KeyError"
+    words = ["maelstrom", "-w", "unique-ids", "--bin", sys.executable, "--node-count", "1"]
+    words += ["--time-limit", "3", "--json", "-"]
+    ids = ["protocol-violated:not-JSON", "protocol-violated:generate_ok-x"]
+    ids += ["member-exited:1:KeyError", "duplicate-value"]
+
+    for count in range(len(ids) + 1):
+        accepted = [f"--accept={one}" for one in ids[:count]]
+        result = CliRunner().invoke(main, [*words, *accepted, "--", "-S", "-c", NODE, code])
+
+        listed = {one["id"]: one["accepted"] for one in json.loads(result.stdout)["notices"]}
+        assert listed == {one: one in ids[:count] for one in ids[: count + 1]}
+        assert result.exit_code == (1 if count < len(ids) else 0)
+
+
+@pytest.mark.reports("node-not-ready")
+def test_a_run_that_cannot_go_on_after_an_accepted_failure_is_no_pass(tmp_path):
+    outcome = outcome_of(tmp_path, "echo", "answer = None", accepted=("node-not-ready",))
+
+    assert outcome.new_problems == []
+    assert judge(outcome.coverage).reason == "no run has reached its end"
+
+
+@pytest.mark.reports("availability-too-low")
+def test_an_operation_that_never_succeeds_hides_no_other_check(tmp_path):
+    code = "if kind == 'add': answer = error(11)"
+
+    outcome = outcome_of(tmp_path, "g-counter", code, availability=1.0)
+
+    ids = [problem.id for problem in outcome.problems]
+    assert ids == ["operation-never-succeeded:add", "wrong-sum", "availability-too-low"]
+
+
+@pytest.mark.reports("clients-stalled")
+def test_clients_that_get_nowhere_fail_the_run(tmp_path, monkeypatch):
+    monkeypatch.setattr(Clients, "_run", lambda _: sleep(1000))
+
+    assert "the clients have done nothing" in outcome_of(tmp_path, "echo", "").violation

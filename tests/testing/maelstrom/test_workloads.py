@@ -55,6 +55,7 @@ CASES: list[tuple[str, list[Line], list[Line], str]] = [
     ("broadcast", done(0, "broadcast", 1), done(1, "read", None, []), "lost"),
     ("broadcast", [(0, "info", "broadcast", 1)], done(1, "read", None, []), ""),
     ("pn-counter", done(0, "add", -2), done(1, "read", None, -2), ""),
+    ("pn-counter", done(0, "add", 3), [], "no read was answered"),
     ("pn-counter", done(0, "add", 3), done(1, "read", None, 6), "read 6 after the recovery"),
     (
         "g-counter",
@@ -173,6 +174,30 @@ def test_a_checker_objects_to_what_is_wrong(
     assert bool(problem) == bool(problems)
 
 
+@pytest.mark.reports(
+    "wrong-echo",
+    "duplicate-value",
+    "wrong-sum",
+    "no-final-read",
+    "unsent-value",
+    "lost-write",
+    "unseen-write",
+    "inconsistent-offsets",
+    "nonmonotonic-send",
+    "nonmonotonic-poll",
+    "poll-skip",
+    "not-linearizable",
+    "isolation-anomaly",
+)
+def test_the_ids_of_findings_do_not_depend_on_the_process() -> None:
+    for workload, lines, last, _ in CASES:
+        moved = [[(process + 7, *rest) for process, *rest in part] for part in (lines, last)]
+
+        first, second = finding(workload, lines, last), finding(workload, *moved)
+
+        assert [one.id for one in first.problems] == [one.id for one in second.problems]
+
+
 @pytest.mark.parametrize("name", TOPOLOGIES)
 def test_neighbours_are_neighbours_of_each_other(name: str) -> None:
     nodes = [f"n{number}" for number in range(7)]
@@ -234,6 +259,7 @@ def test_answers_have_the_fields_of_maelstroms_schemas_and_no_others(
     assert bool(problem) == bool(found)
 
 
+@pytest.mark.reports("operation-never-succeeded")
 def test_each_kind_of_operation_has_to_succeed_once() -> None:
     """A comparison that found another value was carried out."""
     events = [

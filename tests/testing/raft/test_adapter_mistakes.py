@@ -52,6 +52,7 @@ def test_an_adapter_is_told_that_its_own_entries_need_empty_data(
 
 
 @pytest.mark.parametrize("kind", [Kind.LOSE_DISK, Kind.COMPACT, Kind.ANY_TRANSFER, Kind.HINT])
+@pytest.mark.reports("fault-impossible")
 def test_a_fault_that_an_adapter_cannot_be_given_is_left_out_with_a_warning(kind: Kind) -> None:
     with pytest.warns(NotChecked, match=f"{kind.label} was left out of the schedule"):
         survives(Schedule(faults=(Fault(kind),), warm_up_ms=0), RAFT)

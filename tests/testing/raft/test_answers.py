@@ -57,6 +57,7 @@ class Polled(serving.Answering):
         serving.NumberedReplies, Polled,
     ],
 )  # fmt: skip
+@pytest.mark.objects(Guarantee.CONFIRMED_SURVIVES)
 def test_a_confirmation_before_the_commit_is_found(style):
     class Hasty(style):
         def tick(self):
@@ -91,6 +92,7 @@ def test_an_immediate_true_only_accepts():
 
 @pytest.mark.slow
 @pytest.mark.parametrize("refusal", [False, (False, 1), {"success": False}, RuntimeError()])
+@pytest.mark.objects(Guarantee.REFUSED_IS_ABSENT)
 def test_a_refused_command_must_not_be_forwarded(refusal):
     class Denying(Forwarding):
         def propose(self, command):
@@ -145,6 +147,7 @@ def test_the_answers_of_an_adapter_are_checked(result, rule, by_future):
     assert broken(answering(result, by_future=by_future)) == rule
 
 
+@pytest.mark.reports("answers-not-checked")
 def test_an_answer_that_is_not_understood_is_reported():
     assert (
         "type float were not understood"
@@ -196,6 +199,7 @@ def test_a_read_without_a_quorum_is_found_in_each_form(state):
     assert outcome.served > 5
 
 
+@pytest.mark.objects(Guarantee.LINEARIZABLE)
 def test_a_read_of_an_uncommitted_command_is_found():
     class Dirty(Plain):
         def read(self):

@@ -37,6 +37,7 @@ from kactors.testing.raft.adapters.class_adapter import ClassRaft
 from kactors.testing.raft.adapters.descriptions import describe_message
 from kactors.testing.raft.checks.recovery_phase import RecoveryPhase
 from kactors.testing.raft.simulation import world
+from kactors.testing.raft.simulation.world import Conduct
 from tests.guides.programs import load
 
 Plain: Any = load("plain_raft").Raft
@@ -253,6 +254,7 @@ def test_a_livelock_of_messages_names_the_exchange_of_the_member_that_lags() -> 
     assert re.search(r"has sent member 3 .*, and got `appended 1 False 0` \d+ times", first)
 
 
+@pytest.mark.objects(Conduct.MESSAGES_END)
 def test_a_storm_of_messages_ends_its_run(monkeypatch: pytest.MonkeyPatch) -> None:
     class Eager(Plain):  # type: ignore[misc]
         def on_appended(self, *arguments: Any) -> None:
@@ -282,16 +284,15 @@ def test_a_member_that_endlessly_messages_itself_is_told_what_repeats() -> None:
 @pytest.mark.slow
 def test_the_option_that_a_report_names_reveals_the_next_failure() -> None:
     _, first = hunted(RaisingTwice, "--no-shrink")
-    option = re.search(r"pass (--known '.*?')", first["explanation"])
+    option = re.search(r"known=\['(.*?)'", first["explanation"])
     assert option is not None
-    words = shlex.split(option[1])
+    words = ["--known", option[1]]
 
     status, second = hunted(RaisingTwice, *words, "--known", "typo", "--no-shrink")
 
     assert (status, second["known"]) == (1, {words[1]: 1, "typo": 0})
     assert "ZeroDivisionError" in second["violation"]
     assert "may be a consequence" not in second["explanation"]
-    assert "--known typo matches no failure" in second["warnings"]
     assert any("ignored as known" in warning for warning in second["warnings"])
     for command in (f"kactors replay {second['file']}", second["replay"]):
         output = kactors(*shlex.split(command)[1:]).output
@@ -325,6 +326,7 @@ def test_the_goals_after_a_known_one_are_checked(monkeypatch: pytest.MonkeyPatch
     assert "nobody campaigns" in str(outcome.violation)
 
 
+@pytest.mark.reports("ignored-as-known")
 def test_a_hunt_in_python_counts_known_failures_and_warns_of_unmatched_ones() -> None:
     with pytest.warns(NotChecked) as warned:
         result = hunt(0, range(2), Raising, Scope(members=(3,)), known=["ValueError", "typo"])
@@ -340,6 +342,7 @@ def test_known_texts_are_printed_as_python_and_may_not_be_empty() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.reports("single-member-not-tested")
 def test_a_class_that_cannot_work_alone_gets_larger_clusters_everywhere() -> None:
     def sizes(cls: type[Any]) -> set[int]:
         return {nth_schedule(0, number, cls).knobs.members for number in range(40)}

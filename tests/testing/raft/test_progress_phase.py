@@ -67,11 +67,41 @@ def test_only_declared_features_have_to_cope_with_half_connected_members(impleme
 @pytest.mark.parametrize(
     ("goal", "owner", "method", "replacement"),
     [
-        (Progress.ELECTS, OurMember, "receive", refuse),
-        (Progress.COMMITS, OurMember, "propose", accept_and_forget),
-        (Progress.READS, OurMember, "read", accept_and_forget),
-        (Progress.TRANSFERS, Raft, "transfer_leadership", accept_and_forget),
-        (Progress.CHANGES, OurMember, "change", refuse),
+        pytest.param(
+            Progress.ELECTS,
+            OurMember,
+            "receive",
+            refuse,
+            marks=pytest.mark.objects(Progress.ELECTS),
+        ),
+        pytest.param(
+            Progress.COMMITS,
+            OurMember,
+            "propose",
+            accept_and_forget,
+            marks=pytest.mark.objects(Progress.COMMITS),
+        ),
+        pytest.param(
+            Progress.READS,
+            OurMember,
+            "read",
+            accept_and_forget,
+            marks=pytest.mark.objects(Progress.READS),
+        ),
+        pytest.param(
+            Progress.TRANSFERS,
+            Raft,
+            "transfer_leadership",
+            accept_and_forget,
+            marks=pytest.mark.objects(Progress.TRANSFERS),
+        ),
+        pytest.param(
+            Progress.CHANGES,
+            OurMember,
+            "change",
+            refuse,
+            marks=pytest.mark.objects(Progress.CHANGES),
+        ),
     ],
 )
 def test_a_missed_goal_is_reported_long_before_80_timeouts(
@@ -88,6 +118,7 @@ def test_a_missed_goal_is_reported_long_before_80_timeouts(
     assert world.now_ns < 25_000 * MS
 
 
+@pytest.mark.objects(Progress.CATCHES_UP)
 def test_a_member_that_does_not_catch_up_is_reported(monkeypatch):
     world = world_of()
     follower = next(process for process in world.running if not process.leads)
@@ -101,6 +132,7 @@ def test_a_member_that_does_not_catch_up_is_reported(monkeypatch):
         phase.run()
 
 
+@pytest.mark.objects(Progress.KEEPS_LEADER)
 def test_a_leader_that_is_deposed_without_cause_is_reported():
     world = world_of()
     phase = ProgressPhase(world, world.running)

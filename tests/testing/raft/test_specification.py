@@ -4,7 +4,8 @@ import pytest
 
 from kactors.testing.mutants import Edit, edited
 from kactors.testing.raft import Calm, Fault, Kind, Knobs, Schedule, Target, nth_schedule, run
-from kactors.testing.raft.checks.specification import DEVIATION, with_specification
+from kactors.testing.raft.checks.specification import with_specification
+from kactors.testing.raft.simulation.world import Conduct
 from kactors.testing.raft.subject import Scope, hunt
 from tests.testing.raft.serving_rafts import Node, adapter
 
@@ -17,6 +18,7 @@ def test_the_core_follows_the_specification() -> None:
     assert found.schedules == 3
 
 
+@pytest.mark.objects(Conduct.SPECIFICATION)
 def test_a_step_that_is_not_in_it_ends_the_run() -> None:
     """Where it is made: no other member has to be misled first."""
     wrong = Edit(
@@ -28,7 +30,7 @@ def test_a_step_that_is_not_in_it_ends_the_run() -> None:
 
     assert found is not None
     assert found.violation is not None
-    assert found.violation.invariant == DEVIATION
+    assert found.violation.invariant == Conduct.SPECIFICATION
     assert "Commit of member" in found.violation.text
 
 
@@ -51,6 +53,7 @@ def test_a_term_from_the_reply_to_a_snapshot_is_no_deviation():
     assert run(nth_schedule(0, 806, scope=Scope(specification=True))).violation is None
 
 
+@pytest.mark.reports("specification-not-compared")
 def test_a_raft_that_reports_no_steps_is_said_not_to_be_compared():
     schedule = with_specification(Schedule(calm=Calm.NONE))
 

@@ -3,7 +3,8 @@
 import pytest
 
 from kactors.testing.raft import Kind, PropertyBroken, Target
-from kactors.testing.raft.simulation.world import Broken
+from kactors.testing.raft.known import acceptance_of
+from kactors.testing.raft.simulation.world import Broken, Conduct
 from kactors.testing.raft.stateful import RaftMachine
 from tests.mutants.planted import raft_mutant
 
@@ -77,9 +78,9 @@ def test_a_machine_that_never_began_has_no_calm() -> None:
 def test_the_history_is_checked_after_a_known_failure_has_ended_the_run() -> None:
     machine = begun()
     world = machine.world
-    world.known = ("liveness",)
+    world.acceptance = acceptance_of([], ["liveness"])
     world.clients.returned(world.clients.read(world.leader()), 1_000_000)  # which nobody wrote
-    world.observer.note("liveness: made up", "for this test", 0)
+    world.observer.note(Conduct.MESSAGES_END, "for this test", 0)
     machine.heal()
 
     with pytest.raises(Broken, match="linearizability"):

@@ -9,6 +9,7 @@ from math import ceil, sqrt
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.checking.edn import plain
+from kactors.evidence.notice import Notice
 from kactors.testing.maelstrom.workloads.workload import Finding, OperationHistory, Workload
 
 if TYPE_CHECKING:
@@ -91,24 +92,29 @@ class GrowOnlySet(Workload):
         """Return missing, duplicate and unexpected elements."""
         asked = {event.value for event in history.events if event.f == self.add}
         acknowledged = {event.value for event in history.ended(self.add)}
-        problems: dict[str, str] = {}
+        problems: dict[str, Notice] = {}
         final = list(history.final("read"))
         for read in history.ended("read"):
             seen = Counter(map(plain, read.value))
             made_up = [element for element in seen if element not in asked]
             repeated = [element for element, count in seen.items() if count > 1]
-            for wrong, flaw in ((made_up, ", which was never sent"), (repeated, " more than once")):
-                if wrong and flaw not in problems:
-                    problems[flaw] = f"process {read.process} read {_join_first_few(wrong)}{flaw}"
+            if made_up:
+                text = f"process {read.process} read {_join_first_few(made_up)}"
+                problems.setdefault(
+                    "made up", Notice("unsent-value", f"{text}, which was never sent")
+                )
+            if repeated:
+                text = f"process {read.process} read {_join_first_few(repeated)} more than once"
+                problems.setdefault("repeated", Notice("duplicate-value", text))
         for read in final:
             if missing := sorted(acknowledged.difference(map(plain, read.value))):
-                problems.setdefault(
-                    "lost",
+                text = (
                     f"lost: process {read.process} did not read {_join_first_few(missing)} after "
-                    "the recovery, though acknowledged",
+                    "the recovery, though acknowledged"
                 )
+                problems.setdefault("lost", Notice("lost-write", text))
         if not final:
-            problems["unread"] = "no read was answered after the recovery"
+            problems["unread"] = Notice("no-final-read", "no read was answered after the recovery")
         facts = {"elements": len(asked), "acknowledged": len(acknowledged)}
         return Finding(tuple(problems.values()), facts)
 

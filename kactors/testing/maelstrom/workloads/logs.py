@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any, ClassVar, Final
 
 from kactors.checking.edn import plain
+from kactors.evidence.notice import Notice
 from kactors.testing.maelstrom.workloads.workload import Finding, OperationHistory, Workload
 
 if TYPE_CHECKING:
@@ -93,7 +94,7 @@ class _Logs:
         self._history = history
         self._at: defaultdict[str, dict[int, Any]] = defaultdict(dict)
         self._polled: defaultdict[str, set[int]] = defaultdict(set)
-        self._problems: dict[str, str] = {}
+        self._problems: dict[str, Notice] = {}
 
     def finding(self) -> Finding:
         """Return the first problem of each kind."""
@@ -110,16 +111,17 @@ class _Logs:
         messages = sum(map(len, self._at.values()))
         return Finding(tuple(self._problems.values()), {"messages": messages})
 
-    def _note(self, problem: str) -> None:
-        """Keep the first problem of each kind, which is the text before the colon."""
-        self._problems.setdefault(problem.partition(":")[0], problem)
+    def _note(self, problem: Notice) -> None:
+        """Keep the first problem of each kind."""
+        self._problems.setdefault(problem.id, problem)
 
     def _record_message_at(self, key: str, offset: int, text: Any) -> None:
         known = self._at[key].setdefault(offset, text)
         if known != text:
-            self._note(
+            problem = (
                 f"inconsistent offsets: log {key} has {known!r} and {text!r} at offset {offset}"
             )
+            self._note(Notice("inconsistent-offsets", problem))
 
     def _check_origins(self) -> None:
         """Check that each message in a log was sent, and is there once."""
@@ -129,14 +131,16 @@ class _Logs:
             offsets: dict[Any, int] = {}
             for offset, text in log.items():
                 if (key, plain(text)) not in sent:
-                    self._note(
+                    problem = (
                         f"aborted read: log {key} has {text!r} at offset {offset}, which was "
                         "refused or never sent"
                     )
+                    self._note(Notice("unsent-value", problem))
                 elif (first := offsets.setdefault(text, offset)) != offset:
-                    self._note(
+                    problem = (
                         f"duplicate: log {key} has {text!r} at the offsets {first} and {offset}"
                     )
+                    self._note(Notice("duplicate-value", problem))
 
     def _check_order(self) -> None:
         """Check that the offsets of each process increase without gaps."""
@@ -151,10 +155,11 @@ class _Logs:
                 key, offset, _ = event.value
                 before = sent.get((event.process, key), -1)
                 if offset <= before:
-                    self._note(
+                    problem = (
                         f"nonmonotonic send: process {event.process} got offset {offset} of log "
                         f"{key} after {before}"
                     )
+                    self._note(Notice("nonmonotonic-send", problem))
                 sent[event.process, key] = offset
             elif event.f == "poll":
                 for key, pairs in event.value.items():
@@ -166,16 +171,18 @@ class _Logs:
         if before is None:
             return
         if offset <= before:
-            self._note(
+            problem = (
                 f"nonmonotonic poll: process {process} read offset {offset} of log {key} after "
                 f"{before}"
             )
+            self._note(Notice("nonmonotonic-poll", problem))
         skipped = [other for other in self._at[key] if before < other < offset]
         if skipped:
-            self._note(
+            problem = (
                 f"poll skip: process {process} read offset {offset} of log {key} after {before}, "
                 f"and not {min(skipped)}"
             )
+            self._note(Notice("poll-skip", problem))
 
     def _check_lost(self) -> None:
         """Check that each write was read. As in Jepsen, one that no poll has reached fails, too."""
@@ -188,6 +195,8 @@ class _Logs:
                 continue
             write = f"{text!r} was acknowledged at offset {offset} of log {key}, and"
             if key in ended or offset < highest.get(key, offset):
-                self._note(f"lost write: {write} nobody has read it there, even after the recovery")
+                problem = f"lost write: {write} nobody has read it there, even after the recovery"
+                self._note(Notice("lost-write", problem))
             else:
-                self._note(f"unseen write: {write} no poll that was answered has come that far")
+                problem = f"unseen write: {write} no poll that was answered has come that far"
+                self._note(Notice("unseen-write", problem))

@@ -6,7 +6,8 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kactors.checking.any_history import history_of
 from kactors.checking.events import invocations
-from kactors.checking.linearizability import UNDECIDED, Verdict, check
+from kactors.checking.linearizability import check
+from kactors.evidence.notice import Notice
 from kactors.testing.maelstrom.messages import RequestFailed
 from kactors.testing.maelstrom.workloads.workload import (
     PRECONDITION_FAILED,
@@ -68,10 +69,11 @@ class Registers(Workload):
         operations = history_of("a test", list(invocations(history.events)), "register")
         outcome = check(operations.operations, more_symptoms=True)
         facts = {"operations": outcome.operations, "keys": outcome.parts}
-        if outcome.verdict is Verdict.UNKNOWN:
-            return Finding((), {**facts, "undecided keys": outcome.undecided}, (UNDECIDED,))
-        signatures = {
-            f"not linearizable: {failure}": f"not linearizable: {failure.symptom}"
+        if outcome.undecided:
+            facts["undecided keys"] = outcome.undecided
+        problems = tuple(
+            Notice("not-linearizable", f"not linearizable: {failure}", symptom=failure.symptom)
             for failure in outcome.failures
-        }
-        return Finding(tuple(signatures), facts, signatures=signatures)
+        )
+        signatures = {str(one): f"not linearizable: {one.fields['symptom']}" for one in problems}
+        return Finding(problems, facts, outcome.undecided, signatures)

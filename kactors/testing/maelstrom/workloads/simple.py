@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 from kactors.checking.edn import plain
 from kactors.checking.events import invocations
+from kactors.evidence.notice import Notice
 from kactors.testing.maelstrom.workloads.workload import Finding, OperationHistory, Workload
 
 if TYPE_CHECKING:
@@ -25,15 +26,18 @@ class Echo(Workload):
         return (await client.call({"type": "echo", "echo": value}, echo=object))["echo"]
 
     def check(self, history: OperationHistory) -> Finding:
-        """Return the first answer that differs from its request or, without faults, is missing."""
+        """Return the first answer that differs, and without faults the first that is missing."""
         may_fail = self.settings.nemesis or self.settings.plan
         facts = {"echoes": len(list(history.ended("echo")))}
+        problems: dict[str, Notice] = {}
         for call in invocations(history.events):
             end, text = call.end, call.invoke.value
             if end and (end.value != text or (end.error and not may_fail)):
                 answer = end.error or repr(end.value)
-                return Finding((f"process {end.process} sent {text!r} and got {answer}",), facts)
-        return Finding((), facts)
+                sentence = f"process {end.process} sent {text!r} and got {answer}"
+                flaw = "missing" if end.error else "different"
+                problems.setdefault(flaw, Notice("wrong-echo", sentence, answer=flaw))
+        return Finding(tuple(problems.values()), facts)
 
 
 class UniqueIds(Workload):
@@ -55,7 +59,8 @@ class UniqueIds(Workload):
             earlier = first.setdefault(plain(event.value), event)
             if earlier is not event:
                 text = f"process {earlier.process} and process {event.process} both got the id "
-                return Finding((f"{text}{event.value!r}",), {"ids": len(first)})
+                problem = Notice("duplicate-value", f"{text}{event.value!r}")
+                return Finding((problem,), {"ids": len(first)})
         return Finding((), {"ids": len(first)})
 
 
@@ -87,12 +92,12 @@ class Counter(Workload):
         reads = list(history.final("read"))
         wrong = [read for read in reads if read.value not in possible]
         expected = str(total) if len(possible) == 1 else f"{min(possible)} to {max(possible)}"
-        problems = [
-            f"process {event.process} read {event.value} after the recovery, instead of {expected}"
-            for event in wrong[:1]
-        ]
+        problems = []
+        if wrong:
+            text = f"process {wrong[0].process} read {wrong[0].value} after the recovery"
+            problems.append(Notice("wrong-sum", f"{text}, instead of {expected}"))
         if not reads:
-            problems.append("no read was answered after the recovery")
+            problems.append(Notice("no-final-read", "no read was answered after the recovery"))
         return Finding(tuple(problems), {"sum": total, "last reads": len(reads)})
 
 

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 from kactors.checking.events import invocations
 from kactors.checking.isolation import check_isolation, strongest_of
+from kactors.evidence.notice import Notice
 from kactors.testing.maelstrom.messages import NodeFailed, Shape
 from kactors.testing.maelstrom.workloads.workload import Finding, OperationHistory, Workload
 
@@ -51,7 +52,8 @@ class ListAppend(Workload):
         if [[kind, key, None if kind == "r" else held] for kind, key, held in steps] != value:
             raise NodeFailed(
                 f"{client.node} has answered the transaction {value} with other operations: "
-                f"{steps}; fill in only the values of its reads"
+                f"{steps}; fill in only the values of its reads",
+                "changed transaction",
             )
         return steps
 
@@ -60,7 +62,11 @@ class ListAppend(Workload):
         outcome = check_isolation(list(invocations(history.events)))
         wanted = strongest_of(self.settings.consistency_model.split(","))
         problems = [
-            f"the transactions are not {wanted}, they show {anomaly.name}:\n{anomaly.text}"
+            Notice(
+                "isolation-anomaly",
+                f"the transactions are not {wanted}, they show {anomaly.name}:\n{anomaly.text}",
+                anomaly=anomaly.name,
+            )
             for anomaly in outcome.broken(wanted)
         ]
         facts = {"transactions": outcome.transactions, "committed": outcome.committed}

@@ -8,6 +8,8 @@ from typing import TYPE_CHECKING, Any, ClassVar, Final
 
 import attrs
 
+from kactors.evidence.notice import Notice
+
 if TYPE_CHECKING:
     from kactors.checking.events import Event
     from kactors.runtime import Random
@@ -40,8 +42,8 @@ class OperationHistory:
         """Yield the successful ends of one kind of operation after the recovery."""
         return OperationHistory(self.events[self.final_from :], 0).ended(name)
 
-    def never_done(self) -> Iterator[str]:
-        """Yield a message for each kind of operation that never succeeded."""
+    def never_done(self) -> Iterator[Notice]:
+        """Yield a finding for each kind of operation that never succeeded."""
         for name in dict.fromkeys(event.f for event in self.events):
             ends = [event for event in self.events if event.f == name and event.type != "invoke"]
             if any(end.type == "ok" for end in ends):
@@ -50,7 +52,8 @@ class OperationHistory:
             failed = [end for end in ends if end.error != PRECONDITION_FAILED]
             if failed or len(ends) > _LUCKLESS_MAX:
                 error = (failed or ends)[0].error
-                yield f"none of {len(ends)} operations {name!r} succeeded; the first one: {error}"
+                text = f"none of {len(ends)} operations {name!r} succeeded; the first one: {error}"
+                yield Notice("operation-never-succeeded", text, operation=name)
 
 
 @attrs.frozen
@@ -60,13 +63,13 @@ class Finding:
     Attributes:
         problems: the problems, one sentence each; empty if there are none.
         facts: numbers about the run.
-        limits: the limits of the checker that were met, one sentence each.
+        undecided: the parts of the history that were too hard to check.
         signatures: the signatures of those problems whose first words do not identify them.
     """
 
-    problems: tuple[str, ...]
+    problems: tuple[Notice, ...]
     facts: dict[str, Any] = attrs.field(factory=dict)
-    limits: tuple[str, ...] = ()
+    undecided: int = 0
     signatures: dict[str, str] = attrs.field(factory=dict)
 
 

@@ -3,6 +3,7 @@
 There is no event loop: whoever owns a `Pending` calls `Pending.poll` after the member's steps.
 """
 
+from asyncio import CancelledError
 from collections.abc import Callable, Generator
 from concurrent.futures import Future
 from inspect import isawaitable
@@ -71,9 +72,7 @@ class Pending:
                 tell(done.value)
         except NO_ANSWERS:
             raise
-        except BaseException as problem:
-            if not isinstance(problem, Exception) and type(problem).__name__ != "CancelledError":
-                raise
+        except (Exception, CancelledError) as problem:  # noqa: BLE001 - it is the answer
             tell(problem)
         else:
             future = awaited if is_future(awaited) else None

@@ -9,23 +9,22 @@ from itertools import zip_longest
 from typing import Final
 
 from kactors.errors import KactorsError
-from kactors.testing.raft.adapters.class_adapter import UnknownShape
+from kactors.evidence.acceptance import Acceptance
+from kactors.evidence.notice import Notice
+from kactors.evidence.verdict import Evidence
 from kactors.testing.raft.adapters.ours import OURS
 from kactors.testing.raft.adapters.protocol import Implementation
 from kactors.testing.raft.checks.recovery_phase import Goal
-from kactors.testing.raft.errors import HarnessError
+from kactors.testing.raft.known import summary_of
 from kactors.testing.raft.report.transcript import describe_step
 from kactors.testing.raft.run import RaftOutcome, run
 from kactors.testing.raft.schedules.knobs import Knobs
 from kactors.testing.raft.schedules.schedule import Calm, Kind, RaftFault, Schedule, Target, fitted
 from kactors.testing.raft.simulation.recorder import Recorder
-from kactors.testing.raft.simulation.world import STOPPED, matching
 
 _SIZES: Final = tuple(range(1, 8))
 #: With this seed, `Calm.MAJORITY` keeps the leader down in a cluster of any size.
 _LEADER_DOWN: Final = 55
-#: The harness raises these in a member's step if it does not know how to drive that member.
-_NOT_DRIVEN: Final = tuple(STOPPED + error.__name__ for error in (HarnessError, UnknownShape))
 #: By the identity of each implementation, which is kept so that no other one gets that identity.
 _ALONE: Final[dict[int, tuple[Implementation, bool]]] = {}
 NOT_REPEATABLE: Final = (
@@ -66,12 +65,17 @@ def checks_of(implementation: Implementation, sizes: tuple[int, ...] = ()) -> tu
     return checks if further is None else (*checks, *further(checks[0].knobs))
 
 
-def calibration_doubt(implementation: Implementation, known: Iterable[str]) -> str:
-    """Return why a hunt without a failure has not passed after its calibration; empty if it has."""
-    for violation in getattr(implementation, "violations", ()):
-        if not matching(known, violation):
-            return f"no run has repeated this failure of the calibration: {violation}"
-    return ""
+def hunt_evidence(tested: Implementation, acceptance: Acceptance, writes: float) -> list[Evidence]:
+    """Return the evidence that a hunt as a whole needs, given its acknowledged writes."""
+    evidence = []
+    for violation in getattr(tested, "violations", ()):
+        summary = summary_of(violation)
+        lack = f"no run has repeated this failure of the calibration: {violation.finding.with_id}"
+        is_accepted = acceptance.accepts(summary)
+        evidence.append(Evidence("calibration-passed", lack, is_accepted, in_every_run=True))
+    # A cluster that does nothing is safe, and its liveness may have been left out.
+    evidence.append(Evidence("operation-acknowledged", "no write was ever committed", writes > 0))
+    return evidence
 
 
 def purpose_of(check: Schedule) -> str:
@@ -100,7 +104,7 @@ def check_adapter(
     for index, schedule in enumerate(schedules):
         outcome = run(schedule, implementation, recorder=(first := Recorder()))
         violation = outcome.violation
-        if violation is not None and violation.invariant in _NOT_DRIVEN:
+        if violation is not None and violation.is_misuse:
             raise BrokenImplementation(f"{implementation.name} cannot be tested: {violation.text}")
         on_outcome(outcome)
         if index == 0 or violation is not None:
@@ -135,7 +139,9 @@ def elects_alone(implementation: Implementation) -> bool:
         schedule = fitted(Schedule(Knobs(members=1), seed=1), implementation)
         violation = run(schedule, implementation).violation
         # Any other violation is a bug, which a hunt has to report.
-        fails = violation is not None and violation.invariant.startswith((STOPPED, Goal.SERVES))
+        fails = violation is not None and (
+            violation.is_exception or violation.invariant == Goal.SERVES
+        )
         _ALONE[id(implementation)] = implementation, not fails
     return _ALONE[id(implementation)][1]
 
@@ -152,9 +158,10 @@ def working_sizes(implementation: Implementation, sizes: tuple[int, ...] = ()) -
     return sizes if elects_alone(implementation) else tuple(size for size in wanted if size > 1)
 
 
-def untested_sizes(implementation: Implementation, sizes: tuple[int, ...] = ()) -> list[str]:
+def untested_sizes(implementation: Implementation, sizes: tuple[int, ...] = ()) -> list[Notice]:
     """Return a warning if `working_sizes` leaves out a size."""
     if working_sizes(implementation, sizes) == sizes:
         return []
     name = implementation.name
-    return [f"{name} does not work as a cluster of one member, so only larger clusters are tested"]
+    text = f"{name} does not work as a cluster of one member, so only larger clusters are tested"
+    return [Notice("single-member-not-tested", text)]

@@ -14,9 +14,10 @@ Tolerance Technique for Partial Network Partitioning, OSDI 2020.
 
 from collections.abc import Callable
 from contextlib import suppress
-from enum import StrEnum
+from enum import StrEnum, nonmember
 from typing import TYPE_CHECKING, Final
 
+from kactors.checking.raft_invariants import RaftCheck
 from kactors.checking.raft_view import members_text
 from kactors.testing.raft.adapters.protocol import Capability, Change, Members
 from kactors.testing.raft.adapters.traits import Trait
@@ -52,8 +53,10 @@ _ROUND_TRIP_NS: Final = 100 * _MS
 _SNAPSHOT_HEARTBEATS: Final = 40
 
 
-class Progress(StrEnum):
+class Progress(RaftCheck):
     """The goals of the progress phase; the values are readable descriptions."""
+
+    group = nonmember("progress")
 
     ELECTS = "liveness: a connected quorum elects a leader"
     CATCHES_UP = "liveness: the members of a connected quorum catch up"
@@ -62,6 +65,11 @@ class Progress(StrEnum):
     TRANSFERS = "liveness: a connected quorum hands leadership over"
     CHANGES = "liveness: a connected quorum changes its members"
     KEEPS_LEADER = "liveness: a connected quorum keeps its leader"
+
+    @property
+    def is_of_progress(self) -> bool:
+        """True for all of these goals."""
+        return True
 
 
 class Outage(StrEnum):

@@ -15,12 +15,13 @@ that Raft's safety properties permit (tests/mutants/README.md, rows 19 to 24, 29
 
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from enum import StrEnum
+from enum import nonmember
 from itertools import pairwise
 from typing import TYPE_CHECKING
 
-from kactors.checking.raft_invariants import Violation
+from kactors.checking.raft_invariants import RaftCheck, Violation
 from kactors.checking.raft_view import members_text
+from kactors.evidence.notice import Notice
 from kactors.testing.raft.adapters.protocol import Capability, Change
 from kactors.testing.raft.adapters.traits import Trait
 from kactors.testing.raft.checks.configurations import describe_members, members_of
@@ -42,8 +43,10 @@ _PATIENCE = 80
 _LATENCY_MS = 5
 
 
-class Goal(StrEnum):
+class Goal(RaftCheck):
     """The goals of the recovery phase; the values are readable descriptions."""
+
+    group = nonmember("recovery")
 
     SERVES = "liveness: a healed cluster commits what its leader is asked"
     CONVERGES = "liveness: members of a healed cluster reach the same state"
@@ -52,6 +55,11 @@ class Goal(StrEnum):
     TRANSFERS = "liveness: a healthy leader can hand over"
     RESTS = "liveness: nobody campaigns against a healthy leader"
     AGREES = "members that have applied the same entries have the same configuration"
+
+    @property
+    def is_of_progress(self) -> bool:
+        """True, except for the one goal that is about safety."""
+        return self is not Goal.AGREES
 
 
 def end_slowness(world: "World") -> None:
@@ -106,8 +114,9 @@ class Tenures:
         if is_deposed and not hears_in_time(world) and Trait.PROMPT not in world.rulebook.traits:
             world.check_logs()
             text = "with heartbeats as rare as elections, no leader lasted until all had caught up"
-            world.limits[f"the liveness of some runs was not checked: {text}"] = None
-            raise Ignored(Violation(goal, text, 0))
+            warning = f"the liveness of some runs was not checked: {text}"
+            world.warn(Notice("liveness-not-checked", warning))
+            raise Ignored(Violation.of(goal, text, 0))
 
 
 def _state_of(process: "Process") -> str:

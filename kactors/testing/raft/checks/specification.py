@@ -9,10 +9,8 @@ from kactors.checking.raft_invariants import Violation
 from kactors.checking.raft_specification import Deviation, Specification
 from kactors.raft.trace import TraceEvent, fields_of
 from kactors.testing.raft.schedules.schedule import Kind, Schedule
-from kactors.testing.raft.simulation.world import Broken
+from kactors.testing.raft.simulation.world import Broken, Conduct
 
-#: The invariant that a step breaks if the specification does not allow it.
-DEVIATION: Final = "every step is one of the TLA+ specification"
 #: The features that the specification lacks, or treats as atomic.
 _UNKNOWN: Final = {
     Kind.CHANGE: "joint configurations",
@@ -42,7 +40,9 @@ def compared(
         try:
             specification.step(fields_of(event))
         except Deviation as deviation:
-            raise Broken(Violation(DEVIATION, str(deviation), event.member)) from deviation
+            raise Broken(
+                Violation.of(Conduct.SPECIFICATION, str(deviation), event.member)
+            ) from deviation
 
     return check_event
 

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 import attrs
 
 from kactors.checking.raft_view import Role
+from kactors.evidence.acceptance import Acceptance
 from kactors.programs.errors import NotSimulated
 from kactors.search.user_code import located
 from kactors.testing.raft.adapters.class_adapter.names import LOG
@@ -60,8 +61,8 @@ _COMMANDS: Final = 3
 _OLD_ENTRIES_MAX: Final = 1000
 _MISTAKES_MAX: Final = 100
 _FAILOVERS: Final = 3
-#: As a known failure, this matches every violation. They are left to the tests, which explain them.
-_ALL: Final = ("",)
+#: Violations are left to the tests, which explain them.
+_ALL: Final = Acceptance.of(["*"])
 #: The first of two followers times out after about this many of their shortest timeouts.
 _FIRST_OF_TWO: Final = 1.2
 
@@ -108,7 +109,7 @@ class _SurveyWorld(HostedWorld):
 
     def __init__(self, implementation: "HostedRaft", members: int) -> None:
         super().__init__(implementation, Knobs(members=members, load_ms=0), 1)
-        self.known = _ALL
+        self.acceptance = _ALL
         self.samples: list[Sample] = []
         self.problems: dict[str, str] = {}
         self.glue: Glue | None = None
@@ -134,7 +135,7 @@ class _SurveyWorld(HostedWorld):
             self.unsupported = BadGlue(f"it {what}:\n{describe_exception(error)}")
         else:  # a failure that the tests will explain
             self.ending = error
-            self.ignored_violations.append(violation_by(process.member, error))
+            self._ignores(violation_by(process.member, error))
             process.stop()
 
     def refused(self, error: NotSimulated) -> None:
@@ -206,7 +207,7 @@ def _noticing(world: WorldT) -> Iterator[WorldT]:
     """Close a world after its run, and pass on to the implementation what has gone wrong in it."""
     with closing(world):
         yield world
-    world.implementation.violations += world.ignored_violations
+    world.implementation.violations += world.accepted.values()
     world.implementation.unhandled |= world.errors
 
 
@@ -409,7 +410,7 @@ def failover_ms(implementation: "HostedRaft", found: Survey) -> int | None:
     start_ns = (found.start_ms or found.leader_ms) * _MS
     patience_ns = min(_PATIENCE_NS, max(_PATIENCE_NS // 5, 20 * start_ns))
     with _noticing(HostedWorld(implementation, knobs, 1)) as world, suppress(Broken):
-        world.known = _ALL
+        world.acceptance = _ALL
         world.steps_max = _STEPS_MAX
         world.timeout_ns = max(world.timeout_ns, start_ns // 2)
         world.begin()

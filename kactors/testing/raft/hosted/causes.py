@@ -19,7 +19,6 @@ from kactors.testing.raft.hosted.promises import Durability
 from kactors.testing.raft.hosted.state import Entry, State
 from kactors.testing.raft.run import RaftOutcome, run
 from kactors.testing.raft.simulation.clients import Guarantee
-from kactors.testing.raft.simulation.world import STOPPED
 
 if TYPE_CHECKING:
     from kactors.testing.raft.hosted.implementation import HostedRaft
@@ -68,7 +67,7 @@ class Inquiry:
 
     def _lost_writes(self) -> Iterator[str]:
         member, evidence = self._violation.member, self._evidence
-        is_direct = self._violation.invariant.startswith((STOPPED, *Durability))
+        is_direct = self._violation.is_exception or self._violation.invariant in tuple(Durability)
 
         def is_own(loss: Loss) -> bool:
             return is_direct and (loss.member, loss.at_ns) == (member, evidence.stops.get(member))

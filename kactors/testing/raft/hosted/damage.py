@@ -19,7 +19,7 @@ _TRIES: Final = 12
 #: Longer than any of these schedules.
 _FOREVER_MS: Final = 20_000
 #: What a lost promise is, or leads to, before it does any damage.
-_HARMLESS: Final = ("durability", Invariant.VOTE_ONCE.value)
+_HARMLESS: Final = ("raft-violation:durability:*", "raft-violation:safety:vote-once")
 _DAMAGE: Final = (
     Invariant.ELECTION_SAFETY, Invariant.LEADER_COMPLETENESS, Invariant.STATE_MACHINE_SAFETY,
     Invariant.LOG_MATCHING,
@@ -56,13 +56,14 @@ def consequence(raft: "HostedRaft", outcome: RaftOutcome) -> str:
     term_ms = 1500 if outcome.violation.invariant == Durability.ENTRY else 0
     for seed in range(1, _TRIES + 1):
         aimed = forgetful_election(max(3, outcome.schedule.knobs.members), seed, term_ms)
-        aimed = attrs.evolve(raft.fit(aimed), known=(*outcome.schedule.known, *_HARMLESS))
+        accepted = (*outcome.schedule.accepted, *_HARMLESS)
+        aimed = attrs.evolve(raft.fit(aimed), known=outcome.schedule.known, accepted=accepted)
         result = run(aimed, raft)
         # Without a broken promise in that run, the damage would be that of another mistake.
         if (
             (violation := result.violation)
             and violation.invariant in _DAMAGE
-            and result.ignored.get(_HARMLESS[0])
+            and any(one.fields.get("group") == Durability.group for one in result.accepted_findings)
         ):
             return (
                 f"A schedule that is aimed at this shows the damage: {violation.text}\n"

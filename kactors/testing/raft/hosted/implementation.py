@@ -7,6 +7,7 @@ from typing import Any, Final
 import attrs
 
 from kactors.checking.raft_invariants import Violation
+from kactors.evidence.notice import Notice
 from kactors.testing.raft.adapters.protocol import Adapter, Capability
 from kactors.testing.raft.hosted.calibration import Survey, failover_ms, learn_imports, survey
 from kactors.testing.raft.hosted.causes import Inquiry
@@ -14,7 +15,7 @@ from kactors.testing.raft.hosted.damage import consequence, forgetful_election
 from kactors.testing.raft.hosted.evidence import Evidence
 from kactors.testing.raft.hosted.glue import BadGlue
 from kactors.testing.raft.hosted.state import Layout
-from kactors.testing.raft.hosted.world import DID_WITHOUT, HostedWorld
+from kactors.testing.raft.hosted.world import HostedWorld, did_without
 from kactors.testing.raft.run import RaftOutcome
 from kactors.testing.raft.schedules.fault_choice import NAMES
 from kactors.testing.raft.schedules.knobs import Knobs
@@ -84,10 +85,10 @@ class HostedRaft(Adapter):
         self.layout = Layout()
         self.timeout_ms, self.start_ms = 1000, 0
         self.answers = self.saves = self.always_leases = False
-        self.limits: list[str] = []
+        self.limits: list[Notice] = []
         self.tolerated: tuple[str, ...] = ()
         self.violations: list[Violation] = []
-        self.unhandled: dict[str, str] = {}
+        self.unhandled: dict[Notice, str] = {}
         self.libraries = ReusedSpares()
         learn_imports(self)
         facts = self._survey()
@@ -101,7 +102,7 @@ class HostedRaft(Adapter):
         self.timeout_ms = measured_ms or round(1000 * (facts.timeout or 0)) or self.start_ms or 1000
         self.fixed_size = _FIVE if facts.members == 5 else "" if facts.uses_peers else _NO_PEERS
         self._is_timed = bool(measured_ms or facts.timeout)
-        self.limits = self._limits(facts)
+        self.limits = list(self._limits(facts))
 
     def __repr__(self) -> str:
         """Return that of the name, by which a journal knows the runs of a hunt."""
@@ -130,44 +131,49 @@ class HostedRaft(Adapter):
         """The parts of the members' state that were not found."""
         return [part for part in _RULES if part not in self.layout.paths]
 
-    def _limits(self, facts: Survey) -> list[str]:
-        paths = self.layout.paths
-        limits = [
-            f"the {part.replace('_', ' ')} of {self.name} is not observed, so these rules were not "
-            f"checked: {rules}; let STATE point to {part!r}"
-            for part, rules in _RULES.items()
-            if part not in paths and (part != "commit_index" or "log" in paths)
-        ]
+    def _limits(self, facts: Survey) -> Iterator[Notice]:
+        for part in self.unobserved:
+            if part != "commit_index" or "log" in self.layout.paths:
+                text = (
+                    f"the {part.replace('_', ' ')} of {self.name} is not observed, so these rules "
+                    f"were not checked: {_RULES[part]}; let STATE point to {part!r}"
+                )
+                yield Notice("state-not-observed", text, part=part)
         if not self.start_ms:
-            limits.append(
+            yield Notice(
+                "nothing-replicated",
                 "no command was seen in a log or confirmed even without faults, so parts of the "
-                "state may not have been found for that reason"
+                "state may not have been found for that reason",
             )
         elif not self.answers:
-            limits.append(
+            yield Notice(
+                "answers-not-checked",
                 "submit() confirmed no write, so the answers to clients were not checked, and each "
                 "commit counts as one: let it return True only if the Raft says that the command "
-                "is committed; None is right if it only says that it has accepted it"
+                "is committed; None is right if it only says that it has accepted it",
+                request="write",
             )
-        limits += [DID_WITHOUT + reason for reason in self.tolerated]
+        yield from map(did_without, self.tolerated)
         if facts.leftovers:
-            limits.append(facts.leftovers)
+            yield Notice("leftover-files", facts.leftovers)
         if facts.shadowed:
-            limits.append(
+            yield Notice(
+                "packages-shared",
                 "the members used the installed versions of these packages, which they share with "
-                f"kactors, and not their own: {', '.join(facts.shadowed)}"
+                f"kactors, and not their own: {', '.join(facts.shadowed)}",
             )
         if not self.saves:
-            limits.append(
+            yield Notice(
+                "restarts-not-tested",
                 f"{self.name} writes no file, so no member was restarted; Raft needs its term, "
-                "vote and log after a restart"
+                "vote and log after a restart",
             )
         if not self._is_timed:
-            limits.append(
+            yield Notice(
+                "election-timeout-uncertain",
                 "the election timeout could not be measured, so faults may have been too short or "
-                "too long: set ELECTION_TIMEOUT to its seconds"
+                "too long: set ELECTION_TIMEOUT to its seconds",
             )
-        return limits
 
     @property
     def summary(self) -> str:

@@ -12,11 +12,13 @@ from functools import partial
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Final
 
+from kactors.evidence.notice import Notice
 from kactors.programs.current import current
 from kactors.programs.errors import NotSimulated
 from kactors.programs.processes.background_errors import NETWORK_ERRORS
 from kactors.programs.program import make_program
 from kactors.runtime.frames import awaiting, calling
+from kactors.runtime.statements import exception_fields
 from kactors.search.user_code import Line, is_foreign, lines_of, located, location_of
 from kactors.storage.disk_faults import Chance, DiskOperation
 from kactors.storage.sim_disk import SimDisk
@@ -337,7 +339,11 @@ class Life:
         elif not isinstance(error, NETWORK_ERRORS):
             text = f"{type(error).__name__}: {located(error)}"
             world.note(self._member.member, "answer", f"does not handle {text}")
-            world.errors.setdefault(f"{type(error).__name__} in {location_of(error)}", text)
+            # Without the message, which differs from run to run.
+            kind = f"{type(error).__name__} in {location_of(error)}"
+            warning = f"a member went on after an unhandled {kind}"
+            if warning not in world.errors:
+                world.errors[Notice("member-exception", warning, **exception_fields(error))] = text
 
     # Clients
 
@@ -381,7 +387,7 @@ class Life:
                 self._world.note(self._member.member, "answer", text)
                 self._world.clients.returned(number, value)
             else:
-                self._world.limits[_UNCLEAR_READS] = None
+                self._world.warn(Notice("answers-not-checked", _UNCLEAR_READS, request="read"))
 
         key = f"r{number % REGISTERS}"
         self.call(partial(self.glue.read, self.node, key), returned)

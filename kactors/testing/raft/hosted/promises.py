@@ -13,9 +13,10 @@ a term, and has sent something or rested again.
 """
 
 from collections import deque
-from enum import StrEnum
+from enum import nonmember
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from kactors.checking.raft_invariants import RaftCheck
 from kactors.checking.raft_view import Role
 from kactors.testing.raft.hosted.state import State
 
@@ -26,8 +27,10 @@ if TYPE_CHECKING:
 _RESTS: Final = 6
 
 
-class Durability(StrEnum):
+class Durability(RaftCheck):
     """The rules about promises; the values are readable descriptions."""
+
+    group = nonmember("durability")
 
     TERM = "durability: a term that a member has acted in survives its restart"
     VOTE = "durability: a vote that a member has sent survives its restart"

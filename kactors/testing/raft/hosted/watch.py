@@ -10,10 +10,12 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kactors.checking.raft_invariants import Invariant
 from kactors.checking.raft_view import MemberView, Role
+from kactors.evidence.notice import Notice
 from kactors.search.user_code import located
 from kactors.testing.raft.checks.coverage import Circumstance
 from kactors.testing.raft.hosted.evidence import Change
 from kactors.testing.raft.hosted.state import Entry, State, StateReader
+from kactors.testing.raft.simulation.world import Conduct
 
 if TYPE_CHECKING:
     from kactors.testing.raft.hosted.member import HostedProcess, Life
@@ -28,7 +30,6 @@ _NO_CANDIDATES: Final = (
     "no member was seen as a candidate, so one vote in a term was not checked: let STATE point to "
     "a 'role' that tells candidates from followers"
 )
-_KEEPS_COMMITTED: Final = "a committed entry stays in a member's log until it is compacted"
 
 
 class _Blocked(BaseException):
@@ -85,7 +86,8 @@ class Watch:
         except (Exception, _Blocked) as error:  # noqa: BLE001 - it may be missing for a moment
             if self._world.now_ns - self._read_ns > self._world.timeout_ns:
                 why = "it waits for a lock" if isinstance(error, _Blocked) else located(error)
-                self._world.limits[f"at times a member's state could not be read: {why}"] = None
+                text = f"at times a member's state could not be read: {why}"
+                self._world.warn(Notice("state-unreadable", text))
             return
         finally:
             self._is_looking = False
@@ -241,7 +243,7 @@ class Watch:
                 f"Member {member} emptied its log when entry {committed} was committed. That was "
                 f"no compaction, because the log then began again with entry {first}."
             )
-            self._world.observer.note(_KEEPS_COMMITTED, text, member)
+            self._world.observer.note(Conduct.KEEPS_COMMITTED, text, member)
 
     def _check_vote(self, before: State, state: State) -> None:
         """Check that the member's vote cannot help two candidates of one term.
@@ -252,7 +254,7 @@ class Watch:
         world, member, term, vote = self._world, self._member.member, state.term, state.vote
         is_candidate = state.role is not Role.FOLLOWER and state[:2] != before[:2]
         if is_candidate and vote is not None and vote == before.vote and not world.candidates:
-            world.limits[_NO_CANDIDATES] = None
+            world.warn(Notice("state-not-observed", _NO_CANDIDATES, part="candidate"))
         if vote is None or (vote == before.vote and not is_candidate):
             return
         if is_candidate and vote != before.vote:

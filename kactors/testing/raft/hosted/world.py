@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Final
 import attrs
 
 from kactors import actors
+from kactors.evidence.notice import Notice, without_details
 from kactors.programs.errors import NotSimulated
 from kactors.runtime.frames import calling
 from kactors.runtime.sim.errors import LivelockError, NeverAwaitsError
@@ -37,7 +38,6 @@ _STEPS_MAX: Final = 100_000
 #: Idle steps do not count for that limit. So that a run still ends, it has this many times as many.
 _IDLE_FACTOR: Final = 20
 _STEP_SECONDS_MAX: Final = 5.0
-DID_WITHOUT: Final = "the members did without a call: "
 _WRITTEN_IN_C: Final = (
     "power failures spared the files that SQLite, mmap or other code in C had written, so a "
     "missing sync of these was not tested"
@@ -51,6 +51,13 @@ _OUT_OF_STEPS: Final = (
 def reason_of(error: BaseException) -> str:
     """Return the first line of an error, in words that are the same for all members and lives."""
     return re.sub(r"<[^<>]*>", "a member", str(error).splitlines()[0])
+
+
+def did_without(reason: str) -> Notice:
+    """Return the warning about a call that cannot be simulated, and that was not needed."""
+    text = f"the members did without a call: {reason}"
+    # Without the numbers of lines, but with the dotted name of the call.
+    return Notice("call-refused", text, call=without_details(reason.replace(".", " ")))
 
 
 class _Discarded(io.BytesIO):
@@ -134,7 +141,7 @@ class HostedWorld(World):
         self.evidence = self.recorder if isinstance(self.recorder, Evidence) else None
         self.candidates: dict[str, int] = {}
         self.sees_logs = "log" in implementation.layout.paths
-        self.errors: dict[str, str] = {}
+        self.errors: dict[Notice, str] = {}
         self.unsupported: BaseException | None = None
         self.last_refusal = ""
         self.busy_steps = self._committed = 0
@@ -168,16 +175,14 @@ class HostedWorld(World):
             self.machines.close()
         logging.disable(self._logging_level)
         limits = list(self.implementation.limits)
-        # Those of files name each host and file, and advise what only other tests can do.
-        met = self.machines.simulation.limits_met
-        limits += [_WRITTEN_IN_C if "by code in C" in text else text for text in met]
-        # Without the message, which differs from run to run.
-        errors = self.implementation.unhandled | self.errors
-        limits += [f"a member went on after an unhandled {kind}" for kind in errors]
+        for limit in self.machines.simulation.limits_met:
+            # This one names each host and file, and advises what only other tests can do.
+            is_of_files = limit.code == "file-written-in-c"
+            limits.append(Notice("file-written-in-c", _WRITTEN_IN_C) if is_of_files else limit)
+        limits += self.implementation.unhandled | self.errors
         if self.unfinished:
-            limits.append(
-                f"some runs were ended early, so their rest was not tested: {self.unfinished}"
-            )
+            text = f"some runs were ended early, so their rest was not tested: {self.unfinished}"
+            limits.append(Notice("runs-ended-early", text))
         self.limits.update(dict.fromkeys(limits))
 
     # Time
@@ -249,7 +254,7 @@ class HostedWorld(World):
         reason = reason_of(error)
         if any(frame.f_code.co_name == "<module>" for frame in calling(currentframe())):
             # An import may come only with the first election. If it fails, that is noted again.
-            self.limits[DID_WITHOUT + reason] = None
+            self.warn(did_without(reason))
         elif reason not in self.implementation.tolerated:
             self.unsupported = self.unsupported or error
 
@@ -304,5 +309,5 @@ class HostedWorld(World):
     def lose_sight_of_logs(self, why: str) -> None:
         """Stop checking the rules about logs for the rest of the run."""
         self.sees_logs = False
-        self.limits[why] = None
+        self.warn(Notice("log-compacted", why))
         self.observer.forget_logs()

@@ -1,30 +1,75 @@
 """The result of ``kactors raft hunt``, as JSON and as text."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from itertools import count, groupby
 from typing import Any, Final
 
 import attrs
 
-from kactors.evidence.acceptance import unmatched
+from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Judgement
 from kactors.faults.injector import Counts
 from kactors.plain_text import counted
 from kactors.search.campaign import Campaign
+from kactors.search.overruns import in_time
 from kactors.search.runner import Runner
-from kactors.search.subject_hunt import untested_faults, verdict_text
+from kactors.search.subject_hunt import FailedSchedule, untested_faults, verdict_text
+from kactors.testing.evidence import with_accepted
 from kactors.testing.raft.adapters.load import load_implementation
 from kactors.testing.raft.adapters.protocol import Capability
 from kactors.testing.raft.adapters.traits import traits_of
-from kactors.testing.raft.checks.adapter_check import untested_sizes
+from kactors.testing.raft.checks.adapter_check import hunt_evidence, untested_sizes
 from kactors.testing.raft.checks.coverage import possible_states
 from kactors.testing.raft.hosted.implementation import HostedRaft
-from kactors.testing.raft.run import ENDED_EARLY, KNOWN
+from kactors.testing.raft.known import KnownText
+from kactors.testing.raft.run import RaftOutcome, run_evidence
 from kactors.testing.raft.schedules.schedule import Kind
 from kactors.testing.raft.source import RaftSource
 
 #: The number of schedules within which most bugs of a Raft appear.
 _SCHEDULES_MIN: Final = 100
+_EXPLANATION: Final = "the explanation of the failure"
+
+
+@attrs.define
+class Explainer:
+    """Explains the failures of a hunt; after Ctrl-C or the time limit, their violations remain."""
+
+    source: RaftSource
+    runner: Runner
+    seed: int
+    shrinks: bool
+    #: The last explanation of each schedule, so that one that is not shrunk is explained only once.
+    _explained: dict[int, tuple[FailedSchedule, str]] = attrs.field(init=False, factory=dict)
+
+    def announce(self, failed: FailedSchedule) -> None:
+        """Tell of a failure as soon as it is saved, and of its cause before it is shrunk."""
+        violation, say = failed.outcome.violation.text, self.runner.display.say
+        news = [violation] if failed.number >= 0 else []  # that of a check is printed already
+        if failed.file:
+            news.append(f"Saved in {failed.file}")
+        with in_time(self.runner, _EXPLANATION):
+            if news:
+                say(" ".join(news))
+        cause = self.document(failed).partition("\n\n")[0]
+        if self.shrinks and not cause.startswith(violation):
+            say(cause)
+
+    def document(self, failed: FailedSchedule) -> str:
+        """Write the diagram of a failure, and return its explanation."""
+        earlier, earlier_text = self._explained.get(failed.number, (None, ""))
+        if earlier == failed:
+            return earlier_text
+        text = str(failed.outcome.violation)
+        if failed.command:
+            text += f"\nAgain: {failed.command}"
+        if earlier_text:
+            text += f"\n\nBefore shrinking:\n{earlier_text}"
+        if not self.runner.interrupted:
+            with in_time(self.runner, _EXPLANATION):
+                text = self.source.document(failed, self.seed)
+        self._explained[failed.number] = failed, text
+        return text
 
 
 def conclude(
@@ -33,14 +78,14 @@ def conclude(
     runner: Runner,
     runs: int,
     explanation: str,
-    doubt: str = "",
+    checks: Sequence[RaftOutcome] = (),
 ) -> tuple[dict[str, Any], Judgement]:
     """Return the JSON object and the verdict of a hunt.
 
     Afterwards the campaign counts its faults by their labels, for the reports that people read.
 
     Args:
-        doubt: a reason from before the runs why the hunt cannot pass.
+        checks: the outcomes of the first checks.
     """
     scope = source.scope
     tests_all = not (source.implementation or scope.specification or scope.faults)
@@ -52,26 +97,31 @@ def conclude(
     unplanned = (kind for kind in scope.faults if not body["faults"][kind.value]["armed"])
     silent = (*map(Kind, body["never_felt"]), *unplanned)
     labels = [kind.label for kind in silent if source.can_affect(kind)]
-    warnings = [*untested_faults(campaign, labels), *unmatched("--known", body["known"], "failure")]
+    warnings = untested_faults(campaign, labels)
     if any(result.seed >= 0 for result in campaign.results):  # and not only a failed first check
         warnings += untested_sizes(tested, scope.members)
     is_short = runner.out_of_time and campaign.runs < _SCHEDULES_MIN
     if is_short and isinstance(tested, HostedRaft) and not campaign.failures:
-        warnings.append(
+        text = (
             f"the time limit allowed too few schedules ({campaign.runs}), because even common bugs "
             f"can take {_SCHEDULES_MIN} to appear: raise --max-time or --jobs"
         )
-    # A cluster that does nothing is safe, and its liveness may have been left out.
-    idle = "no write was ever committed" * bool(source.implementation and not body["acknowledged"])
-    # The runs that are stuck take longest, so those that have reached a limit may be the failures.
-    early = {name: runs for name, runs in campaign.probes.items() if name.startswith(ENDED_EARLY)}
-    if early:
-        idle = f"{sum(early.values()):,} of {campaign.runs:,} runs {next(iter(early))}"
-    if idle := idle or doubt:
-        campaign.coverage = {
-            name: attrs.evolve(coverage, idle=idle) for name, coverage in campaign.coverage.items()
-        }
-    return body, runner.judge(campaign, warnings)
+        warnings.append(Notice("too-few-schedules", text))
+    failed = frozenset(failure.run.finding.id for failure in campaign.failures.values())
+    known = (KnownText(text, failed=failed) for text in scope.known)
+    runner.acceptance = runner.acceptance.plus(known)
+    evidence = [needed for check in checks for needed in run_evidence(check)]
+    evidence += hunt_evidence(tested, runner.acceptance, body["acknowledged"])
+    accepted = [finding for check in checks for finding in check.accepted_findings]
+    return body, runner.judge(with_accepted(campaign, accepted), warnings, evidence)
+
+
+def _runs_with(campaign: Campaign, known: KnownText) -> int:
+    """Return the number of runs that have gone on after a known failure."""
+    return sum(
+        any(known.matches(finding, "finding") for finding in result.accepted)
+        for result in campaign.results
+    )
 
 
 def as_json(
@@ -116,7 +166,7 @@ def as_json(
             for kind, counts in faults.items()
             if not counts.felt and (tests_all or counts.armed)
         ],
-        "known": {text: campaign.probes.get(KNOWN + text, 0) for text in known},
+        "known": {text: _runs_with(campaign, KnownText(text)) for text in known},
         "interrupted": runner.interrupted,
         "out_of_time": runner.out_of_time,
         "lost": _ranges(number for _, number in runner.lost),
@@ -153,7 +203,7 @@ def _ranges(numbers: Iterable[int]) -> list[list[int]]:
 
 def as_text(body: dict[str, Any], explanation: str, judgement: Judgement) -> str:
     """Return the result as text: verdict, explanation and statistics."""
-    lines = [verdict_text(judgement, explanation or _verdict(body))]
+    lines = [verdict_text(judgement, explanation or _verdict(body, judgement))]
     lines.append("")
     rate = body["schedules_per_cpu_s"]
     lines.append(
@@ -180,9 +230,10 @@ def as_text(body: dict[str, Any], explanation: str, judgement: Judgement) -> str
     return "\n".join(lines)
 
 
-def _verdict(body: dict[str, Any]) -> str:
+def _verdict(body: dict[str, Any], judgement: Judgement) -> str:
     """Return the verdict if no schedule has failed."""
     schedules = counted(body["schedules"], "schedule")
+    violation = "new violation" if judgement.accepted_findings else "violation"
     if body["out_of_time"]:
-        return f"The time limit ended the hunt after {schedules}: no violation until then."
-    return f"No violation in {schedules}."
+        return f"The time limit ended the hunt after {schedules}: no {violation} until then."
+    return f"No {violation} in {schedules}."

@@ -247,6 +247,7 @@ class Schedule:
             the name, the message or the place of an exception.
         timing: for a Raft with its own I/O, the races that the seed explores, as for
             `kactors.actors.World`.
+        accepted: the values of ``--accept``; the run goes on after these findings, too.
     """
 
     knobs: Knobs = attrs.field(factory=Knobs)
@@ -258,6 +259,7 @@ class Schedule:
     specification: bool = False
     known: tuple[str, ...] = attrs.field(default=(), converter=known_texts)
     timing: TimingName = "ideal"
+    accepted: tuple[str, ...] = attrs.field(default=(), converter=known_texts)
 
     @property
     def chaos_ms(self) -> int:
@@ -275,10 +277,12 @@ class Schedule:
             lines.append(f"    knobs={self.knobs!r},")
         if self.faults:
             lines.append(f"    faults=(\n{faults}    ),")
-        rest = attrs.evolve(self, knobs=Knobs(), faults=(), known=())
+        rest = attrs.evolve(self, knobs=Knobs(), faults=(), known=(), accepted=())
         lines.extend(f"    {part}," for part in short_repr(rest)[9:-1].split(", ") if part)
         if self.known:
             lines.append(f"    known={self.known!r},")
+        if self.accepted:
+            lines.append(f"    accepted={self.accepted!r},")
         return "\n".join((*lines, ")"))
 
 

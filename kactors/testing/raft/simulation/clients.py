@@ -5,15 +5,17 @@ Every number is written only once, which makes the history easy to check; see
 """
 
 from collections.abc import Container, Sequence
-from enum import StrEnum
+from enum import nonmember
 from itertools import count
 from typing import TYPE_CHECKING, Any
 
 import attrs
 
 from kactors.checking.actions import Get, Put
-from kactors.checking.linearizability import UNDECIDED, Verdict, check
+from kactors.checking.linearizability import check
 from kactors.checking.operation import Operation
+from kactors.checking.raft_invariants import RaftCheck
+from kactors.evidence.notice import Notice
 from kactors.testing.raft.adapters.answers import Answer, answer_in
 from kactors.testing.raft.adapters.protocol import Capability
 from kactors.testing.raft.adapters.traits import Trait
@@ -29,8 +31,10 @@ if TYPE_CHECKING:
 _MS = 1_000_000
 
 
-class Guarantee(StrEnum):
+class Guarantee(RaftCheck):
     """What the answers to clients guarantee; the values are readable descriptions."""
+
+    group = nonmember("clients")
 
     CONFIRMED_SURVIVES = "a write that was confirmed to its client is not lost"
     REFUSED_IS_ABSENT = "a write that was refused is never committed"
@@ -195,10 +199,11 @@ class Clients:
         world, write = self._world, self._writes.get(number)
         answer = answer_in(result, at_once=at_once)
         if answer is None:
-            world.limits[
+            text = (
                 f"answers of the type {type(result).__name__} were not understood, so they were "
                 "not checked: answer a committed command with True"
-            ] = None
+            )
+            world.warn(Notice("answers-not-checked", text, request="write"))
         if write is None or write.answer is not None or answer in (None, Answer.UNKNOWN):
             return
         write.answer = answer
@@ -270,8 +275,7 @@ class Clients:
         } - seen
         history = self.history(without=repeated | unseen)
         result = check(history)
-        if result.verdict is Verdict.UNKNOWN:
-            self._world.limits[UNDECIDED] = None
+        self._world.undecided += result.undecided
         if result.failure is not None:
             failure = result.failure
             text = f"Clients saw {failure.symptom or 'an impossible result'}: {failure}."

@@ -11,6 +11,7 @@ also rush the ticks or hold them up, as in a driver whose timers follow the wall
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
+from kactors.evidence.notice import Notice
 from kactors.testing.raft.schedules.dice import Dice
 from kactors.testing.raft.schedules.schedule import Effect, Kind, RaftFault, Target
 from kactors.testing.raft.schedules.storm import offered_kinds
@@ -53,7 +54,8 @@ class Injector:
         world.tally.counts[fault.kind].armed += 1
         if _PLAINER.get(fault.kind, fault.kind) not in self._offered:
             reason = f"{world.implementation.name} lacks the capability or the trait for it"
-            world.limits[f"{fault.kind.label} was left out of the schedule: {reason}"] = None
+            text = f"{fault.kind.label} was left out of the schedule: {reason}"
+            world.warn(Notice("fault-impossible", text, fault=fault.kind.label))
             return False
         fired = True  # a fault that ends the run at once belongs in its transcript, too
         try:

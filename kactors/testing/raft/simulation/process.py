@@ -10,6 +10,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from kactors.checking.raft_view import MemberView, Role, Vote
+from kactors.evidence.notice import as_warning
 from kactors.testing.raft.adapters.protocol import Capability, Output, Seat, Storage
 from kactors.testing.raft.adapters.traits import Trait
 from kactors.testing.raft.checks.coverage import Circumstance
@@ -74,7 +75,8 @@ class Process:
         self._has_snapshots = Capability.SNAPSHOTS in world.implementation.capabilities
         self.machine = StateMachine()
         self.checkpoint = StateMachine()
-        world.limits.update(dict.fromkeys(getattr(world.implementation, "limits", ())))
+        for limit in getattr(world.implementation, "limits", ()):
+            world.warn(as_warning(limit))
         self._forget()
 
     def _forget(self) -> None:

@@ -5,21 +5,25 @@ controlled by a schedule (`kactors.testing.raft.run`) or step by step.
 """
 
 import heapq
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from contextlib import closing
+from enum import nonmember
 from typing import Any, Final, Self
 
-from kactors.checking.raft_invariants import RaftObserver, Violation
-from kactors.evidence.acceptance import has_text
+from kactors.checking.raft_invariants import RaftCheck, RaftObserver, Violation
+from kactors.evidence.acceptance import NOTHING_ACCEPTED
+from kactors.evidence.notice import Notice
 from kactors.runtime.sim.timing import TimingName
+from kactors.runtime.statements import exception_fields
 from kactors.search.cpu_limit import EndlessLoop
-from kactors.search.signatures import place_of, refined
+from kactors.search.signatures import place_of
 from kactors.search.user_code import is_standard, located
 from kactors.testing.raft.adapters.descriptions import describe_exception
 from kactors.testing.raft.adapters.protocol import Implementation
 from kactors.testing.raft.checks.coverage import Coverage
 from kactors.testing.raft.checks.rules import Rulebook
-from kactors.testing.raft.errors import HarnessError
+from kactors.testing.raft.errors import EndlessMessages, HarnessError
+from kactors.testing.raft.known import KnownText, summary_of
 from kactors.testing.raft.schedules.knobs import Knobs
 from kactors.testing.raft.schedules.schedule import Effect, Moment, Tally
 from kactors.testing.raft.simulation.clients import Clients
@@ -28,12 +32,23 @@ from kactors.testing.raft.simulation.process import Process
 from kactors.testing.raft.simulation.recorder import Recorder
 
 _MS = 1_000_000
-#: The invariant that a member breaks by raising an exception, whose name follows.
-STOPPED: Final = "no member stops by itself: "
-#: The rule against a run that gets nowhere, because its members are busy with messages.
-STORM: Final = "liveness: an exchange of messages comes to an end"
 #: Messages within an election timeout that are a storm.
 _STORM_MESSAGES: Final = 100_000
+
+
+class Conduct(RaftCheck):
+    """The rules about a run as a whole; the values are readable descriptions."""
+
+    group = nonmember("run")
+
+    MESSAGES_END = "liveness: an exchange of messages comes to an end"
+    SPECIFICATION = "every step is one of the TLA+ specification"
+    KEEPS_COMMITTED = "a committed entry stays in a member's log until it is compacted"
+
+    @property
+    def is_of_progress(self) -> bool:
+        """True for members that are busy with nothing but messages."""
+        return self is Conduct.MESSAGES_END
 
 
 class Broken(Exception):
@@ -70,11 +85,12 @@ class World:
         commands: the data of each entry that a member has applied, by its index.
         resting: the faults have ended, and no further one begins.
         steps: events so far.
-        limits: sentences about what the run could not check, which become warnings.
+        limits: the warnings about what the run could not check.
         unfinished: the reason why the run has ended early without a verdict; empty if it has not.
-        known: the texts of failures to ignore; see `Schedule.known`.
-        ignored: 1 for each of those texts that has matched.
-        ignored_violations: the failures that they have matched.
+        undecided: the parts of the clients' history that were too hard to check.
+        acceptance: the violations after which the run goes on.
+        accepted: the first of them for each id and each rule that has accepted it.
+        ignored: 1 for each text of `Schedule.known` that has matched.
     """
 
     def __init__(
@@ -97,11 +113,14 @@ class World:
         self.coverage = Coverage()
         self.now_ns = 0
         self.steps = 0
-        self.limits: dict[str, None] = {}
+        self.limits: dict[Notice, None] = {}
         self.unfinished = ""
-        self.known: tuple[str, ...] = ()
+        self.undecided = 0
+        self.acceptance = NOTHING_ACCEPTED
+        self.accepted: dict[tuple[str, str], Violation] = {}
         self.ignored: dict[str, int] = {}
-        self.ignored_violations: list[Violation] = []
+        self._last_ignored: Violation | None = None
+        self.observer.excuses = self.rulebook.excuses = self._passes_over
         self._timeout_ns = knobs.election_ticks * knobs.tick_ms * _MS
         self._storm_at, self._storm_since_ns = _STORM_MESSAGES, 0
         self._heap: list[tuple[int, int, Callable[..., None], tuple[Any, ...]]] = []
@@ -219,7 +238,9 @@ class World:
         self._storm_at, self._storm_since_ns = self.network.sent + _STORM_MESSAGES, self.now_ns
         if span_ns <= self._timeout_ns:
             when = f"within {span_ns / 1e9:.3f} s" if span_ns else "at one instant"
-            self.observer.note(STORM, f"The members sent {_STORM_MESSAGES:,} messages {when}.", 0)
+            self.observer.note(
+                Conduct.MESSAGES_END, f"The members sent {_STORM_MESSAGES:,} messages {when}.", 0
+            )
 
     def _deliver_at(self, at_ns: int, source: int, target: int, message: Any) -> None:
         self._asked += 1
@@ -253,22 +274,33 @@ class World:
                 observer.broken = None
             else:
                 rulebook.broken = None
-            if is_stuck(violation):
+            if violation.is_stuck:
                 raise Ignored(violation)
 
+    def _passes_over(self, violation: Violation) -> bool:
+        return not violation.is_stuck and self._ignores(violation)
+
     def _ignores(self, violation: Violation) -> bool:
-        """Return whether a violation is a known one, and count it if so."""
-        matches = matching(self.known, violation)
-        for text in matches:
-            self.ignored[text] = 1
-            self.limits[
-                f"failures that match {text!r} were ignored as known; a later failure of the same "
-                "run may be a consequence"
-            ] = None
-        if matches and [violation] != self.ignored_violations[-1:]:
-            self.ignored_violations.append(violation)
+        """Return whether a violation is accepted, and record it if so."""
+        summary = summary_of(violation)
+        rules = [rule for rule in self.acceptance.rules if rule.matches(summary, "finding")]
+        for rule in rules:
+            self.accepted.setdefault((summary.id, rule.value), violation)
+            if isinstance(rule, KnownText):
+                self.ignored[rule.value] = 1
+                text = (
+                    f"failures that match {rule.value!r} were ignored as known; a later failure of "
+                    "the same run may be a consequence"
+                )
+                self.warn(Notice("ignored-as-known", text, known=rule.value))
+        if rules and violation != self._last_ignored:
+            self._last_ignored = violation
             self.note(violation.member, "ignored", f"Ignored as known: {violation.text}")
-        return bool(matches)
+        return bool(rules)
+
+    def warn(self, warning: Notice) -> None:
+        """Record something that the run cannot check."""
+        self.limits[warning] = None
 
     def _unsaved(self) -> list[int]:
         """Return the members that are in a term, while their disks have none."""
@@ -364,22 +396,13 @@ def violation_by(member: int, problem: BaseException) -> Violation:
         else f"Member {member} raised {kind}: {' '.join(located(problem).split())}."
     )
     # An endless loop is interrupted at any of its lines.
-    is_endless = isinstance(problem, EndlessLoop)
-    place = "" if is_endless else place_of(problem, lambda file: not is_standard(file))
-    return Violation(f"{STOPPED}{kind}", text, member, place)
-
-
-def matching(known: Iterable[str], violation: Violation) -> list[str]:
-    """Return the texts of known failures that match a violation."""
-    name = refined(violation.invariant, violation.place)
-    if name.startswith(STOPPED):
-        name += f" {violation.text}"
-    return [text for text in known if has_text(name, text)]
-
-
-def is_stuck(violation: Violation) -> bool:
-    """Return whether a violation is that the cluster as a whole gets nowhere."""
-    return not violation.member and violation.invariant.startswith("liveness")
+    place, cause = "", {"exception": kind}
+    if not isinstance(problem, EndlessLoop):
+        place = place_of(problem, lambda file: not is_standard(file))
+        cause = exception_fields(problem)
+    is_misuse = isinstance(problem, HarnessError) and not isinstance(problem, EndlessMessages)
+    rule = f"no member stops by itself: {kind}"
+    return Violation(rule, text, member, place, cause, is_exception=True, is_misuse=is_misuse)
 
 
 def _term_of(process: Process) -> int:

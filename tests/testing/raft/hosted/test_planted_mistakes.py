@@ -7,6 +7,7 @@ import sys
 import pytest
 
 from kactors.testing.raft import Fault, Kind, Knobs, Schedule, Scope, explain, hunt, run, shrink
+from kactors.testing.raft.simulation.world import Conduct
 from tests.seeds import usually
 from tests.testing.raft.hosted.variants import MEASURED, MISTAKES, load_variant, write_variant
 
@@ -156,6 +157,7 @@ def test_a_failure_repeats_in_another_process_although_the_raft_iterates_over_a_
     assert events[0] == events[1]
 
 
+@pytest.mark.objects(Conduct.KEEPS_COMMITTED)
 def test_a_log_that_begins_again_with_its_first_index_was_not_compacted(tmp_path, monkeypatch):
     place = "self.heard.set()\n        if start >"
     mistake = f"if start == 14 and self.commit_index > 12: self.log = []\n        {place}"

@@ -21,7 +21,9 @@ FOLLOWER_RESTARTS = Schedule(
     [
         ("vote", Durability.VOTE, "were both leaders of term 1"),
         pytest.param("term", Durability.VOTE, "both leaders of term 1", marks=pytest.mark.nightly),
-        ("log", Durability.ENTRY, "without entry"),
+        pytest.param(
+            "log", Durability.ENTRY, "without entry", marks=pytest.mark.objects(Durability.ENTRY)
+        ),
     ],
 )
 def test_one_restart_shows_a_broken_promise_and_a_schedule_its_damage(
@@ -36,6 +38,7 @@ def test_one_restart_shows_a_broken_promise_and_a_schedule_its_damage(
     assert "not written, not flushed, not synced, or not read again" in str(failure)
 
 
+@pytest.mark.objects(Durability.VOTE)
 def test_a_vote_in_term_zero_is_a_promise_if_the_terms_begin_below(tmp_path, monkeypatch):
     raft = load_variant(tmp_path, monkeypatch, FORGETS["term"], ("0, None,", "-1, None,"))
 
@@ -57,6 +60,7 @@ def test_a_term_that_is_not_read_yet_is_not_taken_for_term_zero(tmp_path, monkey
     assert run(Schedule(faults=faults, warm_up_ms=1500, seed=1), raft).violation is None
 
 
+@pytest.mark.objects(Durability.TERM)
 def test_a_term_is_a_promise_even_if_votes_are_not_observed(tmp_path, monkeypatch):
     stale = ("self.term, self.voted_for, self.log]", "min(self.term, 1), self.voted_for, self.log]")
     raft = load_variant(tmp_path, monkeypatch, stale, glue="STATE = {'vote': None}")

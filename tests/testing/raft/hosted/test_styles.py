@@ -70,6 +70,7 @@ def test_a_mistake_is_found_in_a_style(tmp_path, monkeypatch, style):
 
 
 @pytest.mark.slow
+@pytest.mark.reports("state-not-observed")
 def test_rules_whose_state_is_missing_are_named_and_the_others_still_run(tmp_path, monkeypatch):
     hidden = "STATE = {'log': None, 'role': None}\n"
     raft = load_variant(tmp_path, monkeypatch, glue=hidden)
@@ -86,6 +87,7 @@ def test_rules_whose_state_is_missing_are_named_and_the_others_still_run(tmp_pat
 
 
 @pytest.mark.slow
+@pytest.mark.reports("restarts-not-tested")
 def test_a_raft_that_writes_no_file_is_not_restarted(tmp_path, monkeypatch):
     raft = load_variant(tmp_path, monkeypatch, glue="Node.save = lambda self: None")
 
@@ -96,6 +98,7 @@ def test_a_raft_that_writes_no_file_is_not_restarted(tmp_path, monkeypatch):
 
 
 @pytest.mark.slow
+@pytest.mark.reports("member-exception")
 def test_an_exception_that_ends_a_task_is_a_warning(tmp_path, monkeypatch):
     failing = (
         "await node.start()",
@@ -110,6 +113,7 @@ def test_an_exception_that_ends_a_task_is_a_warning(tmp_path, monkeypatch):
 
 
 @pytest.mark.slow
+@pytest.mark.reports("runs-ended-early")
 def test_a_call_that_cannot_be_simulated_ends_a_run_with_a_warning(tmp_path, monkeypatch):
     late = (
         "    def see(self, term):\n",
@@ -140,9 +144,17 @@ def test_a_late_import_may_probe_for_a_call(tmp_path, monkeypatch, caught, warni
 @pytest.mark.parametrize(
     ("glue", "warning"),
     [
-        ("try: os.fork()\nexcept OSError: pass", "did without a call: a member calls os.fork"),
+        pytest.param(
+            "try: os.fork()\nexcept OSError: pass",
+            "did without a call: a member calls os.fork",
+            marks=pytest.mark.reports("call-refused"),
+        ),
         ("async def read(node, key): return 'NOT_FOUND'", "results of read() had no value"),
-        ("STATE = {'vote': lambda node: 1 // (node.term != 2)}", "state could not be read"),
+        pytest.param(
+            "STATE = {'vote': lambda node: 1 // (node.term != 2)}",
+            "state could not be read",
+            marks=pytest.mark.reports("state-unreadable"),
+        ),
         (
             "STATE = {'role': lambda node: node.role == 'leader'}",
             "no member was seen as a candidate",
@@ -165,6 +177,7 @@ def test_what_is_not_checked_is_a_warning(tmp_path, monkeypatch, glue, warning):
 
 
 @pytest.mark.slow
+@pytest.mark.reports("log-compacted")
 def test_a_leader_may_compact_its_log_while_it_has_a_backlog(tmp_path, monkeypatch):
     # What remains is longer than the commit index, and none of it is committed.
     glue = """
@@ -186,6 +199,7 @@ STATE, ELECTION_TIMEOUT = {"log": log}, 0.5
 
 
 @pytest.mark.slow
+@pytest.mark.reports("packages-shared")
 def test_a_package_that_kactors_shares_is_named_if_the_raft_brings_its_own(tmp_path, monkeypatch):
     (tmp_path / "pinned").mkdir()
     (tmp_path / "pinned" / "msgpack.py").touch()
@@ -380,6 +394,7 @@ def test_a_member_may_restart_with_a_placeholder_for_its_snapshot(tmp_path, monk
 
 
 @pytest.mark.slow
+@pytest.mark.reports("leftover-files")
 def test_files_of_an_earlier_run_are_named(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "state.json").write_text("[7, null, []]")
@@ -437,7 +452,7 @@ def test_a_hunt_in_which_a_run_ends_early_is_inconclusive(tmp_path, monkeypatch)
     _, judgement = conclude(source, campaign, runner, 1, "")
 
     assert judgement.verdict == "inconclusive"
-    assert judgement.reason.startswith("1 of 2 runs ended early: a member calls os.fork")
+    assert judgement.reason.startswith("a run was ended early: a member calls os.fork")
     assert "ended the first checks after 0 of" in judgement.warnings[0]
 
 

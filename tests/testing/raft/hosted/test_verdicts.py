@@ -59,7 +59,6 @@ def test_a_run_that_is_out_of_steps_passes_nowhere(tmp_path, monkeypatch):
         raft_command, ["replay", "0", "--implementation", raft.name, "--members", "3"]
     )
     assert replayed.exit_code == 3
-    assert "first checks was ended early" in RaftSource(raft.name).doubt([run(Schedule(), raft)])
 
 
 @pytest.mark.parametrize("members", range(3, 8))
@@ -81,13 +80,10 @@ def test_the_first_checks_repeat_a_failure_of_the_calibration(tmp_path, monkeypa
         "        if term > self.term:\n            self.role != 'leader' or os._exit(1)\n",
     )
     raft = load_variant(tmp_path, monkeypatch, crashes, measures=True)
-    source = RaftSource(raft.name)
 
     repetition = raft.fit([*raft.further_checks(Knobs())][1])
 
     assert run(repetition, raft).violation.invariant == raft.violations[0].invariant
-    assert "failure of the calibration: Member" in source.doubt([])
-    assert not RaftSource(raft.name, Scope(known="ProcessExit")).doubt([])
     with pytest.raises(Inconclusive, match="failure of the calibration"):
         hunt(0, range(0), raft, Scope(members=(3,)))
 
@@ -126,6 +122,7 @@ def test_a_report_names_the_size_if_the_members_cannot_know_it(tmp_path, monkeyp
     assert not load_variant(tmp_path, monkeypatch).fixed_size
 
 
+@pytest.mark.reports("too-few-schedules")
 def test_a_time_limit_that_allows_few_schedules_is_a_warning(tmp_path, monkeypatch):
     source = RaftSource(load_variant(tmp_path, monkeypatch).name)
 
@@ -166,3 +163,23 @@ def test_the_command_prints_a_failure_and_its_cause_before_the_report(tmp_path, 
     assert result.stderr.index("committed entry 1") < result.stderr.index("Saved in")
     assert "advanced its commit index" in result.stderr
     assert "advanced its commit index" in result.stdout.splitlines()[0]
+
+
+def test_files_that_sqlite_writes_give_one_warning_without_advice_for_programs(
+    tmp_path, monkeypatch
+):
+    glue = """
+def count_start(folder):
+    import contextlib, sqlite3
+    with contextlib.closing(sqlite3.connect(f"{folder}/starts.db")) as database, database:
+        database.execute("create table if not exists starts(n)")
+        database.execute("insert into starts values (1)")
+"""
+    counts = ("await node.start()", "count_start(folder)\n    await node.start()")
+    raft = load_variant(tmp_path, monkeypatch, counts, glue=glue)
+    schedule = Schedule(faults=(Fault(Kind.BOUNCE_ALL),), calm=Calm.NONE, warm_up_ms=500)
+
+    (warning,) = run(schedule, raft).limits
+
+    assert warning.id == "file-written-in-c"
+    assert "service.py" not in warning

@@ -9,6 +9,7 @@ from signal import ITIMER_PROF, getitimer
 from threading import Thread, current_thread, main_thread  # noqa: TID251 - classes that are threads are refused
 from typing import Any, Final
 
+from kactors.evidence.notice import Notice
 from kactors.search.cpu_limit import endless_loops_end
 from kactors.testing.raft.adapters.class_adapter.arguments import (
     constructor_parameters,
@@ -81,7 +82,7 @@ class ClassRaft(Adapter):
         self.pace = TickStep()
         self.base = self.heartbeat_ticks = self._first_term = 0
         self.has_reads, self.has_wall_clock = False, True
-        self.limits: list[str] = []
+        self.limits: list[Notice] = []
         self._reader = LogReader()
         if isinstance(made, type):
             if issubclass(made, Thread):
@@ -119,11 +120,12 @@ class ClassRaft(Adapter):
         with suppress(Exception):  # a run shows it with its transcript
             if (source := meaning_of_argument(self)) is not None:
                 return source
-        self.limits.append(
+        text = (
             f"{guess}, because its parameter is named {parameter!r}, but no experiment with "
             f"{self.name} has confirmed that; 'now' stands for the time, and 'elapsed' for the "
             "time since the last call"
         )
+        self.limits.append(Notice("tick-guessed", text))
         return guess
 
     def _set_pace(self, member: ClassMember, stated: float | None) -> None:
@@ -154,7 +156,8 @@ class ClassRaft(Adapter):
             self.heartbeat_ticks = ceil(steady.heartbeat / self.pace.step / self.pace.calls)
         self.summary = f"{self.name}: {source}; election timeout about {wait:.3g}"
         if doubt := _doubt(wait, steady, is_stated=stated is not None):
-            self.limits.append(f"{self.name} {doubt}; {_REMEDY.format(self.name)}")
+            text = f"{self.name} {doubt}; {_REMEDY.format(self.name)}"
+            self.limits.append(Notice("election-timeout-uncertain", text))
 
     def _detect_reads(self, member: ClassMember) -> None:
         """Offer reads if the class has a method for them whose answers are understood."""
@@ -167,7 +170,8 @@ class ClassRaft(Adapter):
         except Exception as raised:  # noqa: BLE001 - the method may mean something else
             self.has_reads, problem = False, f"{type(raised).__name__}: {raised}"
         if not self.has_reads:
-            self.limits.append(f"the reads of {self.name} were not tested: {problem}")
+            text = f"the reads of {self.name} were not tested: {problem}"
+            self.limits.append(Notice("answers-not-checked", text, request="read"))
             return
         self.capabilities = frozenset({Capability.READS})
         # It is not told whether leases are allowed, so it may always use one.

@@ -4,12 +4,18 @@ from collections.abc import Callable
 from enum import Enum
 from typing import Any
 
-from kactors.checking.raft_invariants import Violation
+from kactors.checking.raft_invariants import Violation, cause_of
 from kactors.testing.raft.adapters.meanings import Meaning
 from kactors.testing.raft.adapters.traits import Trait, missing_for_traits, traits_of
 from kactors.testing.raft.checks.configurations import History
 from kactors.testing.raft.errors import HarnessError
 from kactors.testing.raft.schedules.knobs import Knobs
+
+
+class _Liveness(str):
+    """The text of a rule of progress."""
+
+    __slots__ = ()
 
 
 class Rule(Enum):
@@ -22,37 +28,40 @@ class Rule(Enum):
     KEEPS_ACKNOWLEDGED = Trait.FIGURE_2, "a member keeps what it has acknowledged in its term"
     REJECTS_GAPS = Trait.FIGURE_2, "a member rejects entries that do not continue its log"
     ACKNOWLEDGES_MATCH = Trait.FIGURE_2, "a member acknowledges only entries of its leader's log"
-    ANSWERS = Trait.FIGURE_2, "liveness: a member answers candidates and leaders"
-    GRANTS_VOTES = Trait.FIGURE_2, "liveness: a vote is refused only for a reason"
-    COUNTS_VOTES = Trait.FIGURE_2, "liveness: a candidate counts its votes"
-    FOLLOWS = Trait.FIGURE_2, "liveness: a member takes the entries and commits of its leader"
-    COMMITS = Trait.FIGURE_2, "liveness: a leader commits what a quorum has acknowledged"
-    STAYS = Trait.FIGURE_2, "liveness: a leader steps down only for a reason"
-    RETRIES = Trait.FIGURE_2, "liveness: a leader sends again what a member lacks"
-    CAMPAIGNS = Trait.TIMERS, "liveness: a voter without a leader campaigns"
-    WAITS = Trait.TIMERS, "liveness: a member campaigns only after an election timeout"
-    RANDOM_TIMEOUTS = Trait.TIMERS, "liveness: each election timeout is random"
-    HEARTBEATS = Trait.TIMERS, "liveness: a leader sends heartbeats to all members"
-    ASKS_FIRST = Trait.PRE_VOTE, "liveness: a term begins only after a successful pre-vote"
-    PRE_VOTE_IS_FREE = Trait.PRE_VOTE, "liveness: a pre-vote changes no term and no vote"
-    PROTECTS = Trait.CHECK_QUORUM, "liveness: a leader that is heard is protected from candidates"
-    STEPS_DOWN = Trait.CHECK_QUORUM, "liveness: a leader without a quorum steps down"
-    SENDS = Trait.PROMPT, "liveness: a leader passes on entries and commits at once"
-    APPLIES = Trait.PROMPT, "liveness: a member applies what is committed"
-    ACCEPTS = Trait.PROMPT, "liveness: a request is refused only for a reason"
+    ANSWERS = Trait.FIGURE_2, _Liveness("a member answers candidates and leaders")
+    GRANTS_VOTES = Trait.FIGURE_2, _Liveness("a vote is refused only for a reason")
+    COUNTS_VOTES = Trait.FIGURE_2, _Liveness("a candidate counts its votes")
+    FOLLOWS = Trait.FIGURE_2, _Liveness("a member takes the entries and commits of its leader")
+    COMMITS = Trait.FIGURE_2, _Liveness("a leader commits what a quorum has acknowledged")
+    STAYS = Trait.FIGURE_2, _Liveness("a leader steps down only for a reason")
+    RETRIES = Trait.FIGURE_2, _Liveness("a leader sends again what a member lacks")
+    CAMPAIGNS = Trait.TIMERS, _Liveness("a voter without a leader campaigns")
+    WAITS = Trait.TIMERS, _Liveness("a member campaigns only after an election timeout")
+    RANDOM_TIMEOUTS = Trait.TIMERS, _Liveness("each election timeout is random")
+    HEARTBEATS = Trait.TIMERS, _Liveness("a leader sends heartbeats to all members")
+    ASKS_FIRST = Trait.PRE_VOTE, _Liveness("a term begins only after a successful pre-vote")
+    PRE_VOTE_IS_FREE = Trait.PRE_VOTE, _Liveness("a pre-vote changes no term and no vote")
+    PROTECTS = Trait.CHECK_QUORUM, _Liveness("a leader that is heard is protected from candidates")
+    STEPS_DOWN = Trait.CHECK_QUORUM, _Liveness("a leader without a quorum steps down")
+    SENDS = Trait.PROMPT, _Liveness("a leader passes on entries and commits at once")
+    APPLIES = Trait.PROMPT, _Liveness("a member applies what is committed")
+    ACCEPTS = Trait.PROMPT, _Liveness("a request is refused only for a reason")
     LIMITS = Trait.FLOW_CONTROL, "a member keeps to the limits of flow control"
-    NO_WASTE = Trait.FLOW_CONTROL, "liveness: a leader sends only what a member may lack"
+    NO_WASTE = Trait.FLOW_CONTROL, _Liveness("a leader sends only what a member may lack")
     CONFIRMS_READS = Trait.READ_INDEX, "a read is confirmed by a quorum or by a valid lease"
-    SERVES_READS = Trait.READ_INDEX, "liveness: a confirmed read is answered"
-    DROPS_READS = Trait.READ_INDEX, "liveness: a read that cannot be answered is given back"
-    TRANSFERS = Trait.TIMEOUT_NOW, "liveness: leadership goes to a voter that has caught up"
+    SERVES_READS = Trait.READ_INDEX, _Liveness("a confirmed read is answered")
+    DROPS_READS = Trait.READ_INDEX, _Liveness("a read that cannot be answered is given back")
+    TRANSFERS = Trait.TIMEOUT_NOW, _Liveness("leadership goes to a voter that has caught up")
     CONFIGURATION = Trait.CHANGES_AT_COMMIT, "a member has the configuration that its log gives"
     ONE_CHANGE = Trait.CHANGES_AT_COMMIT, "a leader takes one valid change at a time"
     VOTERS_LEAD = Trait.CHANGES_AT_COMMIT, "only voters campaign and lead"
-    LEAVES_JOINT = Trait.CHANGES_AT_COMMIT, "liveness: a joint configuration is left when it is due"
+    LEAVES_JOINT = (
+        Trait.CHANGES_AT_COMMIT,
+        _Liveness("a joint configuration is left when it is due"),
+    )
     TELLS_REMOVED = (
         Trait.FAREWELL,
-        "liveness: a removal is announced, and a removed leader hands over",
+        _Liveness("a removal is announced, and a removed leader hands over"),
     )
     PROMOTES = Trait.LEARNERS_FIRST, "only a learner that has caught up becomes a voter"
     SNAPSHOT_METADATA = Trait.DURABLE, "a snapshot has the term and configuration of its index"
@@ -63,7 +72,8 @@ class Rule(Enum):
 
     def __init__(self, trait: Trait, text: str) -> None:
         self.trait = trait
-        self.text = text
+        self.is_of_progress = isinstance(text, _Liveness)
+        self.text = f"liveness: {text}" if self.is_of_progress else text
 
 
 class Rulebook:
@@ -76,6 +86,7 @@ class Rulebook:
     Attributes:
         has_leases: whether reads may rely on a lease.
         broken: the first violation of a rule; None if there is none.
+        excuses: as in `RaftObserver`.
         meaning: translates a message; None if the implementation cannot.
         history: the committed configurations; None if the implementation does not show them.
         wiped_in: ``{member: term}`` of the last loss of each member's disk.
@@ -104,6 +115,7 @@ class Rulebook:
         self.check_quorum = knobs.check_quorum and Trait.CHECK_QUORUM in traits
         self.has_leases = knobs.lease_reads or getattr(implementation, "always_leases", False)
         self.broken: Violation | None = None
+        self.excuses: Callable[[Violation], bool] = lambda _: False
         self.meaning: Callable[[Any], Meaning] | None = (
             getattr(implementation, "meaning", None) if traits else None
         )
@@ -118,7 +130,10 @@ class Rulebook:
 
     def report(self, rule: Rule, member: int, text: str) -> None:
         """Record a violation, if the rule applies; ``text`` continues ``Member 3``."""
-        applies = self._liveness or not rule.text.startswith("liveness")
+        applies = self._liveness or not rule.is_of_progress
         if applies and self.broken is None and rule.trait in self.traits:
             space = "" if text.startswith(",") else " "
-            self.broken = Violation(rule.text, f"Member {member}{space}{text}.", member)
+            cause = cause_of("step", rule.name)
+            violation = Violation(rule.text, f"Member {member}{space}{text}.", member, cause=cause)
+            if not self.excuses(violation):
+                self.broken = violation
