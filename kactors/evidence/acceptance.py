@@ -42,6 +42,8 @@ class WarningText(Rule):
 
     def matches(self, notice: Notice, kind: Kind) -> bool:
         """Return whether a warning has this text."""
+        if notice.code == "unused-accept":  # which quotes this very text
+            return False
         return kind == "warning" and bool(self.value.strip()) and has_text(notice, self.value)
 
 

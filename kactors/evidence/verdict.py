@@ -133,12 +133,13 @@ class Coverage:
     @property
     def required(self) -> tuple[Evidence, ...]:
         """All evidence that a pass needs, the most basic first."""
-        required = []
+        required = [evidence for evidence in self.evidence if evidence.code == "program-worked"]
+        others = [evidence for evidence in self.evidence if evidence not in required]
         if self.idle:
             required.append(Evidence("program-worked", self.idle, observed=False))
         finished = Evidence("run-finished", "no run finished", self.runs > 0)
         if not self.runs:  # the test's own evidence may say why
-            return (*required, *self.evidence, finished)
+            return (*required, *others, finished)
         required.append(finished)
         may_have_no_fault = self.random_faults and self.runs == 1
         if self.faults_listed and not may_have_no_fault:
@@ -147,7 +148,7 @@ class Coverage:
         if self.goals_listed:
             was_judged = self.goals_judged > 0
             required.append(Evidence("goal-judged", "none of the goals was judged", was_judged))
-        return (*required, *self.evidence)
+        return (*required, *others)
 
     @property
     def warnings(self) -> tuple[Notice, ...]:

@@ -124,7 +124,13 @@ def test_the_hunt_in_a_subject_can_go_on_after_its_first_failure():
     assert "number=5" in failing(failures["broken: common"]["commands"]["5"])
 
 
-@pytest.mark.parametrize(("saved", "differs"), [("broken", False), ("broken: rare", True)])
+@pytest.mark.parametrize(
+    ("saved", "differs"),
+    [
+        ("broken", False),
+        pytest.param("broken: rare", True, marks=pytest.mark.reports("other-failure")),
+    ],
+)
 def test_a_shorter_signature_in_a_replay_file_is_the_same_failure(saved, differs):
     file = Path(hunt(SUBJECT, "--runs 2")[1]["broken: common"]["file"])
     file.write_text(json.dumps(json.loads(file.read_text()) | {"signature": saved}))

@@ -215,7 +215,8 @@ def test_a_run_that_repeats_is_verified(folder: Path, monkeypatch: pytest.Monkey
     monkeypatch.setattr("kactors.scenario.campaigns.verify.fingerprints", lambda *_, **__: runs)
     done = call("verify", folder / "tiny.py", "--json", folder / "v.json")
     assert done.exit_code == 0
-    assert read(folder / "v.json") == {"same": True, "digest": "a", "first_difference": None}
+    expected = {"same": True, "digest": "a", "first_difference": None, "verdict": "held"}
+    assert read(folder / "v.json").items() >= expected.items()
 
 
 @pytest.mark.nightly

@@ -57,7 +57,7 @@ def test_a_warning_is_directly_below_the_verdict_and_in_every_format():
     verdict, warning = done.stdout.splitlines()[:2]
     assert (done.exit_code, verdict) == (0, "tiny, seed 0: held")
     assert warning.endswith("did you mean `web`? [goal-unmatched:tiny:kept]")
-    text = warning.removeprefix("  warning: ")
+    text = warning.removeprefix("  warning: ").rpartition(" [")[0]
     assert json.loads(Path("r.json").read_text())["warnings"] == [text]
     junit = assert_fits_jenkins(Path("r.xml").read_text())
     assert junit.find(".//skipped").get("message") == f"warning: {text}"
@@ -172,7 +172,10 @@ def busybox(tmp_path):
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("busybox")
-@pytest.mark.parametrize(("others", "status"), [((), 3), (("db:1=busybox",), 0)])
+@pytest.mark.parametrize(
+    ("others", "status"),
+    [pytest.param((), 3, marks=pytest.mark.reports("image-used")), (("db:1=busybox",), 0)],
+)
 @pytest.mark.reports("image-unused")
 def test_an_image_that_no_pod_used_is_named_beside_the_simulated_one(others, status):
     fields = f"""images={["localhost/web:1=busybox", *others]}, workload=[

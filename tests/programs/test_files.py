@@ -303,6 +303,7 @@ def test_a_sync_waits_for_a_stalled_disk_and_a_lost_disk_is_empty(world: World) 
 
 
 @pytest.mark.parametrize("journal", ["delete", "wal"])
+@pytest.mark.reports("file-written-in-c")
 def test_sqlite_keeps_its_commits_on_the_host_and_that_is_reported(journal: str) -> None:
     counts = []
 

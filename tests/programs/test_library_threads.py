@@ -89,7 +89,10 @@ def test_sqlite_refuses_another_thread(run, call, checks, result):
     assert run(source) == (result, "")
 
 
-@pytest.mark.parametrize(("order", "is_stuck"), [("b, a", True), ("a, b", False)])
+@pytest.mark.parametrize(
+    ("order", "is_stuck"),
+    [pytest.param("b, a", True, marks=pytest.mark.reports("deadlock")), ("a, b", False)],
+)
 def test_threads_that_wait_for_each_others_locks_give_a_warning(run, order, is_stuck):
     source = f"""
         a, b = threading.Lock(), threading.RLock()

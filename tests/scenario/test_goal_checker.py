@@ -104,7 +104,10 @@ def test_what_must_come_about_is_met_once_or_late() -> None:
     assert judge.waits == ""
 
 
-@pytest.mark.parametrize(("within", "is_met"), [(5, False), (5.5, True), (6, True)])
+@pytest.mark.parametrize(
+    ("within", "is_met"),
+    [(5, False), (5.5, True), pytest.param(6, True, marks=pytest.mark.reports("goal-cut-short"))],
+)
 def test_what_is_false_at_its_deadline_is_late(within: float, *, is_met: bool) -> None:
     judge, reported, _ = judged(Eventually("soon", Later(5), within=within), until=9)
     assert (judge.outcomes()[0].met, not reported) == (is_met, is_met)

@@ -270,7 +270,14 @@ def test_a_seed_of_a_storm_that_draws_no_fault_holds():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("release", "warnings"), [("1.16", 1), ("1.28", 1), ("1.29", 0)])
+@pytest.mark.parametrize(
+    ("release", "warnings"),
+    [
+        ("1.16", 1),
+        pytest.param("1.28", 1, marks=pytest.mark.reports("field-of-later-release")),
+        ("1.29", 0),
+    ],
+)
 def test_a_field_that_the_release_did_not_have_is_a_warning(release, warnings):
     sidecar = {"name": "proxy", "image": "proxy", "restartPolicy": "Always"}
     web = deployment("web", 1)

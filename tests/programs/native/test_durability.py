@@ -228,7 +228,13 @@ def test_map_sync_is_refused_as_on_a_disk_without_dax(start):
     [
         ("capacity_bytes", 0, "store 1 msync 1", "hides the SIGBUS"),
         ("bit_rot_per_million", 1, "say 1", "reads through a mapping escape"),
-        ("write_error_per_million", 1, "aio 1", "AIO requests never fail"),
+        pytest.param(
+            "write_error_per_million",
+            1,
+            "aio 1",
+            "AIO requests never fail",
+            marks=pytest.mark.reports("simulation-limit"),
+        ),
     ],
 )
 def test_a_fault_that_cannot_reach_the_program_is_a_warning(start, setting, value, steps, words):

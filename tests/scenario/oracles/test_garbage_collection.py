@@ -126,7 +126,12 @@ def test_a_run_goes_on_while_the_collector_has_work_left(stage: Deleting) -> Non
 
 
 @pytest.mark.parametrize(
-    ("deletions", "idle_s", "is_busy"), [(10, 0, True), (9, 0, False), (10, 6, False)]
+    ("deletions", "idle_s", "is_busy"),
+    [
+        pytest.param(10, 0, True, marks=pytest.mark.reports("check-incomplete")),
+        (9, 0, False),
+        (10, 6, False),
+    ],
 )
 def test_a_collector_that_is_still_at_work_is_not_blamed_for_an_orphan(
     stage: Deleting, deletions: int, idle_s: int, is_busy: bool, monkeypatch: pytest.MonkeyPatch
