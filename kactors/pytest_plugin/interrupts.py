@@ -19,7 +19,8 @@ class Interrupts:
         self._has_occurred = False
         self._config = config
         self._is_armed = False
-        self._running: dict[str, Any] = {}
+        self._is_worker = hasattr(config, "workerinput")
+        self._running: dict[str, dict[str, Any]] = {}
 
     def arm(self) -> None:
         """Treat SIGTERM like Ctrl-C for the rest of the session, unless the project handles it."""
@@ -40,22 +41,24 @@ class Interrupts:
 
     def pytest_runtest_logstart(self, nodeid: str, location: object) -> None:
         """Note that a test begins, here or in a worker of pytest-xdist."""
-        self._running[nodeid] = location
+        self._running[nodeid] = {"location": location, "keywords": {}, "longrepr": None}
 
     @pytest.hookimpl(wrapper=True)
     def pytest_runtest_makereport(self) -> Generator[None, pytest.TestReport, pytest.TestReport]:
         """Tell the controller of pytest-xdist, which imports no test, that there are searches."""
         report = yield
-        if hasattr(self._config, "workerinput") and "kactors.testing.sweeps" in sys.modules:
+        if self._is_worker and "kactors.testing.sweeps" in sys.modules:
             vars(report)["kactors_searches"] = True
         return report
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         """Note that a test has its result."""
-        if hasattr(report, "kactors_searches") and not hasattr(self._config, "workerinput"):
+        if hasattr(report, "kactors_searches") and not self._is_worker:
             self.arm()
         if report.when != "setup" or not report.passed:
             self._running.pop(report.nodeid, None)
+        elif hasattr(report, "node") and report.nodeid in self._running:
+            self._running[report.nodeid]["node"] = report.node  # JUnit XML groups by the worker
 
     def pytest_keyboard_interrupt(self, excinfo: pytest.ExceptionInfo[BaseException]) -> None:
         """Fail the tests that were running."""
@@ -65,9 +68,9 @@ class Interrupts:
         from kactors.evidence.verdict import Coverage, judge
 
         self._has_occurred = True
-        for nodeid, location in list(self._running.items()):
-            call = pytest.TestReport(nodeid, location, {}, "passed", None, "call")
-            teardown = pytest.TestReport(nodeid, location, {}, "passed", None, "teardown")
+        for nodeid, fields in list(self._running.items()):
+            call = pytest.TestReport(nodeid, outcome="passed", when="call", **fields)
+            teardown = pytest.TestReport(nodeid, outcome="passed", when="teardown", **fields)
             mark_reports([call, teardown], judge(Coverage(), interrupted=True))
             call.longrepr = f"{call.longrepr}\n{excinfo.value}".strip()
             for report in (call, teardown):
@@ -76,7 +79,7 @@ class Interrupts:
     @pytest.hookimpl(tryfirst=True)
     def pytest_sessionfinish(self, session: pytest.Session) -> None:
         """Let the verdicts of the tests decide the exit status, as they do for a command."""
-        if self._has_occurred and session.testsfailed:
+        if self._has_occurred and session.testsfailed and not self._is_worker:
             session.exitstatus = pytest.ExitCode.TESTS_FAILED
 
 

@@ -138,7 +138,7 @@ class Verdicts:
                 if category is UntestedWarning:
                     from kactors.evidence.notice import as_warning
 
-                    self._untested += map(as_warning, getattr(message, "args", (message,)))
+                    self._untested += map(as_warning, getattr(message, "args", (str(message),)))
                 else:
                     show_other(message, category, *args, **kw)
 
@@ -219,7 +219,8 @@ class Verdicts:
     def pytest_sessionfinish(self, session: pytest.Session) -> None:
         """Exit as the commands do, if every test that did not pass was inconclusive."""
         # A worker of pytest-xdist that ends with status 3 would count as crashed.
-        if hasattr(session.config, "workerinput"):
+        # A session that a tool has only used to collect tests has no status.
+        if hasattr(session.config, "workerinput") or not hasattr(session, "exitstatus"):
             return
         if self._unused_ids is not None:
             self._of_session = self._judge(self._unused_ids.warnings(session))

@@ -54,7 +54,7 @@ def test_the_sweep_fails_as_the_guide_shows() -> None:
 
     sentence = blocks("text")[0].removeprefix("AssertionError: ").partition(":\n")[0]
     assert str(raised.value).startswith(sentence.replace("\n", " "))
-    assert str(raised.value).endswith(re.findall(r"--kactors-replay=\S+", TEXT)[0])
+    assert re.findall(r"--kactors-replay=\S+\n", TEXT)[0] in str(raised.value)
 
 
 @pytest.mark.slow

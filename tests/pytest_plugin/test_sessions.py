@@ -1,5 +1,6 @@
 """What holds for a whole session: accepted ids, interrupts, and no effect on other projects."""
 
+import linecache
 import re
 from pathlib import Path
 from xml.etree import ElementTree as ET
@@ -41,11 +42,12 @@ def run(pytester, monkeypatch):
 def test_an_id_accepts_the_finding_of_one_test_after_its_lines_have_moved(run, pytester):
     known = re.search(r"--kactors-accept (\S+)", str(run("-k", "test_a").stdout))[1]
     pytester.makepyfile(test_it=f"import os\n{TESTS}")
+    linecache.clearcache()  # as in a new process
 
     result = run("--kactors-accept", known, "--junitxml=junit.xml")
 
     result.assert_outcomes(passed=2, failed=1)
-    result.stdout.fnmatch_lines([f"  accepted: AssertionError ?{known}?", "FAILED *test_b*"])
+    result.stdout.fnmatch_lines([f"  accepted: AssertionError* ?{known}?", "FAILED *test_b*"])
     assert known in ET.parse("junit.xml").find(".//*[@name='kactors_accepted']").get("value")
 
 
@@ -174,3 +176,19 @@ def test_a_session_without_a_search_is_left_alone(pytester):
 
     result.assert_outcomes()
     assert result.ret == pytest.ExitCode.INTERRUPTED
+
+
+def test_ctrl_c_after_a_search_fails_the_running_test(run, pytester):
+    pytester.makepyfile(
+        test_it="""
+        from kactors.testing import simulate
+        @simulate(seeds=1)
+        def test_search(): pass
+        def test_plain(): raise KeyboardInterrupt
+        """
+    )
+
+    result = run()
+
+    result.assert_outcomes(passed=1, failed=1)
+    assert result.ret == 3

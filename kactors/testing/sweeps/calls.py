@@ -184,7 +184,8 @@ def run_to_end(
 def is_skip(error: BaseException | None) -> bool:
     """Return whether an exception ends a test without a verdict, as that of `pytest.skip` does."""
     # A program may have its own copy of pytest, whose module only the class itself leads to.
-    module = getattr(type(error).__init__, "__globals__", {})
+    kind: Any = type(error)
+    module = getattr(kind.__init__, "__globals__", {})
     if module.get("__name__") == "_pytest.outcomes":
         return isinstance(error, module["skip"].Exception | module["xfail"].Exception)
     return isinstance(error, SkipTest)

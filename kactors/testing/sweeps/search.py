@@ -191,13 +191,12 @@ class Sweep:
         self._singles = targets.trials(self._points)
         self._warnings = {warning.id: warning for warning in calm.warnings}
         self._try(self._singles, "single faults", wants_recovery=second_faults)
-        if not self.causes.ends_search and self._runner.complete and not self._runner.out_of_time:
-            self._seconds = list(
-                in_turns(
-                    self._targets.trials(points, first.aims) for first, points in self._recoveries
-                )
-            )
-            self._try(self._seconds, "second faults", wants_recovery=False)
+        if self.causes.ends_search or not self._runner.complete or self._runner.out_of_time:
+            return
+        with self._runner.searching():  # there may be so many that Ctrl-C comes here
+            trials = (targets.trials(points, first.aims) for first, points in self._recoveries)
+            self._seconds = list(in_turns(trials))
+        self._try(self._seconds, "second faults", wants_recovery=False)
 
     def _try(self, trials: list[Trial], faults: str, *, wants_recovery: bool) -> None:
         runner, runs = self._runner, self._runs

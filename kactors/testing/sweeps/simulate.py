@@ -295,10 +295,8 @@ class _Reduction:
         return with_note(failed.violation, f"{note}\n{caller.accept_line(cause.finding)}")
 
     def _smallest(self, failed: _Outcome) -> Token:
-        runner, best = (
-            Runner(display=self.caller.display, until=self.runner.until),
-            [failed.schedule],
-        )
+        best = [failed.schedule]
+        runner = Runner(display=self.caller.display, until=self.runner.until)
         runner.limit(_SHRINKING_S)
         with (
             in_time(runner, "the reduction of a failure"),
@@ -309,9 +307,10 @@ class _Reduction:
                 best.append(schedule)
                 advance(1, None)
 
-            return shrink_schedule(
+            smallest, _ = shrink_schedule(
                 self.test, failed, runs=_SHRINKING_RUNS, progress=note, is_late=runner.is_late
-            )[0]
+            )
+            best.append(smallest)
         self.runner.interrupted |= runner.interrupted
         return best[-1]
 

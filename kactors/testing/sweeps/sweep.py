@@ -107,9 +107,9 @@ def sweep(
         with in_time(runner, "the run without faults"):
             runs.warm_up()
             targets, calm = runs.calm(partial(_targets, hosts, names))
-        if calm is not None and calm.gave_up:
-            _replay(runs, (), caller)  # which raises the test's own skip
-        elif calm is not None:
+        if calm is not None:
+            if calm.gave_up:
+                _replay(runs, (), caller)  # which raises the test's own skip
             search.run(targets, calm, second_faults=second_faults)
         reports = [
             heading + _report(runs, runner, *cause.run, caller)

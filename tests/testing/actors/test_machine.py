@@ -130,6 +130,7 @@ def test_a_crash_of_an_actor_is_shown_among_the_steps() -> None:
     ("target", "reason"),
     [("a/log", "a/log has no handler"), ("a/lag", "no actor is at"), ("b/log", "no host 'b'")],
 )
+@pytest.mark.reports("request-tests-nothing")
 def test_a_request_that_no_actor_serves_gives_a_warning(target: str, reason: str) -> None:
     machine = Durable()
     machine.start(seed=1)

@@ -1,0 +1,33 @@
+"""The evidence that the seeds of a marked test need together."""
+
+import pytest
+
+from kactors.evidence.verdict import Coverage, judge
+from kactors.operators.scripted.records import Facts, Run
+from kactors.operators.scripted.schedule import Replay
+from kactors.operators.scripted.seed_search import SeedSearch
+from kactors.search.runner import Runner
+
+
+def run(listed=1, started=1, *, took_effect=False):
+    coverage = Coverage(faults_listed=listed, faults_started=started, random_faults=True)
+    facts = Facts(coverage=coverage, took_effect=took_effect)
+    return Run(Replay(0), (), "", ended=False, facts=facts)
+
+
+@pytest.mark.parametrize(
+    ("runs", "wanted", "faults", "reason"),
+    [
+        ([], 2, (), "no run finished"),
+        ([run()], 2, (), "none of the faults had an effect"),
+        ([run(), run(took_effect=True)], 2, (), ""),
+        ([run(0, 0), run(0, 0)], 2, (), ""),
+        ([run()], 1, ("cut",), ""),
+        ([run(started=0)], 1, (), ""),
+        ([run(started=0)], 1, ("cut",), "none of the selected faults has started"),
+    ],
+)
+def test_a_test_with_faults_needs_one_with_an_effect(runs, wanted, faults, reason):
+    search = SeedSearch(None, Runner(wanted=wanted), None, print, print, None, faults=faults)
+
+    assert judge(search.coverage(runs)).reason == reason
