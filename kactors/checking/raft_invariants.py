@@ -9,6 +9,7 @@ promises that those rest on: section 5.2 (one vote in a term), section 5.1 (term
 back), section 5.5 and Figure 2 (persist before answering), thesis 6.4 (reads).
 """
 
+from abc import abstractmethod
 from collections.abc import Callable, Mapping, Sequence
 from enum import StrEnum, nonmember
 from typing import Any
@@ -33,7 +34,10 @@ from kactors.evidence.notice import Notice, without_details
 class RaftCheck(StrEnum):
     """The base of the groups of checks. The id of a finding has the group and the check's name."""
 
-    group = nonmember("")
+    @property
+    @abstractmethod
+    def group(self) -> str:
+        """The name of the group."""
 
     @property
     def is_of_progress(self) -> bool:

@@ -26,7 +26,7 @@ from kactors.testing.maelstrom.workloads import WORKLOADS
 from kactors.testing.maelstrom.workloads.workload import Finding, OperationHistory
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Sequence
     from pathlib import Path
 
     from kactors.checking.events import Event
@@ -183,6 +183,10 @@ class ProgramSubject(Subject["Settings", MaelstromOutcome]):
     def signature(self, outcome: MaelstromOutcome) -> str | None:
         """Return the first violation without names and numbers."""
         return next(iter(outcome.violations), None)
+
+    def accepting(self, schedule: Settings, ids: Sequence[str]) -> Settings:
+        """Return a schedule whose run also goes on after these findings."""
+        return attrs.evolve(schedule, accepted=(*schedule.accepted, *ids))
 
     def finding(self, outcome: MaelstromOutcome) -> Notice:
         """Return the first problem."""

@@ -192,6 +192,10 @@ class RaftSubject(Subject[Schedule, RaftOutcome]):
         violation = outcome.violation
         return None if violation is None else refined(violation.invariant, violation.place)
 
+    def accepting(self, schedule: Schedule, ids: Sequence[str]) -> Schedule:
+        """Return a schedule whose run also goes on after these findings."""
+        return attrs.evolve(schedule, accepted=(*schedule.accepted, *ids))
+
     def finding(self, outcome: RaftOutcome) -> Notice:
         """Return the violation of a failed run."""
         assert outcome.violation is not None, "the run has failed"

@@ -72,9 +72,9 @@ def failover_evidence(members: Collection[str], probes: Mapping[str, int]) -> li
     wanted = [member for member in (*members, _LEADER) if _wanted(member) in probes]
     if len(members) < 2 or not wanted:
         return []
-    missing = [member for member in wanted if _observed(member) not in probes]
+    missing = next((member for member in wanted if _observed(member) not in probes), "")
     lack = (
         "no failover was seen: the store never acknowledged a write while "
-        f"{' or '.join(missing)} was away. Let it fail over within 2 s, or make more runs"
+        f"{missing} was away. Let it fail over within 2 s, or make more runs"
     )
     return [Evidence("failover-observed", lack, not missing, can_be_waived=True)]

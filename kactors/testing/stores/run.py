@@ -269,6 +269,10 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
                 text = f"the fault {name} needs more members, so it was not tested"
                 yield Notice("fault-impossible", text, fault=name)
 
+    def accepting(self, schedule: Schedule, ids: Sequence[str]) -> Schedule:
+        """Return a schedule whose run also goes on after these findings."""
+        return attrs.evolve(schedule, accepted=(*schedule.accepted, *ids))
+
     def finding(self, outcome: StoreOutcome) -> Notice:
         """Return the gravest violation."""
         return outcome.findings[0]

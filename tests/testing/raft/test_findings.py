@@ -152,6 +152,7 @@ def test_an_accepted_failure_is_listed_and_reveals_the_next_one_also_in_replays(
     assert "raised ZeroDivisionError" in kactors("replay", body["file"]).output
     fixed = f"{Raising.__module__}:Raising"
     assert kactors("replay", body["file"], "--subject", fixed).exit_code == 0
+    assert "No violation" in kactors("replay", body["file"], "--accept", "*").output
 
 
 @pytest.mark.slow
