@@ -265,7 +265,8 @@ def _run_release(context: click.Context, path: Path, acceptance: Acceptance) -> 
         from kactors.scenario.manifest_rendering import RenderingLost
         from kactors.search.overruns import killed_if_stuck
 
-    options, headlines = context.params | {"acceptance": acceptance}, []
+    options: dict[str, Any] = context.params | {"acceptance": acceptance}
+    headlines = []
     is_quiet = any(is_stdout(options[name]) for name in ("json_file", *WRITERS))
     result: Result | None = None
     try:

@@ -9,7 +9,7 @@ from typing import Any, Final
 import attrs
 
 from kactors.evidence.notice import Notice
-from kactors.evidence.verdict import Coverage, Evidence
+from kactors.evidence.verdict import Coverage, Evidence, fault_took_effect
 from kactors.forks.forked_process import Death
 from kactors.operators.diagnosis import stand_in_source
 from kactors.operators.fault_campaign import FaultCampaign, comparable
@@ -219,11 +219,12 @@ class _Campaign:
             has_struck = coverage.faults_started + changes > 0
             was_judged = changes > 0 or any(tried.is_judged for tried in ledger.tried)
             evidence += (
-                Evidence("fault-took-effect", "none of the faults started", has_struck),
+                fault_took_effect(observed=has_struck),
                 Evidence("run-judged", "none of the runs with faults was judged", was_judged),
             )
         if not changes:  # one that has had an effect shows that the program works
-            evidence += coverage.evidence
+            # A run is judged without its end once it has rejoined the run without faults.
+            evidence += (one for one in coverage.evidence if one.code != "end-reached")
         limits = (*faults.limits, *coverage.limits)
         coverage = attrs.evolve(coverage, runs=runs, untested=untested, limits=limits, evidence=())
         return coverage.requiring(*evidence)

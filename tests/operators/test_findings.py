@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from kactors.operators import command
-from kactors.operators.findings import Evidence, Found, _history, _step_summary
+from kactors.operators.findings import Circumstances, Found, _history, _step_summary
 from kactors.operators.logs import is_error, last_panic, lines_around, panic_place, readable
 from kactors.operators.observation import ObjectEvent, Observed
 from kactors.scenario import Patch, Scenario
@@ -87,7 +87,7 @@ def test_the_steps_of_a_finding_do_not_show_the_data_of_a_secret() -> None:
 
 def crash_that_loses(*titles):
     outcome = SimpleNamespace(signature="end state", scenario=Scenario(name="create"))
-    evidence = Evidence(titles[0], damage=frozenset((title, "") for title in titles))
+    evidence = Circumstances(titles[0], damage=frozenset((title, "") for title in titles))
     return Found(SimpleNamespace(pattern="crash"), outcome, 1, evidence)
 
 
@@ -104,7 +104,9 @@ def test_panics_in_two_lines_of_one_function_get_a_replay_file_each(tmp_path, mo
     scenario, plan = Scenario(name="db"), SimpleNamespace(pattern="crash", text="")
     outcome = SimpleNamespace(scenario=scenario, signature="panics", seed=0, violations=[plan])
     places = ("at main.go:10 in Reconcile", "at main.go:20 in Reconcile", "")
-    findings = [Found(plan, outcome, 1, Evidence(field=place)) for place in places]
+    findings = [
+        Found(plan, outcome, 1, Circumstances(field=place, is_panic=True)) for place in places
+    ]
     saver = command._Saver({"db": None}, FailureFiles(tmp_path), print)
 
     assert len({saver.save(finding) for finding in findings * 2}) == len(findings)

@@ -76,6 +76,7 @@ def test_a_slow_operator_works_for_a_resource_that_is_gone() -> None:
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("deploy", "prompt_operator")
+@pytest.mark.reports("needless-writes")
 def test_work_for_a_resource_that_is_gone_is_a_warning_if_it_needs_no_fault() -> None:
     _, result = perturbed("goes-on uncached", "--pattern=leaders", "--workload=recreate")
 
@@ -182,6 +183,7 @@ def test_an_operator_that_only_elects_a_leader_is_not_tested() -> None:
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("prompt_operator")
+@pytest.mark.reports("no-such-workload")
 def test_a_refused_manifest_and_an_unknown_workload_are_left_out_and_named(deploy: Path) -> None:
     binding = "{apiVersion: rbac.authorization.k8s.io/v1, kind: RoleBinding, metadata: {name: b}}"
     (deploy / "binding.yaml").write_text(binding)
@@ -266,6 +268,7 @@ def test_a_change_that_the_schema_forbids_is_not_tried(deploy: Path) -> None:
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("prompt_operator")
+@pytest.mark.reports("setup-changed")
 def test_missing_permissions_are_named_and_granted(deploy: Path) -> None:
     binding = {
         "apiVersion": "rbac.authorization.k8s.io/v1",

@@ -41,6 +41,7 @@ spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
 """
 
 
+@pytest.mark.reports("objects-left-out")
 def test_every_manifest_is_applied_as_it_is_or_named_with_a_reason(deploy):
     (deploy / "z.yaml").write_text(OTHERS)
     operator = Installation("./manager", [str(deploy)], str(deploy / "operator.yaml"))
@@ -93,6 +94,7 @@ def test_of_a_kubebuilder_folder_the_default_overlay_and_the_samples_are_read(tm
     assert list(map(name_of, operator.samples)) == ["db"]
 
 
+@pytest.mark.reports("part-not-built")
 def test_a_kustomization_that_does_not_render_is_read_file_by_file(deploy):
     (deploy / "kustomization.yaml").write_text("resources: [missing.yaml]")
     operator = Installation("./manager", [str(deploy)])

@@ -78,6 +78,7 @@ def test_an_operator_that_declines_a_change_holds_and_a_resumed_campaign_repeats
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("widgets", "prompt_operator")
+@pytest.mark.reports("call-not-answered")
 def test_an_operator_that_waits_for_a_greeting_is_not_tested_until_a_stand_in_answers():
     done, result = perturbed("greeted", "--workload=service.port-set")
 

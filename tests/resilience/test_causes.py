@@ -227,6 +227,10 @@ SIMULATED = {
 }
 
 
+def rows_for(causes):
+    return [pytest.param(cause, marks=pytest.mark.reports(cause)) for cause in causes]
+
+
 def test_each_cause_is_planted():
     """A new cause needs a row in `READ` or `SIMULATED`, or a mistake in `releases`."""
     fixed = {MISTAKES[name].cause for name in MISTAKES.keys() - FURTHER}
@@ -234,14 +238,14 @@ def test_each_cause_is_planted():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("cause", READ)
+@pytest.mark.parametrize("cause", rows_for(READ))
 def test_a_cause_in_the_manifests_is_named_alone(cause):
     harmless = {"web": Impact(event="rollout")}
     assert causes_in(result_with(*check_of(READ[cause]), harmless)) == [cause]
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("cause", SIMULATED)
+@pytest.mark.parametrize("cause", rows_for(SIMULATED))
 @small_cluster()
 def test_a_cause_in_a_run_is_named_alone(cause):
     check, objects = check_of(SIMULATED[cause])
@@ -437,6 +441,7 @@ def test_a_workload_that_a_stuck_drain_may_not_have_reached_is_not_called_lucky(
         assert any("started faster" in warning for warning in result.warnings) == is_lucky
 
 
+@pytest.mark.reports("workload-not-tested")
 def test_unrelated_advice_does_not_hide_why_a_workload_is_down():
     check, objects = check_of(READ["probe-scheme"])
     result = result_with(check, objects, down={"web": "it crashes"})

@@ -124,6 +124,7 @@ def test_the_outage_of_a_dependency_is_one_finding_with_its_dependents():
 
 
 @pytest.mark.slow
+@pytest.mark.reports("drain-incomplete")
 def test_a_finding_that_a_blocked_upgrade_has_hidden_is_reported():
     blocking = MISTAKES["budget_needs_all_pods"].objects(name="blocking")
     hidden = MISTAKES["budget_for_other_pods"].objects(name="hidden")
@@ -219,6 +220,7 @@ def test_a_given_cluster_without_room_for_a_surge_stops_the_rollout():
 
 
 @pytest.mark.slow
+@pytest.mark.reports("single-zone")
 def test_a_given_cluster_with_one_zone_loses_none_and_says_so():
     result = check(Web().objects, dump=dump_of("aa", "2"), events=("zone-loss",))
     assert result.judgement.verdict == "inconclusive"
@@ -261,6 +263,7 @@ def test_an_undeclared_port_that_an_argument_names_is_assumed_to_be_open():
 
 
 @pytest.mark.slow
+@pytest.mark.reports("survived-by-timing")
 def test_a_workload_without_a_budget_that_survives_by_its_speed_gets_a_warning():
     web = Web()
     web.spec["replicas"] = 6

@@ -285,6 +285,7 @@ def test_a_value_that_also_scales_a_database_is_no_fix(tmp_path):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["drain-all", "upgrade"])
+@pytest.mark.reports("events-not-selected")
 def test_a_warning_is_accepted_with_either_name_of_the_drain_of_all_nodes(judge, name):
     result = judge(strict=True, acceptance=accepting(texts=[f"not selected: rollout, {name}"]))
     assert result.judgement.verdict == "held"

@@ -55,7 +55,10 @@ def test_versions_that_the_cluster_lacks_are_refused_and_tested_in_their_present
     assert intake.release.objects[-1]["webhooks"][0]["failurePolicy"] == "Ignore"
 
 
-@pytest.mark.parametrize(("minor", "count"), [(29, 1), (30, 0)])
+@pytest.mark.parametrize(
+    ("minor", "count"),
+    [pytest.param(29, 1, marks=pytest.mark.reports("newer-than-cluster")), (30, 0)],
+)
 def test_a_field_that_the_cluster_would_drop_is_a_warning(minor, count):
     web = Web()
     web.container["lifecycle"] = {"preStop": {"sleep": {"seconds": 5}}}
@@ -96,6 +99,7 @@ def test_a_chart_is_tested_without_its_invalid_ingress():
     assert intake.given[-1]["kind"] == "Ingress"
 
 
+@pytest.mark.reports("invalid-hook")
 def test_neither_defaults_nor_an_invalid_hook_of_the_deletion_fail_the_installation():
     web = Web()
     web.autoscale(2)

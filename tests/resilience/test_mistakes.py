@@ -19,7 +19,11 @@ FURTHER = {
 
 
 @pytest.mark.parametrize(
-    "name", usually([name for name in MISTAKES if name not in FURTHER], nightly=MISTAKES)
+    "name",
+    [
+        pytest.param(name, marks=pytest.mark.reports(MISTAKES[name].cause))
+        for name in usually([name for name in MISTAKES if name not in FURTHER], nightly=MISTAKES)
+    ],
 )
 @with_passwords()
 def test_a_mistake_is_found_in_its_event_and_its_patch_removes_it(name):

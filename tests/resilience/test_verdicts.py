@@ -1,6 +1,8 @@
 """A pass of a release needs evidence, and accepting one cause does not hide another."""
 
 import json
+from contextlib import nullcontext
+from types import SimpleNamespace
 from unittest.mock import patch
 
 import attrs
@@ -20,7 +22,7 @@ from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.script.release_client import Failure
 from kactors.search.limits import TimeUp
 from tests.operators.test_operators import kactors
-from tests.resilience.checkouts import application, write, write_chart
+from tests.resilience.checkouts import application, helm_release, write, write_chart
 from tests.resilience.releases import MISTAKES, Web, accepting
 
 CALM = Impact(event="rollout", nodes=("n1", "n2"), seconds=(Second(2, down=False),))
@@ -206,3 +208,37 @@ def test_a_finding_survives_an_interrupt_in_the_installation_and_in_the_fixes(in
     for result in (early, late):
         assert (result.judgement.verdict, result.warnings[-1].code) == ("violated", "cut-off")
         assert result.why_incomplete
+
+
+@pytest.mark.reports("cluster-not-up")
+def test_a_cluster_that_does_not_come_up_is_no_pass():
+    cluster = SimpleNamespace(is_up=False, violations=[SimpleNamespace(text="no leader")])
+    with patch("kactors.resilience.runs.trial._installed", return_value=nullcontext(cluster)):
+        judgement = Check().run(Web().objects).judgement
+    assert (judgement.verdict, judgement.warnings) == ("inconclusive", ("no leader",))
+
+
+@pytest.mark.reports("job-not-finished")
+def test_a_job_that_does_not_succeed_is_a_warning():
+    job = Web("seed").workload | {"apiVersion": "batch/v1", "kind": "Job"}
+    result = check(trial={"failures": [("install", Failure("not-ready", "install", job, "late"))]})
+    assert (result.judgement.verdict, result.warnings[0].id) == ("held", "job-not-finished:seed")
+
+
+@pytest.mark.slow
+@pytest.mark.reports("charts-combined")
+def test_two_helm_releases_are_checked_as_one_with_a_warning(read):
+    write({"app/all.yaml": [helm_release("blog"), helm_release("shop")]})
+    assert read("app").source.ignored[-1].endswith("not rendered for upgrades: blog and shop")
+
+
+@pytest.mark.reports("cron-job-not-started", "ingress-not-called")
+def test_objects_that_no_event_uses_are_warnings():
+    web = Web()
+    pod = {"restartPolicy": "Never", "containers": [{"name": "backup", "image": "backup:1"}]}
+    job = {"spec": {"template": {"spec": pod}}}
+    web.add("batch/v1", "CronJob", {"schedule": "@daily", "suspend": True, "jobTemplate": job})
+    backend = {"service": {"name": "web", "port": {"number": 80}}}
+    web.add("networking.k8s.io/v1", "Ingress", {"defaultBackend": backend})
+    ids = [warning.id for warning in check(web.objects).warnings]
+    assert ids[:2] == ["ingress-not-called", "cron-job-not-started:web"]

@@ -76,6 +76,7 @@ def test_lookup_finds_stored_objects_also_in_tpl_in_pipes_and_in_other_versions(
 
 
 @needs_helm
+@pytest.mark.reports("chart-lookup")
 def test_an_installation_always_finds_the_same_objects_of_any_cluster(tmp_path):
     template = answers(
         '(lookup "v1" "Namespace" "" "kube-system").metadata.uid',
@@ -175,7 +176,12 @@ metadata: {name: owned, ownerReferences: [{uid: {{ .metadata.uid }} }]}
 @pytest.mark.parametrize(
     ("condition", "name", "is_excused"),
     [
-        ('lookup "v1" "Namespace" "" "kube-system"', "licence", True),
+        pytest.param(
+            'lookup "v1" "Namespace" "" "kube-system"',
+            "licence",
+            True,
+            marks=pytest.mark.reports("empty-lookup"),
+        ),
         (".Release.IsUpgrade", "existing", True),
         (".Release.IsUpgrade", "misspelt", False),
     ],
@@ -248,6 +254,7 @@ def test_argo_cd_renders_without_a_cluster_and_flux_like_helm(tmp_path, deployer
 
 
 @needs_helm
+@pytest.mark.reports("helm-too-old")
 def test_a_helm_without_dry_runs_on_a_server_gives_a_warning(tmp_path, monkeypatch):
     script = f"""case $* in
 version*) echo v3.9.4;; *=server*) exit 1;;
@@ -312,6 +319,7 @@ def test_an_interrupt_ends_the_client(tmp_path):
 
 
 @needs_helm
+@pytest.mark.reports("upgrade-not-rendered")
 def test_an_upgrade_with_invalid_metadata_is_rendered_with_lookups_and_a_warning(tmp_path):
     invalid = "apiVersion: v1\nkind: Secret\nmetadata: {name: a, namespace: 12}"
     template = answers(

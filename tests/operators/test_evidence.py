@@ -1,0 +1,75 @@
+"""A campaign passes only if a fault or a change has taken effect, in a run that was judged."""
+
+from collections import deque
+from types import SimpleNamespace
+
+import pytest
+
+from kactors.evidence.notice import Notice
+from kactors.evidence.verdict import Coverage, Evidence
+from kactors.operators.campaign import _Campaign
+from kactors.operators.fault_campaign import FaultCampaign
+from kactors.operators.findings import Tried
+from kactors.operators.ledger import Checkpoint, Ledger
+from kactors.operators.observation import Observed
+from kactors.operators.spec_campaign import SpecCampaign
+from kactors.operators.workloads import Subject, Workload
+from kactors.scenario import Apply, Scenario
+from kactors.search.runner import Runner
+
+
+def judgement_after(*, plans=1, started=1, changes=0, is_judged=True):
+    stages, ledger = SimpleNamespace(name="db"), Ledger(*[print] * 5, Checkpoint(), Runner())
+    ledger.planned["crash"] = plans
+    ledger.tried += [Tried("db-create", "crash", "", is_judged=is_judged)] * plans
+    ledger.cover(Coverage(runs=plans, faults_started=started))
+    specs = SpecCampaign(stages, ledger, ["crash"], print)
+    specs.effective = changes
+    faults = FaultCampaign(stages, ledger, deque(), ["crash"], 1, specs.add)
+    return _Campaign(faults, specs, None, faults.jobs()).result().judgement()
+
+
+def test_one_fault_or_one_change_is_enough():
+    assert judgement_after().verdict == "held"
+    assert judgement_after(started=0, is_judged=False, changes=1).verdict == "held"
+
+
+@pytest.mark.reports("controller-worked", "fault-took-effect", "run-judged")
+def test_an_empty_campaign_says_what_it_lacks():
+    assert judgement_after(plans=0).reason.startswith("no plan was run, because db did nothing")
+    assert judgement_after(started=0).reason == "none of the faults had an effect"
+    assert judgement_after(is_judged=False).reason == "none of the runs with faults was judged"
+
+
+def test_a_resumed_campaign_has_the_ids_and_the_evidence_of_earlier_runs(tmp_path):
+    warning, evidence = Notice("limit", "it was met", name="a"), Evidence("seen", "unseen", False)
+    coverage = Coverage(limits=(warning,), untested={"a": warning, "b": None}, evidence=(evidence,))
+    Checkpoint(tmp_path / "journal").save("plan", coverage)
+    resumed = Checkpoint(tmp_path / "journal").coverage("plan")
+    assert resumed == coverage
+    assert [one.id for one in resumed.warnings] == ["limit:a", "limit:a"]
+
+
+@pytest.mark.reports("repeated-error")
+def test_a_repeated_error_is_one_warning_for_all_workloads(monkeypatch):
+    monkeypatch.setattr("kactors.operators.fault_campaign.lasting_error", lambda _: "no login")
+    ledger = Ledger(*[print] * 5, Checkpoint(), Runner())
+    faults = FaultCampaign(SimpleNamespace(name="db"), ledger, deque(), [], 1, print)
+    for workload in ("db-create", "db-larger"):
+        faults._warn(workload, SimpleNamespace(observed=SimpleNamespace(calls=()), ends=[None]))
+    (warning,) = ledger.warnings
+    assert warning.startswith("db-create: db repeats an error even without faults")
+
+
+@pytest.mark.reports("sample-not-ready")
+@pytest.mark.parametrize(("has_pods", "verb"), [(True, "still has"), (False, "keeps")])
+def test_a_sample_that_stays_pending_is_a_warning(has_pods, verb):
+    sample = {"apiVersion": "a.b/v1", "kind": "Gizmo", "metadata": {"name": "g"}, "spec": {}}
+    stored = sample | {"status": {"phase": "Pending"}}
+    scenario = Scenario(name="g-create", script=(Apply(sample, at_s=1),), chaos_s=30)
+    subject = Subject(sample, stored, (), {}, "gizmos", lambda *_, **__: scenario, bool)
+    observed = Observed((), (), (stored,), 0, reads_caches=True, log=(), has_pods=has_pods)
+    ledger = Ledger(*[print] * 5, Checkpoint(), Runner())
+    specs = SpecCampaign(SimpleNamespace(name="db"), ledger, ["spec"], print)
+    specs.add(Workload(scenario, subject=lambda _: subject), observed)
+    assert ledger.warnings[0].startswith(f"Gizmo g {verb} the phase Pending")
