@@ -1,3 +1,0 @@
-"""TRANSITION."""
-
-from kactors.runtime.statements import exception_fields as exception_fields
