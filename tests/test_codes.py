@@ -7,15 +7,15 @@ import ast
 import re
 from functools import cache
 from pathlib import Path
-from pkgutil import resolve_name
 
 import pytest
 
 pytest_plugins = ["pytester"]
 
 ROOT = Path(__file__).parents[1]
-#: The files that take codes from a table, and that table.
-TABLES = {}
+#: The findings of charts take their codes from `Cause`. `test_each_cause_is_planted` demands a row
+#: for each in the tables of tests/resilience, and these rows have the marker.
+WITH_CAUSES = "resilience/diagnosis/findings.py"
 
 
 def calls_in(folder, pattern):
@@ -36,12 +36,10 @@ def codes_of_the_source():
         match call.args:
             case [ast.Constant(code), *_]:
                 codes.add(code)
-            case _ if file in TABLES:
-                codes.update(map(str, resolve_name(TABLES[file])))
             case [ast.Attribute(attr="code") | ast.Subscript(slice=ast.Constant("code")), *_]:
                 pass  # a copy of another notice
-            case _:
-                pytest.fail(f"{file}:{call.lineno}: write the code out, or add its table to TABLES")
+            case _ if file != WITH_CAUSES:
+                pytest.fail(f"{file}:{call.lineno}: write the code out as a literal")
     return codes
 
 

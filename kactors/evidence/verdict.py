@@ -5,7 +5,7 @@ the `Evidence` that a pass needs. `judge` combines both, so that no command can 
 something that it never tested (ADR 53).
 """
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final, Literal
 
 import attrs
@@ -235,8 +235,6 @@ def judge(
     lost: int = 0,
     strict: bool = False,
     reports_unused: bool = True,
-    violated: bool = False,  # TRANSITION
-    accepted: Sequence[str] = (),  # TRANSITION
 ) -> Judgement:
     """Decide the verdict of a command.
 
@@ -270,10 +268,9 @@ def judge(
         all_warnings += acceptance.unused(causes, all_warnings)
     distinct = _distinct(all_warnings)
     shown = tuple(warning for warning in distinct if not acceptance.accepts(warning, "warning"))
-    shown = tuple(warning for warning in shown if warning not in accepted)  # TRANSITION
 
     verdict: Verdict = "inconclusive"
-    if new_findings or violated:
+    if new_findings:
         verdict, reason = "violated", ""
     elif interrupted:
         reason = "it was interrupted"

@@ -20,12 +20,12 @@ from kactors.plain_text import listed
 from kactors.search.dask_workers import SchedulerLost, Workers
 from kactors.search.display import Display
 from kactors.search.limits import Limits, TimeUp
-from kactors.search.workers import JobResult, run_series
 
 if TYPE_CHECKING:
     from kactors.forks.forked_process import Death
     from kactors.search.campaign import Campaign
     from kactors.search.journal import Journal
+    from kactors.search.workers import JobResult
 
 T = TypeVar("T")
 
@@ -248,6 +248,8 @@ class Runner(Limits):
         Raises:
             JournalError: the file of ``resume`` is not a journal.
         """
+        from kactors.search.workers import run_series  # a single run needs no multiprocessing
+
         journal = None
         if self.resume is not None:
             from kactors.search.inputs import with_inputs

@@ -8,7 +8,6 @@ from xml.etree import ElementTree as ET
 import pytest
 
 from kactors.faults import At, FaultPlan, For, Pause, to_yaml
-from kactors.search import runner
 from kactors.search.dask_workers import SchedulerLost
 from kactors.search.workers import JobResult
 from tests.cli.test_run import FAILING, call
@@ -98,7 +97,7 @@ def test_a_hunt_that_loses_every_worker_is_inconclusive(monkeypatch):
         numbers = range(sum(size for _, size in series))
         yield from (JobResult(number, None, "was killed by SIGKILL") for number in numbers)
 
-    monkeypatch.setattr(runner, "run_series", all_die)
+    monkeypatch.setattr("kactors.search.workers.run_series", all_die)
 
     done = call("raft", "hunt", "--schedules", "5")
 
@@ -112,7 +111,7 @@ def test_a_hunt_that_loses_its_dask_scheduler_reports_the_runs_so_far(monkeypatc
         yield JobResult(0, next(function(*arguments)))
         raise SchedulerLost("the Dask scheduler has gone away")
 
-    monkeypatch.setattr(runner, "run_series", one_run)
+    monkeypatch.setattr("kactors.search.workers.run_series", one_run)
 
     done = call("raft", "hunt", "--schedules", "5", "--json", "-")
 

@@ -16,7 +16,6 @@ from kactors.checking.actions import Get
 from kactors.resilience.runs import trial
 from kactors.scenario.campaigns import verify
 from kactors.scenario.runner.run import Options, run
-from kactors.search import runner
 from kactors.search.workers import JobResult
 from tests.checking.histories import hopeless, op
 from tests.cli import test_bench, test_bench_effects, test_check
@@ -217,7 +216,7 @@ def write_inputs():
         "mute.py": NODE.replace('print(line, end="", file=sys.stderr, flush=True)', ""),
         "format.yaml": {"columns": {"cpu": "extra"}}, "plan.yaml": PLAN,
         "web.yaml": _manifests(), "sound.yaml": Web().objects,
-        "nothing.yaml": "", "broken.yaml": {"replicas": "["},
+        "nothing.yaml": "", "known.txt": "fixed-long-ago", "broken.yaml": {"replicas": "["},
         "one.yaml": {"replicas": 1}, "dump.yaml": [_node("a"), _node("b")],
         "apps.yaml": [
             application(name, repoURL="charts.invalid", chart="web", targetRevision="1.0.0")
@@ -287,7 +286,7 @@ def use_stand_ins(patch):
         click.echo(f"workers: {processes}")
         return in_copies(functions, processes, *arguments)
 
-    patch.setattr(runner, "run_series", _run_series)
+    patch.setattr("kactors.search.workers.run_series", _run_series)
     patch.setattr(trial, "in_copies", run_events)
     patch.setattr(verify, "fingerprints", _fingerprints)
     patch.setattr("kactors.search.dask_workers.DaskWorkers.cores", lambda _workers: 1)

@@ -34,6 +34,7 @@ PRODUCTS = {
 _ENGINE = "--engine=dask://workers.invalid:1"
 _JOBS = {"--jobs=997": "workers: 997"}
 _STRICT = {"--strict": "strict mode"}
+_ACCEPT = {"--accept=gone": "gone matches no", "--accept-file=known.txt": "known.txt:1"}
 _DETAIL = {"--detail=exact": "exact", "--lean": "lean"}
 _ON_DASK = shows({_ENGINE: "workers.invalid"})
 _FILES = "--resume --report --junit --json --replays"
@@ -46,7 +47,7 @@ _OF_MANIFESTS = (
     "--values=one.yaml --set=a=1 --from=web.yaml --from-values=one.yaml --from-set=a=1 --release=a "
     "--charts=charts --namespace=a --kubernetes=1.33 --cluster=dump.yaml --event=rollout "
     "--custom-resources=one.yaml --assume=start=1s --max-outage=1s --max-lost=1% --no-fixes "
-    "--fail-on=mistake --accept=a --accept-warning=a --jobs=1 --max-time=1s --baseline=one.yaml "
+    "--fail-on=mistake --accept-warning=a --jobs=1 --baseline=one.yaml "
     "--markdown=out --sarif=out --patches=out --write-events=out"
 )
 #: A value that breaks the template shows that it reaches the chart, and costs no cluster.
@@ -56,6 +57,8 @@ _GITOPS_TESTS = "tests/resilience/test_gitops.py"
 
 RUN = (
     Mode("run", "a scenario", "tiny.py", [
+        shows({"--max-time=0": "time limit"}),
+        shows(_ACCEPT),
         shows({"--seed=3": "seed 3", **_DETAIL, **_STRICT, "--why=web": "was restarted"}),
         Changes("--fault-plan=pause.yaml --live"),
         Changes("--images=stubs.py", on="probed.py"),
@@ -73,6 +76,7 @@ RUN = (
         Warned("--paranoid --trace=out --reference --why=web --detail=exact --no-lean"),
     ]),
     Mode("run", "manifests", f"web.yaml {_ROLLOUT} --json=out", [
+        shows(_ACCEPT),
         shows({
             "--seed=3": "seed 3", "--detail=exact": "detail exact", **_JOBS,
             "--kubernetes=1.33": "Kubernetes 1.33", "--cluster=dump.yaml": "nodes of the dump",
@@ -124,6 +128,7 @@ RUN = (
 
 SCENARIOS = (
     Mode("hunt", "scenarios", "tiny.py --runs=1", [
+        shows(_ACCEPT),
         shows({**_JOBS, **_STRICT, "--detail=exact": "1 exact", "--lean": "lean"}),
         shows({_ENGINE: "workers.invalid", "--runs=2": "2 runs", "--fault=pause": "Pause"}),
         Changes("--futures=1"),
@@ -139,6 +144,7 @@ SCENARIOS = (
         Writes(_FILES, on="failing.py --runs=1"),
     ]),
     Mode("hunt", "a Subject", "option_toy.py --runs=9", [
+        shows(_ACCEPT, beside="--keep-going"),
         Changes(f"--jobs=997 {_ENGINE} --runs=2 --seed=1 --max-time=0"),
         Changes("--fault=pause --no-shrink --keep-going"),
         Changes("--strict", on="option_sound_toy.py --runs=2"),
@@ -147,6 +153,7 @@ SCENARIOS = (
         Refused("--seeds=0:1 --images=stubs.py --detail=fast --lean --reference --futures=1"),
     ]),
     Mode("replay", "a token", "$TOKEN --scenarios=probed.py", [
+        shows(_ACCEPT, on="tiny.py"),
         Changes("--images=stubs.py --keep-going"),
         shows({"--scenarios=mine": "DeletePods", "--why=web": "was restarted", **_STRICT}),
         Writes("--json --report --logs", on="talking.py"),
@@ -156,6 +163,7 @@ SCENARIOS = (
         Warned("--scenarios=others"),
     ]),
     Mode("replay", "a saved failure", "$TOY", [
+        shows(_ACCEPT),
         Changes("--subject=option_sound_toy.py"),
         Changes("--strict", beside="--subject=option_sound_toy.py"),
         Writes("--json --report --logs", on="$STORE"),
@@ -219,6 +227,7 @@ _REAL_MUTANT = "--only=vote-forgotten-at-restart --tries=1 --runs=9 --no-shrink 
 
 PROTOCOLS = (
     Mode("raft hunt", "", "--runs=2 --members=3", [
+        shows(_ACCEPT),
         _ON_DASK,
         shows({**_JOBS, **_STRICT}),
         Changes("--runs=1 --seed=1 --max-time=0 --fault=reboot --members=1 --only=safety --spec"),
@@ -228,6 +237,7 @@ PROTOCOLS = (
         Writes("--replays --pages", on=f"{_FORGETFUL} --runs=9 --no-shrink"),
     ]),
     Mode("raft replay", "a schedule", "1 --members=3", [
+        shows(_ACCEPT),
         Changes("--seed=1 --fault=reboot --members=1 --only=safety --spec --aimed --check"),
         Changes("--implementation=minimal_raft:MinimalRaft"),
         Changes("--shrink --known=vote", on=f"1 --aimed {_FORGETFUL} --no-shrink"),
@@ -239,6 +249,7 @@ PROTOCOLS = (
         Warned("--seed=1 --aimed"),
     ]),
     Mode("store", "a hunt", "late_store.py --runs=2 --no-shrink", [
+        shows(_ACCEPT, on="sound_store.py --runs=1"),
         _ON_DASK,
         Changes("--jobs=997 --seed=1 --fault=pause --shrink --keep-going --operation=snapshot"),
         Changes("--logs"),
@@ -256,6 +267,7 @@ PROTOCOLS = (
         Refused("--replay=$STORE"),
     ]),
     Mode("maelstrom", "transactions", f"{_TRANSACTIONS} --node-count=1 --no-shrink", [
+        shows(_ACCEPT),
         shows({_ENGINE: "workers.invalid", "--seed=1": "append-1"}),
         shows({**_JOBS, "--runs=2": "all 2 tests"}),
         Changes(
@@ -284,6 +296,7 @@ PROTOCOLS = (
         ),
     ]),
     Mode("check", "operations", "good.jsonl", [
+        shows(_ACCEPT),
         Changes("--max-steps=9 --max-time=0", on="hard.jsonl --max-steps=99"),
         Changes("--initial=0", on="early.jsonl"),
         ShownBy("--model", "tests/cli/test_check.py::test_a_model_of_ones_own_is_used"),
@@ -291,6 +304,7 @@ PROTOCOLS = (
         Warned("--isolation=serializable"),
     ]),
     Mode("check", "transactions", "skew.jsonl", [
+        shows(_ACCEPT),
         Changes("--isolation=snapshot-isolation --max-time=0"),
         Writes("--report --json"),
         Warned("--model=queue --initial=0 --max-steps=9"),
@@ -340,6 +354,8 @@ _bench = partial(Mode, "bench scheduler")
 
 BENCH = (
     _bench("the algorithm", _SMALL, [
+        shows({"--max-time=0": "time limit"}),
+        shows(_ACCEPT),
         shows({"--nodes=7": "7Nodes"}),
         shows({"--pods=7": "7Pods"}),
         shows({"--case=spread": "pread"}),
@@ -407,6 +423,8 @@ BENCH = (
         ),
     ]),
     _bench("a trace", _WITH_PODS, [
+        shows({"--max-time=0": "time limit"}),
+        shows(_ACCEPT),
         Changes(
             "--trace=t.csv --nodes=2 --pods=4 --column=cpu=extra --policy=bin-packing --ties=first "
             "--share-gpus --inflate=gpu=130% --node-size=cpu=2,gpu=4 --speedup=2 --until=5s "
