@@ -40,7 +40,8 @@ class _Context(click.Context):
 
     def invoke(self, callback: Any, /, *args: Any, **kwargs: Any) -> Any:
         """Call a command, whose parameters have been parsed."""
-        if callback is not self.command.callback:
+        is_own = callback is self.command.callback
+        if not is_own:
             return super().invoke(callback, *args, **kwargs)
         refuse_replaced_inputs(self)
         warn_of_mixed_results(self)
@@ -71,7 +72,7 @@ def framed(command: click.Command) -> click.Command:
 def _prints_diverted(context: click.Context) -> Iterator[None]:
     """Send all that this process and its children print to standard error."""
     stream = sys.stdout
-    if stream is not sys.__stdout__:  # the caller captures it, so the descriptor is not in use
+    if sys.stdout is not sys.__stdout__:  # the caller captures it, and not the descriptor
         with redirect_stdout(sys.stderr):
             yield
         return

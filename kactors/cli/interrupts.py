@@ -1,39 +1,15 @@
 """Handles Ctrl-C and SIGTERM: an interrupted command keeps its partial result."""
 
-import math
-import os
 import signal
-import sys
-import time  # noqa: TID251 - signals come in real time
 from collections.abc import Callable, Generator
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import contextmanager
 from types import FrameType
-from typing import Any
 
 import click
 
-from kactors import classes
 from kactors.cli.output import echo
 from kactors.evidence.verdict import EXIT_STATUS
-
-#: Signals that follow each other within this time are one request: ``timeout`` sends its signal to
-#: the command, and then to the command's process group.
-_ONE_REQUEST_SECONDS = 0.5
-
-
-@classes.define
-class Requests:
-    """Distinguishes requests to stop from repeated signals of the same request."""
-
-    _latest: float = -math.inf
-
-    def is_new(self) -> bool:
-        """Return whether the signal that has just arrived is another request."""
-        now = time.monotonic()
-        if now - self._latest < _ONE_REQUEST_SECONDS:
-            return False
-        self._latest = now
-        return True
+from kactors.signals import Requests, handled, no_lost_ctrl_c, sigterm_as_ctrl_c
 
 
 @contextmanager
@@ -51,64 +27,8 @@ def interrupts() -> Generator[Callable[[], bool]]:
             signal.default_int_handler(number, frame)
         pressed = True
 
-    with _handled(signal.SIGINT, press):
+    with handled(signal.SIGINT, press):
         yield lambda: pressed
-
-
-@contextmanager
-def _handled(number: int, handler: Callable[[int, FrameType | None], None]) -> Generator[None]:
-    """Handle a signal in the context, unless this is not the main thread, to which signals go."""
-    with ExitStack() as stack:
-        with suppress(ValueError):
-            stack.callback(signal.signal, number, signal.signal(number, handler))
-        yield
-
-
-@contextmanager
-def no_lost_ctrl_c() -> Generator[None]:
-    """Raise KeyboardInterrupt again if Python has ignored it.
-
-    Python ignores exceptions in destructors, callbacks of weak references and the hooks of a fork.
-    """
-    before = sys.unraisablehook
-
-    def on_ignored(ignored: Any) -> None:
-        process = os.getpid()
-
-        def interrupt(_frame: FrameType, event: str, _argument: object) -> None:
-            if event.endswith("call"):  # the first event is the return from the hook
-                sys.setprofile(None)
-                if os.getpid() == process:
-                    raise KeyboardInterrupt
-
-        if ignored.exc_type is KeyboardInterrupt:
-            # A new signal would be handled in this hook, whose exceptions are ignored, too.
-            sys.setprofile(interrupt)
-        else:
-            before(ignored)
-
-    sys.unraisablehook = on_ignored
-    try:
-        yield
-    finally:
-        sys.unraisablehook = before
-
-
-@contextmanager
-def sigterm_as_ctrl_c() -> Generator[None]:
-    """Treat SIGTERM like Ctrl-C: CI systems, `timeout` and service managers send it."""
-    requests = Requests()
-
-    def handle_sigterm(_number: int, frame: FrameType | None) -> None:
-        if not requests.is_new():
-            return
-        interrupt = signal.getsignal(signal.SIGINT)
-        if not callable(interrupt):  # a shell starts background commands with Ctrl-C ignored
-            interrupt = signal.default_int_handler
-        interrupt(signal.SIGINT, frame)
-
-    with _handled(signal.SIGTERM, handle_sigterm):
-        yield
 
 
 @contextmanager

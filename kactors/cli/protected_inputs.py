@@ -32,10 +32,10 @@ def refuse_replaced_inputs(context: click.Context) -> None:
     outputs: dict[str, Path] = {}
     for parameter in context.command.params:
         value = context.params.get(parameter.name or "")
-        is_written = parameter.name in {"out", "resume"} or getattr(parameter.type, "writable", 0)
+        is_writable = getattr(parameter.type, "writable", False)
         if isinstance(value, OutputFile):
             outputs[parameter.opts[-1]] = Path(value.name)
-        elif value and is_written:
+        elif value and (is_writable or parameter.name in {"out", "resume"}):
             outputs[parameter.opts[-1]] = Path(value)
         elif value and not isinstance(parameter.type, click.Choice):
             inputs.append((parameter, value))

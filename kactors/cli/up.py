@@ -266,8 +266,8 @@ async def run(cluster: Supervisor) -> bool:
     import trio  # noqa: TID251 - live only
 
     from kactors.actors.errors import leaves
-    from kactors.cli.interrupts import Requests
     from kactors.garbage import collect_rarely
+    from kactors.signals import Requests
 
     collect_rarely()  # but more often than other commands, as this one may run for weeks
     requests = Requests()

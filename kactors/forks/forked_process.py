@@ -155,7 +155,9 @@ def send(pipe: Connection, function: Callable[[], Iterable[Any]]) -> None:
                 pipe.send_bytes(_Pickler.dumps((result, None)))
         except Exception as problem:  # noqa: BLE001 - raised again by the receiving process
             problem.add_note("in a worker:\n" + traceback.format_exc())
-            vars(problem)[_LINES] = users_lines(problem)
+            vars(problem)[_LINES] = users_lines(problem.__cause__ or problem) or users_lines(
+                problem
+            )
             pipe.send_bytes(_Pickler.dumps((None, problem)))
         except SystemExit as problem:
             if lines := users_lines(problem):

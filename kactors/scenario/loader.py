@@ -24,12 +24,13 @@ import attrs
 from kactors import classes
 from kactors.errors import KactorsError
 from kactors.evidence.notice import Notice
+from kactors.forks.forked_process import users_lines
 from kactors.scenario.errors import BrokenFile, InvalidScenario
 from kactors.scenario.manifest_files import UnrepeatableChart
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.shipped import find_scenario
 from kactors.search.job_files import YAML_SUFFIXES, split_selector, suffix_for
-from kactors.search.user_code import Reference, run_as_module
+from kactors.search.user_code import Reference, run_as_module, users_line
 from kactors.wire.documents import MalformedDocument, decoded
 
 _UNEXPECTED = re.compile(r"\b(\w+)\.__init__\(\) got an unexpected keyword argument '(\w+)'")
@@ -299,7 +300,11 @@ def located(path: Path, source: str) -> Iterator[None]:
             line = _line_of_step(source, step) or line
         if literal:
             line = _line_of(source, literal, after=line) or line
-        raise BrokenFile(file, line, _remedy(problem)) from problem
+        remedy = _remedy(problem)
+        # A predicate, for example, may be defined in a module that the file imports.
+        if not line and (elsewhere := users_line(problem.__cause__ or problem)):
+            remedy += f" (in {elsewhere})"
+        raise BrokenFile(file, line, remedy) from problem
 
 
 def _line_in(problem: BaseException, path: Path) -> int:
@@ -311,6 +316,7 @@ def _line_in(problem: BaseException, path: Path) -> int:
             for frame in traceback.extract_tb(cause.__traceback__)
             if frame.filename == str(path)
         ]
+        lines += [line for file, line in users_lines(cause) if file == str(path)]  # in a fork
         if lines:
             return lines[-1]
         cause = cause.__cause__

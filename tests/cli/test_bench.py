@@ -97,6 +97,7 @@ def test_the_algorithm_alone_is_never_put_beside_upstreams_threshold(tmp_path: P
     assert "987654" not in (result.output + data.read_text() + page.read_text()).replace(",", "")
 
 
+@pytest.mark.reports("threshold-missed")
 def test_a_threshold_per_cpu_second_holds_for_the_algorithm_alone(tmp_path: Path) -> None:
     selector = "{name: SchedulingThroughputPerCPUSecond, dataBucket: Average}"
     own = f"threshold: 987654321, thresholdMetricSelector: {selector}"

@@ -8,6 +8,7 @@ import attrs
 import pytest
 from click.testing import CliRunner, Result
 
+from kactors.checking import linearizability
 from kactors.checking.actions import Get, Put
 from kactors.checking.history import parse_history, write_history
 from kactors.checking.operation import Operation
@@ -274,12 +275,14 @@ def test_an_initial_value_hides_no_violation_in_our_own_format(tmp_path: Path) -
         (calls(("read", None, None), ("write", 1, 1), ("read", None, 1)), "--initial=0"),
     ],
 )
+@pytest.mark.reports("history-note")
 def test_an_option_that_is_ignored_or_ignores_input_is_reported(tmp_path, history, option) -> None:
     result = run(tmp_path, history, option, "--json", "-")
 
     (warning,) = json.loads(result.stdout)["warnings"]
     assert option.partition("=")[0] in warning
-    assert (result.exit_code, result.stderr) == (0, f"warning: {warning}\n")
+    assert result.exit_code == 0
+    assert result.stderr.startswith(f"warning: {warning} [history-note:")
     assert run(tmp_path, history).stderr == ""
 
 
@@ -301,11 +304,13 @@ def test_a_report_that_the_time_limit_prevents_is_reported(tmp_path: Path) -> No
         calls(("txn", [["w", "x", 1]], None)),
     ],
 )
-def test_a_pass_without_an_answered_read_has_a_warning(tmp_path: Path, history: str) -> None:
+@pytest.mark.reports("read-answered")
+def test_a_history_without_an_answered_read_is_inconclusive(tmp_path: Path, history: str) -> None:
     result = run(tmp_path, history)
 
-    assert result.exit_code == 0
-    assert result.stderr.startswith("warning: no read was answered")
+    assert result.exit_code == 3
+    assert "INCONCLUSIVE: no read was answered" in result.stderr
+    assert run(tmp_path, history, "--accept=missing-evidence:read-answered").exit_code == 0
 
 
 @pytest.mark.parametrize(
@@ -334,3 +339,67 @@ def test_an_error_beside_the_result_means_that_a_write_was_refused(tmp_path, fie
 )
 def test_a_model_that_does_not_fit_is_refused(tmp_path: Path, history: str, model: str) -> None:
     assert run(tmp_path, history, "--model", model).exit_code == 2
+
+
+@pytest.mark.reports("not-linearizable")
+def test_an_accepted_symptom_does_not_hide_another(tmp_path: Path) -> None:
+    (finding,) = json.loads(run(tmp_path, text(BAD), "--json=-").stdout)["notices"]
+    accept = f"--accept={finding['id']}"
+
+    assert run(tmp_path, text(BAD), accept).exit_code == 0
+    assert run(tmp_path, text([*BAD, op(Get("x"), 6, 7, 99)]), accept).exit_code == 1
+    assert "matches no finding" in run(tmp_path, text(GOOD), accept).stderr
+
+
+@pytest.mark.reports("isolation-anomaly")
+def test_an_anomaly_is_a_finding(tmp_path: Path) -> None:
+    history = calls(
+        ("txn", [["append", "x", 1], ["r", "x", None]], [["append", "x", 1], ["r", "x", []]])
+    )
+
+    assert run(tmp_path, history).exit_code == 1
+    assert run(tmp_path, history, "--accept=isolation-anomaly").exit_code == 0
+
+
+@pytest.mark.reports("history-decided", "operation-acknowledged")
+def test_the_json_says_which_evidence_is_missing(tmp_path: Path) -> None:
+    undecided = run(tmp_path, text(hopeless()), "--max-steps=1", "--json=-")
+    refused = run(tmp_path, text(REFUSED), "--json=-")
+
+    assert json.loads(undecided.stdout)["inconclusive"] == "the history was not decided"
+    assert json.loads(refused.stdout)["inconclusive"] == "no operation was carried out"
+
+
+@pytest.mark.parametrize(
+    ("stage", "status", "reason"),
+    [("_decide", 3, "it was interrupted"), ("shortest_prefix", 1, None)],
+)
+def test_an_interrupt_keeps_a_violation_that_was_found(
+    tmp_path, monkeypatch, stage, status, reason
+):
+    def interrupt(*_: object) -> None:
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr(linearizability, stage, interrupt)
+
+    result = run(tmp_path, text(BAD), "--json=-")
+
+    assert (result.exit_code, json.loads(result.stdout)["inconclusive"]) == (status, reason)
+
+
+def test_a_model_needs_only_initial_and_step() -> None:
+    class Anything:
+        def initial(self):
+            return 0
+
+        def step(self, state, _operation):
+            return state
+
+    class WithoutParts(Anything):
+        def split(self, _operations):
+            return []
+
+    assert linearizability.check(BAD, Anything()).verdict == "linearizable"
+    assert linearizability.check(BAD, WithoutParts()).parts == 0
+    with pytest.raises(TypeError, match="object is not a model"):
+        linearizability.check(BAD, object())

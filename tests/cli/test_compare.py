@@ -36,6 +36,7 @@ def test_ends_that_are_alike_end_with_0(scenario: str) -> None:
     assert found["runs"]["programs"]["verdict"] == "held"
 
 
+@pytest.mark.reports("states-differ")
 def test_ends_that_differ_end_with_1(scenario: str) -> None:
     """Equal differences of several objects share a line."""
     result = CliRunner().invoke(main, ["compare", scenario, "--controllers", PROGRAM])
@@ -57,3 +58,12 @@ def test_what_cannot_be_compared_ends_with_2(scenario: str, options: list[str], 
 
     assert result.exit_code == 2
     assert says in result.stderr
+
+
+@pytest.mark.slow
+def test_accepted_differences_are_listed_and_pass(scenario: str) -> None:
+    words = ["compare", scenario, "--controllers", PROGRAM, "--accept", "states-differ"]
+    result = CliRunner().invoke(main, words)
+
+    assert result.exit_code == 0
+    assert "[states-differ:" in result.stderr

@@ -6,13 +6,13 @@ import weakref
 import pytest
 
 from kactors.cli import interrupts
-from kactors.cli.interrupts import no_lost_ctrl_c, sigterm_as_ctrl_c
+from kactors.signals import no_lost_ctrl_c, sigterm_as_ctrl_c
 
 
 @pytest.fixture
 def pass_time(monkeypatch: pytest.MonkeyPatch) -> list[float]:
     now = [100.0]
-    monkeypatch.setattr(interrupts.time, "monotonic", lambda: now[0])
+    monkeypatch.setattr("kactors.signals.time.monotonic", lambda: now[0])
     return now
 
 

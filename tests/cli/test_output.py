@@ -224,7 +224,7 @@ def test_a_result_replaces_neither_manifests_nor_another_result(tmp_path: Path) 
 
 
 def test_an_interruption_before_any_result_is_inconclusive(monkeypatch) -> None:
-    def interrupt(*_: object) -> None:
+    def interrupt(*_: object, **__: object) -> None:
         raise KeyboardInterrupt
 
     monkeypatch.setattr("kactors.cli.run.run_if_release", interrupt)

@@ -64,6 +64,7 @@ class EndToEndRun(Steps):
         self._seed = seed
         self._masters = masters
         self._settings = settings or Settings()
+        self._cores: list[MeasuredCore] = []
 
     def run(self) -> None:
         """Execute all operations of the workload.
@@ -81,9 +82,15 @@ class EndToEndRun(Steps):
                 world.call(CLIENT, partial(self._main, cluster))
             except ExceptionGroup as group:
                 raise next(leaves(group)) from group
+            finally:
+                # A supervisor restarts the scheduler, which would hide the exception of a plugin.
+                for core in self._cores:
+                    if core.error is not None:
+                        raise core.error
 
     def _new_core(self, _default: SchedulerConfig, seed: int) -> MeasuredCore:
-        return MeasuredCore(self._record, self._watcher, self._settings, seed)
+        self._cores.append(MeasuredCore(self._record, self._watcher, self._settings, seed))
+        return self._cores[-1]
 
     async def _main(self, cluster: BenchCluster, system: System) -> None:
         """Run the workload's operations against the cluster."""

@@ -36,6 +36,9 @@ class MeasuredCore(SchedulerCore):
         record: receives the durations.
         pending: knows whether the measurement is under way.
         seed, vector: see `SchedulerCore`.
+
+    Attributes:
+        error: the exception that has ended an attempt, such as that of a plugin.
     """
 
     def __init__(
@@ -51,6 +54,7 @@ class MeasuredCore(SchedulerCore):
         super().__init__(config, seed=seed, registry=settings.registry(), vector=vector)
         self._record = record
         self._pending = pending
+        self.error: Exception | None = None
         if self.config.extenders:
             record.warnings.append("extenders cannot be reached, so each request to them fails")
         if settings.profile:
@@ -59,7 +63,11 @@ class MeasuredCore(SchedulerCore):
     def schedule_one(self, now_ns: int) -> SchedulingAttempt | None:
         """Schedule the next pod; return None if none is ready."""
         began = wall_ns()
-        attempt = super().schedule_one(now_ns)
+        try:
+            attempt = super().schedule_one(now_ns)
+        except Exception as error:
+            self.error = error
+            raise
         # A pod that is being deleted is skipped, which upstream does not count as an attempt.
         if attempt is not None and self._pending.collected and not attempt.pod.terminating:
             elapsed = (wall_ns() - began) / 1e9

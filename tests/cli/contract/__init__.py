@@ -1,0 +1,1 @@
+"""The promises that all commands share."""

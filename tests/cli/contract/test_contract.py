@@ -1,0 +1,211 @@
+"""Each test is a row of the contract, and each of `COLUMNS` a column.
+
+Real processes are expensive, so a row checks all that one call of a command can show.
+"""
+
+import json
+import re
+import signal
+from collections.abc import Iterator
+
+import click
+import pytest
+
+from kactors.cli.main import main
+from tests.cli.contract.columns import (
+    COLUMNS,
+    INCONCLUSIVE_IF_ACCEPTED,
+    INTERRUPTED_WITH_1,
+    SAY_INTERRUPTED,
+    WITHOUT_COLUMN,
+    WITHOUT_TIME_LIMIT,
+    WORDS_OF_CHECK,
+    Column,
+)
+from tests.cli.contract.project import PYTEST_OPTIONS, Ended, execute, refused_in, run_in
+from tests.cli.contract.users_code import DATA
+
+#: It prints in Python, to the descriptor, in a subprocess, and when Python exits.
+TALKS = "print('one'); os.write(1, b'two'); os.system('echo three'); atexit.register(print, 'four')"
+
+
+def commands(group=main, path="kactors ") -> Iterator[tuple[str, click.Command]]:
+    """Yield each command with the beginning of its command lines."""
+    context = click.Context(group)
+    for name in group.list_commands(context):
+        command = group.get_command(context, name)
+        if isinstance(command, click.Group):
+            yield from commands(command, f"{path}{name} ")
+        else:
+            yield f"{path}{name} ", command
+
+
+def has_option(column: Column, option: str) -> bool:
+    if column.name == "pytest":
+        return option in PYTEST_OPTIONS
+    line = "kactors hunt " if column.name == "script" else column.line
+    command = next(command for path, command in commands() if line.startswith(path))
+    return any(option in parameter.opts for parameter in command.params)
+
+
+def offered(column: Column, *options: str) -> str:
+    """Return those of some options with their values that a command has."""
+    return " ".join(option for option in options if has_option(column, option.split()[0]))
+
+
+def columns(trait="", but=()):
+    chosen = [column for column in COLUMNS if trait in column.traits and column.name not in but]
+    return pytest.mark.parametrize("column", chosen, ids=lambda column: column.name)
+
+
+def expect_results(column: Column, ended: Ended, document: str, verdict: str) -> None:
+    """Assert that the JSON is one document, and that it and the JUnit file have a verdict."""
+    if has_option(column, "--json"):
+        assert document, ended.err
+        result = json.loads(document)
+        if "verdict" in column.traits:
+            assert result["verdict"] == (
+                WORDS_OF_CHECK[verdict] if column.name == "check" else verdict
+            )
+            assert result.keys() >= {"inconclusive", "warnings", "notices", "evidence"}
+    if has_option(column, "--junit"):
+        assert ended.junit_is_red == (verdict != "held")
+
+
+def test_every_command_has_a_column_or_a_reason():
+    excused = tuple(f"kactors {name} " for names in WITHOUT_COLUMN.values() for name in names)
+    paths = [path for path, _ in commands()]
+
+    without = [path for path in paths if not any(one.line.startswith(path) for one in COLUMNS)]
+
+    assert [path for path in without if not path.startswith(excused)] == []
+    assert all(any(path.startswith(name) for path in without) for name in excused)
+
+
+def test_commands_with_a_verdict_have_a_time_limit():
+    judging = [column for column in COLUMNS if "verdict" in column.traits]
+
+    assert (
+        tuple(one.name for one in judging if not has_option(one, "--max-time"))
+        == WITHOUT_TIME_LIMIT
+    )
+
+
+@pytest.mark.slow
+@columns("passes")
+def test_a_pass_is_one_document_whatever_the_code_prints(tmp_path, column):
+    """A report that cannot be written costs only a warning."""
+    options = offered(column, "--json -", "--junit junit.xml", "--report nowhere/report.html")
+    talk = TALKS if "loads" in column.traits else ""
+
+    ended = run_in(tmp_path, column, options, spelling="sub/mine.py", on_import=talk)
+
+    ended.expect(0)
+    expect_results(column, ended, ended.out, "held")
+    assert ("nowhere" in ended.err) == has_option(column, "--report")
+    assert not talk or all(word in ended.err for word in ("one", "two", "three", "four"))
+
+
+@pytest.mark.slow
+@columns("fails")
+def test_a_failure_can_be_replayed_and_accepted(tmp_path, column):
+    """Its id survives moved lines, another folder, and another spelling of the code."""
+    loads = "loads" in column.traits
+    options = offered(column, "--json r.json", "--junit junit.xml", "--replays 'my replays'")
+    if column.name == "manifests":  # only the scenarios of `run` have replay files
+        options = "--json r.json --junit junit.xml"
+    spelling = "my tests/mine.py:Mine" if loads else "mine.py"
+
+    failed = run_in(tmp_path, column, options, spelling=spelling, bug=True)
+
+    failed.expect(1)
+    if column.name == "pytest":
+        document, ids = "", set(re.findall(r"--kactors-accept (\S+)", failed.out))
+    else:
+        document = (tmp_path / "r.json").read_text()
+        ids = {one["id"] for one in json.loads(document)["notices"] if one["kind"] == "finding"}
+    expect_results(column, failed, document, "violated")
+    assert ids
+    assert all(name in failed.out + failed.err for name in ids)
+    if "replay" in column.traits:
+        expect_replays(failed)
+
+    accepted = run_in(
+        tmp_path,
+        column,
+        " ".join(f"--accept {name}" for name in ids),
+        spelling="mine:Mine" if loads else spelling,
+        on_import="\n\n",
+        bug=True,
+    )
+
+    accepted.expect(3 if column.name in INCONCLUSIVE_IF_ACCEPTED else 0)
+    assert all(name in accepted.out + accepted.err for name in ids)
+
+
+def expect_replays(failed: Ended) -> None:
+    """Assert that commands to repeat a failure were printed, and that they fail, too."""
+    lines = re.findall(r"(?:kactors (?:raft )?replay |pytest .*--kactors-replay\b).*", failed.out)
+    assert lines, failed.out
+    for line in dict.fromkeys(lines):
+        replayed = execute(line, failed.folder)
+        replayed.expect(1)
+        assert not re.search("(?m)^Error:", replayed.err)
+
+
+@columns("loads")
+@pytest.mark.parametrize(
+    ("statement", "spelling"),
+    [("raise KeyError", "mine:Mine"), ("sys.exit(0)", "mine.py:Mine")],
+    ids=["raises", "exits"],
+)
+def test_a_failed_import_gives_its_line(tmp_path, column, statement, spelling):
+    ended = refused_in(tmp_path, column, on_import=statement, spelling=spelling)
+
+    ended.expect(2)
+    assert re.search(r"mine\.py(:|, line )3\b", ended.err), ended.err
+
+
+@pytest.mark.slow
+@columns("calls")
+@pytest.mark.parametrize("statement", ["raise KeyError", "sys.exit(0)"], ids=["raises", "exits"])
+def test_a_later_error_gives_its_line(tmp_path, column, statement):
+    ended = run_in(tmp_path, column, at_work=statement)
+
+    ended.expect(1, 2, 3)
+    assert re.search(r'mine\.py(:|"?, line )4\b', ended.out + ended.err), ended.out + ended.err
+
+
+@columns(but=["pytest"])  # its files are written by pytest itself
+def test_no_output_replaces_an_input(tmp_path, column):
+    ended = refused_in(tmp_path, column, f"--json {column.reads}")
+
+    ended.expect(2)
+    assert "would replace" in ended.err
+    assert (tmp_path / column.reads).read_text().endswith(column.code or DATA[column.reads])
+
+
+@pytest.mark.slow
+@columns("stopped")
+@pytest.mark.parametrize("stop", [signal.SIGINT, signal.SIGTERM], ids=lambda stop: stop.name)
+def test_an_interrupt_is_inconclusive_and_leaves_results(tmp_path, column, stop):
+    options = offered(column, "--json -", "--junit junit.xml")
+    at_work = "pass" if "--resume" in column.long else "wait_for_signal()"
+
+    ended = run_in(tmp_path, column, options, at_work=at_work, long=True, stop=stop)
+
+    ended.expect(1 if column.name in INTERRUPTED_WITH_1 else 3)
+    verdict = "interrupted" if column.name in SAY_INTERRUPTED else "inconclusive"
+    expect_results(column, ended, ended.out, verdict)
+
+
+@pytest.mark.slow
+@columns("stopped", but=WITHOUT_TIME_LIMIT)
+def test_a_time_limit_before_the_first_run_is_inconclusive(tmp_path, column):
+    options = offered(column, "--max-time 1ms", "--json -", "--junit junit.xml")
+    hang = {"on_import" if "loads" in column.traits else "at_work": "time.sleep(999)"}
+
+    ended = run_in(tmp_path, column, options, long=True, **hang)
+
+    ended.expect(1 if column.name == "compare" else 3)  # there the limit counts as an interrupt
+    expect_results(column, ended, ended.out, "inconclusive")

@@ -1,0 +1,154 @@
+"""The verdict of ``kactors bench scheduler``, and what becomes of its results and its baseline."""
+
+import json
+import os
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.cli.test_bench import run
+
+pytestmark = pytest.mark.usefixtures("young_garbage_only")
+
+WORKLOAD = ("--nodes=2", "--pods=2")
+TRACE = ("--nodes=2", "--trace=jobs.csv")
+PLUGIN = """from kactors.cluster import ScorePlugin
+from kactors.search.limits import TimeUp
+class Mine(ScorePlugin):
+    name = "Mine"
+    def score(self, state, pod, node):
+        {}
+"""
+both = pytest.mark.parametrize("work", [WORKLOAD, TRACE], ids=["workload", "trace"])
+
+
+@pytest.fixture(autouse=True)
+def _in_project(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(sys, "path", [*sys.path])
+    Path("jobs.csv").write_text("arrival,duration,cpu,gpu,replicas\n0,2h,4,1,2\n9,1h,4,8,1\n")
+
+
+def plugin(statement: str) -> str:
+    Path("own_score.py").write_text(PLUGIN.format(statement))
+    return "own_score.py"
+
+
+def judged(*arguments: str) -> tuple[int, list[str]]:
+    """Return the exit status, and the ids of the findings and the warnings."""
+    result = run(*arguments, "--json=-")
+    return result.exit_code, [notice["id"] for notice in json.loads(result.stdout)["notices"]]
+
+
+@both
+@pytest.mark.parametrize(
+    ("ending", "status"), [("KeyboardInterrupt", 1), ("TimeUp", 3), ("KeyError", 1)]
+)
+@pytest.mark.reports("measurement-finished")
+def test_an_incomplete_result_keeps_its_baseline(work, ending, status):
+    assert run(*work, "--json=b.json").exit_code == 0
+    before = Path("b.json").read_text()
+
+    result = run(*work, "--json=b.json", "--baseline=b.json", "--plugin", plugin(f"raise {ending}"))
+
+    assert result.exit_code == status
+    assert Path("b.json").read_text() == before
+    assert "the earlier result is kept" in result.stderr
+
+
+@pytest.mark.reports("regression")
+def test_a_regression_that_renews_its_baseline_says_so():
+    common = (*TRACE, "--rounds=4", "--json=b.json")
+    run(*common, "--policy=p=bin-packing")
+
+    result = run(*common, "--policy=p=default", "--baseline=b.json", "--fail-on-regression")
+
+    assert result.exit_code == 1
+    assert "--accept regression:p:mean_waiting_s" in result.stderr
+    assert result.stderr.count("the next check will accept it") == 1
+
+
+@pytest.mark.parametrize("statement", ["1 // 0", "raise SystemExit(0)"])
+@pytest.mark.reports("exception")
+def test_an_exception_in_a_plugin_keeps_the_results_so_far(statement):
+    result = run(*TRACE, "--policy=default", "--policy", plugin(statement), "--json=-")
+
+    assert result.exit_code == 1
+    assert json.loads(result.stdout)["policies"][0]["complete"]
+    assert "(in own_score.py:6)" in result.stderr
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("statement", ["1 // 0", "raise SystemExit(0)"])
+def test_an_exception_in_a_plugin_of_a_simulated_cluster_has_its_line(statement):
+    result = run(*WORKLOAD, "--meter=end-to-end", "--plugin", plugin(statement))
+
+    assert result.exit_code == 1
+    assert "(in own_score.py:6)" in result.stderr
+
+
+@pytest.mark.reports("invalid-placement", "workload-failed")
+def test_accepting_a_failure_does_not_make_up_for_the_measurement():
+    broken = ("--plugin", plugin("return 101"))
+
+    assert judged(*WORKLOAD, *broken)[0] == judged(*TRACE, *broken)[0] == 1
+    assert judged(*WORKLOAD, *broken, "--accept=workload-failed")[0] == 3
+    assert judged(*TRACE, *broken, "--accept=invalid-placement")[0] == 3
+
+
+@pytest.mark.reports("pod-scheduled", "pods-still-wait", "benchmark-note")
+def test_a_replay_that_schedules_no_pod_is_inconclusive():
+    status, ids = judged(*TRACE, "--node-size=cpu=1")
+
+    assert status == 3
+    assert "pods-still-wait:default" in ids
+    assert judged(*TRACE, "--node-size=cpu=1", "--accept=missing-evidence:pod-scheduled")[0] == 0
+
+
+@pytest.mark.reports("gpu-share-rounded", "records-merged")
+def test_a_warning_is_printed_unless_it_is_accepted():
+    Path("jobs.csv").write_text("name,arrival,duration,gpu\na,0,5,0.5\n")
+    Path("again.csv").write_text(Path("jobs.csv").read_text())
+
+    result = run(*TRACE, "--trace=again.csv", "--accept=records-merged")
+
+    assert result.stderr.count("[gpu-share-rounded]") == 1
+    assert "records-merged" not in result.stderr
+
+
+@pytest.mark.parametrize(
+    ("rows", "status"),
+    [
+        ("add-node,n,0,,4,900000", 2),
+        ("add-node,n,0,,4,3", 0),
+        ("add-node,n,0,,4,3\nadd-node,m,2,,4,1", 2),
+        ("add-node,n,0,,4,3\nremove-node,n-0,1,,,\nadd-node,m,2,,4,1", 0),
+    ],
+)
+def test_the_limit_on_nodes_applies_to_those_of_a_trace(monkeypatch, rows, status):
+    monkeypatch.setattr("kactors.bench.traces.window.NODES_MAX", 3)
+    Path("jobs.csv").write_text(
+        f"event,name,arrival,duration,cpu,replicas\n{rows}\npod,p,0,5,1,1\n"
+    )
+
+    result = run("--trace=jobs.csv")
+
+    assert (result.exit_code, "the limit is" in result.stderr) == (status, bool(status))
+
+
+@both
+def test_dev_stdout_gets_one_document_whatever_a_plugin_prints(work):
+    result = run(*work, "--plugin", plugin("return print('scoring') or 1"), "--json=/dev/stdout")
+
+    assert json.loads(result.stdout)["verdict"] == "held"
+    assert "scoring" in result.stderr
+
+
+def test_a_pipe_gets_only_the_last_result():
+    reading, writing = os.pipe()
+    with os.fdopen(reading) as pipe:
+        run(*WORKLOAD, f"--json=/dev/fd/{writing}")
+        os.close(writing)
+
+        assert json.load(pipe)["verdict"] == "held"
