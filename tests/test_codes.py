@@ -33,6 +33,8 @@ def calls_in(folder, pattern):
 def codes_of_the_source():
     codes = set()
     for file, call in calls_in("kactors", "Notice|Evidence"):
+        if len(call.args) < 2:  # the `Evidence` of hosted Rafts is another class
+            continue
         match call.args:
             case [ast.Constant(code), *_]:
                 codes.add(code)

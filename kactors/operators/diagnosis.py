@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterable, Sequence
 from typing import Final
 
 from kactors.api.objects import Object
+from kactors.evidence.notice import Notice
 from kactors.images.names import without_tag
 from kactors.node.runtime.access import SimulatedCall
 from kactors.operators.logs import failed_handlers, is_error, readable, shape_of
@@ -128,14 +129,13 @@ def may_still_come(
     return bool(objects) and all(map(is_ahead, objects))
 
 
-def awaits_replacement(violation: str, observed: Observed, faultless: Observed) -> bool:
+def awaits_replacement(finding: Notice, observed: Observed, faultless: Observed) -> bool:
     """Return whether a run has only failed to settle because of old pods that are ready.
 
     An operator that replaces its pods itself asks the database first, and may be held up there.
     """
-    reasons = violation.partition("did not settle: ")[2].split("; ")
-    is_ready = not observed.unready and all("updatedReplicas" in reason for reason in reasons)
-    return is_ready and _both_wait(observed, faultless)
+    awaits_update = finding.code == "not-settled" and finding.fields["part"] == "update"
+    return awaits_update and not observed.unready and _both_wait(observed, faultless)
 
 
 def _both_wait(observed: Observed, faultless: Observed) -> bool:

@@ -323,7 +323,7 @@ class FaultCampaign:
         text, is_end = outcome.violations[0].text, outcome.violations[0].by == SameEnd.name
         if is_end and may_still_come(trial.differences, *observations, perturbed.at_s):
             text = trial.differences[0].text
-        elif not awaits_replacement(text, *observations):
+        elif not awaits_replacement(outcome.violations[0].finding, *observations):
             return False
         message = (
             f"{outcome.scenario.name}: this was not judged, as {self.stages.name} may wait for its "

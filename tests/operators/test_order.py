@@ -9,6 +9,7 @@ import attrs
 import pytest
 
 from kactors.cluster.clients import RIVAL_ANNOTATION
+from kactors.evidence.notice import Notice
 from kactors.faults.host import KillActor
 from kactors.node.runtime.access import SimulatedCall
 from kactors.operators import Workload, perturb
@@ -218,7 +219,7 @@ def test_lost_data_is_not_excused_by_other_work_that_may_still_come():
 
 
 def test_old_pods_that_are_ready_are_excused_only_while_the_operator_waits_for_its_database():
-    old = "the cluster did not settle: statefulsets/db: updatedReplicas is 0, 3 are wanted"
+    old = Notice("not-settled", "", part="update")
     seen = Observed((), (), (), 0, reads_caches=True, log=())
     waiting = attrs.evolve(seen, calls=(SimulatedCall("db", 6379, ""),))
     stuck = attrs.evolve(waiting, custom=({"status": {"phase": "Pending"}},))
@@ -226,7 +227,7 @@ def test_old_pods_that_are_ready_are_excused_only_while_the_operator_waits_for_i
     assert awaits_replacement(old, waiting, waiting)
     assert not awaits_replacement(old, seen, waiting)
     assert not awaits_replacement(old, stuck, waiting)
-    assert not awaits_replacement(f"{old}; pod db-0 is pending", waiting, waiting)
+    assert not awaits_replacement(Notice("not-settled", "", part="pods"), waiting, waiting)
 
 
 def test_the_annotation_of_a_conflict_is_no_difference_where_an_operator_has_copied_it():

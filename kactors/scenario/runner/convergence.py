@@ -47,11 +47,13 @@ class Awaited(NamedTuple):
         what: the kind of condition without names, which is part of the failure's signature.
         text: the condition, for people.
         obj: the pod or workload that is awaited, if it is one: the records may tell why.
+        is_update: whether a workload has all its pods ready, but some at an old template.
     """
 
     what: str
     text: str
     obj: Object | None = None
+    is_update: bool = False
 
     @property
     def workload(self) -> str:
@@ -124,7 +126,8 @@ def _awaited_workloads(view: View, core: Collection[str]) -> Iterator[Awaited]:
                 old_sets = (old for old in sets if not field(old, "spec", "replicas"))
                 owners = [old for old in old_sets if is_controlled_by(old, obj)]
             if problem and not any(held_up(owner, pods, core) for owner in owners):
-                yield Awaited(resource, f"{resource}/{name_of(obj)}: {problem}", obj)
+                text = f"{resource}/{name_of(obj)}: {problem}"
+                yield Awaited(resource, text, obj, isinstance(problem, _NotUpdated))
 
 
 def held_up(owner: Object, pods: Iterable[Object], core: Collection[str]) -> bool:
@@ -140,6 +143,12 @@ def held_up(owner: Object, pods: Iterable[Object], core: Collection[str]) -> boo
         and field(pod, "spec", "nodeName", default="") not in ("", *core)
         for pod in pods
     )
+
+
+class _NotUpdated(str):
+    """The lag of a workload that only has pods left to replace."""
+
+    __slots__ = ()
 
 
 def _status_lag(resource: str, obj: Object, lost_nodes: int) -> str:
@@ -172,7 +181,7 @@ def _status_lag(resource: str, obj: Object, lost_nodes: int) -> str:
         if count < wanted or (count > wanted and not spec.get("paused")):  # which keeps its surge
             return f"{name} is {count}, {wanted} are wanted"
     if (updated := status.get("updatedReplicas", 0)) < to_update:
-        return f"updatedReplicas is {updated}, {to_update} are wanted"
+        return _NotUpdated(f"updatedReplicas is {updated}, {to_update} are wanted")
     return ""
 
 

@@ -594,7 +594,8 @@ class RunEnvironment:
         text = f"the cluster {failure}: {texts}{more}"
         signature = f"liveness: {failure}, {first.what}"
         phase = "end" if self.is_up else "start"
-        finding = Notice("not-settled", text, phase=phase, part=first.what, of=first.workload)
+        part = "update" if waiting and all(one.is_update for one in waiting) else first.what
+        finding = Notice("not-settled", text, phase=phase, part=part, of=first.workload)
         violation = Violation("liveness", signature, finding, self.clock.now_s)
         self.object_to(violation)
         others = [
