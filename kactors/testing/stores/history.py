@@ -2,17 +2,23 @@
 
 Clients that keep sending to a member that hangs leave dozens of such writes, and the search for an
 order takes exponential time in their number. But each value is written once, so a write whose value
-nobody saw matters only as the reason why a compare-and-set has failed.
+nobody saw matters only as the reason why a compare-and-set has failed. Writes that
+queue up at such a member are as costly, unless the search knows that unseen values are all alike.
 """
 
 from collections.abc import Sequence
 from typing import Final
 
-from kactors.checking import Cas, Get, Operation, Put, Verdict, check
-from kactors.checking.linearizability import Check
+import attrs
 
+from kactors.checking import Cas, Get, Operation, Put, Verdict, check
+from kactors.checking.linearizability import DEFAULT_BUDGET, Check
+
+#: Steps of a search with the true values, which explain a violation best.
+_BUDGET_WITH_VALUES: Final = 20_000
 #: Steps of the search with all unknown writes, each of which can be slow.
 _BUDGET_WITH_UNSEEN: Final = 100_000
+_UNSEEN: Final = "(a value that nobody saw)"
 
 
 def check_history(history: Sequence[Operation]) -> Check:
@@ -23,16 +29,30 @@ def check_history(history: Sequence[Operation]) -> Check:
     def is_unseen(operation: Operation) -> bool:
         match operation.action:
             case Put(value=value) | Cas(new=value):
-                return operation.unknown and value not in seen
+                return value not in seen
         return False
 
-    without_unseen = [operation for operation in history if not is_unseen(operation)]
+    def decide(operations: Sequence[Operation], budget: int = DEFAULT_BUDGET) -> Check:
+        first = check(operations, budget=_BUDGET_WITH_VALUES, more_symptoms=True)
+        if not first.undecided:
+            return first
+        alike = [_anonymous(one) if is_unseen(one) else one for one in operations]
+        second = check(alike, budget=budget, more_symptoms=True)
+        return first if first.failures and not second.failures else second
+
+    without_unseen = [one for one in history if not (one.unknown and is_unseen(one))]
     without_failed = [operation for operation in without_unseen if operation.result is not False]
     # Leaving out both can only hide a violation, and leaving out the writes can only add one.
-    lenient = check(without_failed, more_symptoms=True)
+    lenient = decide(without_failed)
     if lenient.verdict is not Verdict.LINEARIZABLE or len(without_failed) == len(without_unseen):
         return lenient
-    strict = check(without_unseen)
+    strict = decide(without_unseen)
     if strict.verdict is Verdict.LINEARIZABLE:
         return strict
-    return check(history, budget=_BUDGET_WITH_UNSEEN, more_symptoms=True)
+    return decide(history, _BUDGET_WITH_UNSEEN)
+
+
+def _anonymous(write: Operation) -> Operation:
+    """Give an unseen write the value of all others, so that the search tries only one of them."""
+    field = "new" if isinstance(write.action, Cas) else "value"
+    return attrs.evolve(write, action=attrs.evolve(write.action, **{field: _UNSEEN}))
