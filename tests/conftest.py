@@ -222,7 +222,7 @@ def without_default_roles(request: pytest.FixtureRequest, monkeypatch: pytest.Mo
 @pytest.fixture
 def jobs_here(monkeypatch: pytest.MonkeyPatch) -> None:
     """Let hunts do their jobs in this process, where a mutant may be planted."""
-    from kactors.search import runner
+    from kactors.search import workers
     from kactors.search.workers import JobResult
 
     def run_here(function: Any, series: Any, *_: Any) -> Generator[JobResult[Any], None, None]:
@@ -230,7 +230,7 @@ def jobs_here(monkeypatch: pytest.MonkeyPatch) -> None:
         for number, result in enumerate(results):
             yield JobResult(number, result)
 
-    monkeypatch.setattr(runner, "run_series", run_here)
+    monkeypatch.setattr(workers, "run_series", run_here)
 
 
 @pytest.fixture

@@ -116,6 +116,8 @@ class WorldHost:
         self.programs: list[Lives] = []  # those that a clean shutdown stops with SIGTERM
         self._new_system = new_system
         self._gave_up = gave_up
+        #: The error with which its topmost supervisor has last given up.
+        self.fatal_error: BaseException | None = None
         self._deployments: dict[str, Deployment] = {}
         self._kept_down: set[str] = set()
         self._processes: list[str] = []
@@ -250,6 +252,7 @@ class WorldHost:
             if others:
                 # A bug must not be hidden by a cancellation that has arrived with it.
                 raise next((e for e in others if isinstance(e, Exception)), others[0]) from group
+            self.fatal_error = causes[0]
             self._gave_up(self, str(causes[0]))
 
     def _start_deployments(self, system: System) -> None:

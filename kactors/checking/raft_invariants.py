@@ -89,11 +89,11 @@ class Violation:
     is_misuse: bool = attrs.field(default=False, eq=False, repr=False)
 
     @classmethod
-    def of(cls, check: str, text: str, member: int, place: str = "") -> "Violation":
+    def of(cls, check: str, text: str, member: int, place: str = "", **fields: str) -> "Violation":
         """Return the violation of a `RaftCheck`, or of a user's rule, which is only a sentence."""
         if not isinstance(check, RaftCheck):
             return cls(str(check), text, member, place)
-        cause = cause_of(check.group, check.name)
+        cause = cause_of(check.group, check.name) | fields
         return cls(check.value, text, member, place, cause, is_stuck=check.is_of_progress)
 
     @property
@@ -578,10 +578,10 @@ class RaftObserver:
                 member,
             )
 
-    def note(self, invariant: str, text: str, member: int, place: str = "") -> None:
+    def note(self, invariant: str, text: str, member: int, place: str = "", **fields: str) -> None:
         """Record a violation, unless there is an earlier one; other monitors may call this, too."""
         if self.broken is None:
-            violation = Violation.of(invariant, text, member, place)
+            violation = Violation.of(invariant, text, member, place, **fields)
             if not self.excuses(violation):
                 self.broken = violation
 

@@ -151,24 +151,21 @@ def _hunt(
     with hunt.runner.enforced(), progress("running the store without faults"):
         check = check_store(subject.store, subject.accepted)
     runner = hunt.runner
-    # A hunt that stops at one failure shows a run with faults, which has a number to repeat it by.
-    counts_as_run = hunt.keep_going and check.new_findings
-    campaign, failed = hunt.run(runs, (-1, check) if counts_as_run else None)
-    if check.new_findings and failed is None:
-        if not (runner.interrupted or runner.out_of_time):
-            raise click.UsageError(
-                f"the store does not work without faults: {check.new_findings[0]}"
-            )
-        hunt.shrinks = False
-        campaign, failed = hunt.run(runs, (-1, check))
+    campaign, failed = hunt.run(runs)
+    for finding in check.new_findings:
+        text = f"the store does not work without faults: {finding.with_id}"
+        if failed is None:
+            raise click.UsageError(text)
+        if hunt.keep_going and all(finding.id != other.id for other in campaign.findings):
+            runner.display.say(f"Also, {text}")
     outcome = None if failed is None else failed.outcome
     if outcome is None and needs_outcome:
         with in_time(hunt.runner, "the run for --history"):
             outcome = subject.run(subject.draw(hunt.seed, 0))
     judgement = runner.judge(
-        with_accepted(campaign, filter(runner.acceptance.accepts, check.findings)),
+        with_accepted(campaign, check.findings if hunt.keep_going else check.accepted_findings),
         untested_faults(campaign),
-        evidence=hunt_evidence(subject.store.members, campaign),
+        evidence=hunt_evidence(subject.store, campaign),
     )
     return campaign, outcome, judgement
 

@@ -199,8 +199,9 @@ class SimTarget(WorldTarget):
         return self._world.simulation.kernel.call_at(true_ns, callback, argument)
 
     def activity(self, host: str) -> int:
-        """Count a host's messages in this incarnation, and all segments that it has received."""
-        return super().activity(host) + self._world.network.tcp.stack(host).segments
+        """Count a host's messages in this incarnation, and all packets that it has received."""
+        stack = self._world.network.tcp.stack(host)
+        return super().activity(host) + stack.segments + stack.datagrams
 
     def crash(self, host: str, *, power: bool) -> None:
         """Crash a host; a power failure also discards what its disk has not synced."""

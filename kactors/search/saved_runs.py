@@ -1,16 +1,17 @@
 """Replays and shrinks the saved failure of a subject."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
 import attrs
 
 from kactors.evidence.acceptance import Rule
 from kactors.evidence.notice import Notice
-from kactors.search.campaign import Campaign
+from kactors.search.campaign import Campaign, run_of
 from kactors.search.overruns import in_time
 from kactors.search.replay_file import Explanation, SavedFailure, SubjectSource, source_text
 from kactors.search.runner import Runner
+from kactors.search.subject import findings_of
 from kactors.search.subject_hunt import run_alone, shrink_in_time
 
 
@@ -54,14 +55,24 @@ class Replayed:
 
     def as_json(self, saved: SavedFailure) -> dict[str, Any]:
         """Return the JSON object of ``kactors replay --json``."""
-        result = self.campaign.results[0] if self.campaign.results else None
+        failures = self.campaign.new_failures or self.campaign.failures.values()
+        run = next((failure.run for failure in failures), None)
         return {
             "subject": saved.kind,
             "file": str(saved.path),
-            "signature": (result and result.signature) or None,
-            "text": result.findings[0] if result and result.findings else None,
+            "signature": run.signature if run else None,
+            "text": run.finding if run else None,
             "explanation": self.explanation.text,
         }
+
+
+def rules_for(passed_over: Sequence[Notice], violations: Iterable[Notice]) -> list[Rule]:
+    """Return rules that accept the findings that runs have passed over, and no other violation.
+
+    A run may accept a finding by its text, and fail at another one with the same id.
+    """
+    failed = {violation.id for violation in violations if violation not in passed_over}
+    return [Rule(known) for known in sorted({finding.id for finding in passed_over} - failed)]
 
 
 def replay_saved(
@@ -76,15 +87,18 @@ def replay_saved(
     schedule = subject.accepting(schedule, [rule.value for rule in runner.acceptance.rules])
     campaign, outcome = run_alone(subject, schedule, acceptance=runner.acceptance)
     # The schedule of the file also has what its hunt has accepted.
-    passed_over = campaign.results[0].accepted
-    runner.acceptance = runner.acceptance.plus(Rule(finding.id) for finding in passed_over)
+    if passed_over := campaign.results[0].accepted:
+        rules = rules_for(passed_over, findings_of(subject, outcome).values())
+        runner.acceptance = runner.acceptance.plus(rules)
+        campaign = Campaign(unit="schedule", acceptance=runner.acceptance)
+        campaign.add(run_of(subject, 0, outcome).until_it_fails(runner.acceptance))
     warnings = []
     for failure in campaign.failures.values():
         failure.file = saved.path
-        earlier = saved.fields.get("signature")
-        if earlier is not None and not subject.has_failure(outcome, str(earlier)):
-            text = f"this failure differs from the saved one, which was: {earlier}"
-            warnings.append(Notice("other-failure", text))
+    earlier = saved.fields.get("signature")
+    if campaign.new_failures and earlier and not subject.has_failure(outcome, str(earlier)):
+        text = f"this failure differs from the saved one, which was: {earlier}"
+        warnings.append(Notice("other-failure", text))
     explanation = Explanation("\n".join(campaign.findings))
     with in_time(runner, "the explanation of the run"):
         explanation = source.explain(schedule, outcome)

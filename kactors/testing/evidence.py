@@ -27,6 +27,14 @@ def coverage_of_faults(faults: Mapping[str, Counts]) -> Coverage:
     )
 
 
+def history_limits(accepted: Iterable[Notice]) -> list[Notice]:
+    """Return a warning if an accepted finding keeps a checker from judging all of a history."""
+    if not any(finding.code in {"not-linearizable", "isolation-anomaly"} for finding in accepted):
+        return []
+    text = "a history with an accepted violation cannot be checked in full, so it may have others"
+    return [Notice("history-partly-checked", text)]
+
+
 def add_by_signature(findings: dict[str, Notice], signature: str, finding: Notice) -> None:
     """Keep the first finding with a signature; another cause gets a longer one, so it stays."""
     if findings.setdefault(signature, finding).id != finding.id:

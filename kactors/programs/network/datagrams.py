@@ -217,6 +217,7 @@ class Datagrams:
             return
         receiver = target.datagram_ports.find(*datagram.target, datagram.sender)
         if receiver is not None:
+            target.datagrams += 1
             receiver.receive(datagram)
         elif origin is not None:  # ICMP: port unreachable
             self._send_over_link(target, origin[0], 0, _report_refusal, origin)
@@ -232,6 +233,7 @@ class Datagrams:
         # As on Linux, one socket's membership counts for the others of its host.
         if not is_multicast(address) or any(address in receiver.groups for receiver in receivers):
             for receiver in receivers:
+                target.datagrams += 1
                 receiver.receive(datagram)
 
 

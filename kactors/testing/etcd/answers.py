@@ -224,6 +224,7 @@ def _check_single_keys(operations: Sequence[Operation], model: Model) -> Iterato
         for operation in operations
         if not operation.serializable and getattr(operation.action, "key", b"") not in strangers
     ]
+    # Only a second opinion: the log has decided the history, even if this search does not.
     outcome = check(alone, budget=_BUDGET)
     for failure in outcome.failures:
         yield Violation(Promise.LINEARIZABLE, _as_sentence(str(failure)), failure.symptom)

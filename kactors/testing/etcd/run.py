@@ -8,6 +8,7 @@ from functools import partial
 import attrs
 
 from kactors.actors import System
+from kactors.actors.errors import KilledError, leaves
 from kactors.actors.requester import HostRequester
 from kactors.etcd.client import EtcdClient
 from kactors.evidence.notice import without_details
@@ -16,6 +17,7 @@ from kactors.faults.injector import Counts, Injector
 from kactors.faults.worlds import SimTarget
 from kactors.runtime import sleep
 from kactors.search.signatures import refined
+from kactors.storage.errors import WalBrokenError
 from kactors.testing.etcd.answers import Answers
 from kactors.testing.etcd.cluster import Cluster
 from kactors.testing.etcd.schedule import CLIENT_HOST, Schedule
@@ -30,7 +32,7 @@ _CONVERGE = 60.0
 _SLICE_MS = 500
 #: Faults after which a member may end by itself.
 _DEADLY = (DiskFull, DiskReadError, DiskSyncError, DiskWriteError, KillActor)
-_DEATHS = ("OSError", "WalBroken", "KilledError", "Errno", "Disk")
+_DEATHS = (OSError, WalBrokenError, KilledError)
 
 
 @attrs.frozen(eq=False)
@@ -81,6 +83,13 @@ def run(schedule: Schedule, kind: type[Cluster] = Cluster) -> EtcdOutcome:
         return current.outcome()
     finally:
         cluster.close()
+
+
+def is_due_to_a_fault(error: BaseException | None) -> bool:
+    """Return whether an error goes back to one that a deadly fault raises."""
+    return error is not None and any(
+        isinstance(leaf, _DEATHS) or is_due_to_a_fault(leaf.__cause__) for leaf in leaves(error)
+    )
 
 
 class _Run:
@@ -162,7 +171,7 @@ class _Run:
         deadly = any(isinstance(fault, _DEADLY) for fault in self._schedule.plan)
         for host, reason in self._world.given_up[self._deaths :]:
             self._deaths += 1
-            if not deadly or not any(death in reason for death in _DEATHS):
+            if not deadly or not is_due_to_a_fault(self._world.hosts[host].fatal_error):
                 self._truth.note(
                     Promise.NO_BUG,
                     f"Member {host} ended by itself: {reason}.",

@@ -19,7 +19,7 @@ from kactors.runtime.random import stream
 from kactors.safe_output import NewFile, replace_files, warns_unwritten
 from kactors.search import Subject, items_of
 from kactors.search.signatures import LAST_WORDS, refined
-from kactors.testing.evidence import add_by_signature, history_decided
+from kactors.testing.evidence import add_by_signature, history_decided, history_limits
 from kactors.testing.maelstrom.cluster import Cluster
 from kactors.testing.maelstrom.messages import json_text
 from kactors.testing.maelstrom.workloads import WORKLOADS
@@ -65,10 +65,14 @@ class MaelstromOutcome:
     is_complete: bool = True
 
     @property
+    def accepted_findings(self) -> tuple[Notice, ...]:
+        """The problems that the settings accept."""
+        return tuple(filter(Acceptance.of(self.settings.accepted).accepts, self.problems))
+
+    @property
     def new_problems(self) -> list[Notice]:
-        """The problems that are not accepted."""
-        acceptance = Acceptance.of(self.settings.accepted)
-        return [problem for problem in self.problems if not acceptance.accepts(problem)]
+        """The other problems."""
+        return [problem for problem in self.problems if problem not in self.accepted_findings]
 
     @property
     def coverage(self) -> Coverage:
@@ -89,7 +93,7 @@ class MaelstromOutcome:
             faults_started=started,
             random_faults=given is None,
             untested=untested,
-            limits=self.limits,
+            limits=(*self.limits, *history_limits(self.accepted_findings)),
             ended_early=bool(self.new_problems),
             evidence=(
                 Evidence("run-completed", "no run has reached its end", self.is_complete),

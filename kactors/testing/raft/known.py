@@ -11,20 +11,14 @@ from kactors.search.signatures import refined
 
 @classes.frozen
 class KnownText(Rule):
-    """One value of ``--known``: a part of the `summary_of` a violation.
-
-    Attributes:
-        failed: the ids of the findings that have failed a run in spite of this text. Their whole
-            texts may contain it by chance.
-    """
+    """One value of ``--known``: a part of the `summary_of` a violation."""
 
     origin: str = "--known"
-    failed: frozenset[str] = frozenset()
     noun = "failure"
 
     def matches(self, notice: Notice, kind: Kind) -> bool:
         """Return whether the summary of a violation has this text."""
-        return kind == "finding" and has_text(notice, self.value) and notice.id not in self.failed
+        return kind == "finding" and has_text(notice, self.value)
 
 
 def acceptance_of(accepted: Iterable[str], known: Iterable[str]) -> Acceptance:

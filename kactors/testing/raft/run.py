@@ -119,7 +119,7 @@ def run(
     """
     specification = Specification()
     if schedule.specification:
-        observe = compared(specification, observe)
+        observe = compared(specification, observe, lambda found: world.observer.excuses(found))  # noqa: PLW0108 - there is no world yet
     tested = implementation_of(implementation)
     liveness = schedule.calm is not Calm.NONE
     violation: Violation | None = None

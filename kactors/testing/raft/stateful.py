@@ -28,7 +28,7 @@ from kactors.testing.raft.schedules.schedule import Calm, Kind, RaftFault, Sched
 from kactors.testing.raft.simulation.injector import Injector
 from kactors.testing.raft.simulation.world import Broken, Ignored, World
 from kactors.testing.raft.subject import Scope
-from kactors.testing.raft.survive import NoViolation, explain, require, warn_of
+from kactors.testing.raft.survive import NoViolation, explain, require, warn_of, with_pytests
 
 _MS = 1_000_000
 _TIMEOUT_MS = 1000
@@ -55,7 +55,7 @@ class RaftMachine(RuleBasedStateMachine):
         self.schedule = Schedule()
         self.broken = False
         self._tested = implementation_of(type(self).implementation)
-        self._scope = Scope(members=tuple(self.sizes), known=self.known)
+        self._scope = Scope(members=tuple(self.sizes), known=self.known, accepted=with_pytests())
         self._knobs = Knobs()
         self._opened = ExitStack()
 
@@ -216,4 +216,5 @@ class RaftMachine(RuleBasedStateMachine):
             self._step(self.world.clients.check_history)
         warn_of((*untested_sizes(self._tested, self._scope.members), *self.world.limits))
         if not self.broken:
-            require(run_evidence(self.world))
+            findings = (violation.finding for violation in self.world.accepted.values())
+            require(run_evidence(self.world), passed_over=findings)

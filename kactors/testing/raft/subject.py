@@ -45,7 +45,7 @@ from kactors.testing.raft.schedules.schedule import (
     known_texts,
 )
 from kactors.testing.raft.schedules.storm import storm
-from kactors.testing.raft.survive import require, warn_of
+from kactors.testing.raft.survive import require, warn_of, with_pytests
 
 _MILD: Final = Knobs()
 
@@ -276,6 +276,8 @@ def hunt(
         Inconclusive: no run has failed, but evidence is missing, such as a committed write.
     """
     scope = attrs.evolve(scope, known=(*scope.known, *known_texts(known)))
+    own = acceptance_of(scope.accepted, scope.known)  # other tests share the ids of pytest
+    scope = attrs.evolve(scope, accepted=with_pytests(scope.accepted))
     subject = RaftSubject(implementation, scope)
     result = explore(subject, seed, numbers, Hunt())
     acceptance = acceptance_of(scope.accepted, scope.known)
@@ -287,10 +289,10 @@ def hunt(
     )
     lacks = [needed.warning for needed in evidence if not needed.observed]
     result.limits += tuple(untested_sizes(subject.implementation, scope.members))
-    result.limits += tuple(acceptance.unused(result.accepted_findings, (*result.limits, *lacks)))
+    result.limits += tuple(own.unused(result.accepted_findings, (*result.limits, *lacks)))
     warn_of(result.limits, scope.accepted)
     if result.found is None:
-        require(evidence, scope.accepted)
+        require(evidence, scope.accepted, result.accepted_findings)
     return result
 
 

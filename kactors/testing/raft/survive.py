@@ -12,7 +12,7 @@ import attrs
 from kactors.checking.raft_invariants import Violation
 from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.notice import Notice
-from kactors.evidence.verdict import Coverage, Evidence, judge
+from kactors.evidence.verdict import Coverage, Evidence, Judgement, judge
 from kactors.safe_output import replace_file
 from kactors.search.signatures import refined
 from kactors.testing.raft.adapters.class_adapter import ClassRaft
@@ -28,6 +28,7 @@ from kactors.testing.raft.run import RaftOutcome, run, run_evidence
 from kactors.testing.raft.schedules.schedule import Schedule, known_texts
 from kactors.testing.raft.simulation.recorder import Recorder
 from kactors.testing.raft.simulation.world import Conduct
+from kactors.testing.sweeps.caller import Caller
 
 
 class PropertyBroken(AssertionError):
@@ -73,28 +74,44 @@ def survives(
         PropertyBroken: a property does not hold.
         Inconclusive: the run has ended at a limit, or its history was too hard to check.
     """
-    schedule = attrs.evolve(schedule, known=(*schedule.known, *known_texts(known)))
+    known = (*schedule.known, *known_texts(known))
+    schedule = attrs.evolve(schedule, known=known, accepted=with_pytests(schedule.accepted))
     outcome = run(schedule, implementation)
     if outcome.violation is not None:
         raise explain(schedule, implementation, pages=pages)
     warn_of(outcome.limits, schedule.accepted)
-    require(run_evidence(outcome), schedule.accepted)
+    require(run_evidence(outcome), schedule.accepted, outcome.accepted_findings)
     return outcome
 
 
-def require(evidence: Iterable[Evidence], accepted: Iterable[str] = ()) -> None:
+def with_pytests(accepted: Iterable[str] = ()) -> tuple[str, ...]:
+    """Return accepted ids together with those of ``--kactors-accept``, if pytest runs a test."""
+    return (*accepted, *(rule.value for rule in Caller.current().acceptance.rules))
+
+
+def _judge(coverage: Coverage, accepted: Iterable[str], passed_over: Iterable[Notice]) -> Judgement:
+    """Return the verdict of runs without a violation, and let pytest list what is accepted."""
+    acceptance = Acceptance.of(with_pytests(accepted))
+    findings = filter(acceptance.accepts, passed_over)  # those of `known` have a warning
+    judgement = judge(coverage, findings=findings, acceptance=acceptance, reports_unused=False)
+    Caller.current().on_verdict(attrs.evolve(judgement, reason="", warnings=()))
+    return judgement
+
+
+def require(
+    evidence: Iterable[Evidence], accepted: Iterable[str] = (), passed_over: Iterable[Notice] = ()
+) -> None:
     """Raise `Inconclusive` if evidence is missing, unless the id of that warning is accepted."""
-    judgement = judge(Coverage().requiring(*evidence), acceptance=Acceptance.of(accepted))
+    judgement = _judge(Coverage().requiring(*evidence), accepted, passed_over)
     if judgement.verdict != "held":
-        raise Inconclusive(f"the test is inconclusive, because {judgement.reason}")
+        ids = "".join(f" [{warning.id}]" for warning in judgement.warnings)
+        raise Inconclusive(f"the test is inconclusive, because {judgement.reason}{ids}")
 
 
 def warn_of(limits: Iterable[Notice], accepted: Iterable[str] = ()) -> None:
     """Warn the caller of the calling function of what was not checked, unless it is accepted."""
-    acceptance = Acceptance.of(accepted)
-    for limit in limits:
-        if not acceptance.accepts(limit, "warning"):
-            warnings.warn(NotChecked(limit), stacklevel=3)
+    for limit in _judge(Coverage(limits=tuple(limits)), accepted, ()).warnings:
+        warnings.warn(NotChecked(limit), stacklevel=3)
 
 
 def explain(

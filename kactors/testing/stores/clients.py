@@ -226,7 +226,7 @@ class Clients:
             if not isinstance(action, Get):
                 self.acknowledger = member
                 times = self.history[index].call_ns, self._now_ns()
-                self.acknowledgements.append(Acknowledgement(*times, member, self.leader()))
+                self.acknowledgements.append(Acknowledgement(*times, member, self._leader))
             self.succeeded["cas"] += isinstance(action, Cas)
         return self.history[index]
 

@@ -1,63 +1,54 @@
 """The evidence that a store has failed over, by what its clients saw (see the manual on stores).
 
-A member may pass requests on, so clients cannot always tell which one leads. The store therefore
-has to do without the member that seemed to lead, and without each that was away on its own.
+A member may pass requests on, so clients cannot always tell which one leads. If they cannot, the
+store has to do without each member at some time.
 """
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Sequence
+from math import inf
 from typing import Final, NamedTuple
 
 from kactors.evidence.verdict import Evidence
 from kactors.faults import Bounce, Isolate, Partition, Pause, Reboot, Stop
 from kactors.faults.fault import Fault
 from kactors.faults.injector import FiredFault
+from kactors.testing.stores.schedule import possible_faults
+from kactors.testing.stores.store import Store
 
-#: No store is expected to fail over during a shorter fault.
-_ABSENCE_MIN_NS: Final = 2 * 10**9
-_LEADER: Final = "its leader"
+#: The names of the faults that take a member away, and leave a majority.
+_TAKING_AWAY: Final = frozenset({"bounce", "isolate", "partition", "pause", "reboot", "stop"})
+#: Clients choose members at random, so only a leader acknowledges this many writes in a row.
+_STREAK: Final = 16
+_LEADER: Final = "@leader"
 
 
 class Acknowledgement(NamedTuple):
-    """A write that a member has acknowledged, and the member that seemed to lead after it."""
+    """A write that a member has acknowledged, and the leader by ``is_leader``, if there is one."""
 
     call_ns: int
     return_ns: int
     member: str
-    leader: str
+    leader: str | None
 
 
-def _wanted(member: str) -> str:
-    return f"the store should work without {member}"
-
-
-def _observed(member: str) -> str:
-    return f"the store has worked without {member}"
-
-
-def failover_probes(
-    spans: Sequence[FiredFault], writes: Sequence[Acknowledgement], end_ns: int
-) -> Iterator[str]:
-    """Yield the probes of a run for `failover_evidence`; its clients have stopped at ``end_ns``."""
+def done_without(spans: Sequence[FiredFault], writes: Sequence[Acknowledgement]) -> Iterator[str]:
+    """Yield the members that were away during a write, and ``@leader`` if one of them had led."""
     for span in spans:
         away = _taken_away(span.fault)
-        began_ns, ended_ns = span.began_ns, min(span.ended_ns or end_ns, end_ns)
-        others = [
-            other.began_ns
-            for other in spans
-            if other is not span
-            if other.began_ns < ended_ns and began_ns < (other.ended_ns or end_ns)
-        ]
-        # Faults that begin together strike a majority, which no store can do without.
-        if away and ended_ns - began_ns >= _ABSENCE_MIN_NS and began_ns not in others:
-            yield _wanted(_LEADER)
-            if not others:
-                yield from map(_wanted, away)
+        began_ns, ended_ns = span.began_ns, span.ended_ns or inf
         meanwhile = (one for one in writes if began_ns < one.call_ns and one.return_ns < ended_ns)
         if any(write.member not in away for write in meanwhile):
-            yield from map(_observed, away)
-            leaders = [write.leader for write in writes if write.return_ns <= began_ns]
-            if leaders and leaders[-1] in away:
-                yield _observed(_LEADER)
+            yield from away
+            if _leader_after([write for write in writes if write.return_ns <= began_ns]) in away:
+                yield _LEADER
+
+
+def _leader_after(writes: Sequence[Acknowledgement]) -> str:
+    """Return the member that leads after these writes; empty if clients cannot tell."""
+    if writes and writes[-1].leader:
+        return writes[-1].leader
+    members = {write.member for write in writes[-_STREAK:]}
+    return members.pop() if len(writes) >= _STREAK and len(members) == 1 else ""
 
 
 def _taken_away(fault: Fault) -> tuple[str, ...]:
@@ -67,14 +58,18 @@ def _taken_away(fault: Fault) -> tuple[str, ...]:
     return (fault.host,) if isinstance(fault, Bounce | Isolate | Pause | Reboot | Stop) else ()
 
 
-def failover_evidence(members: Collection[str], probes: Mapping[str, int]) -> list[Evidence]:
-    """Return the evidence of a hunt; none if there is one member, or no fault took one away."""
-    wanted = [member for member in (*members, _LEADER) if _wanted(member) in probes]
-    if len(members) < 2 or not wanted:
+def failover_evidence(store: Store, absent: Collection[str]) -> list[Evidence]:
+    """Return the evidence of a hunt, unless the store's members or faults allow no failover.
+
+    Args:
+        absent: what `done_without` has yielded in any run.
+    """
+    faults = (name for family in store.faults for name in possible_faults(store, family))
+    if len(store.members) < 2 or _TAKING_AWAY.isdisjoint(faults):
         return []
-    missing = next((member for member in wanted if _observed(member) not in probes), "")
+    observed = _LEADER in absent or all(member in absent for member in store.members)
     lack = (
-        "no failover was seen: the store never acknowledged a write while "
-        f"{missing} was away. Let it fail over within 2 s, or make more runs"
+        "no failover was seen: no write was acknowledged while the leader was known to be away. "
+        "Make more runs, let the store fail over within 2 s, or give its client is_leader()"
     )
-    return [Evidence("failover-observed", lack, not missing, can_be_waived=True)]
+    return [Evidence("failover-observed", lack, observed, can_be_waived=True)]

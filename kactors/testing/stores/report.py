@@ -1,6 +1,5 @@
 """The result of ``kactors store``: its verdict, its JSON and its text."""
 
-from collections.abc import Collection
 from typing import Any, Final
 
 from kactors.evidence.verdict import Evidence, Judgement
@@ -9,6 +8,7 @@ from kactors.search.campaign import Campaign
 from kactors.search.subject_hunt import verdict_text
 from kactors.testing.stores.failover import failover_evidence
 from kactors.testing.stores.run import ANSWERS_MIN, StoreOutcome
+from kactors.testing.stores.store import Store
 
 #: Lines of each member's output that a failure shows without --logs.
 _LAST_LINES: Final = 3
@@ -57,12 +57,12 @@ def _has_enough_answers(campaign: Campaign) -> bool:
     return campaign.sums.get("answered", 0) >= ANSWERS_MIN * campaign.runs
 
 
-def hunt_evidence(members: Collection[str], campaign: Campaign) -> list[Evidence]:
+def hunt_evidence(store: Store, campaign: Campaign) -> list[Evidence]:
     """Return the evidence that a hunt needs, besides that of a single run."""
     answers = Evidence("enough-answers", _TOO_FEW_ANSWERS, _has_enough_answers(campaign))
     if campaign.new_failures:  # so the hunt may have ended before it came to a failover
         return [answers]
-    return [answers, *failover_evidence(members, campaign.probes)]
+    return [answers, *failover_evidence(store, campaign.probes)]
 
 
 def as_text(body: dict[str, Any], failure: StoreOutcome | None, judgement: Judgement) -> str:

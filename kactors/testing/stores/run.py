@@ -20,9 +20,14 @@ from kactors.faults.vocabulary import add_roles, damaged_hosts
 from kactors.search import Subject, items_of, milder
 from kactors.search.signatures import LAST_WORDS, refined
 from kactors.search.subject import with_ideal_timing
-from kactors.testing.evidence import add_by_signature, coverage_of_faults, history_decided
+from kactors.testing.evidence import (
+    add_by_signature,
+    coverage_of_faults,
+    history_decided,
+    history_limits,
+)
 from kactors.testing.stores.clients import FINAL_CLIENT, PAUSE_S, Clients
-from kactors.testing.stores.failover import failover_probes
+from kactors.testing.stores.failover import done_without
 from kactors.testing.stores.history import check_history
 from kactors.testing.stores.schedule import (
     CLIENTS,
@@ -62,7 +67,7 @@ class StoreOutcome:
         further: the other violations, by their signatures.
         kinds: the kind of each violation, by its id.
         undecided: the parts of the history that were too hard to check.
-        probes: what the run shows about failovers.
+        probes: the members that the store has `done_without`.
     """
 
     schedule: Schedule
@@ -87,10 +92,14 @@ class StoreOutcome:
         return [] if self.violation is None else [self.violation, *self.further.values()]
 
     @property
+    def accepted_findings(self) -> tuple[Notice, ...]:
+        """The violations that the schedule accepts."""
+        return tuple(filter(Acceptance.of(self.schedule.accepted).accepts, self.findings))
+
+    @property
     def new_findings(self) -> list[Notice]:
-        """The violations that are not accepted."""
-        acceptance = Acceptance.of(self.schedule.accepted)
-        return [finding for finding in self.findings if not acceptance.accepts(finding)]
+        """The other violations."""
+        return [finding for finding in self.findings if finding not in self.accepted_findings]
 
     @property
     def coverage(self) -> Coverage:
@@ -107,7 +116,8 @@ class StoreOutcome:
             Evidence("operation-acknowledged", "no write was acknowledged", has_written),
             history_decided(self.undecided),
         )
-        return attrs.evolve(coverage, untested=untested, limits=self.limits, ended_early=has_failed)
+        limits = (*self.limits, *history_limits(self.accepted_findings))
+        return attrs.evolve(coverage, untested=untested, limits=limits, ended_early=has_failed)
 
 
 class StoreSubject(Subject[Schedule, StoreOutcome]):
@@ -162,8 +172,7 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
             clients.start(injector)
             world.run_until(lambda: clients.ended, timeout=schedule.seconds)
             injector.heal()
-            last_call_ns = clients.history[-1].call_ns if clients.history else 0
-            probes = [*failover_probes(injector.spans(), clients.acknowledgements, last_call_ns)]
+            probes = [*done_without(injector.spans(), clients.acknowledgements)]
             damaged = damaged_hosts(span.fault for span in injector.spans())
             self._recover(world, clients, damaged)
             if clients.mistake:
@@ -180,6 +189,9 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
             assertions = world.simulation.unhandled.assertions()
         history = tuple(clients.history)
         result = self._check(history)
+        if result.failures and schedule.accepted:  # wrong reads would hide a wrong cas
+            writes = check_history([one for one in history if not isinstance(one.action, Get)])
+            result = attrs.evolve(result, failures=result.failures + writes.failures)
         violations = list(self._violations(clients, result, exits))
         violations += [("assertion", error.kind, error.notice) for error in assertions]
         kind, symptom, violation = violations[0] if violations else ("", "", None)

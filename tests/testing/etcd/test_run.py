@@ -22,6 +22,7 @@ from kactors.testing.etcd import (
     run,
     shrink,
 )
+from kactors.testing.etcd.run import is_due_to_a_fault
 from kactors.testing.mutants import Edit, edited
 from kactors.testing.mutants.corpus import load_corpus
 from tests.seeds import usually
@@ -230,3 +231,13 @@ def test_members_with_other_hashes_are_found(monkeypatch: pytest.MonkeyPatch) ->
 
     assert violation is not None
     assert violation.signature == ("ONE_STATE", "hash")
+
+
+@pytest.mark.parametrize(
+    ("cause", "is_excused"), [(OSError(), True), (ValueError("Disk OSError"), False), (None, False)]
+)
+def test_the_class_of_its_cause_excuses_the_end_of_a_member(cause, is_excused):
+    error = RuntimeError("it has given up")
+    error.__cause__ = cause
+
+    assert is_due_to_a_fault(ExceptionGroup("all", [KeyError(), error])) == is_excused

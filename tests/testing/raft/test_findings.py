@@ -11,7 +11,8 @@ from kactors.evidence.acceptance import Acceptance
 from kactors.search.campaign import Campaign, run_of
 from kactors.search.limits import TimeUp
 from kactors.search.runner import Runner
-from kactors.testing.raft import OURS, Calm, Inconclusive, Knobs, Schedule, run, survives
+from kactors.search.saved_runs import rules_for
+from kactors.testing.raft import OURS, Calm, Inconclusive, Knobs, Schedule, hunt, run, survives
 from kactors.testing.raft.checks import adapter_check
 from kactors.testing.raft.checks.progress_phase import Progress
 from kactors.testing.raft.checks.recovery_phase import Goal
@@ -23,6 +24,7 @@ from kactors.testing.raft.simulation.world import Broken, Conduct, World, violat
 from kactors.testing.raft.source import RaftSource
 from kactors.testing.raft.subject import RaftSubject, Scope
 from kactors.testing.raft.survive import require
+from kactors.testing.sweeps.caller import Caller
 from tests.testing.raft.test_explanations import Raising, RaisingTwice, Unsaved, hunted, kactors
 
 pytestmark = pytest.mark.usefixtures("jobs_here")
@@ -101,6 +103,28 @@ def test_a_known_text_matches_the_rule_and_not_the_details_or_a_warning(passed):
     assert verdict_of(failed, known=["twice"]).verdict == "violated"
     assert verdict_of(passed, known=["candidate"], checks=[went_on]).accepted_findings
     assert not KnownText("candidate").matches(summary_of(TWO_VOTES), "warning")
+
+
+def test_a_known_message_does_not_accept_another_failure_with_its_id():
+    known, other = (violation_by(1, KeyError(key)) for key in "ab")
+    passed_over = [summary_of(known), TWO_VOTES.finding]
+
+    rules = rules_for(passed_over, [other.finding, TWO_VOTES.finding])
+
+    assert [rule.value for rule in rules] == [TWO_VOTES.finding.id]
+
+
+@pytest.mark.slow
+@pytest.mark.filterwarnings("ignore:.*cluster of one member")
+def test_the_ids_that_pytest_accepts_reach_the_functions_and_are_listed():
+    caller, verdicts = Caller.current(), []
+    caller.acceptance = Acceptance.of(["member-stopped", "raft-violation", "of-another-test"])
+    caller.on_verdict = verdicts.append
+
+    survives(Schedule(seed=5), Raising)
+    assert verdicts[-1].accepted_findings[0].code == "member-stopped"
+    assert hunt(0, range(2), Raising).found is None
+    assert verdicts[-1].accepted_findings[0].code == "member-stopped"
 
 
 @pytest.mark.reports("run-completed", "history-decided")

@@ -1,7 +1,10 @@
 """Runs that are compared with the TLA+ specification, step by step."""
 
+from unittest.mock import Mock
+
 import pytest
 
+from kactors.checking.raft_specification import Deviation, Specification
 from kactors.testing.mutants import Edit, edited
 from kactors.testing.raft import Calm, Fault, Kind, Knobs, Schedule, Target, nth_schedule, run
 from kactors.testing.raft.checks.specification import with_specification
@@ -47,6 +50,18 @@ def test_a_refusal_that_leaves_before_its_term_is_durable_is_no_deviation():
     times = {"warm_up_ms": 1000, "wind_down_ms": 0}
     schedule = Schedule(knobs=knobs, faults=faults, seed=1901683861, specification=True, **times)
     assert run(schedule).violation is None
+
+
+def test_a_run_goes_on_without_comparison_after_an_accepted_deviation(monkeypatch):
+    step = Mock(side_effect=Deviation(1, {"name": "Commit", "nid": 1}, "it is too early"))
+    monkeypatch.setattr(Specification, "step", step)
+    known = "raft-violation:run:specification:Commit"
+
+    outcome = run(with_specification(Schedule(calm=Calm.NONE, accepted=[known])))
+
+    assert [finding.id for finding in outcome.accepted_findings] == [known]
+    assert (outcome.violation, step.call_count) == (None, 1)
+    assert outcome.acknowledged
 
 
 def test_a_term_from_the_reply_to_a_snapshot_is_no_deviation():

@@ -8,6 +8,7 @@ import attrs
 import pytest
 from click.testing import CliRunner
 
+from kactors.actors import World
 from kactors.checking import check
 from kactors.cli.main import main
 from kactors.evidence.acceptance import Acceptance
@@ -15,12 +16,15 @@ from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage, judge
 from kactors.faults import At, For, Partition, StalledDisk, Stop
 from kactors.faults.injector import FiredFault
+from kactors.faults.worlds import SimTarget
+from kactors.programs.network.datagrams import Datagrams
 from kactors.search.campaign import Campaign, Run
 from kactors.search.limits import TimeUp
-from kactors.testing.evidence import add_by_signature
-from kactors.testing.stores.failover import Acknowledgement, failover_evidence, failover_probes
+from kactors.testing.evidence import add_by_signature, history_limits
+from kactors.testing.stores.failover import Acknowledgement, done_without, failover_evidence
 from kactors.testing.stores.report import hunt_evidence
-from kactors.testing.stores.run import ANSWERS_MIN
+from kactors.testing.stores.run import ANSWERS_MIN, StoreSubject
+from kactors.testing.stores.store import Store
 from tests.testing.stores.test_operations import in_memory, schedule
 from tests.testing.stores.test_single_runs import STORE
 
@@ -38,57 +42,110 @@ def during(kind, target, start, end, **options):
     return FiredFault(fault, round(start * SECOND), end and round(end * SECOND), felt=True)
 
 
-def write(member, call, answer):
-    return Acknowledgement(call * SECOND, answer * SECOND, member, leader=member)
+def write(member, call=1, answer=2, leader=""):
+    return Acknowledgement(call * SECOND, answer * SECOND, member, leader)
+
+
+def store_of(members, *faults):
+    return Store(members=dict.fromkeys(members, "sleep 1"), client=lambda _: None, faults=faults)
 
 
 LEADER_AWAY = during(Stop, "m1", 2, 6)
+TAKEOVER = write("m2", 3, 4)
 
 
 @pytest.mark.parametrize(
-    ("spans", "writes", "observed"),
+    ("span", "later", "absent"),
     [
-        pytest.param([LEADER_AWAY], [write("m2", 3, 4)], [True], id="another member takes over"),
-        pytest.param([LEADER_AWAY], [write("m2", 3, 6)], [False], id="answered too late"),
-        pytest.param([LEADER_AWAY], [write("m2", 2, 4)], [False], id="asked too early"),
-        pytest.param([during(Partition, HALVES, 2, 6)], [write("m2", 3, 4)], [True], id="majority"),
-        pytest.param(
-            [during(Partition, HALVES, 2, 6)], [write("m1", 3, 4)], [False], id="minority"
-        ),
-        pytest.param([during(Stop, "m2", 2, 6)], [write("m1", 3, 4)], [False], id="a follower"),
-        pytest.param(
-            [LEADER_AWAY, during(Stop, "m3", 6, 9)],
-            [write("m2", 3, 4)],
-            [False],
-            id="a hidden leader",
-        ),
-        pytest.param(
-            [LEADER_AWAY, during(Stop, "m3", 5, 9)], [write("m2", 3, 4)], [True], id="two are away"
-        ),
-        pytest.param([during(Stop, "m1", 8, None)], [], [False], id="two seconds"),
-        pytest.param([during(Stop, "m1", 8.1, 15)], [], [], id="the clients stop"),
-        pytest.param([LEADER_AWAY, during(Stop, "m2", 2, 6)], [], [], id="a majority is away"),
-        pytest.param([during(Partition, HALVES, 2, 6, one_way=True)], [], [], id="one way"),
-        pytest.param([during(StalledDisk, "m1", 2, 6)], [], [], id="nobody is away"),
+        (LEADER_AWAY, TAKEOVER, ["m1", "@leader"]),
+        (LEADER_AWAY, write("m2", 3, 6), []),
+        (LEADER_AWAY, write("m2", 2, 4), []),
+        (during(Stop, "m1", 2, None), TAKEOVER, ["m1", "@leader"]),
+        (during(Stop, "m3", 2, 6), TAKEOVER, ["m3"]),
+        (during(Partition, HALVES, 2, 6), TAKEOVER, ["m1", "@leader"]),
+        (during(Partition, HALVES, 2, 6), write("m1", 3, 4), []),
+        (during(Partition, HALVES, 2, 6, one_way=True), TAKEOVER, []),
+        (during(StalledDisk, "m1", 2, 6), TAKEOVER, []),
     ],
 )
-def test_a_failover_is_a_write_while_the_leader_is_away(spans, writes, observed):
-    earlier = [write("m3", 0, 1), write("m1", 1, 2)]
-    probes = dict.fromkeys(failover_probes(spans, [*earlier, *writes], 10 * SECOND), 1)
+def test_a_store_does_without_a_member_that_is_away_during_a_whole_write(span, later, absent):
+    earlier = [write("m3", 0, 1, leader="m3"), write("m2", leader="m1")]
 
-    assert [one.observed for one in failover_evidence(["m1", "m3"], probes)] == observed
-    assert failover_evidence(["m1"], probes) == []
+    assert list(done_without([span], [*earlier, later])) == absent
+
+
+@pytest.mark.parametrize(
+    ("members", "is_known"),
+    [
+        ([], False),
+        (["m1"] * 15, False),
+        (["m1"] * 16, True),
+        (["m2"] + ["m1"] * 15, False),
+        (["m2"] + ["m1"] * 16, True),
+    ],
+)
+def test_a_member_that_may_have_forwarded_writes_is_not_taken_for_the_leader(members, is_known):
+    assert ("@leader" in done_without([LEADER_AWAY], [*map(write, members), TAKEOVER])) == is_known
+
+
+@pytest.mark.parametrize(
+    ("members", "fault", "absent", "observed"),
+    [
+        (["m1", "m2"], "stop", ["m1", "@leader"], [True]),
+        (["m1", "m2"], "stop", ["m1", "m2"], [True]),
+        (["m1", "m2"], "stop", ["m1"], [False]),
+        (["m1", "m2"], "power", [], [False]),
+        (["m1", "m2"], "clock", [], []),
+        (["m1"], "stop", [], []),
+    ],
+)
+def test_a_store_has_to_do_without_its_leader_or_each_member(members, fault, absent, observed):
+    evidence = failover_evidence(store_of(members, fault), absent)
+
+    assert [one.observed for one in evidence] == observed
+
+
+@pytest.mark.reports("history-partly-checked")
+@pytest.mark.parametrize("code", ["not-linearizable", "isolation-anomaly"])
+def test_a_history_with_an_accepted_violation_gets_a_warning(code):
+    other = Notice("member-exited", "it has exited")
+
+    assert len(history_limits([other, Notice(code, "it is wrong")])) == 1
+    assert history_limits([other]) == []
+
+
+@pytest.mark.slow
+def test_accepted_reads_do_not_hide_a_wrong_cas():
+    values = {}
+
+    class Forgetful:
+        def __init__(self, member):
+            pass
+
+        def read(self, key):
+            return "garbage" if len(values) < 2 else values.get(key)
+
+        def write(self, key, value):
+            values[key] = value
+
+        def cas(self, key, expected, new):
+            return False
+
+    subject = StoreSubject(Store(members={"m1": "sleep 1000"}, client=Forgetful))
+
+    outcome = subject.run(subject.accepting(schedule(), ["not-linearizable:a-read-*"]))
+
+    assert outcome.new_findings[0].id == "not-linearizable:a-cas-that-wrongly-failed"
+    assert "history-partly-checked" in [warning.code for warning in outcome.coverage.warnings]
 
 
 @pytest.mark.reports("enough-answers", "failover-observed")
 def test_a_hunt_needs_answers_and_a_failover_of_which_only_the_second_can_be_waived():
-    probes = dict.fromkeys(failover_probes([LEADER_AWAY], [], 10 * SECOND), 1)
-
     def reason(answered, *accepted):
-        campaign = Campaign(probes=probes)
+        campaign = Campaign()
         for seed in range(2):
             campaign.add(Run(scenario="", seed=seed, signature="", sums={"answered": answered}))
-        coverage = Coverage().requiring(*hunt_evidence(["m1", "m2"], campaign))
+        coverage = Coverage().requiring(*hunt_evidence(store_of(["m1", "m2"], "stop"), campaign))
         return judge(coverage, acceptance=Acceptance.of(accepted)).reason
 
     assert "too few requests" in reason(ANSWERS_MIN - 1, "*")
@@ -127,7 +184,7 @@ def store(tmp_path, monkeypatch, jobs_here):
             source = source.replace(old, new)
         (tmp_path / "store.py").write_text(source)
         result = CliRunner().invoke(main, ["store", "store.py", "--json", "-", *options])
-        return result.exit_code, json.loads(result.stdout)
+        return result.exit_code, json.loads(result.stdout) if result.stdout else result.stderr
 
     return run
 
@@ -155,6 +212,8 @@ def test_a_run_goes_on_after_an_accepted_promise(store):
 
     second, accepted = body["notices"]
     assert (status, body["violation"], accepted["id"]) == (1, second["text"], first["id"])
+    replay = CliRunner().invoke(main, ["replay", body["file"], "--json", "-"])
+    assert (replay.exit_code, json.loads(replay.stdout)["text"]) == (1, second["text"])
     status, body = run("--accept", first["id"], "--accept", second["id"])
     assert (status, body["violation"], len(body["notices"])) == (0, None, 2)
 
@@ -162,8 +221,23 @@ def test_a_run_goes_on_after_an_accepted_promise(store):
 @pytest.mark.slow
 @pytest.mark.parametrize("ending", [KeyboardInterrupt, TimeUp])
 def test_a_violation_without_faults_survives_the_end_of_the_hunt(store, monkeypatch, ending):
-    monkeypatch.setattr("kactors.search.runner.run_series", Mock(side_effect=ending))
+    monkeypatch.setattr("kactors.search.workers.run_series", Mock(side_effect=ending))
 
-    status, body = store({"values[key] = value": TWO_PROMISES})
+    status, errors = store({"values[key] = value": TWO_PROMISES}, "--keep-going")
 
-    assert (status, body["promise"], body["faults"]) == (1, "client", [])
+    assert status == 2
+    assert "it is gone [promise-broken:" in errors
+
+
+@pytest.mark.parametrize("is_broadcast", [False, True])
+def test_a_member_that_only_receives_datagrams_is_active(is_broadcast):
+    with World(0) as world:
+        network = world.network.tcp
+        member, client = (network.stack(world.add_host(name).name) for name in ("m1", "client"))
+        address = "255.255.255.255" if is_broadcast else network.names.address("m1")
+        Datagrams.of(network).open(member, 7000, Mock())
+
+        Datagrams.of(network).send(client, 7001, address, 7000, b"read")
+        world.run_for(1)
+
+        assert [SimTarget(world).activity(name) for name in ("m1", "client")] == [1, 0]

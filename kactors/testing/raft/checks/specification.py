@@ -26,23 +26,32 @@ _UNKNOWN: Final = {
 
 
 def compared(
-    specification: Specification, also: Callable[[Any], None] | None
+    specification: Specification,
+    also: Callable[[Any], None] | None,
+    excuses: Callable[[Violation], bool],
 ) -> Callable[[TraceEvent], None]:
     """Return an observer that ends a run at the first deviation.
 
     Args:
         also: another observer, which is called first.
+        excuses: returns whether a deviation is accepted; the run then goes on without comparison.
     """
+    has_deviated = False
 
     def check_event(event: TraceEvent) -> None:
+        nonlocal has_deviated
         if also is not None:
             also(event)
+        if has_deviated:
+            return
         try:
             specification.step(fields_of(event))
         except Deviation as deviation:
-            raise Broken(
-                Violation.of(Conduct.SPECIFICATION, str(deviation), event.member)
-            ) from deviation
+            text, step = str(deviation), deviation.event["name"]
+            violation = Violation.of(Conduct.SPECIFICATION, text, event.member, step=step)
+            if not excuses(violation):
+                raise Broken(violation) from deviation
+            has_deviated = True
 
     return check_event
 

@@ -13,6 +13,7 @@ from kactors.plain_text import counted
 from kactors.search.campaign import Campaign
 from kactors.search.overruns import in_time
 from kactors.search.runner import Runner
+from kactors.search.saved_runs import rules_for
 from kactors.search.subject_hunt import FailedSchedule, untested_faults, verdict_text
 from kactors.testing.evidence import with_accepted
 from kactors.testing.raft.adapters.load import load_implementation
@@ -21,7 +22,7 @@ from kactors.testing.raft.adapters.traits import traits_of
 from kactors.testing.raft.checks.adapter_check import hunt_evidence, untested_sizes
 from kactors.testing.raft.checks.coverage import possible_states
 from kactors.testing.raft.hosted.implementation import HostedRaft
-from kactors.testing.raft.known import KnownText
+from kactors.testing.raft.known import KnownText, acceptance_of
 from kactors.testing.raft.run import RaftOutcome, run_evidence
 from kactors.testing.raft.schedules.schedule import Kind
 from kactors.testing.raft.source import RaftSource
@@ -107,13 +108,16 @@ def conclude(
             f"can take {_SCHEDULES_MIN} to appear: raise --max-time or --jobs"
         )
         warnings.append(Notice("too-few-schedules", text))
-    failed = frozenset(failure.run.finding.id for failure in campaign.failures.values())
-    known = (KnownText(text, failed=failed) for text in scope.known)
-    runner.acceptance = runner.acceptance.plus(known)
+    campaign = with_accepted(campaign, (one for check in checks for one in check.accepted_findings))
+    passed_over = [finding for result in campaign.results for finding in result.accepted]
+    known = acceptance_of((), scope.known)
+    if not (runner.has_stopped or runner.interrupted):
+        warnings += known.unused(passed_over, ())
     evidence = [needed for check in checks for needed in run_evidence(check)]
-    evidence += hunt_evidence(tested, runner.acceptance, body["acknowledged"])
-    accepted = [finding for check in checks for finding in check.accepted_findings]
-    return body, runner.judge(with_accepted(campaign, accepted), warnings, evidence)
+    evidence += hunt_evidence(tested, runner.acceptance.plus(known.rules), body["acknowledged"])
+    violations = (failure.run.finding for failure in campaign.failures.values())
+    runner.acceptance = runner.acceptance.plus(rules_for(passed_over, violations))
+    return body, runner.judge(campaign, warnings, evidence)
 
 
 def _runs_with(campaign: Campaign, known: KnownText) -> int:

@@ -274,12 +274,11 @@ class Clients:
             number for number, write in self._writes.items() if write.return_ns is None
         } - seen
         history = self.history(without=repeated | unseen)
-        result = check(history)
+        result = check(history, more_symptoms=bool(self._world.acceptance.rules))
         self._world.undecided += result.undecided
-        if result.failure is not None:
-            failure = result.failure
+        for failure in result.failures:
             text = f"Clients saw {failure.symptom or 'an impossible result'}: {failure}."
-            self._world.observer.note(Guarantee.LINEARIZABLE, text, 0)
+            self._world.observer.note(Guarantee.LINEARIZABLE, text, 0, symptom=failure.symptom)
             self._world.check()
 
     def is_acknowledged(self, number: int) -> bool:
