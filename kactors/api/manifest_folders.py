@@ -69,13 +69,13 @@ class FolderContents:
             ("unreadable", "they cannot be opened as files", self.unreadable),
         ):
             text = f"not read, as {reason}: {listed(paths, NAMED_MAX)}"
-            names = " ".join(sorted(path.name for path in paths))
             if paths and kind == "package":
+                names = " ".join(sorted(path.name for path in paths))
                 warnings.append(Notice("package-not-read", text, names=names))
             elif paths:
-                warnings.append(Notice("files-not-read", text, kind=kind, names=names))
+                warnings.append(Notice("files-not-read", text, kind=kind))
         hints = [
-            Notice("files-not-read", f"{file}: {advice}", kind="other-tool", names=file.name)
+            Notice("files-not-read", f"{file}: {advice}", kind="other-tool")
             for file in self.others
             if (advice := other_tool_advice(file))
         ]

@@ -169,7 +169,7 @@ def perturb(
         as_json(saved.scenario, search.seed, result, saved.files, judgement),
         search.json_file,
         baseline,
-        lack="" if result.is_exhaustive and result.runs else "not all plans were run",
+        lack=result.why_incomplete,
         has_failed=judgement.verdict == "violated",
     )
     if search.report is not None:

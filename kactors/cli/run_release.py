@@ -20,7 +20,7 @@ from kactors.errors import KactorsError
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage, judge
 from kactors.garbage import loading_modules
-from kactors.safe_output import is_stdout, write_baseline
+from kactors.safe_output import is_stdout, write_baseline, write_text
 from kactors.search.limits import Limits, TimeUp
 from kactors.search_options import JOBS
 
@@ -320,6 +320,7 @@ def _end_without_result(
     path: Path, options: dict[str, Any], problem: BaseException, *, is_quiet: bool
 ) -> int:
     """Report that the time limit, or the death of a renderer, came before any run."""
+    from kactors.search.junit import junit_xml
     from kactors.search.overruns import cut_off_text
 
     if isinstance(problem, TimeUp):
@@ -329,5 +330,7 @@ def _end_without_result(
     judgement = judge(Coverage(runs=0), warnings=[why])
     files = options["json_file"], options["baseline"]
     write_baseline(judgement.as_json(), *files, lack="no event was run")
+    if options["junit"] is not None:
+        write_text(junit_xml(f"kactors run {path}", (), judgement), options["junit"])
     echo("\n".join((f"{path}: {judgement.headline}", *judgement.warning_lines())), err=is_quiet)
     return judgement.exit_status

@@ -2,7 +2,7 @@
 
 import json
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from fnmatch import fnmatchcase
 from typing import Final, NamedTuple
 
@@ -37,6 +37,7 @@ class Circumstances:
         field: the path in the object that differs, or the place of a panic.
         damage: all objects and paths that differ.
         is_panic: whether ``field`` is the place of a panic.
+        earlier_panics: the number of panics that differ from it only by a lower line.
     """
 
     subject: str = ""
@@ -47,6 +48,7 @@ class Circumstances:
     field: str = ""
     damage: frozenset[tuple[str, str]] = frozenset()
     is_panic: bool = False
+    earlier_panics: int = 0
 
 
 class Sighting(NamedTuple):
@@ -64,15 +66,6 @@ class Sighting(NamedTuple):
     def of(cls, workload: str, pattern: str, *damage: str) -> "Sighting":
         """Return a sighting from the parts of its damage."""
         return cls(workload, pattern, re.sub(r"\d+", "0", " ".join(filter(None, damage))))
-
-    @property
-    def notice(self) -> Notice:
-        """It as a finding. The workload comes last, so that a final ``*`` accepts it in all."""
-        text = f"{self.workload}: {self.damage} ({self.pattern})"
-        damage = self.damage.replace(":", "")
-        return Notice(
-            "controller-failure", text, fault=self.pattern, damage=damage, workload=self.workload
-        )
 
 
 @attrs.frozen
@@ -106,7 +99,16 @@ class Found:
         sightings = self.sightings or {
             Sighting.of(self.kind[0], self.perturbed.pattern, *self.kind[1:])
         }
-        return [sighting.notice for sighting in sorted(sightings)]
+        return list(map(self.notice_of, sorted(sightings)))
+
+    def notice_of(self, sighting: Sighting) -> Notice:
+        """Return a sighting as a finding. The workload comes last, to be replaced by ``*``."""
+        workload, pattern, damage = sighting
+        text = f"{workload}: {damage} ({pattern})"
+        damage = damage.replace(":", "")
+        if self.evidence.earlier_panics:
+            damage = f"{damage} {self.evidence.earlier_panics + 1}"
+        return Notice("controller-failure", text, fault=pattern, damage=damage, workload=workload)
 
     @property
     def is_known(self) -> bool:
@@ -213,6 +215,13 @@ class Perturbation:
         """The number of plans that were run."""
         return sum(self.plans.values()) - self.untried
 
+    @property
+    def why_incomplete(self) -> str:
+        """Why it must not replace a baseline; empty if it may."""
+        if not (self.is_exhaustive and self.runs):
+            return "not all plans were run"
+        return next((one.lack for one in self.coverage.required if not one.observed), "")
+
     def judgement(
         self,
         left_out: Sequence[Notice] = (),
@@ -226,15 +235,13 @@ class Perturbation:
             left_out: sentences about input that the campaign did not use.
         """
         total = sum(self.plans.values())
-        untried = (
-            [Notice("runs-left", f"only {self.runs} of {total} plans were run")]
-            if self.untried
-            else []
-        )
-        if self.has_leftovers and self.complete and not untried:
+        untried = []
+        if self.untried:
+            untried = [Notice("runs-left", f"only {self.runs} of {total} plans were run")]
+        elif self.has_leftovers and self.complete:
             text = "a limit has left some of the experiments that follow from the plans"
             untried = [Notice("runs-left", text)]
-        known = [one.notice for found in self.found for one in found.known]
+        known = [found.notice_of(one) for found in self.found for one in found.known]
         known += [notice for found in self.found if found.is_accepted for notice in found.notices]
         rules = (*(Rule(notice.id) for notice in known), *map(WarningText, self.accepted_warnings))
         return judge(
@@ -247,6 +254,17 @@ class Perturbation:
             acceptance=acceptance.plus(rules),
             reports_unused=self.is_exhaustive,
         )
+
+
+def with_numbered_panics(findings: Sequence[Found]) -> Iterator[Found]:
+    """Yield findings in which two panics of one function have two ids, which lack their lines."""
+    for finding in findings:
+        own = finding.evidence
+        twins = [one.evidence for one in findings if one.sightings & finding.sightings]
+        places = {twin.field for twin in twins if twin.is_panic and own.is_panic}
+        # The places differ only in a number, of which the shorter one is lower.
+        earlier = sum((len(place), place) < (len(own.field), own.field) for place in places)
+        yield attrs.evolve(finding, evidence=attrs.evolve(own, earlier_panics=earlier))
 
 
 def evidence_of(

@@ -104,9 +104,7 @@ class Repository:
             entries = [entry for entry in entries if entry != main and entry not in others]
             if names := ", ".join(entry.name for entry in others):
                 text = f"of {names} in {folder}, only what {main} includes was read"
-                self._ignored.append(
-                    Notice("files-not-read", text, kind="overlay", names=folder.name)
-                )
+                self._ignored.append(Notice("files-not-read", text, kind="overlay"))
         for entry in entries:
             has_suffix = entry.suffix in MANIFEST_SUFFIXES
             if is_hidden(entry):

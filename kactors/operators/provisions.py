@@ -111,10 +111,8 @@ class Needs:
                 title = f"{kind_of(obj)} {name_of(obj)}"
                 text = f"{title} was not applied: {self.failure.reason[:300]}"
                 warning = Notice("setup-changed", text, change="omission", names=title)
-                yield (
-                    warning,
-                    attrs.evolve(self.provisions, omitted=(*self.provisions.omitted, title)),
-                )
+                omitted = (*self.provisions.omitted, title)
+                yield warning, attrs.evolve(self.provisions, omitted=omitted)
 
     def _definitions(self, observed: Observed) -> Iterator[tuple[Notice, Provisions]]:
         lines = [text for _, text in observed.log] if self.failure else lasting_errors(observed)
@@ -129,7 +127,7 @@ class Needs:
         if any(group == GROUP for _, group, _ in kinds):
             provisions = attrs.evolve(self.provisions, cert_manager=True)
             message = "the operator needs cert-manager, so its stand-in was started"
-            yield (Notice("setup-changed", message, change="cert-manager"), provisions)
+            yield Notice("setup-changed", message, change="cert-manager"), provisions
 
     def _secrets(self, observed: Observed) -> Iterator[tuple[Notice, Provisions]]:
         """Yield placeholders for the objects that the user is expected to create."""
@@ -150,10 +148,8 @@ class Needs:
         if missing:
             titles = ", ".join(thing(*key) for key in missing)
             text = f"a placeholder was created for {titles}"
-            yield (
-                Notice("setup-changed", text, change="placeholder", names=titles),
-                self.provisions.adding(*objects),
-            )
+            warning = Notice("setup-changed", text, change="placeholder", names=titles)
+            yield warning, self.provisions.adding(*objects)
 
     def _complained_about(self, observed: Observed) -> Iterator[tuple[str, str, str]]:
         """Yield the objects that the sample names, and that the operator seems to miss."""
@@ -173,7 +169,7 @@ class Needs:
             listed = "; ".join(", ".join(map("=".join, labels)) for labels in new)
             provisions = attrs.evolve(self.provisions, node_labels=(*known, *new))
             message = f"nodes with these labels were added: {listed}"
-            yield (Notice("setup-changed", message, change="node-labels", names=listed), provisions)
+            yield Notice("setup-changed", message, change="node-labels", names=listed), provisions
         repelled = any(field(pod, "spec", "affinity", "podAntiAffinity") for pod in unplaced)
         if repelled and self.provisions.more_nodes < _NODES_MAX:
             more = self.provisions.more_nodes + _MORE_NODES

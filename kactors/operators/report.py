@@ -167,7 +167,7 @@ def _details(finding: Found, file: Path | None) -> Iterator[str]:
         yield "The baseline has this finding, but not these parts of it:"
         yield from (f"  {one.workload}: {one.damage}" for one in _new_parts(finding))
     if finding.fails:
-        yield from (accept_line(one.notice) for one in _new_parts(finding))
+        yield from (accept_line(finding.notice_of(one)) for one in _new_parts(finding))
     else:
         yield from (f"Accepted: {notice.id}" for notice in finding.notices)
     yield repr(outcome.scenario.plan) if file is None else _replay_command(file)

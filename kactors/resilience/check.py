@@ -147,11 +147,12 @@ class Check:
             return check, intake
         if not any(workload.replicas for workload in intake.release.workloads):
             # Scripts let an application without pods pass, so these must not look like one.
-            gaps: list[str] = [warning for warning in self.ignored if warning.code in UNREAD]
-            if custom := intake.release.custom.workloads:
-                gaps.append(f"only an operator can run the pods of {listed(custom)}")
-            if gaps:
-                raise InvalidScenario(f"{self.name} cannot be checked: {'; '.join(gaps)}")
+            gaps = [one for one in self.ignored if one.code in {*UNREAD, "part-not-built"}]
+            if intake.release.custom.workloads:
+                gaps += intake.release.custom.warnings()
+            if gaps := [gap for gap in gaps if not self.acceptance.accepts(gap, "warning")]:
+                reasons = "; ".join(gap.with_id for gap in gaps)
+                raise InvalidScenario(f"{self.name} cannot be checked: {reasons}")
             kinds = [
                 obj["kind"] + " with 0 replicas" * (field(obj, "spec", "replicas") == 0)
                 for obj in intake.given

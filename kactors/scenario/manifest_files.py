@@ -82,7 +82,7 @@ def manifests(
                 f"{path} renders differently each time, as with random passwords, so only a replay "
                 "file in YAML repeats a run exactly: set those values"
             )
-            warning = Notice("unrepeatable-chart", text, chart=path.name)
+            warning = Notice("unrepeatable-chart", text)
             warnings.warn(UnrepeatableChart(warning), stacklevel=2)
     # A further field would change the digests in replay tokens.
     return tuple(_without_prefix(obj) if is_generated_hook(obj) else obj for obj in objects)

@@ -18,14 +18,18 @@ from kactors.scenario import Apply, Scenario
 from kactors.search.runner import Runner
 
 
-def judgement_after(*, plans=1, started=1, changes=0, is_judged=True):
+def judgement_after(*, plans=1, started=1, changes=0, is_judged=True, evidence=(), idle=()):
     stages, ledger = SimpleNamespace(name="db"), Ledger(*[print] * 5, Checkpoint(), Runner())
     ledger.planned["crash"] = plans
     ledger.tried += [Tried("db-create", "crash", "", is_judged=is_judged)] * plans
-    ledger.cover(Coverage(runs=plans, faults_started=started))
+    ledger.cover(Coverage(runs=plans, faults_started=started, evidence=evidence))
     specs = SpecCampaign(stages, ledger, ["crash"], print)
     specs.effective = changes
     faults = FaultCampaign(stages, ledger, deque(), ["crash"], 1, specs.add)
+    trial = SimpleNamespace(observed=SimpleNamespace(has_pods=False))
+    for name in ("db-create", "db-larger"):
+        faults.prepared.append(SimpleNamespace(workload=Workload(Scenario(name=name)), trial=trial))
+    faults.idle = dict.fromkeys(idle, "it wrote nothing")
     return _Campaign(faults, specs, None, faults.jobs()).result().judgement()
 
 
@@ -39,6 +43,21 @@ def test_an_empty_campaign_says_what_it_lacks():
     assert judgement_after(plans=0).reason.startswith("no plan was run, because db did nothing")
     assert judgement_after(started=0).reason == "none of the faults had an effect"
     assert judgement_after(is_judged=False).reason == "none of the runs with faults was judged"
+
+
+@pytest.mark.parametrize(
+    ("campaign", "verdict"),
+    [
+        ({"idle": ["db-create"]}, "held"),
+        ({"idle": ["db-create", "db-larger"]}, "inconclusive"),
+        ({"idle": ["db-create", "db-larger"], "changes": 1}, "held"),
+        ({"evidence": [Evidence("end-reached", "", False)]}, "held"),
+        ({"evidence": [Evidence("program-worked", "", False)]}, "inconclusive"),
+        ({"evidence": [Evidence("program-worked", "", False)], "changes": 1}, "held"),
+    ],
+)
+def test_the_operator_has_to_work_in_one_workload_or_after_one_change(campaign, verdict):
+    assert judgement_after(**campaign).verdict == verdict
 
 
 def test_a_resumed_campaign_has_the_ids_and_the_evidence_of_earlier_runs(tmp_path):

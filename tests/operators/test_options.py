@@ -2,14 +2,23 @@
 
 import json
 import shutil
+import signal
 from pathlib import Path
 
 import attrs
 import pytest
 
-from kactors.evidence.acceptance import Acceptance, Rule, WarningText
+from kactors.evidence.acceptance import Acceptance, WarningText
+from kactors.evidence.verdict import fault_took_effect
 from kactors.operators.acceptance import marked, sightings_in, with_causes
-from kactors.operators.findings import Found, Perturbation, Sighting
+from kactors.operators.command import SavedCampaign
+from kactors.operators.findings import (
+    Circumstances,
+    Found,
+    Perturbation,
+    Sighting,
+    with_numbered_panics,
+)
 from kactors.operators.option_workloads import OptionWorkloads
 from kactors.operators.spec_changes import spec_changes
 from kactors.operators.spec_probes import Probe, Steps
@@ -218,8 +227,46 @@ def test_a_finding_is_accepted_only_in_all_its_new_workloads():
 @pytest.mark.reports("controller-failure")
 def test_an_id_does_not_hide_other_damage_in_the_same_finding():
     other = LOST._replace(damage="end state: Secret ca")
-    judged = judgement(result_with(LOST, other), LOST.notice.id)
-    assert (judged.findings, judged.accepted_findings) == ((other.notice,), (LOST.notice,))
+    result = result_with(LOST, other)
+    new, known = result.found[0].notices
+    judged = judgement(result, known.id)
+    assert (judged.findings, judged.accepted_findings) == ((new,), (known,))
+
+
+def panics(*places):
+    findings = []
+    for place in places:
+        seen = frozenset([Sighting.of("db-create", "crash", place)])
+        evidence = Circumstances(field=place, is_panic=True)
+        findings.append(Found(None, None, 1, evidence, sightings=seen))
+    return Perturbation("db", {"crash": 1}, tuple(with_numbered_panics(findings)))
+
+
+def test_the_id_of_a_panic_survives_a_moved_line_and_hides_no_second_panic():
+    (known,) = judgement(panics("at db.go:42 in scale")).findings
+    assert verdict(panics("at db.go:99 in scale"), known.id) == "held"
+    result = panics("at db.go:100 in scale", "at db.go:99 in scale", "at db.go:1 in add")
+    assert [found.notices[0].id == known.id for found in result.found] == [False, True, False]
+
+
+def test_only_a_whole_campaign_with_evidence_may_become_a_baseline():
+    result = result_with(LOST)
+    assert result.why_incomplete == ""
+    for lack in ({"complete": False}, {"plans": {}}):
+        assert attrs.evolve(result, **lack).why_incomplete == "not all plans were run"
+    coverage = result.coverage.requiring(fault_took_effect(observed=False))
+    assert attrs.evolve(result, coverage=coverage).why_incomplete.endswith("had an effect")
+
+
+def test_ctrl_c_after_the_last_run_does_not_lose_the_result(tmp_path, monkeypatch):
+    def run_campaign(*_, on_searched, **__):
+        on_searched()
+        signal.raise_signal(signal.SIGINT)
+        return SavedCampaign(result_with(), "db", (), None, ())
+
+    monkeypatch.setattr("kactors.operators.command.run_campaign", run_campaign)
+    done = kactors("perturb", f"--samples={tmp_path}", f"--program=python {__file__}", "--json=-")
+    assert (done.exit_code, json.loads(done.stdout)["runs"]) == (0, 1)
 
 
 @pytest.mark.parametrize("end", [{"complete": False}, {"lost": ("it died",)}])
@@ -237,7 +284,7 @@ def test_strict_mode_allows_accepted_warnings_but_no_outdated_acceptance():
 
     texts = ["calls port", "port 81"]
     assert judgement(result, "crash", texts=texts).warnings == (
-        "--accept crash matches no finding",
+        "--accept crash matches no finding or warning",
         "--accept-warning 'port 81' matches no warning",
     )
     partial = attrs.evolve(result, unreached=("db-larger",))
@@ -261,8 +308,6 @@ def test_experiments_that_a_limit_has_left_are_a_warning():
     )
 
 
-def test_an_unknown_cause_is_refused():
-    with pytest.raises(InvalidScenario, match="there is no cause 'crashes'; give one of crash, "):
-        with_causes(Acceptance.of(["db:crashes"]))
-    from_file = Acceptance((Rule("db:crashes", "known.txt:1"),))
-    assert with_causes(from_file) == from_file
+def test_a_misspelt_cause_accepts_nothing_and_is_pointed_out():
+    judged = judgement(result_with(LOST), "db-create:crashes")
+    assert (judged.verdict, judged.warnings[0].code) == ("violated", "unused-accept")

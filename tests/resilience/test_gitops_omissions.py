@@ -60,7 +60,7 @@ def test_the_folder_of_a_cluster_sets_the_variables_in_paths(read):
     assert (values_of(reading), warnings_of(reading)) == ({"replicas": 5}, "")
 
 
-@pytest.mark.reports("settings-ignored")
+@pytest.mark.reports("ignored-input")
 def test_an_unknown_field_is_reported_with_the_patches(read):
     write(STAGES | {"patch.yaml": resource("HelmRelease", value={"a": 1})})
     assert "(patched by patch.yaml) were ignored: spec.value" in warnings_of(read("apps/prod"))

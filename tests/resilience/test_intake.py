@@ -57,7 +57,7 @@ def test_versions_that_the_cluster_lacks_are_refused_and_tested_in_their_present
 
 @pytest.mark.parametrize(
     ("minor", "count"),
-    [pytest.param(29, 1, marks=pytest.mark.reports("newer-than-cluster")), (30, 0)],
+    [pytest.param(29, 1, marks=pytest.mark.reports("field-of-later-release")), (30, 0)],
 )
 def test_a_field_that_the_cluster_would_drop_is_a_warning(minor, count):
     web = Web()

@@ -100,7 +100,7 @@ def test_a_hook_is_replaced_by_default_or_if_its_name_is_generated(tmp_path):
     assert "generateName" not in manifests(path)[0]["metadata"]
 
 
-@pytest.mark.reports("annotations-ignored")
+@pytest.mark.reports("ignored-input")
 def test_annotations_choose_argo_cd_for_manifests_and_are_a_warning_in_a_chart():
     objects = [argo(plain("Secret", "a"), hook="SyncFail")]
     assert deployer_of(objects, Deployer.HELM, is_chart=False) is Deployer.ARGO_CD

@@ -1,14 +1,18 @@
 """A pass of a release needs evidence, and accepting one cause does not hide another."""
 
 import json
+import re
+import signal
+import subprocess
 from contextlib import nullcontext
+from pathlib import Path
 from types import SimpleNamespace
 from unittest.mock import patch
 
 import attrs
 import pytest
 
-from kactors.evidence.acceptance import Acceptance, Rule
+from kactors.evidence.acceptance import Acceptance, Rule, WarningText
 from kactors.evidence.notice import Notice
 from kactors.resilience.check import Check
 from kactors.resilience.diagnosis.limits import Baseline
@@ -22,7 +26,7 @@ from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.script.release_client import Failure
 from kactors.search.limits import TimeUp
 from tests.operators.test_operators import kactors
-from tests.resilience.checkouts import application, helm_release, write, write_chart
+from tests.resilience.checkouts import application, helm_release, resource, write, write_chart
 from tests.resilience.releases import MISTAKES, Web, accepting
 
 CALM = Impact(event="rollout", nodes=("n1", "n2"), seconds=(Second(2, down=False),))
@@ -72,6 +76,7 @@ def test_the_basic_evidence_cannot_be_waived():
     }.items():
         result = check(trial=trial, accept=["*"])
         assert (result.judgement.verdict, missing(result)) == ("inconclusive", [code])
+        assert result.why_incomplete == result.judgement.reason
 
 
 def test_a_run_whose_process_has_died_prevents_a_pass_and_a_new_baseline():
@@ -111,8 +116,49 @@ def test_an_argo_rollout_counts_neither_as_checked_nor_as_empty():
     objects = [*Web().objects, ROLLOUT]
     assert check(objects).judgement.reason == "the pods of Rollout canary were not tested"
     assert check(objects, accept=["operator-not-run:Rollout-canary"]).judgement.verdict == "held"
-    with pytest.raises(InvalidScenario, match="cannot be checked: only an operator can run"):
+    with pytest.raises(InvalidScenario, match=r"cannot be checked: .*Rollout canary"):
         check([ROLLOUT])
+
+
+@pytest.mark.parametrize("code", [*UNREAD, "part-not-built"])
+def test_an_application_with_an_unread_part_is_empty_only_if_that_is_accepted(code):
+    objects, ignored = [resource("ConfigMap")], [Notice(code, "it was left out")]
+    with pytest.raises(InvalidScenario, match=f"cannot be checked: .*{code}"):
+        check(objects, ignored=ignored)
+    with pytest.raises(InvalidScenario, match="has no Deployment, StatefulSet"):
+        check(objects, ignored=ignored, accept=[code])
+
+
+def test_a_further_custom_resource_changes_the_id_only_if_it_has_a_pod_template():
+    def id_with(obj, names):
+        copies = [obj | {"metadata": {"name": name}} for name in names]
+        return check([*Web().objects, *copies]).warnings[0].id
+
+    gizmo = {"apiVersion": "a.b/v1", "kind": "Gizmo"}
+    assert id_with(gizmo, "a") == id_with(gizmo, "ab") == "operator-not-run:Gizmo"
+    assert id_with(ROLLOUT, "a") != id_with(ROLLOUT, "ab")
+
+
+@pytest.mark.parametrize(("exclude", "codes"), [("", ["package-not-read"]), ("*.jsonnet", [])])
+def test_jsonnet_counts_as_unread_unless_argo_cd_excludes_it(read, exclude, codes):
+    write({"app.yaml": application(path="web", directory={"exclude": exclude})})
+    write({"web/all.yaml": Web().objects, "web/more.jsonnet": "{}"})
+    assert [warning.code for warning in read("app.yaml").source.ignored] == codes
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("read")
+@pytest.mark.parametrize(("generators", "status"), [([], 0), ([{"scmProvider": {}}], 1)])
+def test_the_script_of_the_guide_fails_if_applications_cannot_be_listed(generators, status):
+    guide = (Path(__file__).parents[2] / "docs/guides/gitops.md").read_text(encoding="utf-8")
+    script = re.search(r"(?s)```bash\n(.*?)```", guide)[1]
+    others = resource("ApplicationSet", generators=generators, template={})
+    write({"root.yaml": [application("blog"), application("shop"), others]})
+    write({"listing": kactors("run", "root.yaml", "--charts=../charts").stderr})
+    # Each listed application passes.
+    stand_in = 'kactors() { [ "$3" = --release ] || { cat listing >&2; return 2; }; }'
+    command = ["bash", "-ec", f"export TMPDIR=$PWD; {stand_in}\n{script}"]
+    assert subprocess.run(command, check=False).returncode == status
 
 
 @pytest.mark.reports("deployer-succeeded", "deployer-failed")
@@ -143,6 +189,9 @@ def test_an_id_does_not_hide_another_mistake_in_the_same_finding():
         Rule("pinned"),
         Rule("web:pinned"),
         Rule("pinned:db"),
+        Rule("service-prot"),
+        Rule("wb:service-port"),
+        WarningText("service-port"),
         Rule("single-zone"),
         Rule("db:service-port", "known.txt:1"),
         Rule("web:crash", "known.txt:2"),
@@ -153,10 +202,52 @@ def test_a_value_that_matches_nothing_is_pointed_out(rule):
     assert (judgement.verdict, judgement.warnings[-1].code) == ("violated", "unused-accept")
 
 
-@pytest.mark.parametrize("value", ["no-budgte", "web:nonsense", "wb:no-budget"])
-def test_a_misspelt_cause_or_workload_is_refused(value):
-    with pytest.raises(InvalidScenario, match=f"--accept {value}: .*give one of"):
-        check(accept=[value])
+def test_the_end_of_its_name_stands_for_a_workload():
+    objects = [obj | {"metadata": {"name": "shop-web"}} for obj in with_wrong_ports(81)]
+    assert check(objects, accept=["web:service-port"]).judgement.verdict == "held"
+
+
+def test_an_accepted_liveness_probe_does_not_hide_the_same_mistake_in_another_probe():
+    web = Web()
+    web.container["livenessProbe"] = {"httpGet": {"port": "nowhere"}}
+    (known,) = check(web.objects).judgement.findings
+    web.container["readinessProbe"] = web.container["livenessProbe"]
+    assert check(web.objects, accept=[known.id]).judgement.verdict == "violated"
+
+
+def test_the_same_mistake_in_another_container_has_another_id():
+    web, probe = Web(), {"httpGet": {"port": 8443}}
+    containers = web.workload["spec"]["template"]["spec"]["containers"]
+    containers += [{"name": name, "image": "proxy:1", "livenessProbe": probe} for name in "ab"]
+    ids = {finding.id for finding in check(web.objects).judgement.findings}
+    assert {"probe-scheme:web:a", "probe-scheme:web:b"} <= ids
+
+
+def test_mistakes_with_one_detail_are_numbered_without_regard_to_the_others():
+    (finding,) = check(with_wrong_ports(80, 81)).findings
+    finding.add_part("81", "it is wrong for UDP, too")
+    assert finding.notices[-1].id == f"{WRONG_PORT}-2"
+
+
+def test_a_time_limit_before_the_first_run_is_an_error_in_junit(tmp_path):
+    write({tmp_path / "web.yaml": Web().objects})
+    with patch("kactors.resilience.command.check_release", side_effect=TimeUp):
+        done = kactors("run", f"{tmp_path}/web.yaml", "--junit=-")
+    assert (done.exit_code, "<error" in done.stdout) == (3, True)
+
+
+def press_ctrl_c(*_):
+    signal.raise_signal(signal.SIGINT)
+    return ()
+
+
+@pytest.mark.parametrize("step", ["table_lines", "finding_lines"])
+def test_a_violation_survives_ctrl_c_while_it_is_reported(step, tmp_path):
+    write({tmp_path / "web.yaml": with_wrong_ports(81)})
+    with simulated(), patch.object(text, step, press_ctrl_c):
+        done = kactors("run", f"{tmp_path}/web.yaml", "--no-fixes", f"--json={tmp_path}/out")
+    assert done.exit_code == 1
+    assert WRONG_PORT in (tmp_path / "out").read_text()
 
 
 @pytest.mark.parametrize("accept", [(), ("*",)])

@@ -94,11 +94,8 @@ def _wrong_mounts(release: Release, workload: Workload, container: Object) -> _R
                 files = [item["path"].partition("/")[0] for item in items] or keys_of(obj)
                 is_known = name_of(obj) == name and files and not is_stand_in(obj)
                 if is_known and path.partition("/")[0] not in files:
-                    yield (
-                        Severity.ADVICE,
-                        f"mounts the file {path}, which {kind} {name} lacks",
-                        path,
-                    )
+                    text = f"mounts the file {path}, which {kind} {name} lacks"
+                    yield Severity.ADVICE, text, path
 
 
 def _early_variables(container: Object) -> _Reasons:
@@ -107,8 +104,5 @@ def _early_variables(container: Object) -> _Reasons:
     for position, variable in enumerate(variables):
         for used in re.findall(r"(?<!\$)\$\((\w+)\)", variable.get("value", "")):
             if used in names[position + 1 :] and used not in names[:position]:
-                yield (
-                    Severity.ADVICE,
-                    f"uses $({used}) in {variable['name']} before it is defined",
-                    used,
-                )
+                text = f"uses $({used}) in {variable['name']} before it is defined"
+                yield Severity.ADVICE, text, used

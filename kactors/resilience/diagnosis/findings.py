@@ -103,9 +103,11 @@ class Finding:
 
     def add_part(self, detail: str, title: str) -> None:
         """Add a mistake; it gets a number if another one has the same detail."""
-        if detail in self.parts:
-            detail = f"{detail} {len(self.parts) + 1}"
-        self.parts[detail] = title
+        unique, number = detail, 1
+        while unique in self.parts:
+            number += 1
+            unique = f"{detail} {number}"
+        self.parts[unique] = title
 
     @property
     def events(self) -> list[str]:
@@ -225,7 +227,7 @@ def _reported(trial: Trial, diagnoses: Iterable[Diagnosis]) -> dict[Key, Finding
         if is_alike and new.title not in {finding.title, *finding.also}:
             finding.also.append(new.title)
             finding.add_part(diagnosis.detail, new.title)
-        elif new.title not in finding.parts.values():
+        else:  # the same mistake may have another title in another event
             finding.parts.setdefault(diagnosis.detail, new.title)
         if event not in finding.events:
             unmeasured = _at_start(trial, label) if event == INSTALL else Impact(event=event)

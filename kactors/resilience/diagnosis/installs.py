@@ -21,7 +21,15 @@ from kactors.resilience.inputs.release import Release, Workload, identity_of, te
 from kactors.resilience.inputs.stand_ins import is_claim_of, needs_of
 from kactors.resilience.patches import patch_of
 from kactors.resilience.runs.trial import Trial
-from kactors.resilience.terms import INSTALL, Cause, Diagnosis, Fix, Severity, severity_with_helm
+from kactors.resilience.terms import (
+    INSTALL,
+    Cause,
+    Diagnosis,
+    Fix,
+    Severity,
+    as_field,
+    severity_with_helm,
+)
 from kactors.scenario.manifest_files import leaves_of, texts_in
 from kactors.scenario.manifest_rendering import Deployer
 from kactors.scenario.script.hooks import (
@@ -122,9 +130,10 @@ def _failed(trial: Trial, event: str, failure: Failure) -> Iterator[Diagnosis]:
         if (failure.reason, phase) == ("exists", "rollback"):
             effect, severity = f"{effect} with Helm 3 and 4.0", severity_with_helm(3)
     label = next((w.label for w in release.workloads if w.manifest is subject), "")
+    needs = as_field((*map(name_of, missing), *(key for key, _ in failure.missing_keys)))
     yield Diagnosis(
         severity, cause, title, subject,
-        workload=label, event=event, effect=effect, fix=fix, detail=failure.reason,
+        workload=label, event=event, effect=effect, fix=fix, detail=needs or failure.reason,
     )  # fmt: skip
 
 
@@ -189,6 +198,7 @@ def _needed_hooks(trial: Trial, workload: Workload) -> Iterator[Diagnosis]:
             Severity.BROKEN, Cause.HOOK_ORDER, f"{label} {reason}", subject, workload=label,
             effect=f"{_endless(trial.installation.lifecycle.deployer)}, as that "
             f"{'hook' if phases_of(subject) else 'Job'} runs only when all pods are ready",
+            detail=name_of(subject),
         )  # fmt: skip
     gone = [obj for obj in objects if not stays(obj)]
     # A pod that has started in time lacks the object when it is replaced.
@@ -245,6 +255,7 @@ def _late_services(release: Release, deployer: Deployer) -> Iterator[Diagnosis]:
                 f"{deployer} installs only after it",
                 job.manifest,
                 effect=f"{command_of(deployer, 'install')} fails if the hook connects to it",
+                detail=name_of(named[0]),
             )  # fmt: skip
 
 

@@ -19,7 +19,7 @@ from kactors.resilience.patches import patch_of
 from kactors.resilience.runs.assumptions import allowed_start_s
 from kactors.resilience.runs.real_programs import PROBES
 from kactors.resilience.runs.trial import Trial
-from kactors.resilience.terms import Cause, Diagnosis, Fix, Severity
+from kactors.resilience.terms import Cause, Diagnosis, Fix, Severity, as_field
 
 _LOOPBACK: Final = r"(?:127\.0\.0\.1|localhost)"
 _PORT_SETTING: Final = re.compile(
@@ -126,7 +126,8 @@ def _unknown_ports(trial: Trial, probes: list[_Probe]) -> Iterator[Diagnosis]:
         f"{first.name} names the port {first.spec.get('port', first.number)}, which its container "
         f"{container['name']} does not declare",
         workload.manifest, workload=workload.label, fix=fix,
-        effect="no pod ever becomes ready" if is_sure else effect, detail=container["name"],
+        effect="no pod ever becomes ready" if is_sure else effect,
+        detail=f"{container['name']}/{as_field(probe.kind for probe in probes)}",
     )  # fmt: skip
 
 
@@ -147,7 +148,7 @@ def _wrong_schemes(probes: list[_Probe]) -> Iterator[Diagnosis]:
             return
         same = [other for other in plain if other.number == probe.number]
         yield _advice(
-            Cause.PROBE_SCHEME, probe.workload,
+            Cause.PROBE_SCHEME, probe.workload, probe.container["name"],
             f"{probe.name} speaks HTTP to the port {probe.spec['port']}, although {sign}",
             "no pod becomes healthy if the port expects TLS",
             _fix("probe with the scheme HTTPS", same, {"scheme": "HTTPS"}),
@@ -163,7 +164,7 @@ def _wrong_hosts(
     if local := [p for p in probes if re.fullmatch(_LOOPBACK, p.spec.get("host", ""))]:
         title = f"{local[0].name} has the host {local[0].spec['host']}, which is the node"
         fix = _fix("remove the host", local, {"host": None})
-        diagnosis = _advice(Cause.LOOPBACK, workload, title, effect, fix)
+        diagnosis = _advice(Cause.LOOPBACK, workload, container["name"], title, effect, fix)
         # Some network plugins forward a host port from the node's loopback address, too.
         is_forwarded = any(
             p.get("hostPort") for c in workload.containers for p in c.get("ports", ())
@@ -178,9 +179,7 @@ def _wrong_hosts(
                 f"container {container['name']} of {workload.label} listens only on localhost at "
                 f"the port {number}, which a probe or a Service calls from outside"
             )
-            yield _advice(
-                Cause.LOOPBACK, workload, title, "these calls are refused", detail=str(number)
-            )
+            yield _advice(Cause.LOOPBACK, workload, str(number), title, "these calls are refused")
 
 
 def _unused_port_setting(
@@ -194,13 +193,8 @@ def _unused_port_setting(
             f"container {container['name']} of {workload.label} declares the port {declared[0]}, "
             f"but its setting {told[1]} is {told[2]}"
         )
-        yield _advice(
-            Cause.TARGET_PORT,
-            workload,
-            title,
-            "calls to that port are refused",
-            detail=container["name"],
-        )
+        effect = "calls to that port are refused"
+        yield _advice(Cause.TARGET_PORT, workload, container["name"], title, effect)
 
 
 def _impatient_liveness(workload: Workload, container: Object) -> Iterator[Diagnosis]:
@@ -211,7 +205,7 @@ def _impatient_liveness(workload: Workload, container: Object) -> Iterator[Diagn
         patch = patch_of(workload.manifest, workload.nested({"containers": [change]}))
         is_sidecar = container not in workload.spec["containers"]
         yield _advice(
-            Cause.KILLED_AT_START, workload,
+            Cause.KILLED_AT_START, workload, container["name"],
             f"the livenessProbe of {workload.label} kills it after {allowed_s:g} s, but its "
             f"readinessProbe expects a start of {expected_s} s",
             "a start that takes so long never ends",
@@ -227,32 +221,14 @@ def _shared_ports(workload: Workload) -> Iterator[Diagnosis]:
     )
     for number in sorted(number for (number, _), count in counts.items() if count > 1):
         title = f"several containers of {workload.label} declare the port {number}"
-        yield _advice(
-            Cause.PORT_CONFLICT,
-            workload,
-            title,
-            "only one of them can listen on it",
-            detail=str(number),
-        )
+        effect = "only one of them can listen on it"
+        yield _advice(Cause.PORT_CONFLICT, workload, str(number), title, effect)
 
 
 def _advice(
-    cause: Cause,
-    workload: Workload,
-    title: str,
-    effect: str,
-    fix: Fix | None = None,
-    *,
-    detail: str = "",
+    cause: Cause, workload: Workload, detail: str, title: str, effect: str, fix: Fix | None = None
 ) -> Diagnosis:
-    subject, label = workload.manifest, workload.label
+    severity, subject, label = Severity.ADVICE, workload.manifest, workload.label
     return Diagnosis(
-        Severity.ADVICE,
-        cause,
-        title,
-        subject,
-        workload=label,
-        effect=effect,
-        fix=fix,
-        detail=detail,
+        severity, cause, title, subject, workload=label, detail=detail, effect=effect, fix=fix
     )

@@ -115,15 +115,8 @@ def _wrong_backend(release: Release, backend: Backend) -> Iterator[Diagnosis]:
         summary = f"name the Service {right['name']}" if "name" in right else "use that port"
         fix = Fix(summary, (patch_of(obj, {"spec": fixed["spec"]}),))
     severity = Severity.OUTAGE if is_sure else Severity.ADVICE
-    yield Diagnosis(
-        severity,
-        Cause.BACKEND,
-        title,
-        obj,
-        effect="these calls fail",
-        fix=fix,
-        detail=f"{name} {port}",
-    )
+    effect, detail = "these calls fail", f"{name} {port}"
+    yield Diagnosis(severity, Cause.BACKEND, title, obj, effect=effect, fix=fix, detail=detail)
 
 
 def _missing_objects(release: Release, owner: Workload) -> Iterator[Diagnosis]:

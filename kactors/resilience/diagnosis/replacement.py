@@ -14,7 +14,7 @@ from kactors.resilience.inputs.release import HOSTNAME, REQUIRED, Release, Workl
 from kactors.resilience.patches import patch_of
 from kactors.resilience.runs.installation import Installation, hook_seconds
 from kactors.resilience.runs.trial import Trial
-from kactors.resilience.terms import Cause, Diagnosis, Fix, Severity
+from kactors.resilience.terms import Cause, Diagnosis, Fix, Severity, as_field
 from kactors.scenario.stand_ins import is_stand_in
 
 
@@ -88,7 +88,7 @@ def _taken_host_ports(release: Release, workload: Workload) -> Iterator[Diagnosi
 
 def _wrong_affinities(trial: Trial, workload: Workload) -> Iterator[Diagnosis]:
     """Yield the required rules that select no pod, or those of the whole release."""
-    release, label, titles = trial.installation.release, workload.label, []
+    release, label, titles = trial.installation.release, workload.label, dict[str, str]()
     for kind in ("podAffinity", "podAntiAffinity"):
         for term in field(workload.spec, "affinity", kind, REQUIRED, default=()):
             selected = [w for w in release.workloads if w.is_selected_by(term.get("labelSelector"))]
@@ -97,13 +97,15 @@ def _wrong_affinities(trial: Trial, workload: Workload) -> Iterator[Diagnosis]:
                 selected = [other for other in selected if other.namespace in namespaces]
             others = [other.label for other in selected if other is not workload]
             if kind == "podAffinity" and not selected:
-                titles.append(f"the pod affinity of {label} selects no pod of the release")
+                titles[kind] = f"the pod affinity of {label} selects no pod of the release"
             elif kind == "podAntiAffinity" and others and workload in selected:
-                titles.append(f"the anti-affinity of {label} also selects the pods of {others[0]}")
-    for title in titles[:1]:
+                title = f"the anti-affinity of {label} also selects the pods of {others[0]}"
+                titles.setdefault(kind, title)
+    for title in [*titles.values()][:1]:
         yield Diagnosis(
             Severity.ADVICE, Cause.AFFINITY, title, workload.manifest, workload=label,
             effect="its pods stay pending unless the cluster has a node that suits them",
+            detail=as_field(titles),
         )  # fmt: skip
 
 

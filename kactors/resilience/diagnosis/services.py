@@ -202,14 +202,9 @@ def _with_wrong_port(port: ServicePort, severity: Severity) -> Diagnosis:
         ]
         change = patch_of(port.service, {"spec": {"ports": ports}})
         fix = Fix(f"use the targetPort {declared[0]}", (change,))
+    label, number = workload.label, str(port.port["port"])
     return Diagnosis(
-        severity,
-        Cause.TARGET_PORT,
-        title,
-        port.service,
-        workload=workload.label,
-        fix=fix,
-        detail=str(port.port["port"]),
+        severity, Cause.TARGET_PORT, title, port.service, workload=label, fix=fix, detail=number
     )
 
 

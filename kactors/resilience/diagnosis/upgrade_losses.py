@@ -18,7 +18,14 @@ from kactors.resilience.inputs.program_settings import has_name, repository_of
 from kactors.resilience.inputs.release import Identity, Release, Workload, identity_of, template_of
 from kactors.resilience.inputs.stand_ins import needs_of, produced_in
 from kactors.resilience.runs.upgrades import Objects
-from kactors.resilience.terms import OF_ROLLOUTS, Cause, Diagnosis, Severity, severity_with_helm
+from kactors.resilience.terms import (
+    OF_ROLLOUTS,
+    Cause,
+    Diagnosis,
+    Severity,
+    as_field,
+    severity_with_helm,
+)
 from kactors.scenario.manifest_rendering import Deployer
 from kactors.scenario.script.hooks import (
     RESOURCE_POLICY,
@@ -203,6 +210,7 @@ def _abandoned_claims(old: Release, new: Release, gone: Objects, event: str) -> 
             yield Diagnosis(
                 Severity.BROKEN if is_sure else Severity.ADVICE, Cause.LOST_DATA,
                 f"{heir.label} {text}", heir.manifest, workload=heir.label, event=event,
+                detail=as_field(unused),
                 effect="its pods start with empty disks, while the old PVCs stay unused"
                 if is_sure else "its pods lack their data, unless a PV of the release has it",
             )  # fmt: skip

@@ -344,7 +344,7 @@ def _between(trial: Trial, upgrade: Upgrade, old: Workload, new: Workload) -> It
             Severity.ADVICE, Cause.REPLICAS_RESET,
             f"the upgrade removes the replicas of {label}, which resets them from {had} to 1",
             new.manifest, workload=label, event=UPGRADE,
-            effect="one pod is left until the autoscaler notices",
+            effect="one pod is left until the autoscaler notices", detail="removed",
         )  # fmt: skip
 
 
@@ -369,6 +369,7 @@ def _leftover_strategy(trial: Trial, new: Workload) -> Iterator[Diagnosis]:
             f"the upgrade changes the strategy of {new.label} to Recreate",
             new.manifest, workload=new.label, event=UPGRADE,
             effect="if Helm 4 has installed the old release, it fails without --server-side=false",
+            detail="strategy",
         )  # fmt: skip
 
 

@@ -121,14 +121,8 @@ def _unreachable_webhook(release: Release, webhook: Webhook) -> Iterator[Diagnos
     else:
         return
     effect = "the API server cannot call it"
-    yield Diagnosis(
-        severity,
-        Cause.WEBHOOK_SERVICE,
-        title,
-        webhook.configuration,
-        effect=effect,
-        detail=webhook.spec["name"],
-    )
+    subject, detail = webhook.configuration, webhook.spec["name"]
+    yield Diagnosis(severity, Cause.WEBHOOK_SERVICE, title, subject, effect=effect, detail=detail)
 
 
 def _blocked_servers(trial: Trial, webhook: Webhook) -> Iterator[Diagnosis]:

@@ -27,6 +27,7 @@ from kactors.resilience.terms import as_field
 from kactors.scenario.manifest_files import leaves_of
 
 ANY: Final = "*"
+_CONTAINERS: Final = ("spec", "template", "spec", "containers")
 _NO_OPERATOR: Final = "custom resources had no operator, so whatever it would create was not tested"
 _DETAILS: Final = {
     ("Secret", "ConfigMap"): "placeholders stood in for the data of {}",
@@ -194,8 +195,7 @@ class CustomResources:
     @property
     def workloads(self) -> list[str]:
         """The titles of those with a pod template of the user's, such as Argo Rollouts."""
-        path = ("spec", "template", "spec", "containers")
-        return [title_of(obj) for obj, _ in self.entries if field(obj, *path)]
+        return [title_of(obj) for obj, _ in self.entries if field(obj, *_CONTAINERS)]
 
     def warnings(self) -> Iterator[Notice]:
         """Yield the warning about the effects that are missing or guessed without operators.
@@ -208,7 +208,11 @@ class CustomResources:
                 parts.append(text.format(listed(titles, len(titles))))
         parts += [text for scaler in self.scalers for text in scaler.warnings()]
         if self.entries:
-            names = as_field(title_of(obj) for obj, _ in self.entries)
+            # A further resource of a known kind is a new cause only if it has a pod template.
+            names = as_field(
+                title_of(obj) if field(obj, *_CONTAINERS) else obj["kind"]
+                for obj, _ in self.entries
+            )
             yield Notice("operator-not-run", "; ".join(parts), names=names)
 
 

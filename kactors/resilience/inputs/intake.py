@@ -134,7 +134,7 @@ def take_in(
                 warning = Notice("invalid-hook", "a hook that is not run here would fail")
                 reader.note(warning, title_of(obj), str(problem))
             else:
-                invalid.append(Refusal(INSTALL, obj, str(problem)))
+                invalid.append(Refusal(INSTALL, obj, str(problem), detail="invalid"))
         _check_count(len(reader.workloads), _WORKLOADS_MAX, "workloads")
         _check_count(len(reader.kept) + len(invalid), _OBJECTS_MAX, "objects")
     refusals = (*invalid, *reader.refusals)
@@ -186,14 +186,8 @@ class _Reader:
     def add(self, original: Object) -> None:
         name = title_of(original)
         if (obj := self._converted(original)) is None:
-            self.note(
-                Notice(
-                    "objects-left-out",
-                    "objects in old API versions were left out",
-                    reason="old-version",
-                ),
-                name,
-            )
+            text = "objects in old API versions were left out"
+            self.note(Notice("objects-left-out", text, reason="old-version"), name)
             return
         resource = _resource_of(obj)
         self._check_version(original, resource)
@@ -206,14 +200,8 @@ class _Reader:
         if identity in self.given and (phases_of(obj) or phases_of(self.given[identity])):
             obj = _joined_hooks(self.given[identity], obj)
         elif identity in self.given:
-            self.note(
-                Notice(
-                    "objects-left-out",
-                    "of several objects with the same name, the last one was used",
-                    reason="duplicate",
-                ),
-                name,
-            )
+            text = "of several objects with the same name, the last one was used"
+            self.note(Notice("objects-left-out", text, reason="duplicate"), name)
             if obj["kind"] != "CustomResourceDefinition":
                 self._refuse(obj, "is in the chart more than once", helm=3, detail="duplicate")
         given = obj
@@ -244,10 +232,8 @@ class _Reader:
     def _check_fields(self, obj: Object, resource: Resource, unknown: Sequence[str]) -> None:
         """Report the fields that are dropped, and those that only server-side apply refuses."""
         for path in unknown:
-            self.note(
-                Notice("fields-dropped", "unknown fields were dropped"),
-                f"{path} of {title_of(obj)}",
-            )
+            warning = Notice("fields-dropped", "unknown fields were dropped")
+            self.note(warning, f"{path} of {title_of(obj)}")
         if obj["kind"] == "CustomResourceDefinition":  # most of it is a schema of any content
             return
         if unknown:
@@ -264,7 +250,7 @@ class _Reader:
         for plural, part in {resource.plural: obj, "pods": template_of(obj)}.items():
             if part and plural in FIELDS_SINCE:
                 for path, _ in later_fields(plural, part, self.minor):
-                    self.note(Notice("newer-than-cluster", warning), f"{path} of {name}")
+                    self.note(Notice("field-of-later-release", warning), f"{path} of {name}")
 
     def _converted(self, obj: Object) -> Object | None:
         """Return an object in today's API version; None if it cannot be tested in that."""
@@ -305,13 +291,8 @@ class _Reader:
         elif MINOR not in minors:
             raise InvalidScenario(f"{text}: {remedy}")
         else:
-            self.note(
-                Notice(
-                    "newer-than-cluster",
-                    f"these API versions worked, although 1.{self.minor} lacks them",
-                ),
-                version,
-            )
+            text = f"these API versions worked, although 1.{self.minor} lacks them"
+            self.note(Notice("field-of-later-release", text), version)
 
 
 def _joined_hooks(first: Object, second: Object) -> Object:

@@ -32,6 +32,7 @@ def early_hooks(
                 f"the {phase} hook {hook['kind']} {name_of(hook)} needs Namespace {name}, which "
                 "does not exist then",
                 missing, event=event, effect=f"helm {phase.removeprefix('pre-')} fails",
+                detail=name_of(hook),
             )  # fmt: skip
 
 
@@ -74,6 +75,7 @@ def unknown_kinds(old: Source, new: Source, event: str, policy: str) -> Iterator
                 f"{name_of(definition)}, which the old release lacks",
                 definition, event=event,
                 effect="helm upgrade ignores the folder crds, and fails unless you apply it first",
+                detail=name_of(obj),
             )  # fmt: skip
 
 
@@ -101,6 +103,7 @@ def moved_crds(
                 Severity.BROKEN if old.chart else Severity.ADVICE, Cause.REFUSED,
                 f"the CRD {name} becomes a template, but the old release does not own it",
                 heir, event=event, effect="helm upgrade fails without --take-ownership",
+                detail="ownership",
             )  # fmt: skip
         elif was_owned and not is_owned and not is_kept(crd):
             is_sure = old.chart and name in wanted

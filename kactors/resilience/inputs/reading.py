@@ -78,9 +78,9 @@ def has_workloads(objects: Iterable[Object]) -> bool:
     return any(obj["kind"] in {*CONTROLLERS, "Pod"} for obj in objects)
 
 
-def with_notes(problem: InvalidScenario, warnings: Iterable[str]) -> InvalidScenario:
+def with_notes(problem: InvalidScenario, warnings: Iterable[Notice]) -> InvalidScenario:
     """Return an error with the warnings so far, as a placeholder or an omission may cause it."""
-    notes = (f"Note: {text}" for text in dict.fromkeys(warnings) if text not in str(problem))
+    notes = (f"Note: {one.with_id}" for one in dict.fromkeys(warnings) if one not in str(problem))
     return InvalidScenario("\n".join((str(problem), *notes)))
 
 

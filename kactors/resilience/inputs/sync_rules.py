@@ -78,7 +78,7 @@ def sync_warnings(obj: Object, deployer: Deployer) -> Iterator[Notice]:
         yield Notice("objects-left-out", text, reason="unknown-phase")
     if HOOK in annotations and applier_of(obj) is Deployer.FLUX:
         text = "Flux applies these hooks of Helm as ordinary objects, since they are in no chart"
-        yield Notice("annotations-ignored", text, tool="helm")
+        yield Notice("ignored-input", text, input="helm-hooks")
     # Many charts annotate their hooks for both tools, and their CRDs for server-side apply.
     options = str(annotations.get(SYNC_OPTIONS))
     has_effect = "Force=true" in options or "Prune=false" in options
@@ -87,7 +87,7 @@ def sync_warnings(obj: Object, deployer: Deployer) -> Iterator[Notice]:
             f"{deployer} ignores Argo CD's annotations on these objects (if Argo CD deploys them, "
             "check their Application)"
         )
-        yield Notice("annotations-ignored", text, tool="argo-cd")
+        yield Notice("ignored-input", text, input="argo-cd-annotations")
 
 
 def _annotations(obj: Object) -> Object:

@@ -144,7 +144,7 @@ class Result:
             return "the check was interrupted"
         if not (self.trial.runs and self.trial.is_complete):
             return "not all events were run"
-        gaps = (one for one in self._evidence() if one.can_be_waived and not one.observed)
+        gaps = (one for one in self._evidence() if not one.observed)
         return next((gap.lack for gap in gaps if not self._is_waived(gap)), "")
 
     @property

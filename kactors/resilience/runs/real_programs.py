@@ -66,7 +66,14 @@ def diagnose_program(release: Release, workload: Workload, program: Program) -> 
     if port := program.missed_port(release, workload):
         number = port.served_by(workload)[1]
         title = f"Service {name_of(port.service)} calls the port {number} of {label}, {listens}"
-        yield Diagnosis(Severity.OUTAGE, Cause.TARGET_PORT, title, port.service, workload=label)
+        yield Diagnosis(
+            Severity.OUTAGE,
+            Cause.TARGET_PORT,
+            title,
+            port.service,
+            workload=label,
+            detail=str(port.port["port"]),
+        )
     elif program.is_killed and not program.ports:
         containers = [
             {"name": container["name"], "startupProbe": probe | _PATIENT | {"successThreshold": 1}}

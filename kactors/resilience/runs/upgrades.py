@@ -166,11 +166,8 @@ class Upgrade:
                     f"the new release lacks {port.host}:{port.called_port} ({port.protocol}), so "
                     "the upgrade was not tested with calls to it, and cuts off its clients"
                 )
-                yield Notice(
-                    "removed-by-upgrade",
-                    text,
-                    names=f"{port.host} {port.called_port} {port.protocol}",
-                )
+                address = f"{port.host} {port.called_port} {port.protocol}"
+                yield Notice("removed-by-upgrade", text, names=address)
 
     def steps(self, at_s: float, *, rollback: bool = False) -> list[Step]:
         """Return the steps of the upgrade, or of its rollback."""

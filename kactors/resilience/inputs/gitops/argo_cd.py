@@ -62,7 +62,7 @@ def render_application(space: Workspace, application: Manifest) -> Rendering:
     if ignored := [o for o in options if o not in inherited and not _HARMLESS_OPTION.match(o)]:
         message = f"sync options of {application} were ignored: {listed(ignored, 20)}"
         space.warnings.append(
-            Notice("settings-ignored", message, object=application, names=as_field(ignored))
+            Notice("ignored-input", message, input=as_field(ignored), of=application)
         )
     space.warn_unread(spec, _HARMLESS)
     automated = spec.map("syncPolicy").data.get("automated")
@@ -222,15 +222,18 @@ def _directory(space: Workspace, fields: Fields, folder: Path) -> Iterator[Manif
     recurse = fields.get("recurse", bool)
     contents = folder_contents(folder, recursive=recurse)
     space.warnings += contents.ignored
-    if programs := sorted(folder.glob("**/" * recurse + "*.jsonnet")):
+
+    def is_chosen(file: Path) -> bool:
+        name = file.relative_to(folder).as_posix()
+        return _matches(name, include or "*") and not _matches(name, exclude)
+
+    if programs := sorted(filter(is_chosen, folder.glob("**/" * recurse + "*.jsonnet"))):
         text = f"Jsonnet was not evaluated: {listed(programs)}"
         space.warnings.append(
             Notice("package-not-read", text, names=as_field(file.name for file in programs))
         )
-    for file in contents.manifests:
-        name = file.relative_to(folder).as_posix()
-        is_chosen = _matches(name, include or "*") and not _matches(name, exclude)
-        if is_chosen and "+argocd:skip-file-rendering" not in values_in(file):
+    for file in filter(is_chosen, contents.manifests):
+        if "+argocd:skip-file-rendering" not in values_in(file):
             yield from manifests_of(read_source(file))
 
 
@@ -245,17 +248,15 @@ def generated_applications(space: Workspace, application_set: Manifest) -> Itera
     spec = application_set.fields()
     header = {"apiVersion": "argoproj.io/v1alpha1", "kind": "Application"}
     template = spec.get("template", dict) | header
+
+    def warn(part: str, text: str) -> None:
+        warning = Notice("application-set-not-expanded", text, name=application_set.name, part=part)
+        space.warnings.append(warning)
+
     for number, generator in enumerate(spec.maps("generators"), 1):
         if not (sets := list(_parameters(space, generator, {}))):
-            message = f"generator {number} of {application_set} yields nothing here"
-            space.warnings.append(
-                Notice(
-                    "application-set-not-expanded",
-                    message,
-                    name=application_set.name,
-                    part=f"generator {number}",
-                )
-            )
+            part = f"generator {number}"
+            warn(part, f"{part} of {application_set} yields nothing here")
         for parameters in sets:
             obj = _filled(template, parameters)
             name = field(obj, "metadata", "name")
@@ -269,14 +270,7 @@ def generated_applications(space: Workspace, application_set: Manifest) -> Itera
                     f"the template of {application_set} needs Argo CD: save the output of "
                     f"`argocd appset generate -o yaml` in the repository and check that{folder}"
                 )
-                space.warnings.append(
-                    Notice(
-                        "application-set-not-expanded",
-                        message,
-                        name=application_set.name,
-                        part="template",
-                    )
-                )
+                warn("template", message)
     space.warn_unread(spec, _HARMLESS_IN_SETS)
 
 

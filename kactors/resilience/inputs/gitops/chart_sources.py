@@ -87,9 +87,7 @@ def _stored_chart(space: Workspace, name: str, version: str) -> Path | None:
         text = f"version {best} of the chart {name} from --charts was used in place of " + (
             version or "the latest"
         )
-        space.warnings.append(
-            Notice("source-replaced", text, source=name, version=version or "latest")
-        )
+        space.warnings.append(Notice("source-replaced", text, source=name))
     return charts.get(best)
 
 
@@ -181,9 +179,7 @@ def _with_dependencies(space: Workspace, chart: Path, dependents: tuple[Path, ..
                     f"version {version} of the chart {name} was used in place of {others[0]}, as "
                     f"the lock file of {chart} or another alias has it"
                 )
-                space.warnings.append(
-                    Notice("source-replaced", text, source=name, version=others[0])
-                )
+                space.warnings.append(Notice("source-replaced", text, source=name))
         target = copy / "charts" / f"dependency-{number}"
         _write(_files(_with_dependencies(space, part, (*dependents, chart))), target)
         # Helm ignores the alias and the condition of a dependency that has another version.
@@ -249,7 +245,7 @@ def git_path(
         space.warnings.append(Notice("source-replaced", text, source=address))
     if revision not in {"", "HEAD", "main", "master"}:
         text = f"the working tree was used in place of the revision {revision}"
-        space.warnings.append(Notice("source-replaced", text, source=address, version=revision))
+        space.warnings.append(Notice("source-replaced", text, source=f"revision of {address}"))
     return root, inside(root, root / path)
 
 

@@ -279,9 +279,7 @@ class Flux:
             others = folder_contents(folder, is_package=is_kustomization).others
             if files := listed(file for file in others if file.suffix != ".json"):
                 message = f"Flux may fail on files that are no manifests: {files}"
-                self.space.warnings.append(
-                    Notice("files-not-read", message, kind="flux", names=folder.name)
-                )
+                self.space.warnings.append(Notice("files-not-read", message, kind="flux"))
         manifests = kustomize.build(self.space, folder, overrides, scope).manifests
         policies = {FLUX_FORCE: "enabled"} if spec.get("force", bool) else {}
         policies |= {} if spec.get("prune", bool) else {FLUX_PRUNE: "disabled"}
@@ -378,7 +376,7 @@ class Flux:
         if files and chart / "values.yaml" not in files:
             text = f"values.yaml was used, though valuesFiles of {release} omits it"
             self.space.warnings.append(
-                Notice("settings-ignored", text, object=release, names="valuesFiles")
+                Notice("ignored-input", text, input="valuesFiles", of=release)
             )
         optional = template.get("ignoreMissingValuesFiles", bool)
         return chart, [
@@ -401,14 +399,9 @@ class Flux:
             if data is not None and (text is None or is_encrypted(text)):
                 state = "missing" if text is None else "encrypted"
                 message = f"{release} takes values from {subject}, which is {state}"
+                source = f"{reference.text('name')}/{key}"
                 self.space.warnings.append(
-                    Notice(
-                        "values-not-read",
-                        message,
-                        object=release,
-                        source=reference.text("name"),
-                        key=key,
-                    )
+                    Notice("values-not-read", message, object=release, source=source)
                 )
             if target in spec.get("values", dict):
                 continue  # Flux merges these last, and a target changes only their nested maps

@@ -278,9 +278,7 @@ class _Selection:
             self.space.warnings.append(warning)
         if encrypted := [manifest for manifest in manifests if is_encrypted(manifest.obj)]:
             message = f"values that SOPS has encrypted got placeholders: {listed(encrypted)}"
-            self.space.warnings.append(
-                Notice("values-encrypted", message, names=as_field(encrypted))
-            )
+            self.space.warnings.append(Notice("values-encrypted", message))
         self.flux.built[:0], parts = manifests, []
         for release in releases:
             with self._optional(release):

@@ -128,7 +128,7 @@ class Workspace:
         if paths := [p for p in fields.unread() if not re.search(rf"(^|\.)({harmless})$", p)]:
             text = f"fields of {fields.owner} were ignored: {listed(paths, 20)}"
             self.warnings.append(
-                Notice("settings-ignored", text, object=fields.title, names=as_field(paths))
+                Notice("ignored-input", text, input=as_field(paths), of=fields.title)
             )
 
     def in_repository(self, origin: Origin) -> Origin:
@@ -185,7 +185,7 @@ class Workspace:
             if not is_encrypted(text := values_in(values)):
                 return values
             message = f"values that SOPS has encrypted got placeholders: {values}"
-            self.warnings.append(Notice("values-encrypted", message, names=values.name))
+            self.warnings.append(Notice("values-encrypted", message))
             values = parse_map(text, values)
         file = self.new_folder() / "values.yaml"
         file.write_text(yaml_text(without_ciphertext(values)), "utf-8")
@@ -197,9 +197,7 @@ class Workspace:
             settings.append(key + "=" + re.sub(r"[\\,{]", r"\\\g<0>", text))
             if re.fullmatch(r"(?i)-?\d+|true|false|null", text):
                 message = f"the value {key} was not forced to be a string"
-                self.warnings.append(
-                    Notice("settings-ignored", message, object=key, names="forceString")
-                )
+                self.warnings.append(Notice("ignored-input", message, input="forceString", of=key))
         else:
             leaf: Any = text
             values.append(reduce(lambda inner, name: {name: inner}, reversed(_names_in(key)), leaf))
