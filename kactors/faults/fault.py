@@ -308,9 +308,10 @@ class Fault:
     """
 
     lasting: ClassVar[bool] = True
-    #: Whether its effect is that a host was down or stood still, whatever ran there.
-    stops_host: ClassVar[bool] = False
     """True if the fault lasts until its end; False if it happens at one instant."""
+
+    stops_host: ClassVar[bool] = False
+    """True if its effect is that a host was down or stood still, whatever ran there."""
 
     live: ClassVar[bool] = False
     """True if a cluster in real time can have the fault, too."""

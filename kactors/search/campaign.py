@@ -183,10 +183,8 @@ def run_of(
     if injectors is not None and not hasattr(outcome, "faults"):
         planned = [item for parts in subject.parts for item in parts(outcome.schedule)[0]]
         faults, roles = _effects(injectors, planned)
-    coverage = Coverage(
-        faults_listed=sum(counts.armed for counts in faults.values()),
-        faults_started=sum(counts.fired for counts in faults.values()),
-        random_faults=True,
+    coverage = attrs.evolve(
+        coverage_of_faults(faults),
         idle=getattr(outcome, "unfinished", ""),
         limits=tuple(getattr(outcome, "limits", ())),
         ended_early=failed,
@@ -206,6 +204,15 @@ def run_of(
         coverage=getattr(outcome, "coverage", coverage),
         sums={name: getattr(outcome, name) for name in subject.sums},
         outcome=outcome if failed or subject.returns_outcomes else None,
+    )
+
+
+def coverage_of_faults(faults: Mapping[str, Counts]) -> Coverage:
+    """Return the coverage of a run whose seed has chosen these faults."""
+    return Coverage(
+        faults_listed=sum(counts.armed for counts in faults.values()),
+        faults_started=sum(counts.fired for counts in faults.values()),
+        random_faults=True,
     )
 
 
@@ -340,6 +347,7 @@ class Campaign:
         complete: whether it was not interrupted, and no run was lost.
         availability: the availability over all runs, by scenario and service.
         coverage: what all runs together have tested, by scenario.
+        passed_over: the findings after which runs, or the checks before them, went on.
     """
 
     alike: int = 1
@@ -354,6 +362,7 @@ class Campaign:
     coverage: dict[str, Coverage] = attrs.field(factory=dict)
     roles: dict[str, int] = attrs.field(factory=dict)
     acceptance: Acceptance = attrs.field(factory=Acceptance)
+    passed_over: list[Notice] = attrs.field(factory=list)
 
     def add(self, run: Run) -> Failure | None:
         """Add a run; return its first failure with a new cause."""
@@ -369,6 +378,7 @@ class Campaign:
             run.accepted,
         )
         self.results.append(line)
+        self.passed_over += run.accepted
         self.faults = plus(self.faults, run.faults)
         self.probes = plus(self.probes, run.probes)
         self.sums = plus(self.sums, run.sums)
@@ -415,8 +425,7 @@ class Campaign:
     @property
     def findings(self) -> list[Notice]:
         """The findings of all causes, accepted or not."""
-        passed_over = (finding for result in self.results for finding in result.accepted)
-        return [*(failure.run.finding for failure in self.failures.values()), *passed_over]
+        return [*(failure.run.finding for failure in self.failures.values()), *self.passed_over]
 
     @property
     def new_failures(self) -> list[Failure]:

@@ -132,7 +132,7 @@ def _run_rows(campaign: Campaign) -> Iterator[str]:
             f"{held} of {len(results)}{ratio}",
             title="runs that passed, and how much faster than real time one process was",
         )
-        cells = _cells(results, columns, campaign.unit)
+        cells = _cells(campaign, results, columns)
         yield row(scenario, plot(_HEIGHT, cells), details=details, look="runs")
 
 
@@ -143,7 +143,9 @@ def _marks(seeds: Sequence[int]) -> Iterator[str]:
         yield text_at(number / len(seeds) * WIDTH + 2, 2, str(seeds[number]), "soft")
 
 
-def _cells(results: Sequence[Result], columns: Mapping[int, int], unit: str) -> Iterator[str]:
+def _cells(
+    campaign: Campaign, results: Sequence[Result], columns: Mapping[int, int]
+) -> Iterator[str]:
     """Yield the cells of a scenario's runs; successful ones are merged to one path."""
     wide = WIDTH / len(columns)
     shown = wide - 1 if wide > _GAP else wide
@@ -153,7 +155,9 @@ def _cells(results: Sequence[Result], columns: Mapping[int, int], unit: str) -> 
     for result in results:
         if result.signature:
             x = columns[result.seed] * wide
-            title = f"{unit} {result.seed}: {'; '.join(one.id for one in result.findings)}"
+            failures = (campaign.failures[result.scenario, one.id] for one in result.findings)
+            signatures = "; ".join(failure.run.signature for failure in failures)
+            title = f"{campaign.unit} {result.seed}: {signatures}"
             yield rect(x, x + shown, 0, _HEIGHT, "broken", title)
 
 

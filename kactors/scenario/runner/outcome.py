@@ -170,7 +170,7 @@ class Outcome:
     @property
     def fault_evidence(self) -> tuple[Evidence, ...]:
         """The evidence that a fault took effect, unless the scenario tests steps or a load."""
-        if not self.coverage.faults_listed or self.scenario.script or self.scenario.load:
+        if not self.coverage.faults_listed or self.timeline.steps or self.scenario.load:
             return ()
         has_struck = any(span.has_struck for span in self.timeline.faults)
         return (fault_took_effect(observed=has_struck),)
