@@ -24,7 +24,6 @@ import attrs
 from kactors import classes
 from kactors.errors import KactorsError
 from kactors.evidence.notice import Notice
-from kactors.forks.forked_process import users_lines
 from kactors.scenario.errors import BrokenFile, InvalidScenario
 from kactors.scenario.manifest_files import UnrepeatableChart
 from kactors.scenario.scenario import Scenario
@@ -309,6 +308,8 @@ def located(path: Path, source: str) -> Iterator[None]:
 
 def _line_in(problem: BaseException, path: Path) -> int:
     """Return the last line of the file in the traceback of an exception or its cause; 0 if none."""
+    from kactors.forks.forked_process import users_lines  # most runs need no multiprocessing
+
     cause: BaseException | None = problem
     while cause is not None:
         lines = [

@@ -300,5 +300,5 @@ def test_a_module_that_exits_cannot_be_used(tmp_path, monkeypatch) -> None:
     (tmp_path / "exiting_raft.py").write_text("raise SystemExit\n")
     monkeypatch.syspath_prepend(tmp_path)
 
-    with pytest.raises(NoImplementation, match="cannot be used: SystemExit"):
+    with pytest.raises(NoImplementation, match="cannot be imported: SystemExit"):
         load_implementation("exiting_raft:Raft")
