@@ -8,6 +8,8 @@ import attrs
 from kactors.evidence.acceptance import Acceptance, Kind, Rule
 from kactors.evidence.notice import Notice
 from kactors.operators.findings import Perturbation, Sighting
+from kactors.operators.plans import PATTERNS
+from kactors.resilience.accept_rules import named_causes
 from kactors.scenario.errors import InvalidScenario
 
 
@@ -24,7 +26,8 @@ class _CauseRule(Rule):
 
 
 def with_causes(acceptance: Acceptance) -> Acceptance:
-    """Return an acceptance that also understands ``[NAME:]CAUSE``."""
+    """Return an acceptance that also understands ``[NAME:]CAUSE``; refuse a misspelt cause."""
+    named_causes(acceptance, (*PATTERNS, "none"))  # "none" is that of a failure without faults
     return Acceptance(tuple(_CauseRule(rule.value, rule.origin) for rule in acceptance.rules))
 
 

@@ -1,15 +1,17 @@
 """The further spellings of ``--accept`` that the check of a release understands."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
+from difflib import get_close_matches
 from typing import Final
 
 import attrs
 
+from kactors.api.meta import name_of
 from kactors.evidence.acceptance import Acceptance, Kind, Rule, WarningText
 from kactors.evidence.notice import Notice
 from kactors.resilience.inputs.release import Release
-from kactors.resilience.terms import DRAIN_ALL
+from kactors.resilience.terms import DRAIN_ALL, Cause
 from kactors.scenario.errors import InvalidScenario
 
 #: Users' values of ``--accept-warning`` may have any of these names for that event.
@@ -44,8 +46,41 @@ class _ReleaseRule(Rule):
         return name in {"", finding.fields["workload"]}
 
 
+def named_causes(acceptance: Acceptance, causes: Sequence[str]) -> list[tuple[str, str]]:
+    """Return the values of ``--accept`` that are ``[NAME:]CAUSE``, split in two.
+
+    Raises:
+        InvalidScenario: a value is nearly one. Others are ids, which need not occur.
+    """
+    named = []
+    for rule in acceptance.rules:
+        name, _, cause = map(str.strip, rule.value.rpartition(":"))
+        is_id = ":" in name or name in causes or "*" in rule.value or not cause.islower()
+        if is_id or rule.origin != "--accept":  # a file also has the entries of other commands
+            continue
+        if cause in causes:
+            named.append((name, cause))
+        elif similar := get_close_matches(cause, causes, cutoff=0.8):
+            raise InvalidScenario(
+                f"--accept {rule.value}: there is no cause {cause!r}; give one of "
+                f"{', '.join(similar)}, or an id"
+            )
+    return named
+
+
 def for_release(acceptance: Acceptance, release: Release, mask: Callable[[str], str]) -> Acceptance:
-    """Return an acceptance that knows the names in a release, and the masked form of warnings."""
+    """Return an acceptance that knows the names in a release, and the masked form of warnings.
+
+    Raises:
+        InvalidScenario: an ``--accept`` has a misspelt cause or workload.
+    """
+    for name, cause in named_causes(acceptance, list(Cause)):
+        # The id of a warning may end with an object that is called like a cause.
+        if name and "/" not in name and cause not in map(name_of, release.objects):
+            try:
+                release.workload(name)
+            except InvalidScenario as problem:
+                raise InvalidScenario(f"--accept {name}:{cause}: {problem}") from None
     return Acceptance().plus(
         _ReleaseRule(rule.value, rule.origin, rule=rule, release=release, mask=mask, noun=rule.noun)
         for rule in acceptance.rules

@@ -1,6 +1,7 @@
 """Faults meet the options that matter, ``held`` needs a test, and findings can be accepted."""
 
 import json
+import re
 import shutil
 import signal
 from pathlib import Path
@@ -24,6 +25,8 @@ from kactors.operators.spec_changes import spec_changes
 from kactors.operators.spec_probes import Probe, Steps
 from kactors.operators.spec_runs import Reaction
 from kactors.operators.workloads import Subject
+from kactors.resilience.accept_rules import named_causes
+from kactors.resilience.terms import Cause
 from kactors.scenario import Scenario
 from kactors.scenario.errors import InvalidScenario
 from tests.operators.test_operators import kactors
@@ -308,6 +311,10 @@ def test_experiments_that_a_limit_has_left_are_a_warning():
     )
 
 
-def test_a_misspelt_cause_accepts_nothing_and_is_pointed_out():
-    judged = judgement(result_with(LOST), "db-create:crashes")
-    assert (judged.verdict, judged.warnings[0].code) == ("violated", "unused-accept")
+def test_a_misspelt_cause_is_refused_but_no_code_is_taken_for_one():
+    page = (Path(__file__).parents[2] / "docs/reference/codes.md").read_text(encoding="utf-8")
+    codes = Acceptance.of(re.findall(r"^\| `([a-z-]+)` \| warning", page, re.MULTILINE))
+
+    assert len(with_causes(codes).rules) > len(named_causes(codes, list(Cause))) == 0
+    with pytest.raises(InvalidScenario, match="there is no cause 'crashes'; give one of crash, "):
+        with_causes(Acceptance.of(["db:crashes"]))

@@ -189,8 +189,11 @@ def test_an_id_does_not_hide_another_mistake_in_the_same_finding():
         Rule("pinned"),
         Rule("web:pinned"),
         Rule("pinned:db"),
-        Rule("service-prot"),
-        Rule("wb:service-port"),
+        Rule("service-por*x"),
+        Rule("Service/db:service-port"),
+        Rule("fault-without-effect:Pinned"),
+        Rule("not-simulated:nfs:pinned"),
+        Rule("pinned:unknown"),
         WarningText("service-port"),
         Rule("single-zone"),
         Rule("db:service-port", "known.txt:1"),
@@ -200,6 +203,12 @@ def test_an_id_does_not_hide_another_mistake_in_the_same_finding():
 def test_a_value_that_matches_nothing_is_pointed_out(rule):
     judgement = check(with_wrong_ports(81), acceptance=Acceptance((rule,))).judgement
     assert (judgement.verdict, judgement.warnings[-1].code) == ("violated", "unused-accept")
+
+
+@pytest.mark.parametrize("value", ["no-budgte", "web:service-prot", "wb:no-budget"])
+def test_a_misspelt_cause_or_workload_is_refused(value):
+    with pytest.raises(InvalidScenario, match=f"--accept {value}: .*give one of"):
+        check(accept=[value])
 
 
 def test_the_end_of_its_name_stands_for_a_workload():
