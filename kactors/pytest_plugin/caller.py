@@ -60,6 +60,7 @@ def caller_of(item: pytest.Item) -> Caller:
         scope=scope_of(item),
         acceptance=verdicts.acceptance,
         keep_going=item.config.getoption("--kactors-keep-going"),
+        on_found=partial(interrupts.note_finding, item.nodeid),
         on_verdict=verdicts.pending.append,
         on_interrupt=partial(interrupts.stop, item.session),
         display=_TestDisplay(item),

@@ -2,18 +2,19 @@
 
 import os
 import signal
-import sys
-from collections.abc import Generator
-from contextlib import ExitStack
-from typing import Any, Final
+from contextlib import ExitStack, suppress
+from typing import TYPE_CHECKING, Any, Final
 
 import pytest
 
 from kactors.pytest_plugin.verdicts import mark_reports
 
+if TYPE_CHECKING:
+    from kactors.evidence.notice import Notice
+
 
 class Interrupts:
-    """A pytest plugin that reports an interrupted test as inconclusive, and not as passed."""
+    """A pytest plugin that reports an interrupted test with its findings, or as inconclusive."""
 
     def __init__(self, config: pytest.Config) -> None:
         self._has_occurred = False
@@ -21,10 +22,12 @@ class Interrupts:
         self._is_armed = False
         self._is_worker = hasattr(config, "workerinput")
         self._running: dict[str, dict[str, Any]] = {}
+        self._found: dict[str, dict[str, Any]] = {}
+        self._process = os.getpid()
 
     def arm(self) -> None:
         """Treat SIGTERM like Ctrl-C for the rest of the session, unless the project handles it."""
-        self._is_armed = True
+        self._share({})
         if signal.getsignal(signal.SIGTERM) != signal.SIG_DFL:
             return
         from kactors.signals import sigterm_as_ctrl_c
@@ -33,6 +36,40 @@ class Interrupts:
         handling.enter_context(sigterm_as_ctrl_c())
         self._config.add_cleanup(handling.close)
         os.register_at_fork(after_in_child=handling.close)  # other tests terminate their forks
+
+    def note_finding(self, nodeid: str, finding: "Notice") -> None:
+        """Keep a finding of a running test, which an interrupt may prevent from reporting it."""
+        found = self._found.get(nodeid, {})
+        if finding.id not in found:
+            self._share({nodeid: found | {finding.id: finding.as_json()}})
+
+    def _share(self, found: dict[str, Any]) -> None:
+        """Note that a search runs, and what it has found, also in the controller of this worker."""
+        self._is_armed = True
+        self._found |= found
+        channel = getattr(self._config, "workerinput", {}).get("kactors")
+        if channel is not None and os.getpid() == self._process:
+            with suppress(OSError):  # the controller has been interrupted already
+                channel.send(found)
+
+    @pytest.hookimpl(optionalhook=True)
+    def pytest_configure_node(self, node: Any) -> None:
+        """Listen to a worker of pytest-xdist, whose reports are not read after an interrupt."""
+        from kactors.signals import handled
+
+        node.workerinput["kactors"] = node.gateway.newchannel()
+        node.workerinput["kactors"].setcallback(self._share)
+        # The news of a search arrives in another thread, which cannot install a handler.
+        if signal.getsignal(signal.SIGTERM) == signal.SIG_DFL:
+            handling = ExitStack()
+            handling.enter_context(handled(signal.SIGTERM, self._on_first_sigterm))
+            self._config.add_cleanup(handling.close)
+
+    def _on_first_sigterm(self, number: int, _frame: object) -> None:
+        signal.signal(number, signal.SIG_DFL)
+        if self._is_armed:
+            self.arm()
+        signal.raise_signal(number)
 
     def stop(self, session: pytest.Session) -> None:
         """End the session after the running test, which still has a failure to report."""
@@ -43,18 +80,8 @@ class Interrupts:
         """Note that a test begins, here or in a worker of pytest-xdist."""
         self._running[nodeid] = {"location": location, "keywords": {}, "longrepr": None}
 
-    @pytest.hookimpl(wrapper=True)
-    def pytest_runtest_makereport(self) -> Generator[None, pytest.TestReport, pytest.TestReport]:
-        """Tell the controller of pytest-xdist, which imports no test, that there are searches."""
-        report = yield
-        if self._is_worker and "kactors.testing.sweeps" in sys.modules:
-            vars(report)["kactors_searches"] = True
-        return report
-
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         """Note that a test has its result."""
-        if hasattr(report, "kactors_searches") and not self._is_worker:
-            self.arm()
         if report.when != "setup" or not report.passed:
             self._running.pop(report.nodeid, None)
         elif hasattr(report, "node") and report.nodeid in self._running:
@@ -65,14 +92,18 @@ class Interrupts:
         # pytest and pytest-xdist have subclasses for other reasons to stop, such as ``-x``.
         if not self._is_armed or excinfo.type is not KeyboardInterrupt:
             return
+        from kactors.evidence.notice import Notice
         from kactors.evidence.verdict import Coverage, judge
 
         self._has_occurred = True
         for nodeid, fields in list(self._running.items()):
-            call = pytest.TestReport(nodeid, outcome="passed", when="call", **fields)
+            call = pytest.TestReport(nodeid, outcome="failed", when="call", **fields)
             teardown = pytest.TestReport(nodeid, outcome="passed", when="teardown", **fields)
-            mark_reports([call, teardown], judge(Coverage(), interrupted=True))
-            call.longrepr = f"{call.longrepr}\n{excinfo.value}".strip()
+            findings = map(Notice.from_json, self._found.get(nodeid, {}).values())
+            judgement = judge(Coverage(), findings=findings, interrupted=True)
+            mark_reports([call, teardown], judgement)
+            texts = (finding.with_id for finding in judgement.findings)
+            call.longrepr = "\n".join((judgement.headline, *texts, str(excinfo.value))).strip()
             for report in (call, teardown):
                 self._config.hook.pytest_runtest_logreport(report=report)
 

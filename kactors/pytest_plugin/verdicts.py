@@ -6,6 +6,8 @@ them into errors would fail without having asked for strict mode. For the same r
 `UntestedWarning` of a plain world is turned into a verdict, unless a filter names that class.
 """
 
+import json
+import os
 import sys
 import warnings
 from collections.abc import Generator, Sequence
@@ -45,6 +47,10 @@ def _properties(judgement: "Judgement") -> list[tuple[str, object]]:
         *((_FINDING, finding.id) for finding in judgement.findings),
         *((_ACCEPTED, known.with_id.partition("\n")[0]) for known in judgement.accepted_findings),
     ]
+    if judgement.accepted_findings:
+        properties.append((COVERAGE, "In its run, nothing after an accepted failure was tested."))
+    if "KACTORS_TEMPORARY_REPLAYS" in os.environ:  # for `kactors.search.pytest_runs`
+        properties.append(("kactors_verdict", json.dumps(judgement.as_json())))
     if judgement.reason:
         properties.append((_INCONCLUSIVE, str(judgement.reason)))
     return properties
@@ -60,9 +66,15 @@ def mark_reports(
             vars(report).setdefault(_ACCEPTED, []).append(notice.as_json())
         if judgement.reason and report.when == phase:
             report.outcome = "failed"
-            vars(report)[_INCONCLUSIVE] = True
+            vars(report)[_INCONCLUSIVE] = not _is_outdated_replay(judgement)
             vars(report).pop("wasxfail", None)  # with which pytest would not count the failure
             report.longrepr = "\n".join((judgement.headline, *judgement.warning_lines()))
+
+
+def _is_outdated_replay(judgement: "Judgement") -> bool:
+    """Return whether the faults of a replay never struck, for which the exit status is 1."""
+    required = (evidence for part in judgement.evidence.values() for evidence in part)
+    return any(evidence.code == "run-repeated" and not evidence.observed for evidence in required)
 
 
 def _with_unhandled_errors() -> Generator[None, object, object]:
@@ -169,7 +181,11 @@ class Verdicts:
         report = yield
         self._has_failed |= not report.passed
         caller = sys.modules.get(_CALLER)
-        if caller and call.excinfo and isinstance(error := call.excinfo.value, caller.Inconclusive):
+        if (
+            caller
+            and call.excinfo
+            and isinstance(error := call.excinfo.value, caller.MissingEvidence)
+        ):
             self.pending.append(error.judgement)
         if report.when != "setup" and self._untested:
             untested, self._untested = self._untested, []
@@ -185,7 +201,7 @@ class Verdicts:
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         """Note the verdict of a test."""
-        if report.failed and hasattr(report, _INCONCLUSIVE):
+        if report.failed and getattr(report, _INCONCLUSIVE, False):
             self._inconclusive += 1
         for name, value in report.user_properties:
             if name in self._texts:

@@ -1,10 +1,11 @@
 """The failure of a pytest test as a replay file, which pytest itself runs again."""
 
+import json
 import os
 import re
 import subprocess
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from tempfile import mkdtemp
 from typing import Any, Final, Self
@@ -13,12 +14,14 @@ from xml.etree import ElementTree as ET
 import attrs
 
 from kactors.errors import KactorsError
+from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage, Evidence
 from kactors.safe_output import replace_file, shell_command
 from kactors.search.replay_file import Explanation, SavedFailure, SubjectSource
 from kactors.search.subject import Subject, items_of
 
-#: Set for a pytest whose files are temporary, so that the plugin does not mention them.
+#: Set for a pytest whose files are temporary, so that the plugin does not mention them, and
+#: writes its whole verdicts to JUnit XML.
 TEMPORARY: Final = "KACTORS_TEMPORARY_REPLAYS"
 
 
@@ -69,6 +72,7 @@ class PytestOutcome:
     violation: str | None = None
     page: str = ""
     coverage: Coverage = attrs.field(factory=Coverage)
+    accepted_findings: tuple[Notice, ...] = ()
 
 
 class _InPytest(Subject[Any, PytestOutcome]):
@@ -79,6 +83,12 @@ class _InPytest(Subject[Any, PytestOutcome]):
     def __init__(self, test: str, scratch: Path) -> None:
         self.name = test
         self._scratch = scratch
+        self._accepted: Sequence[str] = ()
+
+    def accepting(self, schedule: Any, accepted: Sequence[str]) -> Any:
+        """Let pytest accept these ids in all further runs."""
+        self._accepted = accepted
+        return schedule
 
     def draw(self, seed: int, number: int) -> Token:
         """Return the run of a seed."""
@@ -94,37 +104,43 @@ class _InPytest(Subject[Any, PytestOutcome]):
         # Its own cache, so that the user's next `pytest --lf` is not affected.
         options = [f"--kactors-replay={schedule}", f"--kactors-replays={folder}"]
         options += ["-o", f"cache_dir={folder / 'cache'}", f"--junitxml={folder / 'junit.xml'}"]
+        options += [f"--kactors-accept={value}" for value in self._accepted]
         pytest = subprocess.run(  # noqa: S603 - the user's own test, without a shell
             [sys.executable, "-m", "pytest", "-q", self.name, *options],
             stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
             text=True, errors="replace", check=False, env={**os.environ, TEMPORARY: "1"},
         )  # fmt: skip
         output = pytest.stdout.rstrip()
+        verdicts = _verdicts_in(folder / "junit.xml")
+        findings = [one for part in verdicts for one in part["notices"] if one["kind"] == "finding"]
+        accepted = tuple(Notice.from_json(one) for one in findings if one["accepted"])
+        outcome = PytestOutcome(schedule, output, accepted_findings=accepted)
         for file in folder.glob("*.json"):
             saved, page = SavedFailure.read(file), file.with_suffix(".html")
             assert saved is not None, "the plugin has written it"
             html = page.read_text(encoding="utf-8") if page.is_file() else ""
-            return PytestOutcome(
-                schedule, output, saved.fields["signature"], saved.fields["text"], html
-            )
-        if lack := _why_inconclusive(folder / "junit.xml"):
+            signature, text = saved.fields["signature"], saved.fields["text"]
+            if new := [Notice.from_json(one) for one in findings if not one["accepted"]]:
+                text = new[0].reworded(text)
+            return attrs.evolve(outcome, signature=signature, violation=text, page=html)
+        if lack := "; ".join(filter(None, (verdict["inconclusive"] for verdict in verdicts))):
             coverage = Coverage(evidence=(Evidence("run-repeated", lack, observed=False),))
-            return PytestOutcome(schedule, output, coverage=coverage)
+            return attrs.evolve(outcome, coverage=coverage)
         if pytest.returncode:
             raise PytestFails(f"pytest cannot run {self.name}:\n{output}")
-        return PytestOutcome(schedule, output)
+        return outcome
 
     def signature(self, outcome: PytestOutcome) -> str | None:
         """Return the phase, the exception and the line of the failure."""
         return outcome.signature
 
 
-def _why_inconclusive(junit: Path) -> str:
-    """Return the reason that the plugin has given; status 3 is also pytest's internal error."""
+def _verdicts_in(junit: Path) -> list[dict[str, Any]]:
+    """Return the JSON objects of the verdicts that the plugin has given."""
     if not junit.is_file():
-        return ""
-    reason = ET.parse(junit).find(".//property[@name='kactors_inconclusive']")  # noqa: S314 - our own pytest's
-    return "" if reason is None else reason.get("value", "")
+        return []
+    properties = ET.parse(junit).findall(".//property[@name='kactors_verdict']")  # noqa: S314 - our own pytest's
+    return [json.loads(verdict.attrib["value"]) for verdict in properties]
 
 
 @attrs.frozen

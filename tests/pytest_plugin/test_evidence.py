@@ -31,3 +31,12 @@ def test_a_test_with_faults_needs_one_with_an_effect(runs, wanted, faults, reaso
     search = SeedSearch(None, Runner(wanted=wanted), None, print, print, None, faults=faults)
 
     assert judge(search.coverage(runs)).reason == reason
+
+
+@pytest.mark.parametrize(
+    ("started", "wanted", "verdict"), [(0, 2, "inconclusive"), (1, 2, "held"), (0, 1, "held")]
+)
+def test_several_seeds_of_a_storm_need_a_fault_even_without_a_program(started, wanted, verdict):
+    search = SeedSearch(None, Runner(wanted=wanted), None, print, print, None, wants_faults=True)
+
+    assert judge(search.coverage([run(0, started)])).verdict == verdict

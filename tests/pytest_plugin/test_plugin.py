@@ -364,7 +364,7 @@ def test_seeds_do_not_delete_the_temporary_folders_of_each_other(run):
     tests = """
 import os
 
-@pytest.mark.kactors(seeds=3)
+@pytest.mark.kactors(storm=None, seeds=4)
 def test_writes(cluster, tmp_path):
     with open("made", "a") as made:
         print(tmp_path, file=made)
@@ -489,3 +489,22 @@ def test_it(broken):
     pass
 """
     assert run(tests, "--kactors-accept=test-failed").ret == 3
+
+
+@pytest.mark.slow
+def test_an_accepted_failure_hides_no_assertion_in_a_program(run):
+    tests = """
+def program():
+    raise AssertionError("hidden")
+
+@pytest.mark.kactors(storm=None, seeds=1)
+def test_it(cluster):
+    cluster.simulated.run_program(program)
+    cluster.simulated.world.run_for(1)
+    raise KeyError
+"""
+    result = run(tests, "--kactors-accept=test-failed")
+    result.stdout.fnmatch_lines(["*hidden", "*accept unhandled-error:*", "*1 failed*"])
+
+    result = run(tests, "--kactors-accept=*", "--kactors-replay=0:")
+    result.stdout.fnmatch_lines(["*accepted: KeyError*", "*accepted: nobody has*", "*1 passed*"])

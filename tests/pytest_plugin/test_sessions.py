@@ -104,11 +104,18 @@ def test_each_warning_has_its_own_id(run):
     }
 
 
-def test_missing_evidence_is_a_failure_that_says_so(run):
+def test_a_replay_whose_faults_never_struck_is_a_failure_that_says_so(run):
     result = run("-k", "test_a", "--kactors-replay=0:turn999", "--junitxml=junit.xml")
 
-    assert result.ret == 3
+    assert result.ret == 1
     assert ET.parse("junit.xml").find(".//failure").text.startswith("INCONCLUSIVE: the run has")
+
+
+def test_a_replay_passes_with_an_accepted_finding_and_says_what_is_left(run):
+    result = run("-k", "test_a", "--kactors-replay=1:", "--kactors-accept=test-failed")
+
+    assert result.ret == 0
+    result.stdout.fnmatch_lines(["*nothing after an accepted failure was tested*", "  accepted: *"])
 
 
 def test_a_missing_file_of_ids_is_a_usage_error(run):
@@ -192,3 +199,42 @@ def test_ctrl_c_after_a_search_fails_the_running_test(run, pytester):
 
     result.assert_outcomes(passed=1, failed=1)
     assert result.ret == 3
+
+
+FOUND = """
+from kactors.evidence.notice import Notice
+from kactors.testing.sweeps.caller import Caller
+
+def test_it():
+    Caller.current().announce(Notice("test-failed", "it was found"), "7:")
+"""
+
+
+def test_a_finding_survives_an_interrupt_before_its_report(run, pytester):
+    pytester.makepyfile(test_it=f"{FOUND}    raise KeyboardInterrupt")
+
+    result = run()
+
+    assert result.ret == 1
+    result.stdout.fnmatch_lines(["VIOLATED", "it was found *", "Again: *--kactors-replay=7:"])
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("run")
+def test_a_finding_of_a_worker_survives_sigterm_to_the_controller(pytester):
+    pytester.makepyfile(test_it=FOUND)
+    pytester.makeconftest(
+        """
+        import pytest, signal
+
+        @pytest.hookimpl(tryfirst=True)
+        def pytest_runtest_logreport(report):
+            if hasattr(report, "worker_id") and report.when == "call":
+                signal.raise_signal(signal.SIGTERM)
+        """
+    )
+
+    result = pytester.runpytest_subprocess(*PLUGIN, "-p", "xdist.plugin", "-n1", "--junitxml=j.xml")
+
+    assert result.ret == 1
+    assert "it was found" in ET.parse("j.xml").find(".//failure").text

@@ -46,6 +46,10 @@ def test_a_failure_has_no_frame_of_kactors_and_both_commands_repeat_its_own_swee
         again = run(tmp_path, *shlex.split(re.search(rf"{label}: +(.*)", output)[1]))
         assert again.returncode == 1
         assert sentence in again.stdout
+    known = re.search(r"--kactors-accept (\S+)", output)[1]
+    accepted = run(tmp_path, *shlex.split(re.search("Replay: (.*)", output)[1]), "--accept", known)
+    assert accepted.returncode == 0
+    assert "matches no" not in accepted.stdout
 
 
 def test_the_summary_says_what_was_tested_and_a_strict_run_needs_all_of_it(tmp_path):

@@ -130,6 +130,7 @@ class _MarkedTest:
             caller.causes(),
             faults=caller.faults if options.storm is not None else (),
             open_ended=is_limited and not caller.runs and not isinstance(options.seeds, tuple),
+            wants_faults=options.storm is not None,
         )
 
     def reports(self) -> list[pytest.TestReport]:
@@ -142,14 +143,14 @@ class _MarkedTest:
             reason = f"interrupted after: {self._progress.text}"
             self._caller.on_interrupt()
         except KactorsError as problem:
-            if not search.causes.new:
+            if not search.causes.new_failures:
                 raise
             reason = f"the search has ended early: {problem}"
-        if not search.causes.new:
+        if not search.causes.new_failures:
             raise KeyboardInterrupt(reason)  # a new one, as pytest describes all frames of it
-        failures = [self.failed(cause.run, reason, cause.run) for cause in search.causes.new]
-        result = SearchResult(search.causes.new[0].run, search.causes, Coverage())
-        return self._judged(result, failures)
+        runs = [failure.run.outcome for failure in search.causes.new_failures]
+        failures = [self.failed(run, reason, run) for run in runs]
+        return self._judged(SearchResult(runs[0], search.causes, Coverage()), failures)
 
     def prepare(self) -> None:
         """Prepare the cluster from which each run starts, unless there is one."""
@@ -164,8 +165,11 @@ class _MarkedTest:
         arguments = (self._item, self._caller, self._environment, self._options, replay)
         return run_once(*arguments, with_report=with_report, aim=aim)
 
-    def _on_news(self, text: str) -> None:
-        self._progress.text = text
+    def _on_news(self, news: Run | str) -> None:
+        if isinstance(news, str):
+            self._progress.text = news
+        elif news.finding is not None:
+            self._caller.announce(news.finding, news.replay)
 
     def run_here(self, replay: Replay) -> Run:
         """Execute a run in this process, which uses up its cluster."""
@@ -183,12 +187,12 @@ class _MarkedTest:
             return self.plain_reports(self.run_here(replay))  # a debugger needs the terminal
         self._search.run_without_faults()
         run = self._search.run(replay)
-        if run.signature:
-            return self.failed(run, f"seed {replay.seed}, as asked for")
+        causes = self._caller.causes()
+        for finding in run.findings:
+            causes.add_failure(finding, run, len(run.facts.faults))
         evidence = replay_evidence(has_struck=run.facts.faults.keys() >= set(replay.kept or ()))
-        return self._judged(
-            SearchResult(run, self._caller.causes(), Coverage(evidence=(evidence,)))
-        )
+        failures = [self.failed(run, f"seed {replay.seed}, as asked for")] if run.signature else []
+        return self._judged(SearchResult(run, causes, Coverage(evidence=(evidence,))), failures)
 
     def all_seeds(self) -> list[pytest.TestReport]:
         """Run without random faults, then with each seed.
@@ -204,13 +208,13 @@ class _MarkedTest:
             return self._judged(result, [self.failed(first, self._without_drawn_faults(first))])
         if goes_on:
             result = self._search.search(self._in_order(seeds[calm:]), first)
-        failures = []
-        for heading, cause in result.causes.with_headings():
-            description = self._description(
-                cause.run, len(seeds), result.shrinking_runs[cause.finding.id]
+        causes = zip(result.causes.with_headings(), result.shrunk, strict=True)
+        failures = [
+            self.failed(
+                smallest, heading + self._description(smallest, len(seeds), tries), repeated
             )
-            last = result.repeated.get(cause.finding.id, cause.run)
-            failures.append(self.failed(cause.run, heading + description, last))
+            for (heading, _), (smallest, repeated, tries) in causes
+        ]
         return self._judged(result, failures)
 
     def _description(self, run: Run, seeds: int, shrinking_runs: int) -> str:

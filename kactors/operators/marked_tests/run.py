@@ -4,6 +4,7 @@ import sys
 from collections.abc import Callable, Generator
 from contextlib import contextmanager
 from functools import partial
+from itertools import filterfalse
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -24,7 +25,7 @@ from kactors.preloading import installed_modules
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.runner.timeline import fault_spans
 from kactors.testing.sweeps.caller import Caller
-from kactors.testing.sweeps.causes import finding_of
+from kactors.testing.sweeps.causes import finding_of, parts_of
 
 if TYPE_CHECKING:
     from kactors.operators.scripted.live import LiveCluster
@@ -99,14 +100,20 @@ def run_once(
         # Without a next test, also the fixtures of module and session are torn down.
         reports = runtestprotocol(item, log=False, nextitem=None)
     failed, finding, accepted = None, None, []
+    further = [caller.scoped(cause) for cause in failures.further]
     for report, cause in failures.findings(caller):
         if running.cluster is not None:
             running.cluster.violate(str(cause))
-        if report.failed and caller.replay is None and caller.acceptance.accepts(cause):
+        if report.failed and caller.accepts(cause):
             report.outcome, report.longrepr = "passed", None
             accepted.append(cause)
         elif failed is None or (report.failed and not failed.failed):
             failed, finding = report, cause
+    if accepted and failed is None:  # which must not hide what else has gone wrong in this run
+        accepted += filter(caller.accepts, further)
+        if (finding := next(filterfalse(caller.accepts, further), None)) is not None:
+            failed = reports[-2]  # the phase before the teardown
+            failed.outcome, failed.longrepr = "failed", str(finding)
     if failed is not None and failed.failed and failed not in reports:  # that of a subtest
         for report in reports:
             if report.when == "call":
@@ -128,9 +135,14 @@ def run_once(
 
 
 class _Failures:
-    """A pytest plugin that keeps the failures of a test's phases and subtests with their causes."""
+    """A pytest plugin that keeps the failures of a test's phases and subtests with their causes.
+
+    Attributes:
+        further: all that had gone wrong at the time of a failure, also in the background.
+    """
 
     def __init__(self, running: Running) -> None:
+        self.further: list[Notice] = []
         self._running = running
         self._failures: list[tuple[pytest.TestReport, Notice]] = []
 
@@ -143,6 +155,13 @@ class _Failures:
         if call.excinfo and (report.failed or hasattr(report, "wasxfail")):
             self._failures.append((report, self._running.finding or finding_of(call.excinfo.value)))
             self._running.finding = None
+            environment = self._running.environment
+            self.further += [violation.finding for violation in environment.violations]
+            self.further += [
+                one.notice for one in environment.world.simulation.unhandled.assertions()
+            ]
+            if isinstance(call.excinfo.value, BaseExceptionGroup):
+                self.further += map(finding_of, parts_of(call.excinfo.value))
         # A strict xfail has only passed unexpectedly if it does so with all seeds.
         elif report.failed and not report.longreprtext.startswith("[XPASS("):
             message = without_details(_message(report))

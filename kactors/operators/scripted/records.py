@@ -73,6 +73,11 @@ class Run:
         return attrs.evolve(self.replay, kept=tuple(self.facts.faults), only=())
 
     @property
+    def findings(self) -> tuple[Notice, ...]:
+        """All of its findings, accepted or not."""
+        return self.accepted if self.finding is None else (*self.accepted, self.finding)
+
+    @property
     def violation(self) -> str | None:
         """What a smaller run must have in common with this one, if it failed."""
         return None if self.finding is None else f"{self.signature} {self.finding.id}"

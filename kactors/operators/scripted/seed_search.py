@@ -46,18 +46,17 @@ class SearchResult:
 
     Attributes:
         run: the run whose reports stand for the test unless it fails: a skipped one, or the last.
-        causes: those of the failures, each with its smallest run.
+        causes: those of the failures.
         lost: the number of runs that a limit has ended, and that may be endless.
-        repeated: by the id of each new cause, its run once more, with the HTML report.
-        shrinking_runs: by the same ids, the number of runs that it took to make the failure small.
+        shrunk: for each new cause, its smallest run, that run once more with its HTML report, and
+            the number of runs that it took to make it small.
     """
 
     run: Run
-    causes: Causes[Run]
+    causes: Causes
     coverage: Coverage
     lost: int = 0
-    repeated: dict[str, Run] = attrs.field(factory=dict)
-    shrinking_runs: dict[str, int] = attrs.field(factory=dict)
+    shrunk: list[tuple[Run, Run, int]] = attrs.field(factory=list)
 
 
 @attrs.define
@@ -68,21 +67,23 @@ class SeedSearch:
         runner: has the time limit; the first seed is begun in any case.
         cores: reserves the cores for concurrent runs, and gives their number.
         say: called with the progress, in the process that makes it.
-        on_news: called in this process with the progress.
+        on_news: called in this process with the progress, and with each failing run.
         causes: the failures that this process has heard of, in case the search gets no result.
         faults: the names of the only kinds of faults to inject; empty for all.
         open_ended: only the time is meant to end the search, so no seed is missed.
+        wants_faults: whether the seeds are meant to draw faults.
     """
 
     test: TestRun
     runner: Runner
     cores: Callable[[], AbstractContextManager[int]]
     say: Callable[[str], None]
-    on_news: Callable[[str], None]
-    causes: Causes[Run]
+    on_news: Callable[[Run | str], None]
+    causes: Causes
     aim: Aim = attrs.Factory(Aim)
     faults: tuple[str, ...] = ()
     open_ended: bool = False
+    wants_faults: bool = False
 
     def run(self, replay: Replay, *, with_report: bool = False) -> Run:
         """Make one run in a copy of this process.
@@ -100,19 +101,17 @@ class SeedSearch:
         run = self.run(Replay(seed, ()))
         self.runner.grace_s += _SLOWER * (self.runner.wall_s - began_s)
         self.aim = run.facts.aim
-        self._add(run)
+        self._hear(run)
         return run
 
     def _add(self, run: Run) -> None:
-        for finding in (*run.accepted, run.finding):
-            if finding is not None:
-                self.causes.add(finding, run, len(run.facts.faults))
+        for finding in run.findings:
+            self.causes.add_failure(finding, run, len(run.facts.faults))
 
     def _hear(self, news: Run | str) -> None:
         if isinstance(news, Run):
             self._add(news)
-        else:
-            self.on_news(news)
+        self.on_news(news)
 
     def search(self, seeds: Sequence[int], faultless: Run) -> SearchResult:
         """Run seeds until a failure ends the search, and shrink a run of each new cause.
@@ -163,11 +162,13 @@ class SeedSearch:
         last = runs[-1] if runs else faultless
         shown = faultless if last.accepted else last
         result = SearchResult(shown, self.causes, self.coverage(runs), len(runner.cut_off))
-        for cause in self.causes.new:
-            cause.run, result.shrinking_runs[cause.finding.id] = self._shrink(cause.run, news, say)
-            say(f"seed {cause.run.replay.seed} fails; its report is written")
+        for failure in self.causes.new_failures:
+            smallest, tries = self._shrink(failure.run.outcome, news, say)
+            say(f"seed {smallest.replay.seed} fails; its report is written")
+            repeated = smallest
             with in_time(runner, "the report of a failure"):
-                result.repeated[cause.finding.id] = self.run(cause.run.replay, with_report=True)
+                repeated = self.run(smallest.replay, with_report=True)
+            result.shrunk.append((smallest, repeated, tries))
         return result
 
     def coverage(self, runs: Sequence[Run]) -> Coverage:
@@ -187,6 +188,12 @@ class SeedSearch:
         if coverage.faults_listed and runner.wanted != 1:
             took_effect = any(run.facts.took_effect for run in runs)
             coverage = coverage.requiring(fault_took_effect(observed=took_effect))
+        elif self.wants_faults and runner.wanted != 1 and runs:
+            lack = "no seed had a fault: run a program in `cluster`, or give the marker storm=None"
+            has_started = coverage.faults_started > 0
+            coverage = coverage.requiring(
+                Evidence("fault-started", lack, has_started, can_be_waived=True)
+            )
         return coverage
 
     def _run_seeds(

@@ -5,7 +5,7 @@ from __future__ import annotations
 import warnings
 from collections.abc import Callable, Iterable
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import attrs
 
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from kactors.testing.sweeps.report import Report
 
 
-class Inconclusive(KactorsError):
+class MissingEvidence(KactorsError):
     """No run of a test has failed, but something that a pass needs is missing."""
 
     def __init__(self, judgement: Judgement) -> None:
@@ -73,6 +73,7 @@ class Caller:
         replay: the text of a `Token`, if only that run is wanted.
         sweeps: the number of those that it has begun.
         awaits_replay: whether all of them were left out, because the replay is of a later one.
+        on_found: called at once with each finding that is not accepted.
         on_verdict: called with the findings of each search.
         on_interrupt: called if a failure is raised in the place of `KeyboardInterrupt`.
     """
@@ -91,6 +92,7 @@ class Caller:
     keep_going: bool = False
     sweeps: int = 0
     awaits_replay: bool = False
+    on_found: Callable[[Notice], object] = lambda _: None
     on_verdict: Callable[[Judgement], object] = lambda _: None
     on_interrupt: Callable[[], object] = lambda: None
 
@@ -100,13 +102,23 @@ class Caller:
         caller: Caller = RUNNING_TEST.get(Caller)()
         return caller
 
-    def causes(self) -> Causes[Any]:
+    def causes(self) -> Causes:
         """Return an empty collection for the failures of a search."""
-        return Causes(self.acceptance, self.keep_going)
+        return Causes(acceptance=self.acceptance, keep_going=self.keep_going)
 
     def scoped(self, notice: Notice) -> Notice:
         """Return a finding or a warning with an id that names this test."""
         return notice.within(**self.scope)
+
+    def accepts(self, finding: Notice) -> bool:
+        """Return whether a finding of this test is accepted as known."""
+        return self.acceptance.accepts(self.scoped(finding))
+
+    def announce(self, finding: Notice, token: object) -> None:
+        """Tell the session of a failure, in case the search does not get to report it."""
+        if not self.accepts(finding):
+            text = f"{finding}\nAgain:  {self.command(token)}"
+            self.on_found(self.scoped(finding).reworded(text))
 
     def judge(
         self,
@@ -117,10 +129,10 @@ class Caller:
         lost: int = 0,
         strict: bool = False,
     ) -> Judgement:
-        """Return the verdict of a search, whose findings are `scoped`."""
+        """Return the verdict of a search."""
         return judge(
             {"/".join(self.scope.values()): attrs.evolve(coverage, untested={}, limits=())},
-            findings=findings,
+            findings=map(self.scoped, findings),
             warnings=map(self.scoped, coverage.warnings),
             acceptance=self.acceptance,
             interrupted=interrupted,
@@ -136,7 +148,7 @@ class Caller:
 
         Raises:
             KeyboardInterrupt: it was interrupted before it had found a failure.
-            Inconclusive: evidence is missing, or a run has died or seems to be endless.
+            MissingEvidence: evidence is missing, or a run has died or seems to be endless.
         """
         __tracebackhide__ = True
         coverage = attrs.evolve(coverage, limits=(*coverage.limits, *runner.missing()))
@@ -145,7 +157,7 @@ class Caller:
         if self.keep_going or not judgement.findings:
             self.display.say(summary)
         if judgement.verdict == "inconclusive":
-            raise KeyboardInterrupt(summary) if runner.interrupted else Inconclusive(judgement)
+            raise KeyboardInterrupt(summary) if runner.interrupted else MissingEvidence(judgement)
         if judgement.verdict == "held":
             # As Python's warnings, which tests can filter or expect. The plugin judges the rest.
             for warning in coverage.warnings:
@@ -156,10 +168,12 @@ class Caller:
         return judgement
 
     def finish(self) -> None:
-        """Raise `Inconclusive` if the test has ended without the sweep that was to be replayed."""
+        """Raise `MissingEvidence` if the test has ended without the sweep of the replay."""
         __tracebackhide__ = True
         if self.awaits_replay:
-            raise Inconclusive(self.judge(Coverage(evidence=(replay_evidence(has_struck=False),))))
+            raise MissingEvidence(
+                self.judge(Coverage(evidence=(replay_evidence(has_struck=False),)))
+            )
 
     def annotated(
         self, error: BaseException, name: str, token: Token, report: Report, heading: str = ""

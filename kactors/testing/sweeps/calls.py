@@ -20,9 +20,9 @@ from kactors.errors import KactorsError, UntestedWarning
 from kactors.evidence.notice import Notice, as_warning
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.frames import awaiting, is_users
-from kactors.runtime.sim.unhandled import assertion_in
+from kactors.runtime.sim.unhandled import Unhandled, assertion_in
 from kactors.search.user_code import users_line
-from kactors.testing.sweeps.causes import finding_of
+from kactors.testing.sweeps.causes import finding_of, parts_of
 from kactors.testing.sweeps.report import Failure
 from kactors.testing.sweeps.timeline import functions_of
 
@@ -160,14 +160,25 @@ class Call:
 
 def run_to_end(
     world: World, test: Callable[[], object]
-) -> tuple[BaseException | None, tuple[Notice, ...]]:
-    """Call a test and end its world; return the error, and warnings about what was not tested."""
+) -> tuple[list[BaseException], tuple[Notice, ...]]:
+    """Call a test and end its world; return its errors, and warnings about what was not tested.
+
+    The first error has ended the run. The others, one for each cause, would be hidden behind it.
+    """
     failure = None
+    own: list[BaseException] = []
+    unhandled: list[Unhandled] = []
     with warnings.catch_warnings(record=True) as caught:
         warnings.simplefilter("always", UntestedWarning)
         try:
             with world:
-                test()
+                try:
+                    test()
+                except BaseException as error:  # which the error of a dead program may replace
+                    own = list(filter(assertion_in, parts_of(error)))
+                    raise
+                finally:
+                    unhandled = world.simulation.unhandled.so_far()
         except BaseException as error:
             if not _is_of_test(error):
                 raise
@@ -178,7 +189,13 @@ def run_to_end(
             untested += entry.message.args
         else:
             warnings.warn_explicit(entry.message, entry.category, entry.filename, entry.lineno)
-    return failure, tuple(map(as_warning, (*untested, *world.simulation.limits_met)))
+    errors: dict[str, BaseException] = {}
+    if failure is not None:
+        background = [AssertionError(one.notice) for one in unhandled if one.is_assertion]
+        for cause in (failure, *parts_of(failure), *own, *background):
+            errors.setdefault(finding_of(cause).id, cause)
+        untested += [one.notice for one in unhandled if not one.is_assertion]
+    return list(errors.values()), tuple(map(as_warning, (*untested, *world.simulation.limits_met)))
 
 
 def is_skip(error: BaseException | None) -> bool:

@@ -95,27 +95,30 @@ class Outcome:
     """The result of a run.
 
     Attributes:
+        failures: one for each cause; the first has ended the run.
+        is_checked: whether it has got as far as its check, if there is one.
         events: those before the check, if they were asked for.
         gave_up: the error with which the workload has ended, or a skip; nothing was checked.
         missed: whether the point of a fault never came.
     """
 
-    failure: Failure | None = None
+    failures: tuple[Failure, ...] = ()
     gave_up: Notice | None = None
     missed: bool = False
     warnings: tuple[Notice, ...] = ()
     events: tuple[Event, ...] = ()
+    is_checked: bool = True
 
 
 class Run:
     """A run of a test with some faults, in a world that it ends.
 
     Attributes:
-        error: the exception of a failure or a skip.
+        errors: the exceptions of its failures, or that of a skip.
     """
 
     def __init__(self, test: Test, aims: tuple[Aim, ...], world: World) -> None:
-        self.error: BaseException | None = None
+        self.errors: list[BaseException] = []
         self._test, self._aims, self._world = test, aims, world
         self._timeline = Timeline(world)
         self._injector: Injector | None = None
@@ -134,18 +137,21 @@ class Run:
             KactorsError: the world cannot have these faults.
         """
         self._inject()
-        self.error, untested = run_to_end(self._world, self._run)
-        error, events, failure = self.error, tuple(self._timeline.events), None
-        if error is not None and is_skip(error):
-            self._gave_up = _giving_up(error)
-        elif error is not None:
+        self.errors, untested = run_to_end(self._world, self._run)
+        events, failures = tuple(self._timeline.events), []
+        for error in self.errors:
+            if is_skip(error):
+                self._gave_up = _giving_up(error)
+                break
             part = next((part for part, raised in self._errors.items() if raised is error), "test")
-            failure = self._with_cause(failure_of(part, error, events, self._world))
+            failures.append(self._with_cause(failure_of(part, error, events, self._world)))
         for host, reason in self._world.given_up:  # nobody sees the log of a fork
             text = f"{host} went down, because its supervisor has given up:\n    {reason}"
             untested += (Notice("supervisor-gave-up", text, host=host),)
         missed = len(self._struck) < len(self._aims)
-        return Outcome(failure, self._gave_up, missed, untested, events[: self._checked_from])
+        events = events[: self._checked_from]
+        is_checked = not self._gave_up and (self._test.check is None or "check" in self._errors)
+        return Outcome(tuple(failures), self._gave_up, missed, untested, events, is_checked)
 
     def _with_cause(self, failure: Failure) -> Failure:
         """Add the last fault to a failure's finding; the run without that fault has passed."""

@@ -30,7 +30,6 @@ from kactors.testing.sweeps.start import Start
 if TYPE_CHECKING:
     from kactors.actors import World
     from kactors.testing.sweeps.caller import Caller
-    from kactors.testing.sweeps.causes import Causes
     from kactors.testing.sweeps.timeline import Event
 
 T = TypeVar("T")
@@ -163,7 +162,7 @@ class Sweep:
     """
 
     def __init__(self, runs: Runs, runner: Runner, caller: Caller) -> None:
-        self.causes: Causes[tuple[tuple[Aim, ...], Failure]] = caller.causes()
+        self.causes = caller.causes()
         self._runs, self._runner, self._caller, self._most = runs, runner, caller, caller.runs
         self._targets = Targets((), (), (), ())
         self._points: list[Event] = []
@@ -174,6 +173,7 @@ class Sweep:
         self._missed: list[Trial] = []
         self._gave_up: dict[Notice, list[Trial]] = {}
         self._warnings: dict[str, Notice] = {}
+        self._unchecked = 0
         self._has_begun = False
 
     def run(self, targets: Targets, calm: Outcome, *, second_faults: bool) -> None:
@@ -182,8 +182,8 @@ class Sweep:
         Args:
             calm: the outcome of the run without faults.
         """
-        if calm.failure is not None:
-            self._add_failure((), calm.failure)
+        if calm.failures:
+            self._add_failures((), calm.failures)
             return
         self._has_begun, self._targets = True, targets
         self._points = [event for event in calm.events if event.kind]
@@ -232,8 +232,8 @@ class Sweep:
             )
 
     def _add(self, trial: Trial, outcome: Outcome) -> None:
-        if outcome.failure is not None:
-            self._add_failure(trial.aims, outcome.failure)
+        if outcome.failures:
+            self._add_failures(trial.aims, outcome.failures)
         elif outcome.missed:
             self._missed.append(trial)
             return
@@ -242,17 +242,23 @@ class Sweep:
         elif outcome.events:
             self._recoveries.append((trial, outcome.events))
         self._tried.add(trial.aims)
+        self._unchecked += not outcome.is_checked
         for warning in outcome.warnings:
             text = f"{warning}\n    {self._example(trial)}"
             self._warnings.setdefault(warning.id, warning.reworded(text))
 
-    def _add_failure(self, aims: tuple[Aim, ...], failure: Failure) -> None:
-        finding = self._caller.scoped(failure.finding)
-        # A second fault that fails alone in the same way does not need the first one.
-        fields = {name: value for name, value in finding.fields.items() if name != "phase"}
-        if (alone := Notice(finding.code, finding, **fields)).id in self.causes.by_id:
-            finding = alone
-        self.causes.add(finding, (aims, failure), len(aims))
+    def _add_failures(self, aims: tuple[Aim, ...], failures: Sequence[Failure]) -> None:
+        for failure in failures:
+            finding = self._caller.scoped(failure.finding)
+            # A second fault that fails alone in the same way does not need the first one.
+            fields = {name: value for name, value in finding.fields.items() if name != "phase"}
+            alone = Notice(finding.code, finding, **fields)
+            if any(alone.id == cause for _, cause in self.causes.failures):
+                finding = alone
+            self.causes.add_failure(finding, (aims, failure), len(aims))
+            self._caller.announce(finding, self._runs.test.token(aims))
+            if self.causes.ends_search:
+                return
 
     def coverage(self) -> Coverage:
         """Return the warnings, and the evidence that a sweep needs in order to pass."""
@@ -283,7 +289,7 @@ class Sweep:
             faults_tried=len(self._singles) - len(left),
             second_faults=len(self._seconds),
             second_faults_tried=sum(len(aims) > 1 for aims in self._tried),
-            unchecked=sum(map(len, self._gave_up.values())),
+            unchecked=self._unchecked,
             warnings=(*self._untested(left), *self._warnings.values()),
         )
 
@@ -327,5 +333,5 @@ class Sweep:
 
 def check_evidence(*, was_made: bool) -> Evidence:
     """Return the evidence that a run with a fault has got as far as its check."""
-    lack = "no run with a fault was checked, because the workload gave up"
+    lack = "no run with a fault was checked, because the workload gave up or failed"
     return Evidence("check-made", lack, was_made)

@@ -22,10 +22,11 @@ from kactors.plain_text import counted, listed
 from kactors.programs.loops.loop import Handle
 from kactors.runtime.frames import awaiting, is_users
 from kactors.runtime.sim.timing import Purpose, TimingName, timing_named
-from kactors.search import Subject, items_of, shrink_schedule
+from kactors.search import Subject, items_of
 from kactors.search.overruns import in_time
 from kactors.search.pytest_runs import Token
 from kactors.search.runner import Runner
+from kactors.search.subject_hunt import shrink_in_time
 from kactors.testing.sweeps.caller import Caller, replay_evidence, with_note
 from kactors.testing.sweeps.calls import (
     CLIENT,
@@ -36,7 +37,7 @@ from kactors.testing.sweeps.calls import (
     refuse_generator,
     run_to_end,
 )
-from kactors.testing.sweeps.causes import Cause, Causes, finding_of
+from kactors.testing.sweeps.causes import finding_of
 from kactors.testing.sweeps.delays import TICKS, Delays
 from kactors.testing.sweeps.report import Report
 from kactors.testing.sweeps.timeline import Timeline
@@ -60,10 +61,17 @@ _DELAYS: Final[dict[Purpose, str]] = {
 
 @attrs.frozen
 class _Outcome:
-    """The result of a run; ``schedule`` has all decisions that were drawn."""
+    """The result of a run.
+
+    Attributes:
+        schedule: has all decisions that were drawn.
+        violation: the first error that is not accepted.
+        findings: those of the accepted errors before it, and its own.
+    """
 
     schedule: Token
     violation: BaseException | None
+    findings: list[Notice]
     warnings: tuple[Notice, ...]
 
 
@@ -76,6 +84,7 @@ class _Test(Subject[Token, _Outcome]):
     function: Callable[..., Any]
     timing: TimingName
     timeout: float
+    caller: Caller
 
     def draw(self, seed: int, number: int) -> Token:
         """Return the seed of a run, without any decisions."""
@@ -125,8 +134,14 @@ class _Test(Subject[Token, _Outcome]):
             Call(world, "test", self.function).wait(self.timeout).require_success()
 
         seed = world.seed
-        error, untested = run_to_end(world, run)
-        return _Outcome(Token(seed, tuple(delays.made)), error, untested)
+        errors, untested = run_to_end(world, run)
+        violation, findings = None, []
+        for error in errors:
+            findings.append(self.caller.scoped(finding_of(error)))
+            if is_skip(error) or not self.caller.accepts(findings[-1]):
+                violation = error
+                break
+        return _Outcome(Token(seed, tuple(delays.made)), violation, findings, untested)
 
 
 @contextmanager
@@ -212,8 +227,8 @@ def simulate(
     @wraps(test)
     def searching(*arguments: Any, **named: Any) -> None:
         __tracebackhide__ = True
-        subject = _Test(partial(test, *arguments, **named), timing, timeout)
         caller = Caller.current()
+        subject = _Test(partial(test, *arguments, **named), timing, timeout, caller)
         if text := replay or caller.replay:
             _replay(subject, Token.parse(text), caller, test.__name__)
         elif (error := _search(subject, caller, caller.runs or seeds, test.__name__)) is not None:
@@ -230,7 +245,7 @@ def _search(test: _Test, caller: Caller, seeds: int, name: str) -> BaseException
     __tracebackhide__ = True
     runner, done = Runner(display=caller.display, wanted=seeds), 0
     runner.limit(caller.max_time_s)
-    causes: Causes[_Outcome] = caller.causes()
+    causes = caller.causes()
     passed: list[int] = []
     untested: dict[str, Notice] = {}
     with runner.searching(), caller.display.progress("trying seeds", seeds) as advance:
@@ -239,19 +254,22 @@ def _search(test: _Test, caller: Caller, seeds: int, name: str) -> BaseException
             runner.begin(f"seed {seed}")
             outcome = test.explore(seed)
             runner.end(f"seed {seed}")
-            if outcome.violation is None:
+            if not outcome.findings:
                 passed.append(seed)
             elif not is_skip(outcome.violation):
-                finding = caller.scoped(finding_of(outcome.violation))
-                causes.add(finding, outcome, len(outcome.schedule.kept))
-            elif not causes.new:
+                for finding in outcome.findings:
+                    causes.add_failure(finding, outcome, len(outcome.schedule.kept))
+                    caller.announce(finding, outcome.schedule)
+            elif not causes.new_failures:
                 return outcome.violation
             for warning in outcome.warnings:
                 untested.setdefault(warning.id, warning)
             done, runner.out_of_time = done + 1, runner.is_late()
             advance(1, None)
-    reduction = _Reduction(test, caller, runner, name, passed[:1])
-    errors = [reduction.error(heading, cause) for heading, cause in causes.with_headings()]
+    errors = [
+        _reduced(test, failed, runner, name, heading, controls=passed[:1])
+        for heading, failed in causes.with_headings()
+    ]
     summary = "1 seed has passed." if done == 1 else f"{done:,} seeds have passed."
     if len(passed) < done:
         summary = f"{len(passed):,} of {counted(done, 'seed')} passed."
@@ -261,66 +279,42 @@ def _search(test: _Test, caller: Caller, seeds: int, name: str) -> BaseException
     return errors[0] if len(errors) == 1 else BaseExceptionGroup("the test has failed", errors)
 
 
-@attrs.frozen
-class _Reduction:
-    """Reduces the failures of a search to the delays that they need.
+def _reduced(
+    test: _Test, failed: _Outcome, runner: Runner, name: str, heading: str, *, controls: list[int]
+) -> BaseException:
+    """Return the error of the smallest schedule with its report, or else the first error.
 
-    Attributes:
+    Args:
         controls: seeds that have passed, and must pass again unless the test keeps state.
     """
-
-    test: _Test
-    caller: Caller
-    runner: Runner
-    name: str
-    controls: list[int]
-
-    def error(self, heading: str, cause: Cause[_Outcome]) -> BaseException:
-        """Return the error of the smallest schedule with its report, or else the first error."""
-        test, caller, failed = self.test, self.caller, cause.run
-        schedule, has_state = failed.schedule, False
-        if not self.runner.interrupted:
-            with in_time(self.runner, "the reduction of a failure"):
-                has_state = any(test.explore(seed).violation for seed in self.controls)
-        if not has_state and not self.runner.interrupted:
-            schedule = self._smallest(failed)
-            with in_time(self.runner, "the report of a failure"):
-                outcome, report = test.explain(schedule)
-                has_state = test.signature(outcome) != test.signature(failed)
-                if not has_state and outcome.violation is not None and report is not None:
-                    return caller.annotated(outcome.violation, self.name, schedule, report, heading)
-        assert failed.violation is not None, "it has failed"
-        remark = _HAS_STATE if has_state else "The search was ended before its report was written."
-        note = f"{heading}This was seed {schedule.seed}. {remark}"
-        return with_note(failed.violation, f"{note}\n{caller.accept_line(cause.finding)}")
-
-    def _smallest(self, failed: _Outcome) -> Token:
-        best = [failed.schedule]
-        runner = Runner(display=self.caller.display, until=self.runner.until)
-        runner.limit(_SHRINKING_S)
-        with (
-            in_time(runner, "the reduction of a failure"),
-            runner.display.progress("shrinking the schedule", _SHRINKING_RUNS) as advance,
-        ):
-
-            def note(schedule: Token) -> None:
-                best.append(schedule)
-                advance(1, None)
-
-            smallest, _ = shrink_schedule(
-                self.test, failed, runs=_SHRINKING_RUNS, progress=note, is_late=runner.is_late
-            )
-            best.append(smallest)
-        self.runner.interrupted |= runner.interrupted
-        return best[-1]
+    caller, has_state = test.caller, False
+    if not runner.interrupted:
+        with in_time(runner, "the reduction of a failure"):
+            has_state = any(test.explore(seed).violation for seed in controls)
+    if not has_state and not runner.interrupted:
+        shrinking = Runner(display=caller.display, until=runner.until)
+        shrinking.limit(_SHRINKING_S)
+        schedule, _ = shrink_in_time(shrinking, test, failed, _SHRINKING_RUNS)
+        runner.interrupted = shrinking.shrinking_cut_short and not shrinking.is_late()
+        with in_time(runner, "the report of a failure"):
+            outcome, report = test.explain(schedule)
+            has_state = test.signature(outcome) != test.signature(failed)
+            if not has_state and outcome.violation is not None and report is not None:
+                return caller.annotated(outcome.violation, name, schedule, report, heading)
+    assert failed.violation is not None, "it has failed"
+    remark = _HAS_STATE if has_state else "The search was ended before its report was written."
+    note = f"{heading}This was seed {failed.schedule.seed}. {remark}"
+    return with_note(failed.violation, f"{note}\n{caller.accept_line(failed.findings[-1])}")
 
 
 def _replay(test: _Test, schedule: Token, caller: Caller, name: str) -> None:
     """Run one schedule, and raise its error with the report."""
     __tracebackhide__ = True
     outcome, report = test.explain(schedule)
-    if (error := outcome.violation) is not None and report is not None:
-        raise error if is_skip(error) else caller.annotated(error, name, schedule, report)
+    if (error := outcome.violation) is not None and is_skip(error):
+        raise error
     evidence = replay_evidence(has_struck=set(schedule.kept) <= set(outcome.schedule.kept))
     coverage = Coverage(limits=outcome.warnings, evidence=(evidence,))
-    caller.conclude(Runner(), f"Only the run {schedule} was made.", coverage)
+    caller.conclude(Runner(), f"Only the run {schedule} was made.", coverage, outcome.findings)
+    if error is not None and report is not None:
+        raise caller.annotated(error, name, schedule, report)

@@ -112,8 +112,8 @@ def sweep(
                 _replay(runs, (), caller)  # which raises the test's own skip
             search.run(targets, calm, second_faults=second_faults)
         reports = [
-            heading + _report(runs, runner, *cause.run, caller)
-            for heading, cause in search.causes.with_headings()
+            heading + _report(runs, runner, faults, failure, caller)
+            for heading, (faults, failure) in search.causes.with_headings()
         ]
     result = search.result()
     summary = f"The sweep {result}."
@@ -173,9 +173,10 @@ def _report(
         # This shows whether it repeats, and gives pytest's assertions, which workers of Dask lack.
         with in_time(runner, "the repetition of a failure"):
             outcome = runs.start.in_copy(partial(runs.outcome, aims))
-            again = outcome.failure if isinstance(outcome, Outcome) else None
-            if again is not None and again.finding.id == failure.finding.id:
-                failure = again
+            for again in outcome.failures if isinstance(outcome, Outcome) else ():
+                if again.finding.id == failure.finding.id:
+                    failure = again
+                    break
             else:
                 doubt = "This run does not repeat: `check_repeatable` finds what makes it differ.\n"
     report = report_of(failure, aims, test.stall)
@@ -187,23 +188,25 @@ def _replay(runs: Runs, aims: tuple[Aim, ...], caller: Caller) -> None:
     __tracebackhide__ = True
     test = runs.test
 
-    def run_here(world: World) -> tuple[Outcome, BaseException | None]:
+    def run_here(world: World) -> tuple[Outcome, list[BaseException]]:
         run = Run(test, aims, world)
-        return run.outcome(), run.error
+        return run.outcome(), run.errors
 
-    outcome, error = runs.start.in_place(run_here)
-    if error is not None and is_skip(error):
-        raise error
-    if error is not None and outcome.failure is not None:
-        struck = [aim for aim in aims if any(map(aim.is_at, outcome.events))]
-        report = report_of(outcome.failure, struck, test.stall)
-        raise caller.annotated(error, test.name, test.token(aims), report)
+    outcome, errors = runs.start.in_place(run_here)
+    if errors and is_skip(errors[0]):
+        raise errors[0]
     warnings = outcome.warnings
     if outcome.gave_up:
         warnings += (outcome.gave_up.reworded(f"the workload gave up ({outcome.gave_up})"),)
     evidence = (
         replay_evidence(has_struck=not outcome.missed),
-        check_evidence(was_made=not outcome.gave_up),
+        check_evidence(was_made=outcome.is_checked),
     )
     coverage = Coverage(limits=warnings, evidence=evidence)
-    caller.conclude(Runner(), f"Only the run {test.token(aims)} was made.", coverage)
+    findings = [failure.finding for failure in outcome.failures]
+    caller.conclude(Runner(), f"Only the run {test.token(aims)} was made.", coverage, findings)
+    for error, failure in zip(errors, outcome.failures, strict=False):
+        if not caller.accepts(failure.finding):
+            struck = [aim for aim in aims if any(map(aim.is_at, outcome.events))]
+            report = report_of(failure, struck, test.stall)
+            raise caller.annotated(error, test.name, test.token(aims), report)

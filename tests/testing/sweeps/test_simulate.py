@@ -202,3 +202,48 @@ def test_a_failure_survives_what_ends_a_later_seed(ending):
 
 def test_an_exit_with_status_0_is_a_failure():
     assert failure_of(lambda: sys.exit(0)).match("the test has exited")
+
+
+def object_to(reason):
+    raise AssertionError(reason)
+
+
+async def fail_in_the_background_too():
+    asyncio.get_running_loop().call_soon(object_to, "hidden")
+    await asyncio.sleep(1)
+    raise KeyError
+
+
+async def fail_with_a_group():
+    raise ExceptionGroup("both", [KeyError(), OSError("hidden")])
+
+
+async def fail_beside_a_dead_program(world):
+    world.add_host("db").run_program(lambda: {}["key"])
+    await asyncio.sleep(1)
+    object_to("hidden")
+
+
+@pytest.mark.parametrize("replay", [None, "0:"])
+@pytest.mark.parametrize(
+    "test", [fail_in_the_background_too, fail_with_a_group, fail_beside_a_dead_program]
+)
+def test_an_accepted_error_hides_no_other_of_its_run(test, replay):
+    with called_with(test="test", acceptance=Acceptance.of(["*KeyError*"])):
+        error = failure_of(test, Exception, seeds=1, replay=replay).value
+    assert "hidden" in str(error)
+
+    both = Acceptance.of(["*KeyError*", *ids_in(error.__notes__[-1])])
+    with called_with(acceptance=both), warnings.catch_warnings(action="ignore"):
+        simulate(seeds=1, replay=replay)(test)()
+
+
+def test_an_accepted_error_hides_no_warning_about_the_background():
+    async def test():
+        asyncio.get_running_loop().call_soon(int, "hidden")
+        await asyncio.sleep(1)
+        raise KeyError
+
+    known = Acceptance.of(["test-failed"])
+    with called_with(acceptance=known), pytest.warns(UntestedWarning, match="hidden"):
+        simulate(seeds=1)(test)()

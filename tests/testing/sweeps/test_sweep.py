@@ -230,6 +230,7 @@ def test_a_returned_generator_is_not_a_success(part):
 
 
 @slow
+@pytest.mark.reports("no-faults-in-c")
 def test_a_sweep_warns_that_no_kill_comes_between_writes_through_mmap():
     def main():
         time.sleep(2)

@@ -11,21 +11,25 @@ from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage
 from kactors.search.runner import Runner
 from kactors.testing.sweeps.aims import Aim, Targets
-from kactors.testing.sweeps.caller import Caller, Inconclusive
+from kactors.testing.sweeps.caller import Caller, MissingEvidence
 from kactors.testing.sweeps.calls import is_skip
 from kactors.testing.sweeps.report import Failure
-from kactors.testing.sweeps.run import Outcome
+from kactors.testing.sweeps.run import Outcome, Run
+from kactors.testing.sweeps.run import Test as SweptTest
 from kactors.testing.sweeps.search import Sweep
 from kactors.testing.sweeps.timeline import Event
 
 POINTS = tuple(Event(0, "db", "", "write", "", "disk", number) for number in (1, 2))
 CALM = Outcome(events=POINTS)
-GAVE_UP = Outcome(gave_up=Notice("workload-gave-up", "OSError"))
+GAVE_UP = Outcome(gave_up=Notice("workload-gave-up", "OSError"), is_checked=False)
 KNOWN = Acceptance.of(["test-failed:known"])
 
 
-def failed(name, **fields):
-    return Outcome(Failure("", "", "", (), {}, Notice("test-failed", "", name=name, **fields)))
+def failed(*names, is_checked=True, **fields):
+    findings = [Notice("test-failed", "", name=name, **fields) for name in names]
+    return Outcome(
+        tuple(Failure("", "", "", (), {}, one) for one in findings), is_checked=is_checked
+    )
 
 
 def swept(outcomes, calm=CALM, **options):
@@ -51,6 +55,8 @@ def swept(outcomes, calm=CALM, **options):
         ([GAVE_UP, Outcome()], "held"),
         ([Outcome()], "held"),
         ([failed("known"), Outcome()], "held"),
+        ([failed("known", is_checked=False)], "INCONCLUSIVE: no run with a fault was checked"),
+        ([failed("known", "new")], "VIOLATED"),
         ([failed("known"), failed("new")], "VIOLATED"),
         ([failed("known"), CALM, failed("known", phase="recovery")], "held"),
         ([Outcome(), CALM, failed("known", phase="recovery")], "VIOLATED"),
@@ -65,17 +71,24 @@ def test_a_failure_without_faults_cannot_be_accepted_into_a_pass():
     assert swept([], failed("new")).verdict == "violated"
 
 
-@pytest.mark.parametrize(("keep_going", "causes"), [(False, 1), (True, 2)])
+@pytest.mark.parametrize(("keep_going", "causes"), [(False, 1), (True, 3)])
 def test_a_sweep_ends_at_its_first_failure_unless_it_keeps_going(keep_going, causes):
-    assert len(swept([failed("a"), failed("b")], keep_going=keep_going).findings) == causes
+    assert len(swept([failed("a", "b"), failed("c")], keep_going=keep_going).findings) == causes
 
 
 def test_a_cause_has_the_first_of_its_smallest_runs():
     causes = Caller().causes()
     for run in ("long", "ab", "cd"):
-        causes.add(Notice("test-failed", run), run, len(run))
+        causes.add_failure(Notice("test-failed", run), run, len(run))
 
-    assert [(cause.run, cause.count) for cause in causes.new] == [("ab", 3)]
+    assert list(causes.with_headings()) == [("", "ab")]
+
+
+def test_only_a_new_finding_is_announced():
+    found = []
+    swept([failed("known"), failed("new")], on_found=found.append)
+
+    assert [finding.id for finding in found] == ["test-failed:new"]
 
 
 @pytest.mark.parametrize(
@@ -94,6 +107,46 @@ def test_a_cause_has_the_kind_the_target_and_the_place_of_its_fault(
     assert [*aim.cause_at(Event(0, "api", "", functions=functions)).values()] == fields
 
 
+def raising(error):
+    def function():
+        raise error
+
+    return function
+
+
+@pytest.mark.parametrize(
+    ("workload", "check", "failures", "is_checked"),
+    [
+        (lambda: None, None, [], True),
+        (lambda: None, lambda: None, [], True),
+        (lambda: None, lambda: False, ["the test failed"], True),
+        (lambda: None, raising(OSError), ["the check failed"], True),
+        (raising(OSError), None, ["the workload failed"], True),
+        (raising(OSError), lambda: None, ["the workload failed"], False),
+        (raising(unittest.SkipTest), None, [], False),
+    ],
+)
+def test_a_run_knows_its_failures_and_whether_it_was_checked(workload, check, failures, is_checked):
+    test = SweptTest(lambda _: None, workload, check, 0, 1, 0, 10, 1)
+
+    outcome = Run(test, (), test.new_world()).outcome()
+
+    assert [failure.what for failure in outcome.failures] == failures
+    assert (outcome.is_checked, outcome.missed) == (is_checked, False)
+
+
+@pytest.mark.parametrize(
+    ("error", "fails"), [(OSError, False), (AssertionError, True), (SystemExit, True)]
+)
+def test_with_a_fault_only_an_assertion_or_an_exit_fails_the_workload(error, fails):
+    test = SweptTest(lambda world: world.add_host("db"), raising(error), None, 0, 1, 0, 10, 1)
+
+    outcome = Run(test, (Aim("kill", "db", "write", "db", "", 1),), test.new_world()).outcome()
+
+    assert bool(outcome.failures) == fails != bool(outcome.gave_up)
+    assert outcome.missed
+
+
 def test_an_interrupt_is_raised_again_unless_there_is_a_failure_to_report():
     stops = []
     caller, findings = Caller(on_interrupt=lambda: stops.append(1)), [Notice("test-failed", "")]
@@ -108,7 +161,7 @@ def test_an_interrupt_is_raised_again_unless_there_is_a_failure_to_report():
 
 def test_a_run_that_may_be_endless_prevents_a_pass_but_other_unfinished_work_does_not():
     warning = Notice("cut-off", "cut off")
-    with pytest.raises(Inconclusive, match="a run is missing"):
+    with pytest.raises(MissingEvidence, match="a run is missing"):
         Caller().conclude(Runner(cut_off=[warning]), "", Coverage())
     with pytest.warns(UntestedWarning, match="cut off"):
         Caller().conclude(Runner(skipped=[warning]), "", Coverage())
@@ -116,7 +169,7 @@ def test_a_run_that_may_be_endless_prevents_a_pass_but_other_unfinished_work_doe
 
 def test_the_replay_of_a_sweep_that_never_comes_does_not_pass():
     Caller().finish()
-    with pytest.raises(Inconclusive, match="never struck"):
+    with pytest.raises(MissingEvidence, match="never struck"):
         Caller(awaits_replay=True).finish()
 
 
