@@ -142,7 +142,6 @@ def _hunt(
     """Return the runs, the outcome of the failure or else of schedule 0, and the verdict."""
     from kactors.search.overruns import in_time
     from kactors.search.subject_hunt import untested_faults
-    from kactors.testing.evidence import with_accepted
     from kactors.testing.stores.report import hunt_evidence
     from kactors.testing.stores.run import StoreSubject, check_store
 
@@ -162,12 +161,9 @@ def _hunt(
     if outcome is None and needs_outcome:
         with in_time(hunt.runner, "the run for --history"):
             outcome = subject.run(subject.draw(hunt.seed, 0))
-    judgement = runner.judge(
-        with_accepted(campaign, check.findings if hunt.keep_going else check.accepted_findings),
-        untested_faults(campaign),
-        evidence=hunt_evidence(subject.store, campaign),
-    )
-    return campaign, outcome, judgement
+    campaign.passed_over += check.findings if hunt.keep_going else check.accepted_findings
+    evidence = hunt_evidence(subject.store, campaign)
+    return campaign, outcome, runner.judge(campaign, untested_faults(campaign), evidence)
 
 
 def _run_one(

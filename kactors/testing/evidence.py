@@ -1,14 +1,10 @@
 """What the tests of Rafts, stores and Maelstrom's programs give to a verdict in the same way."""
 
-from collections.abc import Iterable, Mapping
-
-import attrs
+from collections.abc import Iterable
 
 from kactors.checking.linearizability import UNDECIDED
 from kactors.evidence.notice import Notice
-from kactors.evidence.verdict import Coverage, Evidence
-from kactors.faults.injector import Counts
-from kactors.search.campaign import Campaign
+from kactors.evidence.verdict import Evidence
 from kactors.search.signatures import refined
 
 
@@ -16,15 +12,6 @@ def history_decided(undecided: int) -> Evidence:
     """Return the evidence that no part of a run's history was too hard to check."""
     is_decided = undecided == 0
     return Evidence("history-decided", UNDECIDED, is_decided, in_every_run=True, can_be_waived=True)
-
-
-def coverage_of_faults(faults: Mapping[str, Counts]) -> Coverage:
-    """Return the coverage of a run whose seed has chosen these faults."""
-    return Coverage(
-        faults_listed=sum(counts.armed for counts in faults.values()),
-        faults_started=sum(counts.fired for counts in faults.values()),
-        random_faults=True,
-    )
 
 
 def history_limits(accepted: Iterable[Notice]) -> list[Notice]:
@@ -39,9 +26,3 @@ def add_by_signature(findings: dict[str, Notice], signature: str, finding: Notic
     """Keep the first finding with a signature; another cause gets a longer one, so it stays."""
     if findings.setdefault(signature, finding).id != finding.id:
         findings.setdefault(refined(signature, finding.id), finding)
-
-
-def with_accepted(campaign: Campaign, findings: Iterable[Notice]) -> Campaign:
-    """Return a campaign that also lists the accepted findings of the checks before its runs."""
-    first = [attrs.evolve(one, accepted=(*one.accepted, *findings)) for one in campaign.results[:1]]
-    return attrs.evolve(campaign, results=first + campaign.results[1:])

@@ -12,7 +12,8 @@ from kactors.checking.raft_specification import Specification
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage, Evidence
 from kactors.faults.injector import Counts
-from kactors.testing.evidence import coverage_of_faults, history_decided
+from kactors.search.campaign import coverage_of_faults
+from kactors.testing.evidence import history_decided
 from kactors.testing.raft.adapters.load import implementation_of
 from kactors.testing.raft.adapters.ours import OURS
 from kactors.testing.raft.adapters.protocol import Testable

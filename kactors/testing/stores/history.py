@@ -54,5 +54,8 @@ def check_history(history: Sequence[Operation]) -> Check:
 
 def _anonymous(write: Operation) -> Operation:
     """Give an unseen write the value of all others, so that the search tries only one of them."""
-    field = "new" if isinstance(write.action, Cas) else "value"
-    return attrs.evolve(write, action=attrs.evolve(write.action, **{field: _UNSEEN}))
+    action = write.action
+    if isinstance(action, Cas):
+        return attrs.evolve(write, action=attrs.evolve(action, new=_UNSEEN))
+    assert isinstance(action, Put), "a store has no other writes"
+    return attrs.evolve(write, action=attrs.evolve(action, value=_UNSEEN))

@@ -18,11 +18,11 @@ from kactors.faults import FaultPlan
 from kactors.faults.injector import Counts
 from kactors.faults.vocabulary import add_roles, damaged_hosts
 from kactors.search import Subject, items_of, milder
+from kactors.search.campaign import coverage_of_faults
 from kactors.search.signatures import LAST_WORDS, refined
 from kactors.search.subject import with_ideal_timing
 from kactors.testing.evidence import (
     add_by_signature,
-    coverage_of_faults,
     history_decided,
     history_limits,
 )

@@ -15,7 +15,6 @@ from kactors.search.overruns import in_time
 from kactors.search.runner import Runner
 from kactors.search.saved_runs import rules_for
 from kactors.search.subject_hunt import FailedSchedule, untested_faults, verdict_text
-from kactors.testing.evidence import with_accepted
 from kactors.testing.raft.adapters.load import load_implementation
 from kactors.testing.raft.adapters.protocol import Capability
 from kactors.testing.raft.adapters.traits import traits_of
@@ -108,15 +107,14 @@ def conclude(
             f"can take {_SCHEDULES_MIN} to appear: raise --max-time or --jobs"
         )
         warnings.append(Notice("too-few-schedules", text))
-    campaign = with_accepted(campaign, (one for check in checks for one in check.accepted_findings))
-    passed_over = [finding for result in campaign.results for finding in result.accepted]
+    campaign.passed_over += [finding for check in checks for finding in check.accepted_findings]
     known = acceptance_of((), scope.known)
     if not (runner.has_stopped or runner.interrupted):
-        warnings += known.unused(passed_over, ())
+        warnings += known.unused(campaign.passed_over, ())
     evidence = [needed for check in checks for needed in run_evidence(check)]
     evidence += hunt_evidence(tested, runner.acceptance.plus(known.rules), body["acknowledged"])
     violations = (failure.run.finding for failure in campaign.failures.values())
-    runner.acceptance = runner.acceptance.plus(rules_for(passed_over, violations))
+    runner.acceptance = runner.acceptance.plus(rules_for(campaign.passed_over, violations))
     return body, runner.judge(campaign, warnings, evidence)
 
 
