@@ -47,7 +47,8 @@ def _properties(judgement: "Judgement") -> list[tuple[str, object]]:
         *((_FINDING, finding.id) for finding in judgement.findings),
         *((_ACCEPTED, known.with_id.partition("\n")[0]) for known in judgement.accepted_findings),
     ]
-    if judgement.accepted_findings:
+    # Only the exceptions of a test have its name. The runs of a harness, such as for Raft, go on.
+    if any("test" in finding.fields for finding in judgement.accepted_findings):
         properties.append((COVERAGE, "In its run, nothing after an accepted failure was tested."))
     if "KACTORS_TEMPORARY_REPLAYS" in os.environ:  # for `kactors.search.pytest_runs`
         properties.append(("kactors_verdict", json.dumps(judgement.as_json())))
