@@ -1,18 +1,31 @@
 """The findings and the warnings that several parts of a benchmark share."""
 
-from kactors.evidence.notice import Notice, without_details
+from kactors.evidence.notice import Notice
 
 
-def as_note(text: str) -> Notice:
-    """Return a note on what was ignored, assumed or not measured, unless it has its own code."""
-    if isinstance(text, Notice):
-        return text
-    return Notice("benchmark-note", text, topic=without_details(text))
+def omission(topic: str, text: str) -> Notice:
+    """Return the warning that an option, a setting or a field has no effect."""
+    return Notice("input-without-effect", text, topic=topic)
 
 
-def named(name: str, text: str) -> Notice:
-    """Return a finding or a note as one of a workload or a policy."""
-    return as_note(text).within(name=name).reworded(f"{name}: {text}")
+def assumption(topic: str, text: str) -> Notice:
+    """Return the warning about how missing or ambiguous input was read."""
+    return Notice("input-assumed", text, topic=topic)
+
+
+def unmeasured(topic: str, text: str) -> Notice:
+    """Return the warning that something was not measured, checked or compared."""
+    return Notice("not-measured", text, topic=topic)
+
+
+def doubt(topic: str, text: str) -> Notice:
+    """Return the warning about something that distorts the figures."""
+    return Notice("figures-distorted", text, topic=topic)
+
+
+def named(name: str, notice: Notice) -> Notice:
+    """Return a finding or a warning as one of a workload or a policy."""
+    return notice.within(name=name).reworded(f"{name}: {notice}")
 
 
 def invalid_placement(rule: str, text: str) -> Notice:

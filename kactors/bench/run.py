@@ -5,6 +5,7 @@ from typing import Final
 from kactors.bench.errors import BenchError
 from kactors.bench.meters.algorithm import AlgorithmRun, plain_form
 from kactors.bench.meters.end_to_end import EndToEndRun
+from kactors.bench.notices import unmeasured
 from kactors.bench.progress import Progress
 from kactors.bench.results.invariants import violations
 from kactors.bench.results.record import LIVE, WorkloadRecord
@@ -64,18 +65,19 @@ def run_workload(
         with frozen_heap():
             _measure(record, progress, seed, masters, settings)
     except BenchError as problem:
-        problems.append(Notice("workload-failed", str(problem), error=type(problem).__name__))
+        problems.append(Notice("workload-failed", str(problem)))
     if record.complete and not (record.throughput and record.throughput.count):
-        record.warnings.append("no pod was scheduled during the measurement, so it has no result")
+        note = "no pod was scheduled during the measurement, so it has no result"
+        record.warnings.append(unmeasured("throughput", note))
     threshold = threshold_of(workload, record.meter)
     if workload.threshold and not threshold:
-        record.warnings.append(
+        note = (
             "the threshold was not checked, because it is meant for a scheduler with an API "
             f"server: use --meter live, or select the metric {PER_CPU_SECOND} for it"
         )
+        record.warnings.append(unmeasured("threshold-meter", note))
     elif threshold and not any(map(workload.selector.matches, record.items())):
-        record.warnings.append(
-            f"the threshold was not checked: there is no result for {workload.selector.metric}"
-        )
+        note = f"the threshold was not checked: there is no result for {workload.selector.metric}"
+        record.warnings.append(unmeasured("threshold-metric", note))
     missed = missed_thresholds(record.items(), threshold, workload.selector)
     return [*problems, *violations(record), *(Notice("threshold-missed", text) for text in missed)]

@@ -13,6 +13,7 @@ from kactors.api.features import MINOR
 from kactors.bench.errors import BenchError
 from kactors.bench.workloads.config import Workload
 from kactors.bench.workloads.gates import open_gates
+from kactors.evidence.notice import Notice
 from kactors.scheduler.config import PluginChoice, PointChoice, Profile, SchedulerConfig
 from kactors.scheduler.framework.cycle_state import Handle
 from kactors.scheduler.framework.framework import EXTENSION_POINTS, Registry
@@ -65,7 +66,7 @@ class Settings:
     """
 
     config: SchedulerConfig | None = None
-    notes: tuple[str, ...] = ()
+    notes: tuple[Notice, ...] = ()
     plugins: Sequence[type[Plugin]] = ()
     profile: bool = False
     minor: int = MINOR

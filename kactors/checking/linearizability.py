@@ -129,7 +129,8 @@ def check(
     budget: int = DEFAULT_BUDGET,
     stop: Callable[[], bool] | None = None,
     more_symptoms: bool = False,
-    on_violation: Callable[[Operation], object] | None = None,
+    all_parts: bool = False,
+    on_violation: Callable[[Operation], object] = lambda _: None,
 ) -> Check:
     """Check whether a history is linearizable.
 
@@ -145,6 +146,7 @@ def check(
         stop: called every thousand steps or so; return True to stop the search, for example after a
             timeout.
         more_symptoms: whether to look behind the first violation of a part for other kinds.
+        all_parts: whether the other parts keep the whole budget after a violation.
         on_violation: called with an operation that fits no order, before the violation is
             explained, which may take long.
 
@@ -167,13 +169,12 @@ def check(
         if decision.blocked is None:
             orders.append((part, decision.order))
             continue
-        if on_violation is not None:
-            on_violation(part.operations[decision.blocked])
+        on_violation(part.operations[decision.blocked])
         is_first = not failures
         failures.append(_failure_of(part, decision, allowance, operations))
         if more_symptoms:
             failures += _later_failures(part, failures[-1], operations)
-        if is_first:
+        if is_first and not all_parts:
             spent = budget - allowance.left
             unspent = max(0, allowance.left - spent - _LOOK_AROUND)
             allowance.left -= unspent
@@ -185,6 +186,7 @@ def check(
         if 2 * len(joined.operations) <= _JOINED_STEPS:
             with suppress(OutOfBudget):
                 if (decision := _decide(joined, allowance)).blocked is not None:
+                    on_violation(joined.operations[decision.blocked])
                     failures.append(_failure_of(joined, decision, allowance, operations))
                 only_by_parts = False
     verdict = Verdict.UNKNOWN if undecided else Verdict.LINEARIZABLE

@@ -2,6 +2,8 @@
 
 A symptom depends on the kind of the operation and on what its answer contradicts, but never on
 keys, values, clients or times. It describes what the client saw; the cause may be another.
+
+The names are fixed like codes: ids, the JSON and the signatures in replay files contain them.
 """
 
 import re

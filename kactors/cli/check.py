@@ -87,7 +87,7 @@ def check(
     from kactors.checking.errors import MalformedHistory
     from kactors.search.overruns import killed_if_stuck
     from kactors.search.runner import Runner
-    from kactors.search.user_code import CannotLoad, described, users_line
+    from kactors.search.user_code import CannotLoad, users_line, with_callers
     from kactors.testing.history_files import HistoryCheck
 
     name, given = report.name if report else None, [*filter(is_given, settings)]
@@ -100,7 +100,7 @@ def check(
     except CannotLoad as problem:
         raise click.UsageError(str(problem), context) from None
     except (MalformedHistory, TypeError, ValueError) as problem:
-        reason = described(problem) if users_line(problem) else problem
+        reason = with_callers(problem) if users_line(problem) else problem
         raise click.UsageError(f"{history.name}: {reason}", context) from None
     if report is not None and answer.page is not None:
         write_text(answer.page(), report)
@@ -109,6 +109,7 @@ def check(
     if prints_text():
         echo(answer.text)
     echo_notices(judgement)
-    if judgement.reason and answer.is_decided and answer.has_answers:  # the text reads like a pass
+    says_unknown = not answer.findings and not (answer.is_decided and answer.has_answers)
+    if judgement.reason and not says_unknown:
         echo(judgement.headline, err=True)
     context.exit(judgement.exit_status)

@@ -14,7 +14,8 @@ import click
 from kactors.cli.output import OutputPath, prints_text, warn_of_mixed_results
 from kactors.cli.protected_inputs import refuse_replaced_inputs
 from kactors.safe_output import HeldOutput, is_stdout, is_stream, printable
-from kactors.search.user_code import described, is_foreign, users_line
+from kactors.search.user_code import users_line, with_callers
+from kactors.source_files import is_foreign
 
 _STDOUT: Final = 1
 _STDERR: Final = 2
@@ -113,5 +114,5 @@ def _users_errors_end() -> Iterator[None]:
 
         if isinstance(problem, ProgramError):  # it says what the machine lacks
             raise
-        text = f"your code has raised {described(cause or problem)}"
+        text = f"your code has raised {with_callers(cause or problem)}"
         raise click.ClickException(printable(text)) from problem

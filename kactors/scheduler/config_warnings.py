@@ -19,6 +19,7 @@ from kactors.api.field_errors import (
 )
 from kactors.api.objects import Object, field
 from kactors.api.times import duration_or_none
+from kactors.evidence.notice import Notice
 from kactors.scheduler.config import PointChoice, SchedulerConfig
 from kactors.scheduler.config_validation import (
     API_VERSION,
@@ -39,43 +40,56 @@ _WITHOUT_ARGUMENTS: Final = (
 )  # fmt: skip
 
 
-def configuration_warnings(config: Object) -> Iterator[str]:
+def configuration_warnings(config: Object) -> Iterator[Notice]:
     """Yield the warnings about a ``KubeSchedulerConfiguration`` that kactors accepts."""
     for fault in tolerated_faults(config):
-        yield f"kube-scheduler would refuse this configuration: {fault}"
+        yield _warning(fault.field, f"kube-scheduler would refuse this configuration: {fault}")
     for parsed in SchedulerConfig.from_object(config).profiles:
         for point, name in missing_preparations(parsed):
-            yield (
+            yield _warning(
+                f"{point}.{name}",
                 f"kube-scheduler would fail to schedule pods of {parsed.scheduler_name}: "
-                f"enable {name} at {point} too, as kactors has done"
+                f"enable {name} at {point} too, as kactors has done",
             )
         if config.get("extenders") and "GangScheduling" in names_at("preEnqueue", parsed):
-            yield "with extenders, a PodGroup's pods are placed one by one, so it may start in part"
+            yield _warning(
+                "extenders",
+                "with extenders, a PodGroup's pods are placed one by one, so it may start in part",
+            )
         binders = names_at("bind", parsed)
         for choice in parsed.points.get("bind", PointChoice()).enabled:
             if "DefaultBinder" in binders[: binders.index(choice.name)]:
-                yield (
+                yield _warning(
+                    f"bind.{choice.name}",
                     f"kube-scheduler would never run {choice.name} at bind, unlike kactors: "
-                    "disable DefaultBinder there, and enable it again last if you need it"
+                    "disable DefaultBinder there, and enable it again last if you need it",
                 )
     for profile in config.get("profiles") or ():
         for entry in profile.get("pluginConfig") or ():
             if entry["name"] in _WITHOUT_ARGUMENTS and entry.get("args"):
-                yield f"the arguments of {entry['name']} are ignored: it takes none"
+                text = f"the arguments of {entry['name']} are ignored: it takes none"
+                yield _warning(f"{entry['name']}.args", text)
         for point in filter((profile.get("plugins") or {}).get, GROUP_POINTS):
-            yield f"the plugins at {point} are ignored: pod groups are placed by fixed rules"
+            text = f"the plugins at {point} are ignored: pod groups are placed by fixed rules"
+            yield _warning(point, text)
     for extender in config.get("extenders") or ():
         if extender.get("enableHTTPS"):
             yield from _https_warnings(extender["urlPrefix"], extender.get("tlsConfig") or {})
 
 
-def _https_warnings(url: str, tls: Object) -> Iterator[str]:
+def _warning(setting: str, text: str) -> Notice:
+    return Notice("scheduler-setting-differs", text, setting=setting)
+
+
+def _https_warnings(url: str, tls: Object) -> Iterator[Notice]:
     if not url.startswith("https:"):
-        yield f"kube-scheduler would not use TLS for {url}, unlike kactors: begin it with https://"
+        text = f"kube-scheduler would not use TLS for {url}, unlike kactors: begin it with https://"
+        yield _warning("urlPrefix", text)
     elif not any(map(tls.get, ("caFile", "caData", "insecure"))):
-        yield (
+        yield _warning(
+            "tlsConfig",
             f"kube-scheduler would not verify the certificate of {url}, unlike kactors: "
-            "set caFile, caData or insecure in its tlsConfig"
+            "set caFile, caData or insecure in its tlsConfig",
         )
 
 

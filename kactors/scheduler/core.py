@@ -7,6 +7,7 @@ import attrs
 
 from kactors.api.features import enabled
 from kactors.api.objects import Object, field
+from kactors.evidence.notice import Notice
 from kactors.runtime.random import stream
 from kactors.scheduler.algorithm import Algorithm, ExtendedCycle, ScalarAlgorithm
 from kactors.scheduler.cache import Cache
@@ -334,12 +335,16 @@ class SchedulerCore:
         # Without a back-off the pod would be tried and refused again at once, for ever.
         self.queue.back_off(uid, now_ns)
 
-    def score_warnings(self) -> list[str]:
+    def score_warnings(self) -> list[Notice]:
         """Return a warning for each user's plugin that has only given equal scores so far."""
         built_in = default_registry()
         return [
-            f"{name} never preferred one node to another: if it should, check its names of "
-            "resources, and that its scores are integers from 0 to 100"
+            Notice(
+                "figures-distorted",
+                f"{name} never preferred one node to another: if it should, check its names of "
+                "resources, and that its scores are integers from 0 to 100",
+                topic=f"equal-scores-of-{name}",
+            )
             for framework in self.frameworks.values()
             for name, differed in framework.plugins.scores_differed.items()
             if not differed and name not in built_in

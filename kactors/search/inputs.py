@@ -25,7 +25,7 @@ from kactors.forks.forked_process import Death
 from kactors.platforms import KERNEL_FOLDERS
 from kactors.programs.dispatchers import DISPATCHERS
 from kactors.search.dask_workers import original_path
-from kactors.search.user_code import is_foreign, is_standard
+from kactors.source_files import is_foreign, is_standard
 
 #: An input is named by one of these letters and a path. A tree is a file, or a folder with all its
 #: contents; a listing has only the names in a folder; outputs and scratch are the run's own.

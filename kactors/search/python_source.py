@@ -18,10 +18,10 @@ from kactors.search.user_code import (
     CannotLoad,
     Reference,
     choose_name,
-    described,
     import_from,
     load_module,
     subclass_of,
+    with_callers,
 )
 
 
@@ -58,7 +58,7 @@ class PythonSource(SubjectSource):
         try:
             subject = make()
         except (Exception, SystemExit) as problem:  # whatever a user's class raises
-            raise CannotLoad(f"{label}() creates no subject: {described(problem)}") from problem
+            raise CannotLoad(f"{label}() creates no subject: {with_callers(problem)}") from problem
         if not isinstance(subject, Subject):
             raise CannotLoad(f"{label} is not a subclass of kactors.testing.Subject")
         return cls(make, faults, parsed.place, name)

@@ -7,23 +7,22 @@ import traceback
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from difflib import get_close_matches
-from functools import lru_cache
 from importlib import import_module
 from importlib.machinery import PathFinder
 from importlib.util import find_spec
 from inspect import isabstract
+from itertools import starmap
 from pathlib import Path
 from types import CodeType, FrameType, ModuleType
 from typing import Any, Final, NamedTuple
 
 from kactors.errors import KactorsError
 from kactors.plain_text import file_and_line, listed
+from kactors.source_files import is_foreign_file, is_standard
 
 #: In the default text of an object; it differs from run to run.
 ADDRESS: Final = re.compile(r" at 0x[0-9a-fA-F]+(?=[>;,]| [^<>]*[<>])")
 _INTERRUPTING: Final = ("/search/cpu_limit.py", "/search/limits.py", "/sim/watchdog.py")
-_STANDARD_LIBRARY: Final = f"{Path(traceback.__file__).parent}/"
-_KACTORS: Final = f"{Path(__file__).parents[1]}/"
 
 #: A file of source code, and the number of a line in it.
 Line = tuple[str, int]
@@ -124,7 +123,7 @@ def load_module(reference: Reference, *, afresh: bool = False) -> ModuleType:
             raise CannotLoad(
                 f"there is no module {missing!r} in this directory or among the installed packages"
             ) from problem
-        reason = described(problem)
+        reason = with_callers(problem)
         if isinstance(problem, SystemExit):
             reason += "; it exits, so move its main part below `if __name__ == '__main__':`"
         raise CannotLoad(f"{place} cannot be imported: {reason}") from problem
@@ -208,22 +207,6 @@ def subclass_of(base: type) -> Callable[[Any], bool]:
     return lambda value: isinstance(value, type) and issubclass(value, base)
 
 
-def is_standard(file: str) -> bool:
-    """Return whether a file of source code belongs to Python's standard library."""
-    is_installed = "site-packages" in Path(file).parts  # that may be within the standard library
-    return file.startswith(("<frozen ", _STANDARD_LIBRARY)) and not is_installed
-
-
-def is_foreign(frame: FrameType) -> bool:
-    """Return whether a frame runs code of the user or of a library, not of Python or kactors."""
-    return _is_foreign_file(frame.f_code.co_filename)
-
-
-@lru_cache(maxsize=4096)
-def _is_foreign_file(file: str) -> bool:
-    return not (file.startswith((_KACTORS, "<")) or is_standard(file))
-
-
 def lines_of(frames: Iterable[FrameType]) -> tuple[Line, ...]:
     """Return the lines at which frames are."""
     return tuple((frame.f_code.co_filename, frame.f_lineno) for frame in frames)
@@ -245,9 +228,15 @@ def described(problem: BaseException) -> str:
     return f"{type(problem).__name__}: {located(problem)}"
 
 
+def with_callers(problem: BaseException) -> str:
+    """Return `described`, and below it the other lines of the user that the exception passed."""
+    callers = dict.fromkeys(reversed(_users_lines(problem)[:-1]))  # a recursion repeats them
+    return "\n  called from ".join([described(problem), *starmap(file_and_line, callers)])
+
+
 def located(problem: BaseException) -> str:
     """Return the message of an exception, without memory addresses, and its `location_of`."""
-    if isinstance(problem, SyntaxError) and _is_foreign_file(file := problem.filename or "<"):
+    if isinstance(problem, SyntaxError) and is_foreign_file(file := problem.filename or "<"):
         return f"{problem.msg} (in {file_and_line(file, problem.lineno or 0)})"
     return f"{ADDRESS.sub('', str(problem))} (in {location_of(problem)})".lstrip()
 
@@ -265,8 +254,11 @@ def location_of(problem: BaseException) -> str:
 
 def users_line(problem: BaseException) -> str:
     """Return the innermost file and line of the user in a traceback; empty if it has none."""
+    return lines_text(_users_lines(problem)[-1:])
+
+
+def _users_lines(problem: BaseException) -> list[Line]:
     # Only now, because --help must not load the runtime.
     from kactors.forks.forked_process import users_lines
 
-    lines = [line for line in users_lines(problem) if not is_standard(line[0])]
-    return lines_text(lines[-1:])
+    return [line for line in users_lines(problem) if not is_standard(line[0])]

@@ -27,12 +27,17 @@ from kactors.garbage import paused_collector
 from kactors.search.limits import TimeUp
 from kactors.search.runner import Runner
 from kactors.search.user_code import CannotLoad, load, users_line
+from kactors.testing.evidence import history_limits
 
 #: Delay before other work is interrupted; the search itself stops at the time limit.
 _GRACE_S: Final = 0.5
 #: The operations of `OBJECT_MODELS` that fit every state.
 _BLIND_WRITES: Final = frozenset({"add", "append", "enqueue", "put", "remove", "subtract"})
 _NO_READS: Final = "no read was answered, so the history could not have shown a violation"
+_ONLY_BY_PARTS: Final = (
+    "each key was checked, but not the order between keys where several clients change keys at the "
+    "same instant: record finer times, or sequence numbers"
+)
 
 
 def _model_of(name: str) -> Model[Any] | None:
@@ -152,6 +157,7 @@ class HistoryCheck:
                         budget=self.max_steps,
                         stop=runner.is_late,
                         more_symptoms=bool(runner.acceptance.rules),
+                        all_parts=bool(runner.acceptance.rules),
                         on_violation=blocked.append,
                     )
                     answer = self._order_answer(loaded, outcome, history.name, began)
@@ -184,10 +190,13 @@ class HistoryCheck:
         if history and answer.is_decided and not _is_custom(self.model):
             can_fail = bool(answer.findings) or _has_reads(history)
             evidence.append(Evidence("read-answered", _NO_READS, can_fail, can_be_waived=True))
-        unused = self._options_without_effect(history, answer)
         notes = [
-            Notice("history-note", text, topic=f"{name}-without-effect") for name, text in unused
+            Notice("history-note", text, topic=f"{name}-without-effect")
+            for name, text in self._options_without_effect(history, answer)
         ]
+        if answer.body.get("only_by_parts"):
+            notes.append(Notice("history-note", _ONLY_BY_PARTS, topic="order-between-keys"))
+        notes += history_limits(filter(self.runner.acceptance.accepts, answer.findings))
         return judge(
             Coverage(evidence=tuple(evidence)),
             findings=answer.findings,
@@ -342,11 +351,6 @@ def outcome_text(outcome: Check, report: str | None, *, is_late: bool) -> str:
             f"{outcome.undecided} of {outcome.parts} independent parts were not decided in "
             f"{outcome.steps} steps: raise --max-{'time' if is_late else 'steps'}, or record fewer "
             "concurrent operations on a key"
-        )
-    elif outcome.only_by_parts:
-        lines.append(
-            "warning: each key was checked, but not the order between keys where several clients "
-            "change keys at the same instant: record finer times, or sequence numbers"
         )
     elif outcome.verdict is Verdict.UNKNOWN:
         lines.append(

@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner, Result
 
+from kactors.bench.notices import invalid_placement
 from kactors.bench.results.record import WorkloadRecord
 from kactors.bench.results.throughput import Throughput
 from kactors.cli.main import main
@@ -146,9 +147,8 @@ def test_what_cannot_be_asked_for_ends_with_2(tmp_path: Path, arguments: tuple[s
 
 def test_a_check_that_objects_ends_with_1(monkeypatch: pytest.MonkeyPatch) -> None:
     """The output names the objection."""
-    monkeypatch.setattr(
-        "kactors.bench.run.run_workload", lambda *_, **__: ["node n1 holds too much"]
-    )
+    finding = invalid_placement("capacity", "node n1 holds too much")
+    monkeypatch.setattr("kactors.bench.run.run_workload", lambda *_, **__: [finding])
 
     result = run("--nodes", "5", "--pods", "8")
 

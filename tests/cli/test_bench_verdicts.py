@@ -7,6 +7,9 @@ from pathlib import Path
 
 import pytest
 
+from kactors.bench.command import workloads
+from kactors.bench.notices import regression
+from kactors.search.limits import TimeUp
 from tests.cli.test_bench import run
 
 pytestmark = pytest.mark.usefixtures("young_garbage_only")
@@ -97,13 +100,73 @@ def test_accepting_a_failure_does_not_make_up_for_the_measurement():
     assert judged(*TRACE, *broken, "--accept=invalid-placement")[0] == 3
 
 
-@pytest.mark.reports("pod-scheduled", "pods-still-wait", "benchmark-note")
+@pytest.mark.reports("pod-scheduled", "pods-still-wait", "figures-distorted")
 def test_a_replay_that_schedules_no_pod_is_inconclusive():
     status, ids = judged(*TRACE, "--node-size=cpu=1")
 
     assert status == 3
     assert "pods-still-wait:default" in ids
     assert judged(*TRACE, "--node-size=cpu=1", "--accept=missing-evidence:pod-scheduled")[0] == 0
+
+
+@pytest.mark.reports("input-assumed", "input-without-effect", "record-skipped")
+def test_the_ids_of_notes_name_their_topics():
+    Path("jobs.csv").write_text("arrival,cpu,replicas,colour\n0,1,1,red\n1,1,0,red\n")
+
+    assert set(judged(*TRACE, "--pods=9")[1]) == {
+        "input-assumed:no-end",
+        "input-without-effect:columns-colour",
+        "input-without-effect:pods",
+        "record-skipped:no-replicas",
+    }
+
+
+@pytest.mark.reports("scheduler-setting-differs", "not-measured")
+def test_the_ids_of_warnings_about_a_policy_name_it():
+    Path("jobs.csv").write_text("arrival,cpu\n0,1\n")
+    Path("own.yaml").write_text(
+        "{apiVersion: kubescheduler.config.k8s.io/v1, kind: KubeSchedulerConfiguration, "
+        "leaderElection: {resourceLock: endpoints}}"
+    )
+    run(*TRACE, "--json=b.json")
+
+    _, ids = judged(*TRACE, "--policy=p=own.yaml", "--baseline=b.json")
+
+    assert "scheduler-setting-differs:policy-p:leaderElection.resourceLock" in ids
+    assert any(name.startswith("not-measured:p:") for name in ids)
+
+
+def test_a_finding_survives_the_round_that_the_time_limit_ends():
+    late = "Mine.rounds.add(self); return 1 if len(Mine.rounds) == 1 else self.fail(pod)"
+    failure = """
+    rounds, pods = set(), set()
+    def fail(self, pod):
+        self.pods.add(pod.uid)
+        if len(self.pods) > 1:
+            raise TimeUp
+        return 101"""
+
+    status, ids = judged(*TRACE, "--rounds=2", f"--policy=p={plugin(late + failure)}")
+
+    assert (status, ids[0]) == (1, "invalid-placement:p:scheduler-error")
+
+
+def test_a_regression_survives_the_time_limit(monkeypatch):
+    run(*WORKLOAD, "--rounds=4", "--json=b.json")
+    choose, measure = workloads._chosen_workloads, workloads._run
+
+    def measure_once(workload, contenders, session, begun):
+        if begun:
+            raise TimeUp
+        measure(workload, contenders, session, begun)
+
+    monkeypatch.setattr(workloads, "_chosen_workloads", lambda options: choose(options) * 2)
+    monkeypatch.setattr(workloads, "_run", measure_once)
+    monkeypatch.setattr(workloads, "_regressions", lambda *_: [regression("w", "rate", "halved")])
+
+    result = judged(*WORKLOAD, "--rounds=4", "--baseline=b.json", "--fail-on-regression")
+
+    assert result == (1, ["regression:w:rate"])
 
 
 @pytest.mark.reports("gpu-share-rounded", "records-merged")

@@ -9,7 +9,7 @@ import pytest
 from click.testing import CliRunner, Result
 
 from kactors.checking import linearizability
-from kactors.checking.actions import Get, Put
+from kactors.checking.actions import DeleteKey, Get, Put
 from kactors.checking.history import parse_history, write_history
 from kactors.checking.operation import Operation
 from kactors.cli.check import check
@@ -19,6 +19,7 @@ from tests.checking.test_any_history import as_edn, ordered
 GOOD = [op(Put("x", 1), 0, 1), op(Get("x"), 2, 3, 1)]
 REFUSED = [attrs.evolve(op(Put("x", 1), 0, 1), error="too many requests")]
 BAD = [op(Put("x", 1), 0, 1), op(Get("x"), 2, 3, None, client="b"), op(Get("x"), 4, 5, 1)]
+ACCEPT_STALE = "--accept=not-linearizable:a-stale-read"
 
 
 def text(history: list[Operation]) -> str:
@@ -349,6 +350,50 @@ def test_an_accepted_symptom_does_not_hide_another(tmp_path: Path) -> None:
     assert run(tmp_path, text(BAD), accept).exit_code == 0
     assert run(tmp_path, text([*BAD, op(Get("x"), 6, 7, 99)]), accept).exit_code == 1
     assert "matches no finding" in run(tmp_path, text(GOOD), accept).stderr
+
+
+def test_an_accepted_violation_warns_that_it_may_hide_others(tmp_path: Path) -> None:
+    assert "[history-partly-checked]" in run(tmp_path, text(BAD), ACCEPT_STALE).stderr
+    assert "[history-partly-checked]" not in run(tmp_path, text(BAD)).stderr
+
+
+def test_other_keys_get_all_steps_after_an_accepted_violation(tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr(linearizability, "_LOOK_AROUND", 0)
+    puts = [op(Put("y", n % 3), 10, 20, client=f"c{n}") for n in range(6)]
+    history = text([*BAD, op(DeleteKey("y"), 6, 7, 0), *puts, op(Get("y"), 30, 31, 0)])
+
+    limited = run(tmp_path, history, ACCEPT_STALE, "--max-steps=1")
+
+    assert run(tmp_path, history, ACCEPT_STALE).exit_code == 0
+    assert json.loads(run(tmp_path, history, "--json=-").stdout)["undecided"] == 1
+    assert limited.exit_code == 3
+    assert "INCONCLUSIVE: the history was not decided" in limited.stderr
+
+
+def test_an_unchecked_order_between_keys_is_a_warning(tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr(linearizability, "_JOINED_STEPS", 0)
+    monkeypatch.setattr(linearizability, "joined_part", lambda _, orders: orders[0][0])
+
+    result = run(tmp_path, text(GOOD))
+
+    assert result.exit_code == 0
+    assert "[history-note:order-between-keys]" in result.stderr
+
+
+@pytest.mark.parametrize(
+    "history",
+    [
+        calls(("acquire", None, None), ("release", None, None)),
+        calls(("write", 1, 1), ("cas", [1, 2], [1, 2])),
+        QUEUE,
+        text([GOOD[0], op(DeleteKey("x"), 2, 3, 1)]),
+    ],
+    ids=["lock", "cas", "queue", "delete"],
+)
+def test_a_write_whose_answer_could_be_wrong_counts_as_a_read(tmp_path, history) -> None:
+    result = run(tmp_path, history)
+
+    assert (result.exit_code, result.stderr) == (0, "")
 
 
 @pytest.mark.reports("isolation-anomaly")

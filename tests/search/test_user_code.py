@@ -69,6 +69,7 @@ def test_a_file_does_not_replace_the_library_of_its_name():
         (SOURCE + "class Other(dict): ...", "Mine.* Other: choose one with own_code.py:NAME"),
         ("\nraise SystemExit", r"SystemExit: \(in own_code.py:2\); it exits"),
         ("\n(", r"never closed \(in own_code.py:2\)"),
+        ("def f():\n    1 / 0\nf()", r"\(in own_code.py:2\)\n  called from own_code.py:3$"),
         ("import not_installed", r"'not_installed' \(in own_code.py:1\)"),
     ],
 )

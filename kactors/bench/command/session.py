@@ -8,12 +8,11 @@ import attrs
 
 from kactors.bench.command.options import BenchOptions
 from kactors.bench.errors import BenchError
-from kactors.bench.notices import as_note
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage, Evidence, Judgement, judge
 from kactors.runtime.statements import exception_fields
 from kactors.safe_output import is_baseline, write_baseline
-from kactors.search.user_code import described, users_line
+from kactors.search.user_code import users_line, with_callers
 
 
 @attrs.define
@@ -31,9 +30,9 @@ class Session:
     complete: bool = False
     has_scheduled: bool = False
 
-    def warn(self, warnings: Iterable[str]) -> None:
+    def warn(self, warnings: Iterable[Notice]) -> None:
         """Add warnings, and print the new ones at once, because a benchmark takes long."""
-        for warning in map(as_note, warnings):
+        for warning in warnings:
             if warning not in self.warnings:
                 self.warnings.append(warning)
                 if not self.options.runner.acceptance.accepts(warning, "warning"):
@@ -48,7 +47,7 @@ class Session:
         except (Exception, SystemExit) as problem:
             if isinstance(problem, BenchError) or not users_line(problem):
                 raise
-            text = f"a plugin has raised {described(problem)}"
+            text = f"a plugin has raised {with_callers(problem)}"
             self.findings.append(Notice("exception", text, **exception_fields(problem)))
 
     @property

@@ -15,7 +15,8 @@ from kactors.bench.command.external import dump_of, external_schedulers, require
 from kactors.bench.command.options import GENERATED_NODES, GENERATED_PODS, NODE_SIZE, BenchOptions
 from kactors.bench.command.session import Session
 from kactors.bench.errors import BenchError
-from kactors.bench.notices import as_note, regression
+from kactors.bench.notices import assumption, named, omission, regression
+from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Judgement
 from kactors.safe_output import write_text
 
@@ -88,13 +89,14 @@ def _prepare(
     comparison = Comparison(trace, options.seed, inflation=inflation)
     trace, warnings = comparison.trace, list(_options_without_effect(whole, options))
     if trace.is_batch and options.nodes and options.node_size is None:
-        warnings.append(f"the nodes are assumed to have {NODE_SIZE}: give theirs with --node-size")
+        text = f"the nodes are assumed to have {NODE_SIZE}: give theirs with --node-size"
+        warnings.append(assumption("node-size", text))
     if options.baseline is not None:
         comparison.baseline = read_baseline(options.baseline, comparison, warnings.append)
     for contender in contenders:
         if isinstance(contender, Policy):  # a mistake should not wait for the other replays
             notes = parts_without_effect(contender, trace, comparison.overview())
-            warnings += [f"policy {contender.name}: {note}" for note in notes]
+            warnings += [named(f"policy {contender.name}", note) for note in notes]
         before = earlier_rounds(comparison.baseline, contender.name)
         options.require_rounds(contender.name, len(before))
     session.warn((*trace.notes, *comparison.overview().warnings, *warnings))
@@ -105,16 +107,16 @@ def _prepare(
     return comparison
 
 
-def _options_without_effect(trace: Trace, options: BenchOptions) -> Iterator[str]:
+def _options_without_effect(trace: Trace, options: BenchOptions) -> Iterator[Notice]:
     if options.pods is not None and options.pods > trace.pods:
         within = "" if options.until is None else " within --until"
-        yield f"--pods has no effect, because the trace has only {trace.pods:,}{within}"
+        text = f"--pods has no effect, because the trace has only {trace.pods:,}{within}"
+        yield omission("pods", text)
     if options.speedup and not (options.until or any(event.at_ns for event in trace.events())):
-        yield "--speedup has no effect, because all pods arrive at once"
-    if options.share_gpus and not any(
-        as_note(note).code == "gpu-share-rounded" for note in trace.notes
-    ):
-        yield "--share-gpus shares nothing, because no pod requests a fraction of one GPU"
+        yield omission("speedup", "--speedup has no effect, because all pods arrive at once")
+    if options.share_gpus and not any(note.code == "gpu-share-rounded" for note in trace.notes):
+        text = "--share-gpus shares nothing, because no pod requests a fraction of one GPU"
+        yield omission("share-gpus", text)
 
 
 def _with_executables(policies: Sequence[Policy], options: BenchOptions) -> list[Contender]:
@@ -196,7 +198,7 @@ def _generated_trace(options: BenchOptions, description: str) -> Trace:
         raise BenchError("--speedup and --priority are for files: set rate= and priority=")
     default = None if options.traces or options.cluster else GENERATED_NODES
     changes = initial_nodes(_nodes(options, options.nodes or default))
-    texts: list[str] = []
+    texts: list[Notice] = []
     for file in options.traces:
         notes = Notes(str(file))
         for event in read_events(file, notes, {}):

@@ -87,10 +87,11 @@ def measure_workloads(options: BenchOptions) -> Judgement | None:
     with session.measuring():
         for workload, contenders in zip(chosen, all_settings, strict=True):
             _run(workload, contenders, session, results)
+            if options.fail_on_regression:
+                latest = results[-len(contenders) :]
+                session.findings += _regressions(latest, earlier, options.tolerated_share)
             keep()
         session.complete = all(record.complete for result in results for record in result.records)
-        if options.fail_on_regression:
-            session.findings += _regressions(results, earlier, options.tolerated_share)
     keep(is_final=True)
     if not options.takes_stdout:
         _show(results, earlier, options)

@@ -23,6 +23,7 @@ from kactors.bench.meters.cpu_profile import CpuProfile
 from kactors.bench.meters.model_cluster import ModelCluster
 from kactors.bench.meters.pending_pods import PendingPods, stuck
 from kactors.bench.meters.profiling import MeasuredCore
+from kactors.bench.notices import omission
 from kactors.bench.progress import Progress, silent
 from kactors.bench.results.record import Baseline, WorkloadRecord
 from kactors.bench.results.throughput import Throughput
@@ -183,7 +184,8 @@ class AlgorithmRun:
 
     def _update(self, operation: UpdateAny, obj: Object) -> None:
         if not self.model.update(self.model.as_created(obj), operation.subresources):
-            self._record.warnings.append(f"step {operation.index} updates missing objects")
+            text = f"step {operation.index} updates missing objects"
+            self._record.warnings.append(omission("update-of-missing", text))
 
     def _sleep(self, seconds: float) -> None:
         """Let the scheduler and the background operations work for a time."""

@@ -13,6 +13,7 @@ from kactors.api.meta import get_condition, key_of
 from kactors.api.objects import Object, field
 from kactors.bench.clock import Clock
 from kactors.bench.errors import Stuck
+from kactors.bench.notices import doubt
 from kactors.bench.progress import Progress
 from kactors.bench.results.record import WorkloadRecord
 from kactors.bench.workloads.config import Collected
@@ -172,10 +173,11 @@ class PendingPods:
     def warn_if_pending(self, operation: CreatePods, keys: list[str]) -> None:
         """Warn if other pods have ended an operation's wait before its own were scheduled."""
         if pending := sum(key in self._unbound for key in keys):
-            self._record.warnings.append(
+            text = (
                 f"step {operation.index} ended with {pending} of its {len(keys)} pods pending: as "
                 f"upstream, it waits for any {len(keys)} pods of namespace {operation.namespace}"
             )
+            self._record.warnings.append(doubt("pending-pods", text))
 
     def is_left(self, key: str, *, attempted: bool = False) -> bool:
         """Return whether a pod has no node, or, if ``attempted``, no scheduling attempt."""

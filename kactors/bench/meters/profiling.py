@@ -5,6 +5,7 @@ from typing import Any, Final
 
 from kactors.bench.clock import wall_ns
 from kactors.bench.meters.pending_pods import PendingPods
+from kactors.bench.notices import doubt
 from kactors.bench.results.plugin_times import PluginTimes
 from kactors.bench.results.record import WorkloadRecord
 from kactors.bench.settings import Settings
@@ -56,7 +57,8 @@ class MeasuredCore(SchedulerCore):
         self._pending = pending
         self.error: Exception | None = None
         if self.config.extenders:
-            record.warnings.append("extenders cannot be reached, so each request to them fails")
+            text = "extenders cannot be reached, so each request to them fails"
+            record.warnings.append(doubt("extenders", text))
         if settings.profile:
             record.profile = self._watch_plugins()
 

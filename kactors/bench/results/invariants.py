@@ -12,7 +12,7 @@ from kactors.api.labels import LabelSelector
 from kactors.api.meta import key_of, labels_of, name_of, namespace_of
 from kactors.api.objects import Object, field
 from kactors.api.placement import RequiredNodeAffinity, find_untolerated, with_spread_label_keys
-from kactors.bench.notices import invalid_placement
+from kactors.bench.notices import doubt, invalid_placement, unmeasured
 from kactors.bench.results.record import WorkloadRecord
 from kactors.bench.workloads.operations import (
     Churn,
@@ -41,7 +41,9 @@ def violations(record: WorkloadRecord) -> list[Notice]:
     placed = [pod for pod in pods if key_of(pod) not in given_keys]
     # A text names the amount, so it changes if the scheduler adds to an excess of the dump.
     inherited = dict.fromkeys(over_committed(nodes, given))
-    record.warnings += (f"already in the dump: {text}" for text in inherited)
+    record.warnings += (
+        doubt("overfull-dump", f"already in the dump: {text}") for text in inherited
+    )
     # No kubelet refuses a resize that does not fit, and the scheduler is not to blame for it.
     unresized = [pod for pod in pods if _node_of(pod) not in record.resized]
     excesses = over_committed(nodes, unresized, record.devices)
@@ -53,10 +55,11 @@ def violations(record: WorkloadRecord) -> list[Notice]:
         problems["spread"] = uneven(nodes, placed, [*given, *record.evicted])
         problems["needless-eviction"] = needless_evictions(nodes, pods, record.evicted)
     elif record.evicted or any(map(_hard_constraints, placed)):
-        record.warnings.append(
+        note = (
             "topology spread and the need for evictions were not checked, because the workload "
             "deletes or changes objects, or adds nodes, after its first pods"
         )
+        record.warnings.append(unmeasured("spread-and-evictions", note))
     if record.complete:
         creations = [step for step in steps if isinstance(step, CreatePods)]
         namespaces = {step.namespace for step in creations}

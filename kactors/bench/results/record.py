@@ -13,6 +13,7 @@ from kactors.bench.results.plugin_times import PluginTimes
 from kactors.bench.results.throughput import Throughput
 from kactors.bench.workloads.config import Workload
 from kactors.bench.workloads.thresholds import PER_CPU_SECOND, threshold_of
+from kactors.evidence.notice import Notice
 
 LIVE: Final = "live"
 #: The parts of a live measurement, by their names in data items.
@@ -116,7 +117,7 @@ class WorkloadRecord:
     complete: bool = False
     profile: PluginTimes | None = None
     devices: frozenset[str] = frozenset()
-    warnings: list[str] = attrs.field(factory=list)
+    warnings: list[Notice] = attrs.field(factory=list)
     meter_cpu_seconds: float = 0.0
     events: int = 0
     seconds_with_events: float = 0.0

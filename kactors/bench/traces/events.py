@@ -10,7 +10,7 @@ import attrs
 
 from kactors.api.objects import Object
 from kactors.bench.errors import BenchError
-from kactors.bench.notices import as_note
+from kactors.bench.notices import assumption
 from kactors.evidence.notice import Notice
 
 GPU: Final = "nvidia.com/gpu"
@@ -25,15 +25,13 @@ WHOLE_GANG: Final = -1
 KUBELET_PODS: Final = "110"
 #: The annotation that says whether a node's limit on pods is ``given``, or the ``default``.
 POD_LIMIT_SOURCE: Final = "kactors.dev/pod-limit"
-#: The notes on records that were merged.
-MERGED_JOB: Final = "a job that is recorded more than once counts as one job"
-MERGED_EVENT: Final = "an event that is recorded more than once counts as one"
 #: The most nodes that a trace can have at one time.
 NODES_MAX: Final = 100_000
 #: The note on pods that have a `PodArrival.gpu_share`.
-ROUNDED_UP: Final = (
+ROUNDED_UP: Final = Notice(
+    "gpu-share-rounded",
     f"a share of one {GPU} counts as a whole one, as Kubernetes allocates no less; "
-    "with --share-gpus such pods share GPUs"
+    "with --share-gpus such pods share GPUs",
 )
 #: A long error message keeps so many characters at each end.
 _MESSAGE_END: Final = 300
@@ -127,7 +125,7 @@ class Trace:
     has_gangs: bool = False
     is_batch: bool = False
     shares_gpus: bool = False
-    notes: tuple[str, ...] = ()
+    notes: tuple[Notice, ...] = ()
     formats: tuple[tuple[str, str], ...] = ()
 
 
@@ -143,44 +141,29 @@ class Notes:
         self.index = index
         self.format = ""
         self._file = file
-        self._counts: dict[str, tuple[int, int]] = {}
-        self._skipped: set[str] = set()
+        self._counts: dict[Notice, tuple[int, int]] = {}
 
-    def add(self, text: str, line: int = 0) -> None:
+    def add(self, note: Notice, line: int = 0) -> None:
         """Count a case; ``line`` is 0 if the file has no lines, or if it concerns all of them."""
-        count, first = self._counts.get(text, (0, line))
-        self._counts[text] = count + 1, min(first, line)
+        count, first = self._counts.get(note, (0, line))
+        self._counts[note] = count + 1, min(first, line)
 
-    def skip(self, text: str, line: int = 0) -> None:
+    def assume(self, topic: str, text: str, line: int = 0) -> None:
+        """Count a case of missing or ambiguous input."""
+        self.add(assumption(topic, text), line)
+
+    def skip(self, topic: str, text: str, line: int = 0) -> None:
         """Count a record that is left out of the trace."""
-        self._skipped.add(text)
-        self.add(text, line)
-
-    @property
-    def skipped(self) -> list[Notice]:
-        """The sentences about the records that were left out."""
-        return [self._sentence(text) for text in self._counts if text in self._skipped]
+        self.add(Notice("record-skipped", text, topic=topic), line)
 
     def __iter__(self) -> Iterator[Notice]:
         """Yield one sentence for each kind."""
-        return map(self._sentence, self._counts)
-
-    def _sentence(self, text: str) -> Notice:
-        count, line = self._counts[text]
-        places = [f"{count:,} times"] if count > 1 else []
-        if line:
-            places.append(f"first in line {line}" if count > 1 else f"line {line}")
-        where = f" ({', '.join(places)})" if places else ""
-        return trace_note(text).reworded(f"{self._file}: {text}{where}")
-
-
-def trace_note(text: str) -> Notice:
-    """Return a note with its code; the notes of rows are plain strings while they are on disk."""
-    if text == ROUNDED_UP:
-        return Notice("gpu-share-rounded", text)
-    if text in {MERGED_JOB, MERGED_EVENT}:
-        return Notice("records-merged", text)
-    return as_note(text)
+        for note, (count, line) in self._counts.items():
+            places = [f"{count:,} times"] if count > 1 else []
+            if line:
+                places.append(f"first in line {line}" if count > 1 else f"line {line}")
+            where = f" ({', '.join(places)})" if places else ""
+            yield note.reworded(f"{self._file}: {note}{where}")
 
 
 @lru_cache(maxsize=4096)

@@ -20,7 +20,6 @@ from kactors.bench.traces.events import (
     TraceError,
     make_pod,
     pod_spec,
-    trace_note,
 )
 from kactors.bench.traces.submissions import Entry, Submission
 from kactors.bench.traces.window import Window
@@ -169,7 +168,7 @@ def generate(
     title = f"generated ({','.join(f'{key}={text}' for key, text in texts.items())})"
     trace = window.trace(title, lambda: islice(entries(), length))
     if has_fraction:
-        return attrs.evolve(trace, notes=(*trace.notes, trace_note(ROUNDED_UP)))
+        return attrs.evolve(trace, notes=(*trace.notes, ROUNDED_UP))
     return trace
 
 

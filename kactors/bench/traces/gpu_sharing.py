@@ -17,7 +17,6 @@ from numpy.typing import NDArray
 
 from kactors.api.objects import Object, replaced
 from kactors.api.quantity import value
-from kactors.bench.notices import as_note
 from kactors.bench.settings import ReplayPlugin
 from kactors.bench.traces.events import GPU, Event, PodArrival, Trace, TraceError
 from kactors.scheduler.framework.cycle_state import CycleState, Handle
@@ -52,7 +51,7 @@ def share_gpus(trace: Trace) -> Trace:
         events=lambda: _shared_events(trace.events()),
         resources=tuple(dict.fromkeys(GPU_MILLI if it == GPU else it for it in trace.resources)),
         shares_gpus=True,
-        notes=tuple(note for note in trace.notes if as_note(note).code != "gpu-share-rounded"),
+        notes=tuple(note for note in trace.notes if note.code != "gpu-share-rounded"),
     )
 
 

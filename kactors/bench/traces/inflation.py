@@ -11,6 +11,7 @@ from typing import Final
 import attrs
 
 from kactors.api.objects import Object, replaced
+from kactors.bench.notices import assumption
 from kactors.bench.traces.cells import resource_name
 from kactors.bench.traces.events import (
     GPU,
@@ -76,7 +77,8 @@ class Inflation:
             else:
                 has_changes = True
         if has_changes:
-            notes.append("with inflation all nodes exist from the start, and never change")
+            text = "with inflation all nodes exist from the start, and never change"
+            notes.append(assumption("inflated-nodes", text))
         jobs = [(pods, sum(_request(pod, resource) for pod in pods)) for pods in members.values()]
         capacity = sum(NodeFacts.of(node).allocatable.get(resource) for node in nodes.values())
         requested = sum(request for _, request in jobs)

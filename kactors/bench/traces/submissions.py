@@ -5,6 +5,7 @@ from typing import Final, NamedTuple
 
 from kactors.api.objects import Object
 from kactors.bench.traces.events import Amounts, NodeChange, PodArrival, pod_spec
+from kactors.evidence.notice import Notice
 
 CORE: Final = 1000
 
@@ -24,7 +25,7 @@ class Origin(NamedTuple):
     line: int = 0
     identity: tuple[str, ...] = ()
     is_named: bool = True
-    notes: tuple[str, ...] = ()
+    notes: tuple[Notice, ...] = ()
 
 
 class Submission(NamedTuple):
@@ -52,7 +53,7 @@ class Submission(NamedTuple):
         """The time at which the pods arrive."""
         return self.arrival.at_ns
 
-    def noted(self, note: str) -> "Submission":
+    def noted(self, note: Notice) -> "Submission":
         """Return the submission with one more warning."""
         return self._replace(origin=self.origin._replace(notes=(*self.origin.notes, note)))
 

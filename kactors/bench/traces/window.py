@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import Final
 
 from kactors.api.objects import replaced
+from kactors.bench.notices import doubt
 from kactors.bench.traces.events import (
     NODES_MAX,
     WHOLE_GANG,
@@ -17,6 +18,7 @@ from kactors.bench.traces.events import (
     gang_of,
 )
 from kactors.bench.traces.submissions import Entry, Submission
+from kactors.evidence.notice import Notice
 from kactors.scheduler.node_info import NodeFacts
 from kactors.scheduler.requirements import requirements_of
 from kactors.scheduler.resources import Resources, is_extended
@@ -109,19 +111,23 @@ class Window:
             notes=tuple(self._notes()),
         )
 
-    def _notes(self) -> Iterator[str]:
+    def _notes(self) -> Iterator[Notice]:
         for name, most in sorted(self.requested.items()):
             if not self._offered[name]:
-                yield f"pods request {name}, which no node has, so they are never scheduled"
+                text = f"pods request {name}, which no node has, so they are never scheduled"
+                yield doubt(f"no-node-has-{name}", text)
             elif most > self._offered[name]:
-                yield (
+                yield doubt(
+                    f"too-much-{name}",
                     f"some pods request more {name} than any node has, so they are never "
                     "scheduled: use larger nodes, or mark the totals of jobs as in --column "
-                    "gpu=COLUMN:per-job"
+                    "gpu=COLUMN:per-job",
                 )
         for (_, name), count in self._left_out.most_common(_CUT_GANGS_SHOWN):
-            yield (
-                f"--pods leaves out {count:,} of the pods of the gang {name}: choose another number"
+            yield doubt(
+                "cut-gang",
+                f"--pods leaves out {count:,} of the pods of the gang {name}: "
+                "choose another number",
             )
 
     def _events(self, entries: Iterable[Entry]) -> Iterator[Event]:

@@ -12,6 +12,7 @@ import attrs
 from kactors.api.labels import LabelSelector
 from kactors.api.objects import Object, field
 from kactors.bench.errors import BrokenConfig
+from kactors.bench.notices import omission, unmeasured
 from kactors.bench.workloads.document import Part, read_document, read_parts
 from kactors.bench.workloads.gates import ignored_input, open_gates
 from kactors.bench.workloads.operations import (
@@ -29,6 +30,7 @@ from kactors.bench.workloads.workload_warnings import (
     warnings_of_case,
     warnings_of_operations,
 )
+from kactors.evidence.notice import Notice
 from kactors.scheduler.config import SchedulerConfig
 from kactors.scheduler.config_documents import NONE_FOUND, configuration_in
 from kactors.scheduler.config_warnings import configuration_warnings
@@ -104,9 +106,9 @@ class Workload:
     gates: Mapping[str, bool] = attrs.field(factory=dict)
     scheduler: SchedulerConfig | None = None
     scheduler_file: Path | None = None
-    notes: tuple[str, ...] = ()
+    notes: tuple[Notice, ...] = ()
 
-    def warnings(self, opened: frozenset[str] | None = None) -> list[str]:
+    def warnings(self, opened: frozenset[str] | None = None) -> list[Notice]:
         """Return a sentence for each part that has no effect, with the given or its own gates."""
         opened = open_gates(self.gates) if opened is None else opened
         objects = ignored_input(sample_objects(self.operations), opened)
@@ -215,7 +217,10 @@ class WorkloadEntry:
         notes = list(warnings_of_case(case))
         operations = _read_operations(case, params, notes)
         notes += [
-            f"the parameter {name} is ignored: only Go code in upstream's tests reads it"
+            omission(
+                f"parameter-{name}",
+                f"the parameter {name} is ignored: only Go code in upstream's tests reads it",
+            )
             for name in params.unused
         ]
         unused = [name for name in params.unused if name not in _OF_HOOKS]
@@ -225,7 +230,8 @@ class WorkloadEntry:
             )
         topics = workload.part("threshold")
         if topics and isinstance(topics.value, dict) and self.threshold is None:
-            notes.append("the threshold was not checked: it has no topic for the file's folder")
+            text = "the threshold was not checked: it has no topic for the file's folder"
+            notes.append(unmeasured("threshold-topic", text))
         selector = ThresholdSelector.of(workload, case, notes)
         scheduler_part = case.part("schedulerConfigPath")
         scheduler_file = scheduler_part.file_beside("file") if scheduler_part else None
@@ -324,11 +330,16 @@ def read_scheduler_config(file: Path) -> SchedulerConfig:
         raise BrokenConfig(file, 1, str(problem)) from problem
 
 
-def ignored_settings(file: Path) -> tuple[str, ...]:
+def ignored_settings(file: Path) -> tuple[Notice, ...]:
     """Return the warnings about a valid configuration, such as settings that are ignored."""
     config = find_scheduler_config(file) or {}
-    return tuple(f"{file.name}: {note}" for note in configuration_warnings(config)) + tuple(
-        f"{'.'.join(path)} in {file.name} is ignored: it applies only to a --scheduler executable"
+    notes = (note.reworded(f"{file.name}: {note}") for note in configuration_warnings(config))
+    return tuple(notes) + tuple(
+        omission(
+            path[-1],
+            f"{'.'.join(path)} in {file.name} is ignored: it applies only to a --scheduler "
+            "executable",
+        )
         for path in (("parallelism",), ("clientConnection", "qps"), ("clientConnection", "burst"))
         if field(config, *path)
     )
@@ -345,14 +356,15 @@ def workload_with_params(file: Path, name: str, params: Mapping[str, int]) -> Wo
     return Workload(case=name, name=title, operations=operations, threshold=threshold)
 
 
-def _read_operations(case: Part, params: Params, notes: list[str]) -> tuple[Operation, ...]:
+def _read_operations(case: Part, params: Params, notes: list[Notice]) -> tuple[Operation, ...]:
     default_pod = find_template(case, "defaultPodTemplatePath")
     operations: list[Operation] = []
     for step in case.parts("workloadTemplate"):  # each set of pods has a number, as upstream
         operations += read_operations(step, len(operations), params, default_pod)
     measurements = _measurements(case, operations)
     if len(measurements) > 1:
-        notes.append(f"of its {len(measurements)} measurements only the last is taken")
+        text = f"of its {len(measurements)} measurements only the last is taken"
+        notes.append(unmeasured("earlier-measurements", text))
     return tuple(
         attrs.evolve(operation, measured=False)
         if isinstance(operation, CreatePods) and number < measurements[-1]

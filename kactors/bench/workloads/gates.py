@@ -8,6 +8,8 @@ from typing import Final
 
 from kactors.api.gated_fields import gated_input
 from kactors.api.objects import Object, field
+from kactors.bench.notices import omission
+from kactors.evidence.notice import Notice
 
 #: Gates whose feature is always on here; turning one off has no effect.
 HONOURED: Final = frozenset(
@@ -72,22 +74,25 @@ def without_effect(gates: Mapping[str, bool]) -> list[str]:
     ]
 
 
-def ignored_input(objects: Iterable[Object], opened: frozenset[str]) -> Iterator[str]:
+def ignored_input(objects: Iterable[Object], opened: frozenset[str]) -> Iterator[Notice]:
     """Yield a warning for each kind and field of some objects that has no effect."""
     for obj in objects:
         for subject, gate in gated_input(obj, opened):
             reason = (
                 "is off: turn it on in featureGates" if gate in OPTIONAL else "is not supported"
             )
-            yield f"{subject} is ignored, because the feature gate {gate} {reason}"
+            text = f"{subject} is ignored, because the feature gate {gate} {reason}"
+            yield omission(f"gate-{gate}", text)
         if obj["kind"] in {"PodGroup", "CompositePodGroup"} and "GenericWorkload" in opened:
             for name in ("priority", "priorityClassName", "disruptionMode"):
                 if field(obj, "spec", name) is not None:
-                    yield (
+                    yield omission(
+                        f"{obj['kind']}.{name}",
                         f"spec.{name} of a {obj['kind']} is ignored: each pod has its own "
-                        "priority, and is preempted on its own"
+                        "priority, and is preempted on its own",
                     )
         if obj["kind"] == "ResourceSlice":
             devices = field(obj, "spec", "devices", default=())
             if any(device.get("bindingConditions") for device in devices):
-                yield "no driver sets the bindingConditions of devices, so no pod waits for them"
+                text = "no driver sets the bindingConditions of devices, so no pod waits for them"
+                yield omission("bindingConditions", text)

@@ -9,7 +9,9 @@ from typing import TYPE_CHECKING, Final, Self
 import attrs
 
 from kactors.bench.data_items import DataItem
+from kactors.bench.notices import omission
 from kactors.bench.workloads.document import Part
+from kactors.evidence.notice import Notice
 
 if TYPE_CHECKING:
     from kactors.bench.workloads.config import Workload
@@ -35,7 +37,7 @@ class ThresholdSelector:
     expect_lower: bool = False
 
     @classmethod
-    def of(cls, workload: Part, case: Part, notes: list[str]) -> Self:
+    def of(cls, workload: Part, case: Part, notes: list[Notice]) -> Self:
         """Return the selector of a workload, or the default of its test case.
 
         Args:
@@ -51,7 +53,12 @@ class ThresholdSelector:
             return cls()
         known = ("name", "dataBucket", "labels", "expectLower")
         unknown = selector.unknown_fields("a selector of metrics", known)
-        notes += [f"the unknown field {name!r} of a metric selector is ignored" for name in unknown]
+        notes += [
+            omission(
+                f"selector.{name}", f"the unknown field {name!r} of a metric selector is ignored"
+            )
+            for name in unknown
+        ]
         metric, bucket = selector.text("name", ""), selector.text("dataBucket", "")
         if not (metric and bucket):
             raise selector.broken("a selector of metrics needs a name and a dataBucket")

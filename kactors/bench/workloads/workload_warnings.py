@@ -5,6 +5,7 @@ from itertools import islice
 from typing import Final
 
 from kactors.api.objects import Object, field
+from kactors.bench.notices import assumption, doubt, omission, unmeasured
 from kactors.bench.workloads.document import Part
 from kactors.bench.workloads.operations import (
     Barrier,
@@ -19,6 +20,7 @@ from kactors.bench.workloads.operations import (
     StartProfile,
     UpdateAny,
 )
+from kactors.evidence.notice import Notice
 
 #: The metrics of upstream's scheduler that results have.
 _COLLECTED: Final = (
@@ -44,7 +46,7 @@ def sample_objects(operations: Sequence[Operation]) -> Iterator[Object]:
                 yield from objects
 
 
-def warnings_of_case(case: Part) -> Iterator[str]:
+def warnings_of_case(case: Part) -> Iterator[Notice]:
     """Yield warnings about the fields of a test case that have no effect.
 
     Raises:
@@ -54,13 +56,16 @@ def warnings_of_case(case: Part) -> Iterator[str]:
         collector.check_fields("metricsCollectorConfig", {"metrics"})
         metrics = collector.mapping("metrics")
         if missing := [str(name) for name in metrics if name not in _COLLECTED]:
-            yield f"these metrics of metricsCollectorConfig are not collected: {', '.join(missing)}"
+            yield unmeasured(
+                "metrics",
+                f"these metrics of metricsCollectorConfig are not collected: {', '.join(missing)}",
+            )
     for name in CLIENT_LIMITS:
         if case.part(name) is not None:
-            yield f"{name} is ignored: the scheduler's requests are not limited"
+            yield omission(name, f"{name} is ignored: the scheduler's requests are not limited")
 
 
-def warnings_of_operations(operations: Sequence[Operation]) -> Iterator[str]:
+def warnings_of_operations(operations: Sequence[Operation]) -> Iterator[Notice]:
     """Yield warnings about barriers that wait for nothing, repeated names, and profiles."""
     namespaces: set[str] = set()
     names: set[tuple[str, str, str]] = set()
@@ -70,7 +75,8 @@ def warnings_of_operations(operations: Sequence[Operation]) -> Iterator[str]:
                 name = field(obj, "metadata", "name")
                 key = (obj["kind"], getattr(operation, "namespace", ""), str(name))
                 if name and key in names:
-                    yield f"step {operation.index} repeats the name {name}: {_UNIQUE_NAMES}"
+                    text = f"step {operation.index} repeats the name {name}: {_UNIQUE_NAMES}"
+                    yield assumption("repeated-name", text)
                 names.add(key)
         match operation:
             case CreateNamespaces(prefix=prefix, count=count):
@@ -81,6 +87,10 @@ def warnings_of_operations(operations: Sequence[Operation]) -> Iterator[str]:
                 names.clear()
             case Barrier():
                 for unknown in (name for name in operation.namespaces if name not in namespaces):
-                    yield f"a barrier names the namespace {unknown}, in which no step creates pods"
+                    text = f"a barrier names the namespace {unknown}, in which no step creates pods"
+                    yield doubt(f"barrier-{unknown}", text)
             case StartProfile(file=file):
-                yield f"{file} gets the format of Python's pstats, and profiling slows the run down"
+                yield doubt(
+                    "profiling",
+                    f"{file} gets the format of Python's pstats, and profiling slows the run down",
+                )

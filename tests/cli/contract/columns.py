@@ -40,6 +40,9 @@ _MANAGER = shlex.join(
     ["python3", f"{Path(__file__).parents[2]}/programs/control_plane.py", "manager"]
 )
 _BENCH = "kactors bench scheduler --nodes 2"
+#: Rows that are not tried: ``calls`` where the code is a simulated program, which may exit, or
+#: where pytest reports the error; ``fails`` for `verify`, `perturb` and `compare`, which look for
+#: other bugs than a wrong goal; and ``stopped`` for commands without a verdict.
 COLUMNS = (
     Column("run", "kactors run {}", code.SCENARIO, f"{_TEST} replay"),
     Column(
@@ -82,21 +85,21 @@ COLUMNS = (
     Column("bench", _BENCH + " --pods 2 --plugin {}", code.PLUGIN, _TEST),
     Column("trace", _BENCH + " --trace jobs.csv --policy own={}", code.PLUGIN, _TEST),
     Column("replay", "kactors replay {}", code.SCENARIO, _TEST),
-    Column("shrink", "kactors shrink {}", code.SCENARIO, "loads passes"),
+    Column("shrink", "kactors shrink {}", code.SCENARIO, "loads calls passes"),
     Column("verify", "kactors verify {}", code.SCENARIO, "loads calls passes verdict stopped"),
-    Column("why", "kactors why {} web", code.OPERATED, "loads passes"),
+    Column("why", "kactors why {} web", code.OPERATED, "loads calls passes"),
     Column(
         "perturb",
         "kactors perturb {} --controller deployment-controller -j1",
         code.OPERATED,
-        "loads passes verdict stopped",
+        "loads calls passes verdict stopped",
         "--runs 1",
     ),
     Column(
         "compare",
         f"kactors compare {{}} --kind pods --controllers {shlex.quote(_MANAGER)}",
         code.SCENARIO,
-        "loads passes verdict stopped",
+        "loads calls passes verdict stopped",
     ),
     Column("whatif", "kactors whatif dump.json --removable", "", "passes", reads="dump.json"),
     Column("explain", "kactors explain dump.json web", "", "passes", reads="dump.json"),
@@ -131,11 +134,15 @@ WITHOUT_COLUMN = {
 
 #: Their released status after an interrupt is 1, and scripts may rely on it.
 INTERRUPTED_WITH_1 = ("bench", "trace", "verify", "compare")
+#: Its released status at ``--max-time`` is that of an interrupt.
+OUT_OF_TIME_WITH_1 = ("compare",)
 #: The released key ``verdict`` of ``check`` has the words of the checker.
 WORDS_OF_CHECK = {"held": "linearizable", "violated": "not linearizable", "inconclusive": "unknown"}
 #: The released ``verdict`` of a single run of a scenario is "interrupted" after a signal.
 SAY_INTERRUPTED = ("run", "replay")
-#: The bug ends the workload, so that there is no measurement even if the finding is accepted.
-INCONCLUSIVE_IF_ACCEPTED = ("bench",)
+#: The bug ends every run, so that evidence is missing even if the finding is accepted.
+INCONCLUSIVE_IF_ACCEPTED = ("bench", "subject", "script")
 #: They repeat one run that has ended before, so they have no ``--max-time``.
 WITHOUT_TIME_LIMIT = ("replay", "verify")
+#: It has a single finding, so that nothing would be left to test with ``--accept``.
+WITHOUT_ACCEPT = ("verify",)

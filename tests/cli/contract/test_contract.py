@@ -16,7 +16,9 @@ from tests.cli.contract.columns import (
     COLUMNS,
     INCONCLUSIVE_IF_ACCEPTED,
     INTERRUPTED_WITH_1,
+    OUT_OF_TIME_WITH_1,
     SAY_INTERRUPTED,
+    WITHOUT_ACCEPT,
     WITHOUT_COLUMN,
     WITHOUT_TIME_LIMIT,
     WORDS_OF_CHECK,
@@ -82,13 +84,13 @@ def test_every_command_has_a_column_or_a_reason():
     assert all(any(path.startswith(name) for path in without) for name in excused)
 
 
-def test_commands_with_a_verdict_have_a_time_limit():
+@pytest.mark.parametrize(
+    ("option", "exceptions"), [("--max-time", WITHOUT_TIME_LIMIT), ("--accept", WITHOUT_ACCEPT)]
+)
+def test_commands_with_a_verdict_have_the_shared_options(option, exceptions):
     judging = [column for column in COLUMNS if "verdict" in column.traits]
 
-    assert (
-        tuple(one.name for one in judging if not has_option(one, "--max-time"))
-        == WITHOUT_TIME_LIMIT
-    )
+    assert tuple(one.name for one in judging if not has_option(one, option)) == exceptions
 
 
 @pytest.mark.slow
@@ -207,5 +209,5 @@ def test_a_time_limit_before_the_first_run_is_inconclusive(tmp_path, column):
 
     ended = run_in(tmp_path, column, options, long=True, **hang)
 
-    ended.expect(1 if column.name == "compare" else 3)  # there the limit counts as an interrupt
+    ended.expect(1 if column.name in OUT_OF_TIME_WITH_1 else 3)
     expect_results(column, ended, ended.out, "inconclusive")

@@ -34,10 +34,12 @@ from kactors.bench.meters.live.relay import Relay
 from kactors.bench.meters.live.target import LiveTarget
 from kactors.bench.meters.pending_pods import Goal
 from kactors.bench.meters.steps import Steps, check_controllers
+from kactors.bench.notices import doubt, omission, unmeasured
 from kactors.bench.progress import Progress
 from kactors.bench.results.record import ATTEMPT_LATENCY, SchedulerUsage, WorkloadRecord
 from kactors.bench.workloads.config import Workload
 from kactors.cluster.live.data_directory import DataDirectory
+from kactors.evidence.notice import Notice
 from kactors.runtime import Event, Nursery, current_host, move_on_after, open_nursery, sleep
 from kactors.transport.streams import network_of
 
@@ -101,11 +103,15 @@ def run_live(record: WorkloadRecord, progress: Progress, target: LiveTarget, mas
         _with_api(endpoint, measure)
 
 
-def _ignored_settings(workload: Workload, target: LiveTarget) -> Iterator[str]:
+def _ignored_settings(workload: Workload, target: LiveTarget) -> Iterator[Notice]:
     if workload.gates:
-        yield f"the meter cannot set the cluster's feature gates: {', '.join(workload.gates)}"
+        text = f"the meter cannot set the cluster's feature gates: {', '.join(workload.gates)}"
+        yield omission("feature-gates", text)
     if workload.scheduler_file is not None and target.scheduler is None:
-        yield f"{workload.scheduler_file.name} is ignored: the cluster's scheduler has its own file"
+        yield omission(
+            "scheduler-configuration",
+            f"{workload.scheduler_file.name} is ignored: the cluster's scheduler has its own file",
+        )
 
 
 def remove_leftovers(kubeconfig: Kubeconfig) -> int:
@@ -225,10 +231,11 @@ class _LiveRun(Steps):
         ):
             raise self._rival("holds the Lease kube-scheduler")
         if await self._creator.look_at_cluster():
-            self._record.warnings.append(
+            text = (
                 "the cluster has other nodes, pods or controllers, so the measured pods got a node "
                 "selector and tolerations, which take the scheduler some time"
             )
+            self._record.warnings.append(doubt("shared-cluster", text))
 
     async def _check_for_rival(self, probe: Object) -> None:
         """Refuse a cluster in which the probe is scheduled before the executable has started."""
@@ -334,7 +341,8 @@ class _LiveRun(Steps):
                 if reading[0]:
                     return reading
                 reason = "/metrics has no histograms that begin with scheduler_ or volcano_"
-        self._record.warnings.append(f"the scheduler's own latencies are unknown: {reason}")
+        text = f"the scheduler's own latencies are unknown: {reason}"
+        self._record.warnings.append(unmeasured("own-latencies", text))
         return None
 
     async def _record_scheduler(self, cpu_seconds: float, pods: int) -> None:
@@ -349,10 +357,11 @@ class _LiveRun(Steps):
         histograms = histograms_between(before, after) if before and after else {}
         self._record.scheduler = SchedulerUsage(cpu_seconds, memory, histograms)
         if cpu_seconds < _COARSE_SECONDS:
-            self._record.warnings.append(
+            text = (
                 f"the scheduler has used less than {_COARSE_SECONDS:g} s of CPU time, which is too "
                 "little to measure well: use more pods"
             )
+            self._record.warnings.append(doubt("little-cpu-time", text))
         if self._target.kubeconfig is not None and after and ATTEMPT_LATENCY in after[0]:
             own = histograms[ATTEMPT_LATENCY].count if ATTEMPT_LATENCY in histograms else 0
             if own < pods:
@@ -378,8 +387,7 @@ class _LiveRun(Steps):
         record.events = count
         record.seconds_with_events = (ended_ns - throughput.began_ns) / 1e9
         if count < throughput.count:
-            record.warnings.append(
-                f"only {count:,} Events were written for {throughput.count:,} pods"
-            )
+            text = f"only {count:,} Events were written for {throughput.count:,} pods"
+            record.warnings.append(doubt("missing-events", text))
         if self._target.scheduler is not None:
             await self._record_scheduler(ended_own - self._scheduler_began, throughput.count)

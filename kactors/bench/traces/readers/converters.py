@@ -12,8 +12,8 @@ from kactors.bench.traces.events import Notes
 
 #: The cells of a row by the names of their columns.
 Row = dict[str, str]
-#: Keys that a converter may add to a row: warnings that apply if it is replayed, one in each line,
-#: and the seconds by which it arrives later than it says.
+#: Keys that a converter may add to a row: warnings that apply if it is replayed, one in each line
+#: as ``topic: text``, and the seconds by which it arrives later than it says.
 NOTES: Final = "(notes)"
 SHIFT: Final = "(shift)"
 

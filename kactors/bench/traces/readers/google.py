@@ -14,9 +14,9 @@ from operator import itemgetter
 from tempfile import TemporaryFile
 from typing import ClassVar, Final
 
-from kactors.bench.traces.events import MERGED_EVENT
 from kactors.bench.traces.readers.converters import Converter, Row, number_in
 from kactors.bench.traces.readers.spool import SortedRecords
+from kactors.evidence.notice import Notice
 
 #: Events after the end of the trace have the largest time that fits into 64 bits.
 _AFTER_THE_END_US: Final = 2**62
@@ -93,7 +93,8 @@ class _Histories(Converter, ABC):
                 left[event] -= 1
                 yield event
             else:
-                self.notes.add(MERGED_EVENT)
+                text = "an event that is recorded more than once counts as one"
+                self.notes.add(Notice("records-merged", text))
 
     @abstractmethod
     def of_history(self, key: str, events: Sequence[_Event]) -> Iterator[Row]:
@@ -131,7 +132,8 @@ class Tasks2011(_Histories):
                 state = "running" if "scheduled" in run else "pending" if run else "dead"
                 _, kind, values = waiting.pop(_most_likely(waiting, state))
                 if not run and kind in _ENDS:
-                    self.notes.skip("the end of a task whose beginning is missing was ignored")
+                    text = "the end of a task whose beginning is missing was ignored"
+                    self.notes.skip("no-beginning", text)
                     continue
                 if not run:
                     runs += 1
@@ -173,9 +175,8 @@ class Tasks2019(Tasks2011):
     def rows(self, row: Row, line: int) -> Iterable[Row]:
         """Keep an event, unless its task uses resources that an alloc instance has reserved."""
         if row.get("alloc_collection_id") and number_in(row, "alloc_collection_id"):
-            self.notes.skip(
-                "an event of a task within an alloc was ignored; the alloc is a pod", line
-            )
+            text = "an event of a task within an alloc was ignored; the alloc is a pod"
+            self.notes.skip("task-in-alloc", text, line)
             return ()
         return super().rows(row, line)
 
@@ -195,7 +196,7 @@ class Machines2011(_Histories):
         for _, _, values in reversed(events):
             capacity.update(self.given(values))
         if len(capacity) < len(self.VALUES):
-            self.notes.skip("a machine without a capacity was ignored")
+            self.notes.skip("no-capacity", "a machine without a capacity was ignored")
             return
         exists = was_removed = False
         for time_us, kind, values in events:

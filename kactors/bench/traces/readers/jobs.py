@@ -6,6 +6,7 @@ from math import ceil
 from typing import Final
 
 from kactors.api.objects import Object, field
+from kactors.bench.notices import omission
 from kactors.bench.traces.events import (
     KUBELET_PODS,
     POD_LIMIT_SOURCE,
@@ -15,13 +16,15 @@ from kactors.bench.traces.events import (
 )
 from kactors.bench.traces.submissions import CORE, Entry, Submission, with_requests
 from kactors.bench.traces.window import amounts_of
+from kactors.evidence.notice import Notice
 from kactors.scheduler.node_info import NodeFacts
 
 #: The most pods or nodes that one row may stand for.
 PODS_MAX: Final = 1_000_000
-_LIFTED: Final = (
+_LIFTED: Final = omission(
+    "pod-limit",
     f"the nodes' limit of {KUBELET_PODS} pods is Kubernetes' default, and does not apply to batch "
-    "jobs"
+    "jobs",
 )
 
 
@@ -45,7 +48,7 @@ class Machine:
     def __init__(
         self, sizes: Iterable[Amounts], stated: Sequence[Object], *, is_batch: bool
     ) -> None:
-        self.notes: set[str] = set()
+        self.notes: set[Notice] = set()
         self._all_sizes = list(sizes)
         self._stated = stated
         self._is_batch = is_batch
@@ -95,7 +98,8 @@ class Machine:
         requests = tuple(pair for pair in job.requests if pair[0] != "memory")
         arrival = job.arrival._replace(pod=with_requests(job.arrival.pod, requests))
         job = job._replace(arrival=arrival, requests=requests)
-        return job.noted("the memory of a job is ignored, because that of the nodes is not given")
+        text = "the memory of a job is ignored, because that of the nodes is not given"
+        return job.noted(omission("job-memory", text))
 
     def _divided(self, job: Submission) -> Submission:
         """Return a job as the fewest pods that fit on the usual node."""

@@ -11,6 +11,7 @@ from typing import Final
 import attrs
 
 from kactors.api.objects import Object
+from kactors.bench.notices import assumption, omission
 from kactors.bench.progress import Progress, silent
 from kactors.bench.traces.events import (
     START,
@@ -125,7 +126,7 @@ def load_trace(
             contents.add(chain(initial_nodes(nodes), *readers, reading.rest()), progress)
             if not contents.spans:
                 message = f"{title}: there are no pods: add a file with pods, or use --generate"
-                skipped = chain.from_iterable(file_notes.skipped for file_notes in notes)
+                skipped = (note for note in chain(*notes) if note.code == "record-skipped")
                 raise TraceError(". ".join([message, *skipped]))
             stated = [] if contents.sizes else reading.spare_nodes()
             contents.add(initial_nodes(stated))
@@ -149,13 +150,17 @@ def load_trace(
                 "--nodes with --node-size, or --cluster"
             )
         unused = [
-            f"--priority {name} has no effect, because no row has this name as its priority: "
-            "if an ignored column has it, add --column priority=COLUMN"
+            omission(
+                f"priority-{name}",
+                f"--priority {name} has no effect, because no row has this name as its priority: "
+                "if an ignored column has it, add --column priority=COLUMN",
+            )
             for name in priorities or ()
             if not reading.has_priority(name)
         ]
         if twice := [name for name, count in contents.listed.items() if count > 1]:
-            unused.append(f"of a node that is given twice, the last counts: {listed(twice)}")
+            text = f"of a node that is given twice, the last counts: {listed(twice)}"
+            unused.append(assumption("repeated-node", text))
         trace = window.trace(title, lambda: job_sizes.filled_in(replayed))
         yield attrs.evolve(
             trace,

@@ -4,6 +4,7 @@ from typing import Final
 
 from kactors.api.meta import owner_of_controller
 from kactors.api.objects import Object, field
+from kactors.bench.notices import omission
 from kactors.bench.traces.events import Notes
 from kactors.scheduler.node_info import NodeFacts
 from kactors.scheduler.pod_info import PodInfo, volumes_of
@@ -55,20 +56,21 @@ def replayed_pod(pod: Object, notes: Notes, line: int = 0) -> Object:
         if given.get(part):
             spec[part] = [_container(container) for container in given[part]]
     ignored = {
-        "the volumes of a pod are ignored": volumes_of(given, metadata["name"]),
-        "the resource claims of a pod are ignored": given.get("resourceClaims"),
-        "the scheduling gates of a pod are ignored": given.get("schedulingGates"),
-        "a pod is scheduled without its group, whose size is unknown": given.get("schedulingGroup"),
-        "a pod has a PriorityClass whose value is unknown, and counts as priority 0": (
-            given.get("priorityClassName") and "priority" not in given
-        ),
-        "a pod of another scheduler is scheduled like all others": (
-            given.get("schedulerName", "default-scheduler") != "default-scheduler"
-        ),
+        "volumes": volumes_of(given, metadata["name"]),
+        "resource claims": given.get("resourceClaims"),
+        "scheduling gates": given.get("schedulingGates"),
     }
-    for text, applies in ignored.items():
-        if applies:
-            notes.add(text, line)
+    for part in filter(ignored.get, ignored):
+        notes.add(omission(part, f"the {part} of a pod are ignored"), line)
+    if given.get("schedulingGroup"):
+        text = "a pod is scheduled without its group, whose size is unknown"
+        notes.assume("no-group", text, line)
+    if given.get("priorityClassName") and "priority" not in given:
+        text = "a pod has a PriorityClass whose value is unknown, and counts as priority 0"
+        notes.assume("priority-class", text, line)
+    if given.get("schedulerName", "default-scheduler") != "default-scheduler":
+        text = "a pod of another scheduler is scheduled like all others"
+        notes.assume("one-scheduler", text, line)
     result = {
         "apiVersion": "v1",
         "kind": "Pod",

@@ -15,14 +15,8 @@ from kactors.api.meta import owner_of_controller
 from kactors.api.objects import Object, field
 from kactors.api.pods import is_terminal
 from kactors.api.times import parse_time
-from kactors.bench.traces.events import (
-    SECOND,
-    START,
-    NodeChange,
-    Notes,
-    PodArrival,
-    TraceError,
-)
+from kactors.bench.notices import assumption
+from kactors.bench.traces.events import SECOND, START, NodeChange, Notes, PodArrival, TraceError
 from kactors.bench.traces.readers.objects import (
     MALFORMED,
     belongs_to_node,
@@ -70,7 +64,7 @@ def json_values(stream: IO[str], file: str, notes: Notes) -> Iterator[tuple[int,
                     "what does not belong to it"
                 ) from None
             if ended:
-                notes.skip("the last object is cut off, and was ignored", line)
+                notes.skip("cut-off", "the last object is cut off, and was ignored", line)
                 return
             more = stream.read(max(_CHUNK, len(text) - position))
             text, position, ended = text[position:] + more, 0, not more
@@ -98,7 +92,9 @@ class _Pod:
 
     def submission(self, end_ns: int | None) -> Submission:
         if end_ns is None:
-            note = "a pod has not ended in the recording, and runs until the end"
+            note = assumption(
+                "no-end", "a pod has not ended in the recording, and runs until the end"
+            )
             return Submission(self.arrival, self.origin).noted(note)
         if self.scheduled_ns is None:
             arrival = self.arrival._replace(lifetime_ns=max(end_ns - self.arrival.at_ns, 0))
@@ -158,7 +154,7 @@ class Recording:
         elif kind == "Node":
             yield from self._of_node(obj, deleted=deleted)
         else:
-            self._notes.skip(f"an object of the kind {kind} was ignored", line)
+            self._notes.skip(f"kind-{kind}", f"an object of the kind {kind} was ignored", line)
 
     def _time(self, text: str | None) -> int | None:
         """Parse a time; the latest one stands for the present of the recording."""
@@ -177,7 +173,7 @@ class Recording:
         if key in self._ended:
             return
         if belongs_to_node(obj):
-            self._notes.skip("a static pod or a DaemonSet's was ignored", line)
+            self._notes.skip("pod-of-node", "a static pod or a DaemonSet's was ignored", line)
             self._remember(key)
             return
         if key not in self._pods:

@@ -4,9 +4,11 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
+from kactors.bench.notices import omission
 from kactors.bench.traces.events import GPU
 from kactors.bench.traces.readers.formats import matches
 from kactors.bench.traces.readers.layouts import Layout, plain_field
+from kactors.evidence.notice import Notice
 
 KNOWN_FORMATS: Final = (
     "kactors reads CSV, the Standard Workload Format, the output of sacct, the traces of Alibaba, "
@@ -102,21 +104,23 @@ def check_columns(names: Sequence[str], layout: Layout) -> list[str]:
     return ignored
 
 
-def notes_on_ignored(ignored: Mapping[str, str], layout: Layout) -> Iterator[str]:
+def notes_on_ignored(ignored: Mapping[str, str], layout: Layout) -> Iterator[Notice]:
     """Yield the warnings about ignored columns, given with their spellings in the file."""
     shown, more = [*ignored.values()][:_IGNORED_SHOWN], len(ignored) - _IGNORED_SHOWN
+    topic = f"columns-{'+'.join(sorted(ignored))}"
     # In a table of the user's own, any column may be the one that matters.
     if more > 1 and layout.family:
-        yield f"these columns are ignored: {', '.join(shown)} and {more} more"
+        yield omission(topic, f"these columns are ignored: {', '.join(shown)} and {more} more")
     elif ignored:
-        yield f"these columns are ignored: {', '.join(ignored.values())}"
+        yield omission(topic, f"these columns are ignored: {', '.join(ignored.values())}")
     fields = layout.columns.keys()
     if layout.family or layout.nodes or "arrival" not in fields or fields & {"scheduled", "wait"}:
         return
     for name in ignored:
         field = "wait" if _WAIT.search(name) else "scheduled" if _START.match(name) else ""
         if field and not matches(name, layout.ignore):
-            yield f"if {name} gives the recorded waits, --column {field}={name} shows them"
+            text = f"if {name} gives the recorded waits, --column {field}={name} shows them"
+            yield omission(f"waits-in-{name}", text)
 
 
 def _doubt(name: str, layout: Layout, arrivals: Sequence[str]) -> str | None:

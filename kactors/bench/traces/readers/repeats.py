@@ -10,14 +10,18 @@ from itertools import groupby
 from operator import attrgetter
 from typing import Final
 
-from kactors.bench.traces.events import MERGED_JOB, NodeChange
+from kactors.bench.notices import assumption
+from kactors.bench.traces.events import NodeChange
 from kactors.bench.traces.submissions import Entry, Submission
+from kactors.evidence.notice import Notice
 
 #: The formats that number their jobs in the order of submission.
 _NUMBERED: Final = (("sacct",), ("swf",))
-_KEPT: Final = (
+_MERGED: Final = Notice("records-merged", "a job that is recorded more than once counts as one job")
+_KEPT: Final = assumption(
+    "repeated-row",
     "a row repeats the name and the arrival of another, and counts too: if they are one job, name "
-    "the column of its ID with the key `identity` of a mapping file"
+    "the column of its ID with the key `identity` of a mapping file",
 )
 
 
@@ -65,7 +69,7 @@ def _distinct(jobs: Sequence[Submission]) -> list[Submission]:
     for first, *others in places.values():
         records = [jobs[place] for place in (first, *others)]
         if others and (jobs[first].origin.identity or _are_copies(records)):
-            kept[first] = _merged(records).noted(MERGED_JOB)
+            kept[first] = _merged(records).noted(_MERGED)
             for place in others:
                 del kept[place]
         else:

@@ -10,6 +10,7 @@ from typing import Final, TypeVar
 from unicodedata import normalize
 
 from kactors.api.objects import Object
+from kactors.bench.notices import assumption, omission
 from kactors.bench.traces import cells
 from kactors.bench.traces.events import (
     GPU,
@@ -32,6 +33,7 @@ from kactors.bench.traces.readers.formats import built_in_layouts
 from kactors.bench.traces.readers.jobs import PODS_MAX
 from kactors.bench.traces.readers.layouts import Layout, normal_name
 from kactors.bench.traces.submissions import Entry, Origin, Submission
+from kactors.evidence.notice import Notice
 
 T = TypeVar("T")
 
@@ -48,7 +50,9 @@ _ACTIONS: Final = {
 }
 #: The formats that state the nodes of a job, rather than processes that may share a node.
 _COUNTING_NODES: Final = frozenset({"sacct", "helios", "acme", "philly"})
-_INVALID_WAIT: Final = "a recorded wait is negative or no time, and counts as unknown"
+_INVALID_WAIT: Final = omission(
+    "invalid-wait", "a recorded wait is negative or no time, and counts as unknown"
+)
 _DECIMALS: Final = "a separator before three digits counts as a decimal one, and not as thousands"
 _PLAIN_CELL: Final = re.compile(r"[\w:-]*", re.ASCII)
 
@@ -84,7 +88,8 @@ class Rows:
             and "priority" in layout.columns.keys() - built_in_layouts()[layout.title].columns
         )
         if self._never_preempts:
-            notes.add("the priorities of batch jobs order the queue, and do not preempt")
+            text = "the priorities of batch jobs order the queue, and do not preempt"
+            notes.assume("no-preemption", text)
         self._decimal_comma = decimal_comma
         self._units = {field: column.unit for field, column in layout.columns.items()}
         self._headers = {
@@ -108,7 +113,7 @@ class Rows:
         self._has_pods = False
         self._row: dict[str, str] = {}
         self._line = 0
-        self._row_notes: list[str] = []
+        self._row_notes: list[Notice] = []
 
     def _missing(self, name: str) -> frozenset[str]:
         texts = [*self._layout.missing.get("*", ()), *self._layout.missing.get(name, ())]
@@ -122,18 +127,21 @@ class Rows:
                 "--column cpu=COLUMN or --column gpu=COLUMN"
             )
         if self._has_pods and "arrival" not in self._units:
-            self._notes.add("there is no column 'arrival', so all pods arrive at once")
+            text = "there is no column 'arrival', so all pods arrive at once"
+            self._notes.assume("no-arrival", text)
         is_own = not self._layout.family
         if is_own and "workers" in self._units and not all(self._per.values()):
-            self._notes.add("amounts count for each worker, unless they are marked with :per-job")
+            text = "amounts count for each worker, unless they are marked with :per-job"
+            self._notes.assume("per-worker", text)
         if self._day_numbers and self._has_dates is not None:
             if not is_own:
                 raise ValueError(
                     "a spreadsheet seems to have turned the dates into numbers: use the original"
                 )
-            self._notes.add(
+            self._notes.assume(
+                "day-numbers",
                 "the times are read as seconds, but look like a spreadsheet's dates: if they are, "
-                "end the names of their columns with _days"
+                "end the names of their columns with _days",
             )
 
     def events(self, row: Row, line: int) -> Iterable[Entry]:
@@ -141,26 +149,27 @@ class Rows:
         for name, patterns in self._layout.skip.items():
             for pattern in patterns:
                 if fnmatchcase(row.get(name, "").lower(), pattern):
-                    self._notes.skip(f"a row whose {name} is {pattern} was ignored", line)
+                    message = f"a row whose {name} is {pattern} was ignored"
+                    self._notes.skip(f"{name}={pattern}", message, line)
                     return ()
         self._line, self._row = line, {}
-        self._row_notes = row.get(NOTES, "").splitlines()
+        notes = (note.partition(": ") for note in row.get(NOTES, "").splitlines())
+        self._row_notes = [assumption(topic, text) for topic, _, text in notes]
         for field, name, missing in self._sources:
             text = row.get(name, "")
             if text.lower() not in missing:
                 self._row[field] = text
             elif text.lower() in _UNKNOWN and field in {*self._resources, "duration", "priority"}:
-                self._row_notes.append(f"{text} in column {name} counts as empty")
+                self._assume(f"empty-{field}", f"{text} in column {name} counts as empty")
         for field in self._layout.require:
             if field not in self._row:
-                self._notes.skip(
-                    f"a row without {self._headers.get(field, field)} was ignored", line
-                )
+                message = f"a row without {self._headers.get(field, field)} was ignored"
+                self._notes.skip(f"no-{field}", message, line)
                 return ()
         for field, name, _ in self._sources:
             is_marked = row.get(name, "").lower() not in _EMPTY  # as missing, by a value such as -1
             if is_marked and field not in self._row and field in self._resources:
-                self._row_notes.append(f"{row[name]} in column {name} counts as no {field}")
+                self._assume(f"no-{field}", f"{row[name]} in column {name} counts as no {field}")
         event = normal_name(self._row["event"]) if "event" in self._row else ""
         if event in _ACTIONS or (self._layout.nodes and not event):
             return self._nodes(_ACTIONS.get(event, "put"))
@@ -168,6 +177,9 @@ class Rows:
             known = ", ".join(name.replace("_", "-") for name in _ACTIONS)
             raise ValueError(f"the event {self._row['event']!r} is unknown: write pod, {known}")
         return self._pods(row)
+
+    def _assume(self, topic: str, text: str) -> None:
+        self._row_notes.append(assumption(topic, text))
 
     def _read(self, field: str, parse: Callable[[str], T]) -> T | None:
         text = self._row.get(field)
@@ -185,7 +197,8 @@ class Rows:
             if not _PLAIN_CELL.fullmatch(text):
                 text = normalize("NFKC", text).removeprefix("'").replace("\u2212", "-")
                 if self._decimal_comma and cells.AMBIGUOUS.fullmatch(text):
-                    self._row_notes.append(f"column {self._headers[field]}: {_DECIMALS}")
+                    note = f"column {self._headers[field]}: {_DECIMALS}"
+                    self._assume(f"decimals-of-{field}", note)
                 text = cells.plain_number(text, decimal_comma=self._decimal_comma)
             return parse(text)
 
@@ -232,7 +245,8 @@ class Rows:
     def _rounded(self, amounts: Mapping[str, Decimal]) -> Amounts:
         for name, exact in amounts.items():
             if "/" in name and exact % 1:
-                self._row_notes.append(f"an amount of {name} is rounded up to a whole number")
+                text = f"an amount of {name} is rounded up to a whole number"
+                self._assume(f"rounded-{name}", text)
         return tuple((name, ceil(exact)) for name, exact in amounts.items())
 
     def _requests(self, count: int) -> tuple[Amounts, int]:
@@ -249,7 +263,7 @@ class Rows:
                 "such as milli or percent"
             )
         if part and part < 1 < gpus:
-            self._row_notes.append("shares of several GPUs count as whole ones")
+            self._assume("several-gpu-shares", "shares of several GPUs count as whole ones")
         per_pod = gpus / count if GPU in self._totals and gpus % 1 else gpus
         if 0 < per_pod <= 1 and (per_pod < 1 or (part or 1) < 1):
             share = min(ceil(per_pod * (part or 1) * 1000), 999)
@@ -265,14 +279,13 @@ class Rows:
             return cells.priority(text)
         if not self._layout.family:
             raise ValueError(f"{text!r} is not a number: give it one with --priority {text}=NUMBER")
-        self._row_notes.append(
-            f"{text} counts as priority 0; --priority {text}=NUMBER sets another"
-        )
+        note = f"{text} counts as priority 0; --priority {text}=NUMBER sets another"
+        self._assume(f"priority-{text}", note)
         return 0
 
     def _names(self, name: str, count: int | None) -> Sequence[str]:
         if count == 0:
-            self._notes.skip("a row with 0 replicas was ignored", self._line)
+            self._notes.skip("no-replicas", "a row with 0 replicas was ignored", self._line)
         if count is None or count == 1:
             return (name,)
         return [f"{name}-{number}" for number in range(count)]
@@ -339,7 +352,7 @@ class Rows:
             )
         lifetime_ns = None if end_ns is None else end_ns - at_ns
         if duration_ns is None and lifetime_ns is None:
-            self._row_notes.append("a pod has no duration, and runs until the end")
+            self._assume("no-end", "a pod has no duration, and runs until the end")
         return at_ns, wait_ns, duration_ns, lifetime_ns
 
     def _pods(self, given: Row) -> Iterator[Submission]:
@@ -349,10 +362,12 @@ class Rows:
             if not self._layout.family:
                 raise ValueError("this pod ends before it begins")
             # Users cannot correct a published trace.
-            self._notes.skip("a job that ends before it begins was ignored", self._line)
+            text = "a job that ends before it begins was ignored"
+            self._notes.skip("ends-too-early", text, self._line)
             return
         if "node" in row:
-            self._row_notes.append("the node of a pod is ignored: the scheduler chooses it")
+            text = "the node of a pod is ignored: the scheduler chooses it"
+            self._row_notes.append(omission("node-of-pod", text))
         name, workers = row.get("name") or f"pod-{self._line}", self._count("workers")
         if self._totals and not workers:
             workers = None
@@ -364,7 +379,7 @@ class Rows:
         labels, namespace = self._read("labels", cells.labels), row.get("namespace", "default")
         pod = make_pod(name, self._spec(requests), namespace=namespace, labels=labels, gang=gang)
         if count == 0:
-            self._notes.skip("a row with 0 replicas was ignored", self._line)
+            self._notes.skip("no-replicas", "a row with 0 replicas was ignored", self._line)
             return
         if count is None:
             count = 0 if self._totals and not size else 1

@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from decimal import Decimal
 from typing import Final
 
+from kactors.bench.notices import doubt
 from kactors.bench.traces.cells import KIB
 from kactors.bench.traces.readers.converters import NOTES, Converter, Row
 
@@ -59,12 +60,13 @@ class SacctConverter(Converter):
                 f"this output of sacct lacks {' and '.join(lacking)}: run `{_COMMAND}`"
             )
         if not names & {*_TRES, *_GRES}:
-            self.notes.add("without the column AllocTRES, the GPUs of jobs are not known")
+            text = "without the column AllocTRES, the GPUs of jobs are not known"
+            self.notes.add(doubt("unknown-gpus", text))
 
     def rows(self, row: Row, line: int) -> Iterable[Row]:
         """Return the row of a job that has run, with its totals."""
         if "." in row.get("jobid", "") + row.get("jobidraw", ""):
-            self.notes.skip("a job step was ignored, as it runs within its job", line)
+            self.notes.skip("job-step", "a job step was ignored, as it runs within its job", line)
             return ()
         for name in _WHOLE:
             if row.get(name, "").endswith("+"):
@@ -76,7 +78,7 @@ class SacctConverter(Converter):
             or row.get("nodelist", "").startswith("None assi")
             or (row.get("alloctres") == "" and not _has_run(row))
         ):
-            self.notes.skip("a job that never started was ignored", line)
+            self.notes.skip("never-started", "a job that never started was ignored", line)
             return ()
         if row.get("elapsed", "").count(":") == 1:
             row["elapsed"] = f"00:{row['elapsed']}"
@@ -91,18 +93,22 @@ class SacctConverter(Converter):
     def _notes_on(self, row: Row, state: str) -> Iterator[str]:
         still_ran = state.startswith(("RUNNING", "SUSPENDED")) or row.get("end") == "Unknown"
         if still_ran and row.keys() & {"elapsed", "elapsedraw"}:
-            yield "a job that still ran counts with its time so far"
+            yield "still-ran: a job that still ran counts with its time so far"
         if state.startswith(("REQUEUED", "RESIZING")):
-            yield "a job that was requeued or resized counts once for each Submit that it has"
+            yield (
+                "requeued: a job that was requeued or resized counts once for each Submit that it "
+                "has"
+            )
         eligible = row.get("eligible", "")
         if eligible.lower() not in _NO_TIME and eligible > row.get("submit", ""):
-            yield "a job arrives at Submit, although it had to wait until Eligible"
+            yield "eligible: a job arrives at Submit, although it had to wait until Eligible"
         self._cluster = self._cluster or row.get("cluster", "")
         if row.get("cluster", "") not in {"", self._cluster}:
-            yield f"a job of the cluster {row['cluster']} shares the nodes with {self._cluster}"
+            other = row["cluster"]
+            yield f"clusters: a job of the cluster {other} shares the nodes with {self._cluster}"
         for name in _tres(row.get("alloctres") or row.get("reqtres", "")):
             if not _KNOWN_TRES.fullmatch(name):
-                yield f"the resource {name} is ignored"
+                yield f"no-{name}: the resource {name} is ignored"
 
 
 def _has_run(row: Row) -> bool:

@@ -109,7 +109,8 @@ class SimKubeTrace:
             if workload := self._workloads.pop(_owner(obj), None):
                 yield from self._scale(_owner(obj), workload, 0, now_ns)
             else:
-                self._notes.skip("the deletion of an object that is not replayed was ignored")
+                text = "the deletion of an object that is not replayed was ignored"
+                self._notes.skip("deletion", text)
 
     def _applied(self, obj: Object, now_ns: int) -> Iterator[PodArrival]:
         owner, kind = _owner(obj), obj["kind"]
@@ -118,17 +119,20 @@ class SimKubeTrace:
         part = field(obj, *filter(None, paths[0].split("/")))
         template = field(part, "template", default=part)  # SimKube's path of a ReplicaSet is /spec
         if kind == "DaemonSet" or len(paths) > 1 or not field(template, "spec", "containers"):
-            self._notes.skip(f"the pods of a {kind} cannot be derived, so it was ignored")
+            text = f"the pods of a {kind} cannot be derived, so it was ignored"
+            self._notes.skip(f"kind-{kind}", text)
             return
         metadata = {**obj["metadata"], "labels": field(template, "metadata", "labels")}
         pod = replayed_pod({"metadata": metadata, "spec": template["spec"]}, self._notes)
         if tracked.get("trackLifecycle") or kind == "CronJob":
             self._with_lifetimes.setdefault(owner, ({}, []))[0][now_ns] = pod
         elif kind == "Job":
-            self._notes.add("a Job without trackLifecycle runs until it is deleted")
+            text = "a Job without trackLifecycle runs until it is deleted"
+            self._notes.assume("no-lifecycle", text)
         workload = self._workloads.setdefault(owner, _Workload(pod))
         if workload.pod != pod and workload.arrivals:
-            self._notes.add("a rollout replaces all pods of a workload at once")
+            text = "a rollout replaces all pods of a workload at once"
+            self._notes.assume("instant-rollout", text)
             yield from self._scale(owner, workload, 0, now_ns)
         workload.pod, count = pod, _replicas(obj)
         if not 0 <= count <= _REPLICAS_MAX:
@@ -156,7 +160,8 @@ class SimKubeTrace:
             by_hash = self._lifetimes.get(owner) or {}
             lives = [life for lives in by_hash.values() for life in lives if life != "Empty"]
             if not lives:
-                self._notes.add("a workload has no recorded pods; only its replicas are replayed")
+                text = "a workload has no recorded pods; only its replicas are replayed"
+                self._notes.assume("only-replicas", text)
                 yield from derived
             times = sorted(templates)
             for life in lives:

@@ -10,6 +10,7 @@ import msgpack
 
 from kactors.bench.traces.events import NodeChange, PodArrival
 from kactors.bench.traces.submissions import Entry, Origin, Submission
+from kactors.evidence.notice import Notice
 
 _READ_BYTES: Final = 1 << 14
 
@@ -62,9 +63,12 @@ class Spool:
     def __init__(self, file: IO[bytes]) -> None:
         self._records = SortedRecords(file)
         self.flush = self._records.flush
+        self._notes: dict[str, Notice] = {}  # the file keeps only their texts
 
     def add(self, entry: Entry) -> None:
         """Add an entry."""
+        for note in entry.origin.notes if isinstance(entry, Submission) else ():
+            self._notes[note] = note
         self._records.add((entry.at_ns, isinstance(entry, Submission), entry))
 
     def __iter__(self) -> Iterator[Entry]:
@@ -72,7 +76,8 @@ class Spool:
             if not has_pods:
                 yield NodeChange(*values)
                 continue
-            arrival, (file, line, identity, is_named, notes), count, amounts, totals, *rest = values
-            origin = Origin(file, line, tuple(identity), is_named, tuple(notes))
+            arrival, (file, line, identity, is_named, texts), count, amounts, totals, *rest = values
+            notes = tuple([self._notes[text] for text in texts])
+            origin = Origin(file, line, tuple(identity), is_named, notes)
             requests = tuple(map(tuple, amounts))
             yield Submission(PodArrival(*arrival), origin, count, requests, tuple(totals), *rest)

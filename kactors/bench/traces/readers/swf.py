@@ -46,7 +46,8 @@ class SwfConverter(Converter):
         self._first_start = self._first_start or start
         self._shift = str(start - self._first_start)
         if start != self._first_start:
-            self.notes.add(f"its UnixStartTime shifts its jobs by {self._shift} seconds")
+            text = f"its UnixStartTime shifts its jobs by {self._shift} seconds"
+            self.notes.assume("start-time", text)
 
     def rows(self, row: Row, line: int) -> Iterable[Row]:
         """Return the row of a whole job that has run, and keep that of a part."""
@@ -66,7 +67,7 @@ class SwfConverter(Converter):
             and row["run_time"] == "0"
             and row["allocated_processors"] in {"0", "-1"}
         ):
-            self.notes.skip("a job that never started was ignored", line)
+            self.notes.skip("never-started", "a job that never started was ignored", line)
             return ()
         return (row,)
 
@@ -89,7 +90,7 @@ class SwfConverter(Converter):
                 submitted, key=lambda part: (number_in(part, "submit_time"), part["status"])
             )
             seconds = sum(max(number_in(part, "run_time"), Decimal(0)) for part in parts)
-            note = "the partial executions of a job count as one run"
+            note = "partial-executions: the partial executions of a job count as one run"
             yield {**first, "run_time": f"{seconds:f}", NOTES: note}
 
     def spare_nodes(self) -> Iterator[Object]:
@@ -98,9 +99,8 @@ class SwfConverter(Converter):
         if not 0 < count <= PODS_MAX:
             return
         header = "the header" if len(self._machines) == 1 else "the header with the largest machine"
-        self.notes.add(
-            f"{header} gives the nodes: {count:,}, with {processors:,} processors in all"
-        )
+        text = f"{header} gives the nodes: {count:,}, with {processors:,} processors in all"
+        self.notes.assume("nodes-of-header", text)
         cores, larger = divmod(processors, count)
         for number in range(count):
             yield make_node(f"node-{number}", (("cpu", 1000 * (cores + (number < larger))),))

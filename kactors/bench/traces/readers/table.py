@@ -59,7 +59,7 @@ class Table:
         self._has_semicolon_comments = self.layout.family == "swf"
         for line, above in enumerate(self.head[: self._start], 1):
             if above.strip("\n\t ,;") and not (above.startswith("sep=") or self._is_remark(above)):
-                notes.skip("a line above the header was ignored", line)
+                notes.skip("above-header", "a line above the header was ignored", line)
         self.decimal_comma = self._delimiter == ";"
         self.day_first = cells.day_comes_first(" ".join(self.head[self._start :]))
 
@@ -126,7 +126,8 @@ class Table:
         self.line += 1
         for record in lines.records(chain(self.head[self._start + 1 :], self._rest)):
             if "\n" in record.strip():
-                self._notes.add("a text of a job continues in the next line", self.line)
+                text = "a text of a job continues in the next line"
+                self._notes.assume("continued-line", text, self.line)
             yield lines.cells(record)
             self.line += record.count("\n")
 
@@ -169,9 +170,9 @@ class Table:
             # The name of a job may look like a comment, or like a row of totals.
             first = "" if is_raw and names[0] == "job_name" and any(texts[1:]) else texts[0]
             if first.startswith(("#", "```")) and not _SPREADSHEET_ERROR.fullmatch(first):
-                notes.skip("a comment was ignored", self.line)
+                notes.skip("comment", "a comment was ignored", self.line)
             elif first.lower() in _TOTALS:
-                notes.skip("a row of totals was ignored", self.line)
+                notes.skip("totals", "a row of totals was ignored", self.line)
             elif any(texts[len(names) :]):
                 remedy = "put values that contain the delimiter in quotation marks"
                 if self.layout.family == "sacct":  # which cannot quote
@@ -181,9 +182,8 @@ class Table:
                 )
             else:
                 if any(names[len(texts) :]):
-                    notes.add(
-                        "a row is shorter than the header; its last cells count as empty", self.line
-                    )
+                    note = "a row is shorter than the header; its last cells count as empty"
+                    notes.assume("short-row", note, self.line)
                 yield dict(zip(names, texts, strict=False))
 
     def _is_header(self, texts: Sequence[str]) -> bool:

@@ -12,7 +12,7 @@ from typing import Any, Final, Protocol
 import attrs
 
 from kactors.bench.errors import BenchError
-from kactors.bench.notices import as_note, named
+from kactors.bench.notices import doubt, named, unmeasured
 from kactors.bench.progress import Progress
 from kactors.bench.results.comparison import Change, Ratio, require_same_setup
 from kactors.bench.traces.events import SECOND, NodeChange, Trace
@@ -185,6 +185,7 @@ class Comparison:
     inflation: Inflation | None = attrs.field(default=None, kw_only=True)
     on_pod: Callable[[str, int, PodRecord], None] | None = attrs.field(default=None, kw_only=True)
     original: Trace = attrs.field(init=False)
+    _problems: list[Notice] = attrs.field(init=False, factory=list)
     _overview: Overview | None = attrs.field(init=False, default=None)
 
     def __attrs_post_init__(self) -> None:
@@ -243,34 +244,39 @@ class Comparison:
             replay.run()
         finally:
             outcome.results.append(replay.meter.result())
+            self._problems += [named(outcome.name, problem) for problem in replay.meter.problems]
             if len(outcome.results) == 1:
                 self.outcomes.append(outcome)
 
     def problems(self) -> Iterator[Notice]:
-        """Yield the invalid results of all rounds."""
-        for outcome in self.outcomes:
-            texts = (text for result in outcome.results for text in result["problems"])
-            yield from (named(outcome.name, text) for text in dict.fromkeys(texts))
+        """Yield the invalid results of all rounds, also of one that does not count."""
+        yield from dict.fromkeys(self._problems)
 
     def warnings(self) -> Iterator[Notice]:
         """Yield the notes about the replays."""
         for outcome in self.outcomes:
             for note in outcome.results[0]["notes"]:
-                is_intended = self.inflation and as_note(note).code == "pods-still-wait"
+                is_intended = self.inflation and note.code == "pods-still-wait"
                 if not is_intended:
                     yield named(outcome.name, note)
             if any(POD_LIMIT in cause for cause in outcome.results[0]["jobs"]["waited_for"]):
                 yield named(
                     outcome.name,
-                    f"jobs waited for {POD_LIMIT} of a node, which is 110 in "
-                    "Kubernetes: set another with pods= in --node-size, or in the list of nodes",
+                    doubt(
+                        "pod-limit",
+                        f"jobs waited for {POD_LIMIT} of a node, which is 110 in Kubernetes: "
+                        "set another with pods= in --node-size, or in the list of nodes",
+                    ),
                 )
             before = () if self.inflation else earlier_rounds(self.baseline, outcome.name)
             for name in _without_pods((*before, *outcome.rounds)) if before else ():
                 yield named(
                     outcome.name,
-                    f"the {COMPARED[name][0]} is not compared, because nothing has "
-                    "one in the baseline or in this run",
+                    unmeasured(
+                        name,
+                        f"the {COMPARED[name][0]} is not compared, because nothing has "
+                        "one in the baseline or in this run",
+                    ),
                 )
 
     def changes(self, outcome: Outcome) -> list[Change]:
@@ -343,7 +349,7 @@ def _redefined(earlier: Mapping[str, Any], trace: Trace) -> set[str]:
     if "load_span_s" in totals:
         return set()
     names = {"jobs"}
-    if any(as_note(note).code == "records-merged" for note in trace.notes):
+    if any(note.code == "records-merged" for note in trace.notes):
         return {name for name in _setup(earlier) if not name.startswith("--")}
     if trace.is_batch:
         names |= {"nodes", "capacity", "requests", "offered load", "pods", "pods by priority"}
@@ -354,7 +360,7 @@ def _redefined(earlier: Mapping[str, Any], trace: Trace) -> set[str]:
     return names
 
 
-def read_baseline(file: Path, comparison: Comparison, warn: Callable[[str], None]) -> Baseline:
+def read_baseline(file: Path, comparison: Comparison, warn: Callable[[Notice], None]) -> Baseline:
     """Read the results that ``--json`` has written for the same experiment.
 
     Raises:
@@ -382,10 +388,12 @@ def read_baseline(file: Path, comparison: Comparison, warn: Callable[[str], None
     redefined = _redefined(earlier["trace"], comparison.original)
     require_same_setup(file, {key: it for key, it in before.items() if key not in redefined}, now)
     if changed := [key for key in before if key in redefined and before[key] != now.get(key)]:
-        warn(
+        text = (
             f"these differ from {file}, perhaps only because an older kactors wrote it: "
             f"{', '.join(changed)}; record the baseline again to have them checked"
         )
+        warn(doubt("baseline-differs", text))
     if unknown := [name for name in now if name not in before]:
-        warn(f"{file} does not record these, so they may differ: {', '.join(unknown)}")
+        text = f"{file} does not record these, so they may differ: {', '.join(unknown)}"
+        warn(doubt("baseline-lacks-setup", text))
     return baseline

@@ -30,7 +30,6 @@ Size = tuple[int, ...]
 #: The fates of a pod: it ran to its end or was deleted while it ran; it was deleted while it
 #: waited; it still runs at the end; it still waits at the end.
 FATES: Final = ("finished", "withdrawn", "running", "pending")
-#: The beginning of the note about pods without a node.
 _COUNTS: Final = ("pending", "running", "nodes_used")
 _PENDING, _RUNNING, _NODES_USED = range(len(_COUNTS))
 _SIZES_MAX: Final = 2048
@@ -150,7 +149,7 @@ class Meter:
         self.overhead_ns = 0
         self.complete = False
         self.problems: list[Notice] = []
-        self.notes: list[str] = []
+        self.notes: list[Notice] = []
         self.detail: str | None = None
         self.ties: str | None = None
         self.on_pod: Callable[[PodRecord], None] | None = None

@@ -5,9 +5,11 @@ from typing import Any, Final
 
 import attrs
 
+from kactors.bench.notices import doubt
 from kactors.bench.traces.cells import GIB, is_in_bytes
 from kactors.bench.traces.events import SECOND, NodeChange, PodArrival, Trace
 from kactors.bench.traces.results.oversized_gangs import OversizedGangs
+from kactors.evidence.notice import Notice
 from kactors.plain_text import counted
 from kactors.scheduler.node_info import NodeFacts
 from kactors.scheduler.requirements import requirements_of
@@ -51,7 +53,7 @@ class Overview:
     later_changes: int = 0
     has_recorded_waits: bool = False
     inflated: bool = False
-    warnings: tuple[str, ...] = ()
+    warnings: tuple[Notice, ...] = ()
 
     def as_json(self) -> dict[str, Any]:
         """Return the overview as plain data."""
@@ -227,9 +229,10 @@ def overview(trace: Trace, *, inflated: bool = False) -> Overview:
         }
 
     oversized = sums.oversized.count()
-    warning = (
+    warning = doubt(
+        "oversized-gang",
         f"the whole cluster is too small for {counted(oversized, 'gang')}, which can never start: "
-        "use more or larger nodes"
+        "use more or larger nodes",
     )
     return Overview(
         formats=trace.formats,

@@ -26,7 +26,7 @@ from kactors.bench.meters import process_usage
 from kactors.bench.meters.adapting import PodAdapter, probe_objects
 from kactors.bench.meters.cluster import CLIENT, BenchCluster, bench_world
 from kactors.bench.meters.external import ExternalScheduler, takes_no_pods
-from kactors.bench.notices import still_waiting
+from kactors.bench.notices import doubt, omission, still_waiting, unmeasured
 from kactors.bench.progress import Progress, silent
 from kactors.bench.traces.events import SECOND, Trace
 from kactors.bench.traces.results.meter import Meter
@@ -52,10 +52,13 @@ _START_SECONDS: Final = 120.0
 #: Clocks count nanoseconds in 64 bits, and so end in the year 2262.
 _YEARS_MAX: Final = 200
 _CLOCK_MAX_NS: Final = _YEARS_MAX * 365 * 86_400 * SECOND
-_CLOCK_STOPPED: Final = f"the scheduler's clock has stopped after {_YEARS_MAX} years of the trace"
-_NOT_MEASURED: Final = (
+_CLOCK_STOPPED: Final = doubt(
+    "clock-stopped", f"the scheduler's clock has stopped after {_YEARS_MAX} years of the trace"
+)
+_NOT_MEASURED: Final = unmeasured(
+    "own-usage",
     "its own CPU time and memory are not measured, because it has no process: a Python program "
-    "runs inside of the simulation; --meter live measures it"
+    "runs inside of the simulation; --meter live measures it",
 )
 
 
@@ -104,9 +107,8 @@ class ExternalReplay:
         self._origin_ns = 0
         self._start_up_seconds = 0.0
         if trace.has_gangs and not self._adapter.group_version:
-            self.meter.notes.append(
-                "gangs are scheduled pod by pod: --scheduler-manifests has no CRD for PodGroups"
-            )
+            text = "gangs are scheduled pod by pod: --scheduler-manifests has no CRD for PodGroups"
+            self.meter.notes.append(omission("gangs", text))
 
     def run(self) -> None:
         """Replay the trace until nothing more can happen.

@@ -12,6 +12,7 @@ from typing import Final, Protocol
 import attrs
 
 from kactors.api.objects import Object, replaced
+from kactors.bench.notices import doubt
 from kactors.bench.traces.events import SECOND, NodeChange, PodArrival, Trace, TraceError, gang_of
 from kactors.bench.traces.results.causes import A_NODE, REST_OF_GANG, UNKNOWN, Cause, Wait, cause_of
 from kactors.bench.traces.results.meter import Meter, PodRecord, Size
@@ -236,10 +237,11 @@ class Player:
             self._leave(pod, "running" if pod.node else "pending")
         self._meter.jobs.finish()
         if self._trace.is_batch and self._sharing_gangs:
-            self._meter.notes.append(
+            text = (
                 f"jobs with several workers on one node: {self._sharing_gangs:,}; if each worker "
                 "stands for a node, the replay needs fewer nodes than the real cluster did"
             )
+            self._meter.notes.append(doubt("workers-share-node", text))
         self._pods = {}
 
     def _give_up(self, pod: _Pod) -> None:

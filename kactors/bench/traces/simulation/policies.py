@@ -10,6 +10,7 @@ import attrs
 
 from kactors.api.objects import field, replaced
 from kactors.bench.errors import BenchError
+from kactors.bench.notices import doubt, omission
 from kactors.bench.progress import Progress, silent
 from kactors.bench.settings import ReplayPlugin, Settings, load_plugin
 from kactors.bench.traces.events import GPU, PodArrival, Trace
@@ -17,6 +18,7 @@ from kactors.bench.traces.gpu_sharing import GPU_MILLI, GpuScorePlugin, GpuShare
 from kactors.bench.traces.results.overview import Overview
 from kactors.bench.traces.simulation.replay import Replay
 from kactors.bench.workloads.config import ignored_settings, read_scheduler_config
+from kactors.evidence.notice import Notice
 from kactors.scheduler.config import PluginChoice, PointChoice, Profile, SchedulerConfig
 from kactors.scheduler.core import SchedulerCore
 from kactors.scheduler.errors import SchedulerError
@@ -54,7 +56,7 @@ class Policy:
     backlog: bool = True
     ties: str | None = None
     scheduler_name: str | None = None
-    notes: tuple[str, ...] = ()
+    notes: tuple[Notice, ...] = ()
 
     def replay(self, trace: Trace, seed: int = 0, progress: Progress = silent) -> Replay:
         """Prepare a replay of a trace."""
@@ -121,7 +123,7 @@ class Policy:
         return attrs.evolve(profile, plugin_args=args, points=points)
 
 
-def parts_without_effect(policy: Policy, trace: Trace, totals: Overview) -> Iterator[str]:
+def parts_without_effect(policy: Policy, trace: Trace, totals: Overview) -> Iterator[Notice]:
     """Yield a warning for each part of a policy that cannot have an effect on a trace.
 
     Raises:
@@ -132,33 +134,39 @@ def parts_without_effect(policy: Policy, trace: Trace, totals: Overview) -> Iter
     config = policy.settings.config or SchedulerConfig()
     used = frameworks.get(Profile().scheduler_name) or next(iter(frameworks.values()))
     if len(frameworks) > 1:
-        yield f"only the profile {used.name} is used, unless a pod names another one"
+        text = f"only the profile {used.name} is used, unless a pod names another one"
+        yield omission("other-profiles", text)
     args = next(dict(it.plugin_args) for it in config.profiles if it.scheduler_name == used.name)
     scoring = used.plugins.names["score"]
     for name in dict.fromkeys((*args, *(plugin.name for plugin in policy.settings.plugins))):
         if used.plugins.get(name) is None:
-            yield f"{name} has no effect, because it is not enabled at any extension point"
+            text = f"{name} has no effect, because it is not enabled at any extension point"
+            yield omission(f"plugin-{name}", text)
     for name, path in _SCORED.items():
         if used.plugins.get(name) is None or not field(args, name, path[0]):
             continue
         if name not in scoring:
-            yield f"{name} is disabled at score, so its argument {path[0]} has no effect"
+            text = f"{name} is disabled at score, so its argument {path[0]} has no effect"
+            yield omission(f"score-of-{name}", text)
         elif name == _FIT and policy.packs:
-            yield f"{BIN_PACKING} replaces the scoringStrategy of the configuration"
+            text = f"{BIN_PACKING} replaces the scoringStrategy of the configuration"
+            yield omission("scoring-strategy", text)
         else:
             for given in (resource["name"] for resource in field(args, name, *path) or ()):
                 resource = GPU_MILLI if given == GPU and trace.shares_gpus else given
                 # Other resources are scored only for the pods that request them.
                 is_wanted = totals.requests.get(resource) or resource in {"cpu", "memory"}
                 if not (is_wanted and totals.capacity[resource]):
-                    yield f"{name} scores {given}, which no node has or no pod requests"
+                    text = f"{name} scores {given}, which no node has or no pod requests"
+                    yield omission(f"{name}/{given}", text)
     for plugin in policy.settings.plugins if trace.shares_gpus else ():
         with suppress(OSError, TypeError):  # its source may not be available
             source = Path(inspect.getfile(plugin)).read_text(errors="replace")
             if GPU in source and "GPU_MILLI" not in source and GPU_MILLI not in source:
-                yield (
+                yield doubt(
+                    f"whole-gpus-in-{plugin.name}",
                     f"the module {plugin.__module__} mentions {GPU}, which no node has with "
-                    f"--share-gpus: use {GPU_MILLI}"
+                    f"--share-gpus: use {GPU_MILLI}",
                 )
 
 
@@ -193,7 +201,8 @@ def _read_policy(text: str, base: Settings, ties: str | None) -> Policy:
         name = parts = text
     settings, packs, notes = base, False, []
     if _TIES.keys() <= {*parts.split("+")}:
-        notes.append("it has two rules for ties, of which the last one counts")
+        note = "it has two rules for ties, of which the last one counts"
+        notes.append(omission("tie-rule", note))
     for part in [parts] if Path(parts).is_file() else parts.split("+"):
         if part in {DEFAULT, BIN_PACKING}:
             packs |= part == BIN_PACKING
@@ -201,7 +210,8 @@ def _read_policy(text: str, base: Settings, ties: str | None) -> Policy:
             ties = _TIES[part]
         elif Path(part).is_file() and not part.endswith(".py"):
             if settings.config is not None:
-                notes.append(f"{part} replaces the configuration before it; they are not merged")
+                note = f"{part} replaces the configuration before it; they are not merged"
+                notes.append(omission("earlier-configuration", note))
             config = read_scheduler_config(Path(part))
             settings = attrs.evolve(settings, config=config, notes=ignored_settings(Path(part)))
         elif ":" in part or part.endswith(".py"):

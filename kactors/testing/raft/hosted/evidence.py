@@ -15,7 +15,8 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from kactors.programs.current import current
 from kactors.runtime.frames import awaiting, calling
-from kactors.search.user_code import Line, is_foreign, lines_of
+from kactors.search.user_code import Line, lines_of
+from kactors.source_files import is_foreign
 from kactors.storage.disk_faults import DiskOperation
 from kactors.storage.medium import Content
 from kactors.testing.raft.hosted.state import State

@@ -19,7 +19,8 @@ from kactors.programs.processes.background_errors import NETWORK_ERRORS
 from kactors.programs.program import make_program
 from kactors.runtime.frames import awaiting, calling
 from kactors.runtime.statements import exception_fields
-from kactors.search.user_code import Line, is_foreign, lines_of, located, location_of
+from kactors.search.user_code import Line, lines_of, located, location_of
+from kactors.source_files import is_foreign
 from kactors.storage.disk_faults import Chance, DiskOperation
 from kactors.storage.sim_disk import SimDisk
 from kactors.testing.raft.hosted.glue import (
