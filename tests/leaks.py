@@ -73,7 +73,8 @@ def _nothing_leaks(request):
     """Check a test after all fixtures of its own have ended."""
     descriptors = _descriptors()
     yield
-    request.node.funcargs.clear()  # pytest would keep their values until after this collection
+    if request.node.funcargs:  # None after an interrupt
+        request.node.funcargs.clear()  # pytest would keep their values until after this collection
     gc.collect(1)
     _check_closed("This test", _descriptors() - descriptors)
 

@@ -143,7 +143,7 @@ def run_with_progress(
 
         def look(environment: RunEnvironment) -> bool:
             """Display the progress; return whether the run was interrupted."""
-            if files and options.keep_going and environment.violations and not files.found:
+            if files and options.keep_going and not files.found and environment.new_violations:
                 line.clear()
                 echo(save_first(loaded, environment, files), err=True)
             line.show(f"{loaded.scenario.name}, seed {seed}: {environment.progress}")

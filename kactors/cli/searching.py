@@ -122,9 +122,13 @@ class Search:
             try:
                 yield
             except KeyboardInterrupt as problem:
-                self.end_early(problem)
+                self._end_early(problem)
+            except EndlessLoop as problem:
+                if self.runner.campaign and self.runner.campaign.new_failures:
+                    self._end_early(problem)
+                raise
 
-    def end_early(self, problem: KeyboardInterrupt) -> NoReturn:
+    def _end_early(self, problem: KeyboardInterrupt | EndlessLoop) -> NoReturn:
         """End a command that a limit or Ctrl-C has cut off outside its runs, as in an import."""
         from kactors.search.campaign import Campaign
         from kactors.search.subject_hunt import failures_text
@@ -134,6 +138,8 @@ class Search:
         campaign.complete = False
         if isinstance(problem, TimeUp):
             runner.cut_off.append(cut_off_text("the command", problem))
+        elif isinstance(problem, EndlessLoop):
+            echo(f"Error: {problem}", err=True)
         elif campaign.runs:
             runner.interrupted = True
         else:  # there is nothing to keep, and earlier results stay
@@ -143,7 +149,9 @@ class Search:
             lines = (judgement.headline, *judgement.warning_lines(), *judgement.findings)
             text = "\n".join(lines) + failures_text(campaign)
             baseline = click.get_current_context().params.get("baseline")
-            write_baseline(judgement.as_json(), self.json_file, baseline, lack="no run was made")
+            body = (campaign.as_json(runner.wall_s) if campaign.runs else {}) | judgement.as_json()
+            lack = "the command was ended early" if campaign.runs else "no run was made"
+            write_baseline(body, self.json_file, baseline, lack=lack)
             attrs.evolve(self, json_file=None).write(campaign, {}, text, judgement)
         raise click.exceptions.Exit(judgement.exit_status)
 

@@ -106,10 +106,12 @@ def shrink(
 
     saved = saved_failure_in(file, subject)
     path = out or _default_path(file, is_scenario=saved is None)
+    smallest: Smaller | None = None
     with StatusLine() as line:
 
         def save_smaller(smaller: Smaller) -> None:
-            nonlocal path
+            nonlocal path, smallest
+            smallest = attrs.evolve(smaller, complete=False)
             if saved is None and _is_yaml(path) and suffix_for(smaller.source) == ".py":
                 warn([f"this run cannot be written as YAML, so its file is {path}.py"])
                 path = Path(f"{path}.py")
@@ -127,8 +129,10 @@ def shrink(
                 smallest = _shrink_saved(saved, save_smaller, **options)
         except KeyboardInterrupt:
             line.clear()
-            echo("Interrupted before the first run had ended: there is no result.", err=True)
-            context.exit(INCONCLUSIVE)
+            if smallest is None:
+                echo("Interrupted before the first run had ended: there is no result.", err=True)
+                context.exit(INCONCLUSIVE)
+            Terminal().say_interrupted()
     if smallest is None:
         echo("nothing to shrink: the run does not fail", err=True)
         nothing = Smaller(signature="", text="", source="", replay="", faults=0, runs=1)

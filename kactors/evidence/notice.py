@@ -1,7 +1,7 @@
 """Findings and warnings as values: a stable code, fields and a text (ADR 53)."""
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from functools import partial
 from hashlib import sha256
 from typing import Any, Final, Self
@@ -97,6 +97,12 @@ def _id_part(value: str) -> str:
 def short_digest(text: str) -> str:
     """Return six hexadecimal digits that stand for a text in an id."""
     return sha256(text.encode(errors="backslashreplace")).hexdigest()[:6]
+
+
+def joint_fields(causes: Iterable[dict[str, str]]) -> dict[str, str]:
+    """Return the fields for causes that are raised as one, so that no accepted one hides others."""
+    first, *others = sorted({tuple(fields.items()) for fields in causes})
+    return dict(first, others=short_digest(repr(others))) if others else dict(first)
 
 
 def as_warning(text: str) -> Notice:

@@ -193,9 +193,9 @@ class Judgement:
         for finding in self.accepted_findings:
             yield f"  accepted: {finding.with_id.splitlines()[0]}"
 
-    def accept_lines(self, option: str = "--accept") -> Iterator[str]:
+    def accept_lines(self) -> Iterator[str]:
         """Yield a line with the id of each finding, for a report that has not named them."""
-        return (accept_line(finding, option) for finding in self.findings)
+        return map(accept_line, self.findings)
 
     def as_json(self) -> dict[str, Any]:
         """Return the fields that the JSON of every testing command has."""
@@ -261,7 +261,10 @@ def judge(
 
     all_warnings, lacks = list(_distinct(warnings)), []
     for name, part in parts.items():
-        own_warnings, lack = _review(part, name, acceptance, is_alone=len(parts) == 1)
+        is_cut_short = part.ended_early and (interrupted or bool(new_findings))
+        own_warnings, lack = _review(
+            part, name, acceptance, is_alone=len(parts) == 1, is_cut_short=is_cut_short
+        )
         all_warnings += own_warnings
         lacks += lack
     if reports_unused and not interrupted and not lost and not lacks:
@@ -294,12 +297,13 @@ def judge(
 
 
 def _review(
-    part: Coverage, name: str, acceptance: Acceptance, *, is_alone: bool
+    part: Coverage, name: str, acceptance: Acceptance, *, is_alone: bool, is_cut_short: bool
 ) -> tuple[list[Notice], list[str]]:
     """Return the warnings of a part, and its first lack of evidence, from which others follow.
 
     Args:
         is_alone: whether it is the only part. Of one among several, a user can waive anything.
+        is_cut_short: whether its runs say nothing about what they would have tested.
     """
     prefix = "" if is_alone else f"{name}: "
     warnings, lacks = [], []
@@ -309,8 +313,7 @@ def _review(
         warning = evidence.warning.within(scenario=name) if name else evidence.warning
         if evidence.can_be_waived or not is_alone:
             is_waived = acceptance.accepts(warning, "warning")
-            # A run that a violation has ended says nothing about what it would have tested.
-            if is_waived or not part.ended_early:
+            if is_waived or not is_cut_short:
                 warnings.append(warning)
             if is_waived:
                 continue

@@ -15,7 +15,7 @@ from textwrap import indent
 from typing import TYPE_CHECKING, Final
 
 from kactors.errors import UntestedWarning
-from kactors.evidence.notice import Notice
+from kactors.evidence.notice import Notice, joint_fields
 from kactors.programs.errors import ProgramError
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.statements import exception_fields
@@ -96,7 +96,8 @@ class ProgramWatch:
         if programs:
             text = "\n".join(map(_describe, programs))
             text += "\nIf that is expected, pass may_fail=True to run_program."
-            raise ProgramError(_exit_of(programs[0]).reworded(text)) from cause
+            fields = joint_fields(_exit_of(program).fields for program in programs)
+            raise ProgramError(Notice("program-exited", text, **fields)) from cause
 
 
 def _has_failed(program: Lives) -> bool:

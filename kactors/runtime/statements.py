@@ -14,7 +14,7 @@ from functools import lru_cache
 from types import FrameType
 from typing import NamedTuple
 
-from kactors.evidence.notice import short_digest, without_details
+from kactors.evidence.notice import joint_fields, short_digest, without_details
 from kactors.runtime.frames import is_users
 
 
@@ -32,19 +32,28 @@ class _Statement(NamedTuple):
 
 def exception_fields(error: BaseException) -> dict[str, str]:
     """Return the fields of a finding about an exception: its class, function and statement."""
+    if isinstance(error, BaseExceptionGroup):  # whose own statement is the same for every bug
+        return joint_fields(map(exception_fields, error.exceptions))
+    try:
+        message = str(error)
+    except Exception:  # noqa: BLE001 - whatever the `__str__` of a user's class raises
+        message = ""
     calls = list(traceback.walk_tb(error.__traceback__))
     foreign = [(frame, line) for frame, line in calls if _is_foreign(frame)]
     own = [(frame, line) for frame, line in foreign if is_users(frame)] or foreign or calls[-1:]
     if not own:
-        return {"exception": type(error).__name__, "message": without_details(str(error))}
+        return {"exception": type(error).__name__, "message": without_details(message)}
     # Checks often share a helper, so that only its callers tell them apart. Other exceptions are
     # one bug wherever their function was called from.
     is_check = isinstance(error, AssertionError) or not isinstance(error, Exception)
-    statements = [_statement_at(frame, line, str(error)) for frame, line in own]
+    statements = [_statement_at(frame, line, message) for frame, line in own]
     parts = [statement.shape for statement in (statements if is_check else statements[-1:])]
     authors = [statement.shape for statement in statements if statement.has_message]
     # A message that comes from data or from a library is all that tells two reasons apart.
-    parts.append(authors[-1] if authors else without_details(str(error)))
+    parts.append(authors[-1] if authors else without_details(message))
+    # One `raise ... from` may wrap many bugs. The errors of libraries differ with the fault.
+    origin = list(traceback.walk_tb(getattr(error.__cause__, "__traceback__", None)))[-1:]
+    parts += [_statement_at(frame, line, "").shape for frame, line in origin if is_users(frame)]
     return {
         "exception": type(error).__name__,
         "function": own[-1][0].f_code.co_name,

@@ -48,25 +48,25 @@ def keep_violations(runner: Runner, environment: RunEnvironment) -> bool:
 
     The run has no outcome if it is cut off in the middle of a second.
     """
-    name = environment.scenario.name
-    for violation in environment.violations:
-        if runner.campaign is None and not environment.accepts(violation):
-            finding = violation.finding.within(scenario=name)
-            run = Run(
-                scenario=name, seed=environment.seed, signature=violation.signature, text=finding
-            )
-            runner.campaign = Campaign()
-            runner.campaign.add(run)
+    if runner.campaign is None and environment.new_violations:
+        runner.campaign = Campaign()
+        runner.campaign.add(_run_so_far(environment))
     return runner.is_late()
 
 
+def _run_so_far(environment: RunEnvironment) -> Run:
+    name, first = environment.scenario.name, environment.new_violations[0]
+    finding = first.finding.within(scenario=name)
+    return Run(scenario=name, seed=environment.seed, signature=first.signature, text=finding)
+
+
 def save_first(loaded: LoadedScenario, environment: RunEnvironment, files: FailureFiles) -> str:
-    """Save the replay file of a run that continues after its first violation; return a message."""
-    first = environment.violations[0]
+    """Save the replay file of a run that continues after a new violation; return a message."""
+    first = environment.new_violations[0]
     source = replay_source(loaded, environment.scenario, environment.seed, why=first.text)
-    name = environment.scenario.name
-    path = files.write_source(name, environment.seed, first.signature, source)
-    again = "" if path is None else f"\n  {shell_command('kactors', 'replay', path)}"
+    path = files.write(attrs.evolve(_run_so_far(environment), source=source))
+    options = () if first is environment.violations[0] else ("--keep-going",)
+    again = "" if path is None else f"\n  {shell_command('kactors', 'replay', path, *options)}"
     return f"violated at {first.at_s:.1f} s: {first.text}{again}"
 
 

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import re
-from hashlib import sha256
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 import attrs
 
 from kactors import classes
+from kactors.evidence.notice import short_digest
 from kactors.safe_output import PRIVATE, note_private, replace_file, warn_unwritten
 from kactors.search.job_files import suffix_for
 
@@ -23,10 +23,9 @@ def file_name(scenario: str, seed: int | str, signature: str) -> str:
     """Return the name of a failure's files, without a suffix."""
     slug = slug_of(signature.lower())
     if len(slug) > _LONGEST:  # a signature names the checker first, and the symptom last
-        digest = sha256(signature.encode()).hexdigest()[:6]
         first_words = slug[: _LONGEST // 2 + 1].rsplit("_", 1)[0]
         last_words = slug[-_LONGEST // 2 - 1 :].split("_", 1)[-1]
-        slug = f"{first_words}_{last_words}_{digest}"
+        slug = f"{first_words}_{last_words}_{short_digest(signature)}"
     return f"{slug_of(scenario)}_{seed}_{slug}"
 
 
@@ -49,6 +48,8 @@ class FailureFiles:
 
     folder: Path
     found: dict[tuple[str, str], tuple[int, Path | None]] = attrs.field(factory=dict)
+    #: The cause that has taken each name; a run may have several with one signature.
+    _owners: dict[str, str] = attrs.field(factory=dict)
     _warned: bool = False
     _noted: bool = False
 
@@ -98,11 +99,13 @@ class FailureFiles:
         Args:
             cause: the id of the finding, if the signature does not identify it.
         """
-        name = file_name(scenario, seed, signature) + suffix_for(source)
-        path = self.write_text(name, source, private=True)
+        cause, name = cause or signature, file_name(scenario, seed, signature)
+        if self._owners.setdefault(name, cause) != cause:
+            name += f"_{short_digest(cause)}"
+        path = self.write_text(name + suffix_for(source), source, private=True)
         if path is not None and page:
             self.write_text(path.with_suffix(".html").name, page)
-        self.found[scenario, cause or signature] = (seed, path)
+        self.found[scenario, cause] = (seed, path)
         return path
 
     def write_text(self, name: str, text: str, *, private: bool = False) -> Path | None:

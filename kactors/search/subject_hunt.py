@@ -1,7 +1,7 @@
 """Hunts in any subject: schedules are run, and one with each failure is saved and shrunk."""
 
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -11,7 +11,7 @@ import attrs
 
 from kactors.evidence.acceptance import NOTHING_ACCEPTED, Acceptance
 from kactors.evidence.notice import Notice
-from kactors.evidence.verdict import Judgement
+from kactors.evidence.verdict import Coverage, Evidence, Judgement
 from kactors.faults.injector import started_injectors
 from kactors.plain_text import counted
 from kactors.safe_output import shell_command
@@ -107,9 +107,7 @@ class SubjectHunt:
             is_shown = subject.returns_outcomes and run.seed == total - 1
             is_saved = self.keep_going and run.signature
             if run.outcome is None and (is_shown or is_saved):  # a journal has no outcomes
-                with started_injectors() as injectors:
-                    outcome = subject.run(subject.draw(self.seed, run.seed))
-                run = run_of(subject, run.seed, outcome, injectors)
+                run = self._with_outcome(run, campaign)
             if not self.keep_going:
                 run = run.until_it_fails(acceptance)
             campaign.add(run)
@@ -137,10 +135,20 @@ class SubjectHunt:
             )  # fmt: skip
         campaign.complete = runner.complete
         for name, coverage in campaign.coverage.items():
-            campaign.coverage[name] = coverage.requiring(*fault_evidence(campaign.faults))
+            campaign.coverage[name] = coverage.requiring(*_evidence_of(campaign, coverage))
         concluded = [(failure, self._conclude(failure)) for failure in campaign.failures.values()]
         new = (failed for failure, failed in concluded if not failure.is_accepted)
         return campaign, next(new, None)
+
+    def _with_outcome(self, run: Run, campaign: Campaign) -> Run:
+        """Repeat a run of the journal; if that is interrupted, it counts as it is."""
+        try:
+            with started_injectors() as injectors:
+                outcome = self.subject.run(self.subject.draw(self.seed, run.seed))
+        except KeyboardInterrupt:
+            campaign.add(run)
+            raise
+        return run_of(self.subject, run.seed, outcome, injectors)
 
     def _conclude(self, failure: Failure) -> FailedSchedule:
         """Shrink the smallest schedule with a failure, and save it."""
@@ -225,6 +233,14 @@ class SubjectHunt:
             earlier.file.unlink(missing_ok=True)
         self._saved[key] = FailedSchedule(number, schedule, outcome, file, further)
         return self._saved[key]
+
+
+def _evidence_of(campaign: Campaign, coverage: Coverage) -> Iterator[Evidence]:
+    """Yield what a hunt needs for a pass, besides what its runs have declared."""
+    if coverage.ended_early and not campaign.new_failures:
+        lack = "every run ended at an accepted violation"
+        yield Evidence("end-reached", lack, observed=False, can_be_waived=True)
+    yield from fault_evidence(campaign.faults)
 
 
 def _label(number: int) -> str:

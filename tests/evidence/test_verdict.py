@@ -141,3 +141,56 @@ def test_the_runs_of_a_search_share_one_warning():
     first, second = Coverage(limits=("error\n  seed 1",)), Coverage(limits=("error\n  seed 2",))
 
     assert first.combined(second).warnings == first.limits
+
+
+@pytest.mark.parametrize(
+    ("ended_early", "options", "is_offered"),
+    [
+        (True, {}, True),
+        (True, {"interrupted": True}, False),
+        (True, {"findings": [Notice("lost", "")]}, False),
+        (True, {"findings": [Notice("lost", "")], "acceptance": Acceptance.of(["lost"])}, True),
+        (False, {"findings": [Notice("lost", "")]}, True),
+    ],
+)
+def test_a_waiver_is_offered_unless_the_runs_were_cut_short(ended_early, options, is_offered):
+    evidence = Evidence("failover", "no failover", observed=False, can_be_waived=True)
+    coverage = Coverage(evidence=(evidence,), ended_early=ended_early)
+
+    assert bool(judge(coverage, **options).warnings) == is_offered
+
+
+@pytest.mark.parametrize(("first", "second"), [(True, False), (False, True), (True, True)])
+def test_a_run_that_has_ended_early_does_not_count_as_a_test_of_a_part(first, second):
+    runs = {True: Coverage(ended_early=True), False: NO_FAULT}
+
+    both = runs[first].combined(runs[second])
+
+    assert both.ended_early == (not both.warnings) == (first and second)
+
+
+def test_the_counts_of_runs_add_up():
+    one = Coverage(faults_listed=5, faults_started=3, goals_listed=7, goals_judged=4)
+
+    assert one.combined(one).combined(Coverage(random_faults=True, idle="it hung")) == Coverage(
+        runs=3,
+        faults_listed=10,
+        faults_started=6,
+        goals_listed=14,
+        goals_judged=8,
+        random_faults=True,
+    )
+
+
+@pytest.mark.parametrize(
+    ("runs", "codes"),
+    [
+        (0, "program-worked own run-finished"),
+        (1, "program-worked run-finished fault-started goal-judged own"),
+    ],
+)
+def test_the_most_basic_evidence_comes_first(runs, codes):
+    own = [Evidence(code, "", observed=False) for code in ("own", "program-worked")]
+    coverage = Coverage(runs=runs, faults_listed=1, goals_listed=1).requiring(*own)
+
+    assert [evidence.code for evidence in coverage.required] == codes.split()

@@ -6,6 +6,7 @@ from textwrap import indent
 
 import pytest
 
+from kactors.runtime.sim.unhandled import Origin, UnhandledErrors
 from kactors.runtime.statements import exception_fields
 
 HELPERS = """
@@ -20,6 +21,14 @@ def same(left, right):
 
 def first(items):
     return items[0]
+
+def caught(function, *arguments):
+    try:
+        function(*arguments)
+    except Exception as error:
+        return error
+
+BUGS = [caught(same, 1, 2), caught(first, []), caught(require, False, "lost")]
 """
 
 
@@ -46,6 +55,9 @@ def fields_of(tmp_path):
         ("if n:\n  raise KeyError('lost')", "pass\nif n:\n  raise KeyError(f'{n} are gone')"),
         ("pytest.fail('it is lost')", "pytest.fail(reason=f'{n} are gone')"),
         ("require(n < 0, 'it is lost')", "pass\nrequire(n < 0, 'it has gone')"),
+        ("raise ExceptionGroup('', BUGS)", "raise ExceptionGroup('', BUGS[::-1] * n)"),
+        ("first([])", "raise ExceptionGroup('', [ExceptionGroup('', [BUGS[1]] * n)])"),
+        ("raise OSError from TimeoutError()", "raise OSError from ConnectionError()"),
         ("first([])", "first([][:n])"),
         ("int(f'x{n}')", "n += 1\nint(f'x{n}')"),
         ("for _ in range(n // 0):\n  pass", "for _ in range(n // 0):\n  print(n)"),
@@ -66,6 +78,9 @@ def test_an_edit_or_another_value_keeps_the_id(fields_of, before, after):
         "same(n, 2)\nsame(n, 1)",
         "problem = ['', 'lost', 'twice'][n]\nassert not problem, problem",
         "[None, {}, []][n][0]",
+        "raise ExceptionGroup('tasks have failed', [BUGS[n]])",
+        "raise ExceptionGroup('tasks have failed', BUGS[:n])",
+        "raise RuntimeError('the handler has failed') from BUGS[n]",
     ],
 )
 def test_two_bugs_in_one_function_have_two_ids(fields_of, body):
@@ -82,3 +97,31 @@ def test_an_exception_that_was_never_raised_is_known_by_its_words():
     fields = exception_fields(ValueError("key 17 was lost"))
 
     assert fields == {"exception": "ValueError", "message": "key was lost"}
+
+
+def test_an_exception_that_cannot_be_printed_has_an_id(fields_of):
+    assert fields_of("class Odd(Exception):\n  __str__ = None\nraise Odd")["exception"] == "Odd"
+
+
+def test_failed_assertions_in_the_background_do_not_hide_each_other():
+    def require(condition):
+        assert condition
+
+    def paid():
+        require(0)
+
+    def shipped():
+        require(0)
+
+    def id_after(*checks):
+        errors = UnhandledErrors()
+        for check in checks:
+            with pytest.raises(AssertionError) as failed:
+                check()
+            errors.add(Origin("shop", "n1", 0, 0), failed.value)
+        with pytest.raises(AssertionError) as reported:
+            errors.report()
+        return reported.value.args[0].id
+
+    assert len({id_after(paid), id_after(shipped), id_after(paid, shipped)}) == 3
+    assert id_after(paid, shipped) == id_after(shipped, paid, paid)

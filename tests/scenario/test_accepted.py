@@ -12,7 +12,10 @@ from kactors.cli.main import main
 from kactors.evidence.acceptance import Acceptance
 from kactors.faults import At, Cut, FaultPlan, For
 from kactors.scenario import Scenario, Topology, deployment
-from kactors.scenario.runner.run import Options, run
+from kactors.scenario.oracles.end_state import SameEnd
+from kactors.scenario.oracles.linearizability import Linearizability
+from kactors.scenario.runner.outcome import Violation
+from kactors.scenario.runner.run import Options, prepare, run
 
 pytestmark = pytest.mark.slow
 
@@ -22,6 +25,15 @@ from kactors.scenario import *
 SCENARIO = Scenario(
     name="shop", topology=Topology.of(masters=1, nodes=0, dns_replicas=0, detail="fast"), chaos_s=5,
     goals=(Always("early", Running("web", 1)), Always("late", Running("db", 1), after=3)),
+)
+"""
+TWO_STUCK = """
+from kactors.scenario import *
+
+SCENARIO = Scenario(
+    name="shop", topology=Topology.of(masters=1, nodes=0, dns_replicas=0, detail="fast"),
+    script=[Apply(deployment(name, replicas=1), at_s=0) for name in ("db", "web")],
+    chaos_s=1, converge_s=10,
 )
 """
 EARLY, LATE = "goal-violated:shop:early", "goal-violated:shop:late"
@@ -93,3 +105,33 @@ def test_a_scenario_whose_only_fault_has_no_effect_is_inconclusive():
 
     assert outcome.judgement.reason == "none of the faults had an effect"
     assert attrs.evolve(outcome, acceptance=waived).verdict == "held"
+
+
+def test_only_a_new_violation_is_announced_and_saved():
+    result = CliRunner().invoke(main, ["run", "shop.py", "--keep-going", f"--accept={EARLY}"])
+
+    assert "s: late: " in result.stderr
+    assert [file.name for file in Path("replays").glob("*.py")] == ["shop_0_goal_late.py"]
+
+
+@pytest.mark.usefixtures("jobs_here")
+def test_a_cause_behind_an_accepted_one_with_its_signature_is_shrunk_and_replayed():
+    Path("shop.py").write_text(TWO_STUCK)
+
+    body = invoke("hunt shop.py --runs=1 -j1 --shrink --accept=not-settled:*/web")[2]
+
+    (new,) = (failure for failure in body["failures"] if not failure["accepted"])
+    assert "check-incomplete:settled-cluster" in [notice["id"] for notice in body["notices"]]
+    for command in (new["command"], new["commands"]["0"]):
+        assert new["id"] in invoke(command.removeprefix("kactors "))[1]
+
+
+def test_a_check_that_ends_at_an_accepted_violation_says_so():
+    options = Options(acceptance=Acceptance.of(["*:known"]))
+    with prepare(SMALL, 0, options) as environment:
+        for by in (Linearizability.name, SameEnd.name, "jobs"):
+            for invariant in ("known", "new"):
+                environment.object_to(Violation(by, f"{by}: {invariant}", "", 0))
+        checks = [warning.fields["check"] for warning in environment.limits_met]
+
+    assert checks == [Linearizability.name, SameEnd.name]

@@ -104,10 +104,7 @@ def test_what_must_come_about_is_met_once_or_late() -> None:
     assert judge.waits == ""
 
 
-@pytest.mark.parametrize(
-    ("within", "is_met"),
-    [(5, False), (5.5, True), pytest.param(6, True, marks=pytest.mark.reports("goal-cut-short"))],
-)
+@pytest.mark.parametrize(("within", "is_met"), [(5, False), (5.5, True), (6, True)])
 def test_what_is_false_at_its_deadline_is_late(within: float, *, is_met: bool) -> None:
     judge, reported, _ = judged(Eventually("soon", Later(5), within=within), until=9)
     assert (judge.outcomes()[0].met, not reported) == (is_met, is_met)
@@ -119,7 +116,15 @@ def test_a_deadline_after_the_end_of_the_run_is_not_said_to_be_missed() -> None:
     assert "before its deadline (give the scenario more converge_s)" in reported[0].text
 
 
-@pytest.mark.parametrize(("until", "warns"), [(None, False), (5, False), (5.5, False), (6, True)])
+@pytest.mark.parametrize(
+    ("until", "warns"),
+    [
+        (None, False),
+        (5, False),
+        (5.5, False),
+        pytest.param(6, True, marks=pytest.mark.reports("goal-cut-short")),
+    ],
+)
 def test_a_period_that_outlasts_the_run_gets_a_warning(until: float | None, *, warns: bool) -> None:
     judge, _, _ = judged(Always("long", Later(-1), until=until), until=5)
     texts = [text for _, text in judge.untested(cast("View", Moment(5.0)))]

@@ -5,11 +5,18 @@ from pathlib import Path
 from typing import NamedTuple
 from xml.etree import ElementTree as ET
 
+import click
 import pytest
+from click.testing import CliRunner
 
+from kactors.cli.main import main
+from kactors.cli.searching import search_options
 from kactors.evidence.acceptance import Acceptance
+from kactors.evidence.notice import Notice
 from kactors.faults.injector import Counts
-from kactors.search.campaign import Campaign, fault_evidence, run_of
+from kactors.scenario.campaigns.seed_runs import _combine_results
+from kactors.search.campaign import Campaign, Run, fault_evidence, run_of
+from kactors.search.cpu_limit import EndlessLoop
 from kactors.search.failure_files import FailureFiles
 from kactors.search.journal import Journal
 from kactors.search.junit import as_junit
@@ -53,6 +60,10 @@ def hunt(folder, *accepted, **options):
     search = SubjectHunt(source=PythonSource(Toy, ()), runner=runner, files=files, **options)
     campaign, failed = search.run(len(SCHEDULES))
     return campaign, failed, runner.judge(campaign)
+
+
+def press(*_arguments):
+    raise KeyboardInterrupt
 
 
 def campaign_of(*schedules):
@@ -143,9 +154,6 @@ def test_a_violation_survives_the_end_of_its_explanation(end, without_violation)
 
 
 def test_a_violation_survives_ctrl_c_while_it_is_announced(tmp_path):
-    def press(_failed):
-        raise KeyboardInterrupt
-
     assert hunt(tmp_path, on_found=press)[2].verdict == "violated"
 
 
@@ -190,3 +198,87 @@ def test_each_kind_of_fault_without_an_effect_has_its_own_id():
 
     assert [warning.fields for warning in warnings] == [{"fault": "Cut"}, {"fault": "Pause"}]
     assert not untested_faults(campaign_of(("lost",)), ["Cut"])
+
+
+def test_a_search_whose_runs_all_end_at_an_accepted_violation_is_no_pass(tmp_path, monkeypatch):
+    monkeypatch.setattr(Toy, "draw", lambda *_: ("lost",))
+    judgement = hunt(tmp_path, LOST)[2]
+
+    assert judgement.reason == "every run ended at an accepted violation"
+    assert hunt(tmp_path, LOST, judgement.warnings[0].id)[2].verdict == "held"
+
+
+def test_two_causes_with_one_signature_keep_their_own_files(tmp_path):
+    def run(step, seed):
+        finding = Notice("step-failed", "", step=step)
+        return Run(scenario="shop", seed=seed, signature="step", text=finding, source=step)
+
+    files = FailureFiles(tmp_path)
+    files.keep(run("db", 1))
+    web, db = files.keep(run("web", 1)), files.keep(run("db", 2))
+
+    assert (web.read_text(), db.read_text()) == ("web", "db")
+    assert files.write(run("db", 2)) == db
+
+
+@pytest.mark.parametrize(
+    ("end", "schedule", "status"),
+    [
+        (KeyboardInterrupt, ("lost",), 1),
+        (KeyboardInterrupt, (), 3),
+        (TimeUp, ("lost",), 1),
+        (TimeUp, (), 3),
+        (EndlessLoop, ("lost",), 1),
+    ],
+)
+def test_a_command_that_is_ended_early_reports_its_runs(end, schedule, status):
+    @click.command()
+    @search_options(1)
+    def command(search):
+        search.runner.campaign = campaign_of(schedule)
+        raise end
+
+    result = CliRunner().invoke(command, ["--json=-"])
+
+    body = json.loads(result.stdout)
+    assert (result.exit_code, body["runs"], body["complete"]) == (status, 1, False)
+    assert [failure["text"] for failure in body["failures"]] == list(schedule)
+
+
+def test_a_journals_violation_survives_ctrl_c_while_it_is_repeated(tmp_path, monkeypatch):
+    known = Run(scenario="toy", seed=1, signature="lost", text="lost")
+    monkeypatch.setattr(Journal, "find", lambda *_: known)
+    monkeypatch.setattr(Toy, "run", press)
+    runner, files = Runner(resume=tmp_path / "journal", forks=True), FailureFiles(tmp_path)
+    search = SubjectHunt(source=PythonSource(Toy), runner=runner, files=files, keep_going=True)
+
+    with pytest.raises(KeyboardInterrupt):
+        search.run(1)
+
+    assert runner.judge(runner.campaign).verdict == "violated"
+
+
+def test_a_shrunk_run_survives_ctrl_c_during_its_explanation(tmp_path, monkeypatch):
+    file = hunt(tmp_path, shrinks=False)[1].file
+    monkeypatch.setattr(PythonSource, "explain", press)
+
+    result = CliRunner().invoke(main, ["shrink", str(file), "--json=-"])
+
+    assert (result.exit_code, json.loads(result.stdout)["signature"]) == (1, "lost")
+
+
+@pytest.mark.parametrize(
+    ("accepted", "kept"), [([], 1), ([STALE], 1), ([LOST], 2), ([LOST, STALE], 3), (["*"], 3)]
+)
+def test_a_run_counts_up_to_its_first_new_violation(accepted, kept):
+    run = run_of(Toy(), 0, Toy().run(("lost", "stale", "twice")))
+
+    assert len(run.until_it_fails(Acceptance.of(accepted)).by_failure()) == kept
+
+
+def test_a_run_keeps_the_accepted_findings_of_all_its_futures():
+    runs = (run_of(Toy(), 0, Toy().run((word,))) for word in ("lost", "calm", "stale", "twice"))
+
+    whole = _combine_results(runs, Acceptance.of([LOST]))
+
+    assert (whole.accepted, whole.text, whole.coverage.runs) == (("lost",), "stale", 1)

@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 from weakref import WeakValueDictionary
 
 from kactors.errors import UntestedWarning
-from kactors.evidence.notice import Notice
+from kactors.evidence.notice import Notice, joint_fields
 from kactors.plain_text import file_and_line
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.frames import is_users
@@ -31,9 +31,16 @@ def assertion_in(error: BaseException) -> BaseException | None:
         return next(
             (part for part in map(assertion_in, error.exceptions) if part is not None), None
         )
-    # By name, because a program may have its own copy of pytest.
-    is_of_pytest = {"Failed", "OutcomeException"} <= {base.__name__ for base in type(error).__mro__}
-    return error if is_of_pytest or isinstance(error, AssertionError) else None
+    return error if isinstance(error, AssertionError) or is_outcome_of(error, "fail") else None
+
+
+def is_outcome_of(error: BaseException | None, *functions: str) -> bool:
+    """Return whether an exception is that of one of pytest's ``fail``, ``skip`` and ``xfail``."""
+    # A program may have its own copy of pytest, whose module only the class itself leads to.
+    kind: type[object] = type(error)
+    module = getattr(kind.__init__, "__globals__", {})
+    is_of_pytest = module.get("__name__") == "_pytest.outcomes"
+    return is_of_pytest and any(isinstance(error, module[name].Exception) for name in functions)
 
 
 def report_of(error: BaseException) -> str:
@@ -107,7 +114,9 @@ def _count(errors: _ErrorsByPlace, origin: Origin, error: BaseException) -> None
     kind = type(cause).__name__
     for frame, line in ([step for step in steps if is_users(step[0])] or steps)[-1:]:
         kind += f" at {file_and_line(frame.f_code.co_filename, line)} in {frame.f_code.co_name}"
-    key = (origin.host, origin.program, kind)
+    # Different checks may fail in one line of a helper.
+    check = "" if assertion is None else repr(exception_fields(assertion))
+    key = (origin.host, origin.program, kind + check)
     known = errors.get(key)
     times = 1 if known is None else known.times + 1
     if known is None or origin.at_ns < known.origin.at_ns:
@@ -182,7 +191,8 @@ class UnhandledErrors:
         if failure is not None:
             failure.add_note(text)
         elif errors[0].is_assertion:
-            raise AssertionError(errors[0].notice.reworded(text))
+            fields = joint_fields(error.notice.fields for error in errors if error.is_assertion)
+            raise AssertionError(Notice("unhandled-error", text, **fields))
         else:
             warnings.warn(UntestedWarning(*(error.notice for error in errors)), stacklevel=4)
 

@@ -120,17 +120,16 @@ class ScenarioHunt:
     def _add(self, paths: dict[str, Path], run: Run) -> None:
         self._campaign.add(run)
         for failure in self._campaign.failures_of(run):
-            failure.commands[run.seed] = self._command_for(paths[run.scenario], run.seed)
+            failure.commands[run.seed] = self._command_for(paths[run.scenario], run)
             if failure.run.seed == run.seed:  # the smallest of those that fail alike is kept
                 failure.file = self.files.keep(failure.run)
                 failure.options = _replay_options(failure.run)
 
-    def _command_for(self, path: Path, seed: int) -> str:
+    def _command_for(self, path: Path, run: Run) -> str:
         """Return the command that repeats one run of this hunt, and saves its files."""
-        words: list[object] = ["kactors", "hunt", path, "--seeds", f"{seed}:{seed + 1}"]
-        words += ["--reference"] * self.reference
-        if self.keep_going or self.runner.acceptance.rules:  # or an accepted violation would end it
-            words.append("--keep-going")
+        words: list[object] = ["kactors", "hunt", path, "--seeds", f"{run.seed}:{run.seed + 1}"]
+        words += ["--reference"] * self.reference + ["--keep-going"] * self.keep_going
+        words += [f"--accept={finding.id}" for finding in run.accepted]
         words += [f"--futures={self.futures}"] * bool(self.futures)
         words += [f"--detail={self.detail}"] * bool(self.detail)
         words += [] if self.lean is None else ["--lean" if self.lean else "--no-lean"]
@@ -164,7 +163,7 @@ class ScenarioHunt:
                 (
                     str(files[failure.run.scenario]),
                     failure.run.replay,
-                    further_signature(failure.run.source),
+                    failure.run.finding.id if further_signature(failure.run.source) else "",
                 ),
                 (failure.run.seed,),
             ): failure
@@ -184,8 +183,9 @@ class ScenarioHunt:
         shrinking = attrs.evolve(
             runner, resume=None, until=runner.until + GRACE_S, lost=[], out_of_time=False
         )
+        shrink = partial(shrink_failure, reference=self.reference, images=self.images)
         shrinking.make_runs(
-            partial(shrink_failure, reference=self.reference, images=self.images, until=until),
+            partial(shrink, acceptance=runner.acceptance, until=until),
             takewhile(lambda _: time() < until, groups), lambda _: None,
             kind=Smaller, activity="shrinking failures", total=len(groups), preload=_PRELOAD,
             at_once=replace_with_smaller,
@@ -199,7 +199,8 @@ class ScenarioHunt:
 
 def _replay_options(run: Run) -> tuple[str, ...]:
     """Return the options without which a replay could end at an earlier violation."""
-    return ("--keep-going",) if further_signature(run.source) else ()
+    accepted = (f"--accept={one.id}" for one in run.accepted if one.id != run.finding.id)
+    return ("--keep-going", *accepted) if further_signature(run.source) else ()
 
 
 def _groups(

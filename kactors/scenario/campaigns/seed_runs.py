@@ -127,6 +127,7 @@ def _combine_results(runs: "Iterator[Run | Death]", acceptance: Acceptance) -> "
         shown,
         virtual_s=whole.virtual_s,
         wall_s=sum(result.wall_s for result in whole.results),
+        accepted=tuple(filter(acceptance.accepts, whole.findings)),
         faults=whole.faults,
         probes=dict(whole.probes),
         coverage=attrs.evolve(whole.coverage[first.scenario], runs=1),

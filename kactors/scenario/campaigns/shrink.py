@@ -94,7 +94,7 @@ def shrink(
             repeated = attempt(smaller, seed)
         except (InvalidTopology, ScenarioError):  # such as a goal whose object was left out
             return None
-        if repeated.signature != outcome.signature:
+        if _cause_of(repeated) != _cause_of(outcome):
             return None
         on_smaller(repeated, runs_max - search.left)
         return repeated
@@ -107,6 +107,10 @@ def shrink(
     except (KeyboardInterrupt, _OutOfTime):
         complete = False
     return Shrunk(search.failure.scenario, search.failure, runs_max - search.left, complete)
+
+
+def _cause_of(outcome: Outcome) -> list[tuple[str, str]]:
+    return [(first.signature, first.finding.id) for first in outcome.violations[:1]]
 
 
 #: Fields of which a failure may not need all values. Those of one group are given up together.

@@ -9,6 +9,7 @@ from typing import Any, Final
 import attrs
 
 from kactors.api.redaction import redacted
+from kactors.evidence.acceptance import NOTHING_ACCEPTED, Acceptance
 from kactors.forks.forked_process import Death
 from kactors.scenario.campaigns.branches import Branches
 from kactors.scenario.campaigns.planted_marks import planted_for
@@ -43,6 +44,7 @@ def shrink_file(
     until: float = inf,
     on_smallest: Callable[[Outcome], object] | None = None,
     further: str = "",
+    acceptance: Acceptance = NOTHING_ACCEPTED,
 ) -> Smaller | None:
     """Shrink a scenario that fails with a seed; return None if it does not fail.
 
@@ -57,8 +59,9 @@ def shrink_file(
             process.
         until: the time since 1970 at which the shrinking ends; workers share no other clock.
         on_smallest: called with the outcome of the result.
-        further: the signature of the violation to keep, if it is not the first of the run; by
-            default the one that the replay file names.
+        further: the id or the signature of the violation to keep, if it is not the first of the
+            run; by default the one that the replay file names.
+        acceptance: the known violations, behind which the one to keep may lie.
 
     Raises:
         BrokenFile: the scenario cannot be run.
@@ -85,7 +88,10 @@ def shrink_file(
         return False
 
     options = Options(
-        reference=loaded.reference, keep_going=bool(further), each_second=show_progress
+        reference=loaded.reference,
+        keep_going=bool(further),
+        acceptance=acceptance,
+        each_second=show_progress,
     )
     with (
         located(loaded.path, loaded.source),
@@ -131,7 +137,7 @@ def _shrunk_case(
     loaded: LoadedScenario, chosen: int, outcome: Outcome, runs: int, further: str
 ) -> Smaller:
     text = outcome.violations[0].text
-    why = f"{further_mark(further)}\n{text}" if further == outcome.signature else text
+    why = f"{further_mark(outcome.signature)}\n{text}" if further else text
     return Smaller(
         signature=outcome.signature,
         text=text,

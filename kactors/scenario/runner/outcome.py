@@ -204,8 +204,11 @@ class Outcome:
         return self.violations[0].signature if self.violations else ""
 
     def beginning_with(self, signature: str) -> "Outcome":
-        """Return the outcome with the violations of one signature before the others."""
-        ordered = sorted(self.violations, key=lambda violation: violation.signature != signature)
+        """Return the outcome with the violations of one signature, or id, before the others."""
+        ordered = sorted(
+            self.violations,
+            key=lambda one: signature not in {one.signature, self.finding_of(one).id},
+        )
         return attrs.evolve(self, violations=tuple(ordered))
 
     @property

@@ -79,6 +79,9 @@ _OVERLOAD_S: Final = 60
 _OVERLOADS_MAX: Final = 6
 #: Maximum logs whose last lines a violation shows.
 _LOGS_MAX: Final = 4
+#: The checks that cannot judge all that comes after their first violation.
+_END_AT_A_VIOLATION: Final = ("linearizability", "end state")
+_NOT_SETTLED: Final = "the checks that need a settled cluster were not made"
 
 
 def beginning_of(seed: int) -> int:
@@ -533,7 +536,12 @@ class RunEnvironment:
     @property
     def ends(self) -> bool:
         """True if the run must end now, after a violation or an interruption."""
-        return self.interrupted or not (self.keep_going or all(map(self.accepts, self.violations)))
+        return self.interrupted or (not self.keep_going and bool(self.new_violations))
+
+    @property
+    def new_violations(self) -> list[Violation]:
+        """The violations that are not accepted."""
+        return [violation for violation in self.violations if not self.accepts(violation)]
 
     def accepts(self, violation: Violation) -> bool:
         """Return whether a violation is accepted as known."""
@@ -579,6 +587,9 @@ class RunEnvironment:
         logs = self.logs.tails_for(violation.text, _LOGS_MAX)
         text = violation.finding.masked(self.redactor.mask)
         self.violations.append(attrs.evolve(violation, text=text, why=(*explanations,), logs=logs))
+        if violation.by in _END_AT_A_VIOLATION and self.accepts(self.violations[-1]):
+            doubt = f"the check of {violation.by} may miss other violations behind an accepted one"
+            self.scene.limits_met.append(Notice("check-incomplete", doubt, check=violation.by))
 
     def object_to_waiting(self, failure: str, waiting: Sequence[Awaited]) -> None:
         """Record a violation for conditions that were not satisfied in time."""
@@ -596,12 +607,15 @@ class RunEnvironment:
         phase = "end" if self.is_up else "start"
         part = "update" if waiting and all(one.is_update for one in waiting) else first.what
         finding = Notice("not-settled", text, phase=phase, part=part, of=first.workload)
-        violation = Violation("liveness", signature, finding, self.clock.now_s)
-        self.object_to(violation)
+        self.object_to(Violation("liveness", signature, finding, self.clock.now_s))
+        if not self.accepts(self.violations[-1]):  # whose id has its Secrets masked
+            return
+        warning = Notice("check-incomplete", _NOT_SETTLED, check="settled-cluster")
+        self.scene.limits_met.append(warning)
         others = [
             one for one in waiting if (one.what, one.workload) != (first.what, first.workload)
         ]
-        if others and self.accepts(violation):  # it must not hide them
+        if others:  # which the accepted one must not hide
             self.object_to_waiting(failure, others)
 
     def _why_awaited(self, awaited: Awaited) -> str:

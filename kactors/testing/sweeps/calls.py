@@ -20,7 +20,7 @@ from kactors.errors import KactorsError, UntestedWarning
 from kactors.evidence.notice import Notice, as_warning
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.frames import awaiting, is_users
-from kactors.runtime.sim.unhandled import Unhandled, assertion_in
+from kactors.runtime.sim.unhandled import Unhandled, assertion_in, is_outcome_of
 from kactors.search.user_code import users_line
 from kactors.testing.sweeps.causes import finding_of, parts_of
 from kactors.testing.sweeps.report import Failure
@@ -200,12 +200,7 @@ def run_to_end(
 
 def is_skip(error: BaseException | None) -> bool:
     """Return whether an exception ends a test without a verdict, as that of `pytest.skip` does."""
-    # A program may have its own copy of pytest, whose module only the class itself leads to.
-    kind: Any = type(error)
-    module = getattr(kind.__init__, "__globals__", {})
-    if module.get("__name__") == "_pytest.outcomes":
-        return isinstance(error, module["skip"].Exception | module["xfail"].Exception)
-    return isinstance(error, SkipTest)
+    return isinstance(error, SkipTest) or is_outcome_of(error, "skip", "xfail")
 
 
 def _is_of_test(error: BaseException) -> bool:
