@@ -6,7 +6,6 @@ of a finding stays when lines are moved or reformatted, or when a message is rew
 
 import ast
 import linecache
-import sys
 import traceback
 from collections.abc import Iterator
 from copy import deepcopy
@@ -16,6 +15,7 @@ from typing import NamedTuple
 
 from kactors.evidence.notice import joint_fields, short_digest, without_details
 from kactors.runtime.frames import is_users
+from kactors.source_files import is_foreign
 
 
 class _Statement(NamedTuple):
@@ -39,7 +39,7 @@ def exception_fields(error: BaseException) -> dict[str, str]:
     except Exception:  # noqa: BLE001 - whatever the `__str__` of a user's class raises
         message = ""
     calls = list(traceback.walk_tb(error.__traceback__))
-    foreign = [(frame, line) for frame, line in calls if _is_foreign(frame)]
+    foreign = [(frame, line) for frame, line in calls if is_foreign(frame)]
     own = [(frame, line) for frame, line in foreign if is_users(frame)] or foreign or calls[-1:]
     if not own:
         return {"exception": type(error).__name__, "message": without_details(message)}
@@ -59,13 +59,6 @@ def exception_fields(error: BaseException) -> dict[str, str]:
         "function": own[-1][0].f_code.co_name,
         "statement": short_digest("\n".join(parts)),
     }
-
-
-def _is_foreign(frame: FrameType) -> bool:
-    """Return whether a frame runs a file of the user or of a library, not of Python or kactors."""
-    package = str(frame.f_globals.get("__name__")).partition(".")[0]
-    is_generated = frame.f_code.co_filename.startswith("<")
-    return not (is_generated or package == "kactors" or package in sys.stdlib_module_names)
 
 
 def _statement_at(frame: FrameType, line: int, message: str) -> _Statement:
