@@ -157,6 +157,7 @@ async def asked() -> None:
     """Do nothing, as a program."""
 
 
+@pytest.mark.reports("goal-given")
 def test_the_report_of_a_session_without_goals_is_inconclusive_and_shows_the_workloads(player):
     page = draw(player.played.outcome(explained=True))
 
