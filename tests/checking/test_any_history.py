@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from kactors.checking.any_history import AnyHistory, read_any_history
 from kactors.checking.edn import MalformedEdn, parse_edn
 from kactors.checking.errors import MalformedHistory
-from kactors.checking.events import _parse_event
+from kactors.checking.events import _parse_event, json_events
 from kactors.checking.linearizability import check
 from kactors.checking.object_models import OBJECT_MODELS, Call, SetModel
 from kactors.checking.operation import Operation
@@ -523,3 +523,10 @@ def test_growing_sets_have_the_verdicts_of_the_plain_model(monkeypatch):
 def test_a_number_is_not_an_event():
     with pytest.raises(MalformedHistory, match="is no event"):
         _parse_event(1, 7)
+
+
+@pytest.mark.parametrize("filler", ["", " ", "[", "]", ","])
+def test_the_events_of_json_go_on_after_a_line_without_one(filler: str) -> None:
+    first, *others = as_json(REGISTER).splitlines()
+
+    assert len([*json_events(enumerate([first, filler, *others], 1))]) == len(REGISTER)

@@ -120,3 +120,10 @@ def test_lost_writes_that_nobody_saw_are_left_out() -> None:
 
     assert seen in part.operations
     assert unseen not in part.operations
+
+
+def test_a_key_on_its_own_is_a_register_which_may_need_no_search() -> None:
+    parts = KeyValue().split([op(Put("x", "1"), 0, 1), op(Get("y"), 2, 3)])
+
+    assert [type(part.model) for part in parts] == [Register, Register]
+    assert all(part.model.shortcut(part.operations) is not None for part in parts)

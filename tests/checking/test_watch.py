@@ -302,3 +302,17 @@ def test_a_violation_reads_well() -> None:
 
 def test_a_watch_may_end_between_the_fragments_of_a_revision():
     assert guarantees(watch(told(A2), told(A3, more=True))) == []
+
+
+@pytest.mark.parametrize(("revision", "broken"), [(4, []), (5, [Guarantee.BOOKMARKABLE])])
+def test_progress_includes_its_own_revision_and_no_later_one(
+    revision: int, broken: list[Guarantee]
+) -> None:
+    unknown = attrs.evolve(watch(progress(revision), told(A5)), start_revision=0)
+
+    assert guarantees(unknown) == broken
+
+
+def test_the_event_directly_after_one_notification_is_due_at_the_next() -> None:
+    assert guarantees(watch(progress(1), progress(2), progress(2))) == [Guarantee.BOOKMARKABLE]
+    assert guarantees(watch(told(A2, A3, B3), progress(4), progress(5))) == [Guarantee.BOOKMARKABLE]

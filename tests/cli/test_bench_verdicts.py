@@ -215,3 +215,8 @@ def test_a_pipe_gets_only_the_last_result():
         os.close(writing)
 
         assert json.load(pipe)["verdict"] == "held"
+
+
+def test_only_an_inconclusive_replay_prints_its_verdict():
+    assert "INCONCLUSIVE: no pod was scheduled" in run(*TRACE, "--node-size=cpu=1").stderr
+    assert "held" not in run(*TRACE).stderr.lower()

@@ -43,6 +43,7 @@ def test_ends_that_differ_end_with_1(scenario: str) -> None:
 
     assert result.exit_code == 1
     assert "empty, seed 0: DIFFERENT" in result.stdout
+    assert "Interrupted" not in result.stderr
     assert "kube-root-ca.crt and 2 more\n    number: built-in 1, programs none" in (result.stdout)
 
 

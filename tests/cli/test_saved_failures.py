@@ -358,8 +358,9 @@ def test_the_file_of_runs_that_differ_has_the_program_of_the_command_line(monkey
     Path("failing.py").write_text(FAILING)
     Path("shuffled.py").touch()
 
-    call("verify", "failing.py", "--program", "python shuffled.py")
+    done = call("verify", "failing.py", "--program", "python shuffled.py")
 
+    assert "the first one\n  saved: replays/tiny_0_not_repeatable.py" in done.stderr
     (saved,) = load(Path("replays/tiny_0_not_repeatable.py")).scenario.programs
     assert saved.program == "python shuffled.py"
 

@@ -119,3 +119,19 @@ def test_any_file_is_refused_or_gives_a_verdict(tmp_path_factory, data):
         parsed.append(ACCEPT_FILE.parse(str(file)))
 
     assert judge(Coverage(), findings=[WEB], acceptance=Acceptance.of(files=parsed)).findings
+
+
+def test_an_unused_text_does_not_accept_the_warning_that_quotes_it():
+    judgement = judge(Coverage(), acceptance=Acceptance().plus([WarningText("gone")]))
+
+    (line,) = judgement.warning_lines()
+    assert line.startswith("  warning: ")
+    assert line.endswith("[unused-accept:gone]")
+
+
+def test_accepting_that_one_id_is_unused_hides_no_later_one():
+    acceptance = Acceptance.of(["unused-accept:rare", "rare", "gone"])
+
+    warnings = judge(Coverage(), acceptance=acceptance).warnings
+
+    assert [warning.id for warning in warnings] == ["unused-accept:gone"]

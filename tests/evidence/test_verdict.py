@@ -194,3 +194,18 @@ def test_the_most_basic_evidence_comes_first(runs, codes):
     coverage = Coverage(runs=runs, faults_listed=1, goals_listed=1).requiring(*own)
 
     assert [evidence.code for evidence in coverage.required] == codes.split()
+
+
+@pytest.mark.parametrize(
+    ("waived", "reason"), [("none", "no fault"), ("fault-took-effect", "no answer")]
+)
+def test_the_reason_is_the_first_lack_that_is_not_waived(waived, reason):
+    coverage = Coverage().requiring(
+        Evidence("fault-took-effect", "no fault", observed=False, can_be_waived=True),
+        Evidence("operation-acknowledged", "no answer", observed=False, can_be_waived=True),
+    )
+
+    judgement = judge(coverage, acceptance=Acceptance.of([f"missing-evidence:{waived}"]))
+
+    assert (judgement.verdict, judgement.reason) == ("inconclusive", reason)
+    assert len(judgement.warnings) == 1

@@ -481,3 +481,34 @@ def test_a_budget_may_leave_out_the_pods_of_jobs_by_either_label(key):
     test_whole_release.add_cron_job(web := Web())
     web.budget["selector"]["matchExpressions"] = [{"key": key, "operator": "DoesNotExist"}]
     assert causes_in(result_with(Check(fixes=False), web.objects)) == []
+
+
+@pytest.mark.parametrize(
+    ("wait_reason", "has_quota", "cause"),
+    [
+        (WaitReason.NO_NODE, False, Cause.NO_ROOM_FOR_SURGE),
+        (WaitReason.REFUSED, True, Cause.NO_ROOM_FOR_SURGE),
+        (WaitReason.REFUSED, False, Cause.UNKNOWN),
+        (WaitReason.NOT_READY, True, Cause.UNKNOWN),
+    ],
+)
+def test_a_rollout_lacks_room_only_without_a_node_or_beyond_a_quota(wait_reason, has_quota, cause):
+    web = Web()
+    if has_quota:
+        web.add("v1", "ResourceQuota", {"hard": {"pods": "2"}})
+    check = Check(events=["rollout"], fixes=False)
+    result = result_with(check, web.objects, {"web": stuck("rollout", wait_reason)})
+    assert causes_in(result) == [cause]
+
+
+@pytest.mark.parametrize(
+    ("mode", "severities"), [("WaitForFirstConsumer", ["broken"]), ("Immediate", [])]
+)
+def test_an_unused_claim_is_never_ready_only_if_its_class_waits_for_a_pod(mode, severities):
+    web = Web()
+    check = Check(events=[], fixes=False, **unused_claim(web))
+    web.objects[-1]["spec"]["storageClassName"] = "disk"
+    fields = {"provisioner": "a.example/disk", "volumeBindingMode": mode}
+    test_contradictions.add(web, "storage.k8s.io/v1", "StorageClass", "disk", **fields)
+    findings = result_with(check, web.objects).findings
+    assert [f.severity for f in findings if f.cause == "never-ready"] == severities

@@ -99,3 +99,42 @@ def test_a_service_may_be_for_the_pods_that_a_program_creates(verb, severity):
     may_patch_pods(web, verb)
     second_service(web, selector={"app": "web", "component": "task"}, clusterIP="None", ports=[])
     assert [d.severity for d in broken_services(release_of(web.objects))] == [severity]
+
+
+@pytest.mark.parametrize(
+    ("labels", "port", "severities"),
+    [({}, 8080, ["advice"]), ({}, 9000, []), ({"tier": "back"}, 8080, [])],
+)
+def test_a_service_of_another_component_is_advice_only_if_all_else_fits(labels, port, severities):
+    web = Web()
+    selector = {"app": "web-worker"} | labels
+    second_service(web, "web-worker", selector=selector, ports=[{"port": port}])
+    assert [d.severity for d in broken_services(release_of(web.objects))] == severities
+
+
+@pytest.mark.parametrize(
+    "innocent",
+    [
+        {"podSelector": {"matchLabels": {"app": "db"}}},
+        {"policyTypes": ["Egress"]},
+        {"ingress": []},
+    ],
+)
+def test_the_policy_with_the_wrong_port_is_found_behind_another(innocent):
+    web, wrong = Web(), {"podSelector": {}, "ingress": [{"ports": [{"port": 80}]}]}
+    web.add("networking.k8s.io/v1", "NetworkPolicy", wrong | innocent, "innocent")
+    web.add("networking.k8s.io/v1", "NetworkPolicy", wrong, "wrong")
+    (diagnosis,) = broken_services(release_of(web.objects))
+    assert diagnosis.title.startswith("the NetworkPolicy wrong admits the port 80/TCP")
+
+
+def test_a_policy_that_admits_only_a_used_port_hides_none_with_a_wrong_port():
+    web = Web()
+    web.container["ports"].append({"name": "metrics", "containerPort": 9090})
+    second_service(web, ports=[{"name": "metrics", "port": 9090}])
+    for name, port in (("right", 8080), ("wrong", 9091)):
+        spec = {"podSelector": {}, "ingress": [{"ports": [{"port": port}]}]}
+        web.add("networking.k8s.io/v1", "NetworkPolicy", spec, name)
+    (diagnosis,) = broken_services(release_of(web.objects))
+    assert diagnosis.title.startswith("the NetworkPolicy wrong admits the port 9091/TCP")
+    assert diagnosis.severity == "advice"

@@ -12,6 +12,7 @@ from kactors.scenario import (
     Always,
     AnyOf,
     ApiAnswers,
+    ApiFasterThan,
     At,
     Calls,
     Constant,
@@ -29,6 +30,7 @@ from kactors.scenario import (
     Undecided,
     View,
 )
+from kactors.scenario.assertions.client_predicates import _latest_error
 from kactors.scenario.assertions.predicates import Predicate
 from kactors.scenario.oracles.store import StoreAgreement
 from kactors.scenario.runner.run import run
@@ -301,3 +303,25 @@ def test_a_fault_at_the_end_of_a_goal_is_not_blamed_for_the_calls_under_way() ->
     )
 
     assert not run(scenario, 1)[0].violations
+
+
+@pytest.mark.parametrize(
+    ("at_s", "error", "why"), [(9, "refused", "refused"), (None, None, "no answer came")]
+)
+def test_a_request_that_fails_at_once_or_never_ends_is_not_fast(
+    view: View, at_s: float | None, error: str | None, why: str
+) -> None:
+    answered(view, Get("a"), None, error="long ago")
+    answered(view, Get("a"), 4.9)
+    answered(view, Get("a"), 5)
+    answered(view, Get("a"), at_s, error=error)
+
+    assert not ApiFasterThan(share=0.5).missing(view)
+    assert ApiFasterThan().missing(view) == f"of 2 requests to the API in 5 s, 1 failed ({why})"
+
+
+def test_an_error_without_an_end_is_as_old_as_the_answer_after_it(view: View) -> None:
+    answered(view, Put("a", "1"), None, error="timeout")
+    answered(view, Get("a"), 5)
+
+    assert (_latest_error(view, 5), _latest_error(view, 5.1)) == ("timeout", "")

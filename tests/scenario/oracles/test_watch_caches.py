@@ -122,3 +122,20 @@ def test_what_is_still_on_its_way_in_the_end_is_not_behind_for_good(
     stage.oracle.finish(converged=True)
 
     assert stage.findings == []
+
+
+@pytest.mark.slow
+def test_an_apiserver_that_may_be_behind_hides_no_other(
+    stage: Stage, cache: WatchCache, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    tell(cache, 2, 3, 4)
+    starting = Replica(cache)
+    starting.ready = False
+    replicas = [("m1", starting), ("outside", Replica(cache))]
+    stage.cluster.world.run_for(3.0)
+    monkeypatch.setattr(stage.cluster.observer, "of_kind", lambda _: replicas)
+    assert not stage.oracle.waits()
+
+    replicas.append(("m1", Replica(cache)))
+
+    assert stage.oracle.waits()

@@ -19,13 +19,14 @@ from kactors.testing.raft.checks.recovery_phase import Goal
 from kactors.testing.raft.checks.rules import Rule
 from kactors.testing.raft.errors import EndlessMessages, HarnessError
 from kactors.testing.raft.known import KnownText, acceptance_of, summary_of
-from kactors.testing.raft.report.hunt_report import conclude
+from kactors.testing.raft.report.hunt_report import conclude, states_json
 from kactors.testing.raft.simulation.world import Broken, Conduct, World, violation_by
 from kactors.testing.raft.source import RaftSource
 from kactors.testing.raft.subject import RaftSubject, Scope
 from kactors.testing.raft.survive import require
 from kactors.testing.sweeps.caller import Caller
 from tests.testing.raft.test_explanations import Raising, RaisingTwice, Unsaved, hunted, kactors
+from tests.testing.raft.test_progress_phase import Undeclared
 
 pytestmark = pytest.mark.usefixtures("jobs_here")
 
@@ -204,3 +205,21 @@ def test_a_replayed_violation_survives_an_interrupt_of_its_explanation(monkeypat
 
     assert result.exit_code == 1
     assert "Violated: " in result.stdout
+
+
+@pytest.mark.parametrize(("raft", "has_meanings"), [(OURS, True), (Undeclared(), False)])
+def test_the_states_of_messages_are_expected_only_with_traits(raft, has_meanings, monkeypatch):
+    monkeypatch.setattr(f"{conclude.__module__}.load_implementation", lambda _: raft)
+    expected = states_json(Campaign(), raft.capabilities, has_meanings=has_meanings)
+
+    body, _ = conclude(RaftSource(""), Campaign(), Runner(), 1, "")
+
+    assert body["states"] == expected["states"]
+
+
+def test_a_replay_lists_its_accepted_findings_on_standard_error():
+    words = ["1", "--check", "--members", "3", "--accept", "*"]
+
+    result = kactors("raft", "replay", *words, "--implementation", f"{__name__}:Unsaved")
+
+    assert "accepted: " in result.stderr

@@ -1,11 +1,13 @@
 """A connected quorum has to reach each goal, while the other members stay broken."""
 
+from types import SimpleNamespace
+
 import pytest
 
 from kactors.raft import Raft
 from kactors.testing.raft import OURS, Calm, Capability, Change, Knobs
 from kactors.testing.raft.adapters.ours import OurMember, Ours
-from kactors.testing.raft.checks.configurations import has_quorum
+from kactors.testing.raft.checks.configurations import History, has_quorum
 from kactors.testing.raft.checks.progress_phase import (
     Outage,
     Progress,
@@ -165,3 +167,22 @@ def test_there_is_no_progress_phase_if_the_quorum_is_unknown():
     world.changes = 1
 
     assert not run_progress_phase(world, Calm.QUORUM)
+
+
+def test_each_change_that_is_not_committed_builds_on_the_one_before():
+    log = SimpleNamespace(entry=lambda index: (1, Change(voters=(index + 1,))))
+    history = History((1,), lambda change: change)
+    history.extend(log, 1)
+
+    ahead = history.ahead(log, 3)
+
+    assert [members.voters for members in ahead] == [(1, 2), (1, 2, 3), (1, 2, 3, 4)]
+
+
+@pytest.mark.parametrize(("implementation", "timeouts"), [(OURS, 12), (Undeclared(), 80)])
+def test_a_missed_goal_says_how_long_it_was_awaited(implementation, timeouts, monkeypatch):
+    monkeypatch.setattr(OurMember, "receive", refuse)
+    phase = phase_without_the_leader(world_of(implementation=implementation))
+
+    with pytest.raises(Broken, match=f"elected no leader in {timeouts} election timeouts"):
+        phase.run()

@@ -220,3 +220,14 @@ def test_goals_that_are_not_offered_are_not_asked_for(monkeypatch: pytest.Monkey
     run_recovery_phase(world, Calm.MAJORITY)
 
     assert len(world.running) == 2
+
+
+def test_the_load_ends_with_the_faults() -> None:
+    """Further writes would hide a leader that repeats nothing by itself."""
+    world = world_of()
+    run_recovery_phase(world, Calm.ALL)
+    applied = [process.machine.index for process in world.running]
+
+    world.run_for(1000 * MS)
+
+    assert [process.machine.index for process in world.running] == applied

@@ -247,3 +247,23 @@ def test_an_accepted_error_hides_no_warning_about_the_background():
     known = Acceptance.of(["test-failed"])
     with called_with(acceptance=known), pytest.warns(UntestedWarning, match="hidden"):
         simulate(seeds=1)(test)()
+
+
+def test_the_first_of_several_new_errors_is_the_failure(monkeypatch):
+    errors = [KeyError("first"), ValueError("second")]
+    monkeypatch.setattr(sys.modules[simulate.__module__], "run_to_end", lambda *_: (errors, ()))
+
+    assert failure_of(trust_a_sleep, KeyError, seeds=1).value is errors[0]
+
+
+def test_a_report_says_how_late_the_event_loop_was():
+    async def trust_the_clock():
+        loop = asyncio.get_running_loop()
+        for _ in range(10):
+            began = loop.time()
+            await asyncio.sleep(0)
+            assert loop.time() - began < 0.0005
+
+    report = failure_of(trust_the_clock).value.__notes__[-1]
+
+    assert float(re.search(r"the event loop of client was (\S+) ms late", report)[1]) > 0

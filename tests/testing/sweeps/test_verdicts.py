@@ -2,6 +2,7 @@
 
 import unittest
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
@@ -17,6 +18,7 @@ from kactors.testing.sweeps.report import Failure
 from kactors.testing.sweeps.run import Outcome, Run
 from kactors.testing.sweeps.run import Test as SweptTest
 from kactors.testing.sweeps.search import Sweep
+from kactors.testing.sweeps.sweep import _report
 from kactors.testing.sweeps.timeline import Event
 
 POINTS = tuple(Event(0, "db", "", "write", "", "disk", number) for number in (1, 2))
@@ -178,3 +180,31 @@ def test_a_skip_is_known_by_its_class_and_not_by_its_name(skip):
     assert is_skip(type("Other", (skip,), {})())
     assert not is_skip(type(skip.__name__, (AssertionError,), {})())
     assert not is_skip(type(skip.__name__, (pytest.fail.Exception,), {})())
+
+
+def test_a_test_that_ends_before_the_sweep_of_its_replay_fails_without_a_frame_of_ours():
+    Caller().finish()
+    with pytest.raises(MissingEvidence) as caught:
+        Caller(awaits_replay=True).finish()
+
+    assert [str(entry.path) for entry in caught.traceback.filter(caught)] == [__file__]
+
+
+@pytest.mark.parametrize(
+    ("again", "is_doubted"),
+    [(failed("other", "new"), False), (failed("other"), True), (CALM, True), (None, True)],
+)
+def test_a_failure_is_doubted_unless_its_repetition_has_the_same_cause(
+    again, is_doubted, monkeypatch
+):
+    monkeypatch.setattr(f"{_report.__module__}.report_of", Mock())
+    runs, (failure,) = Mock(), failed("new").failures
+    runs.start.in_copy.return_value = again
+
+    text = _report(runs, Runner(), (Mock(),), failure, Mock())
+
+    assert ("This run does not repeat" in text) == is_doubted
+
+
+def test_one_search_does_not_call_an_id_unused_that_another_test_may_need():
+    assert not Caller(acceptance=KNOWN).judge(Coverage()).warnings
