@@ -369,8 +369,10 @@ def replay(
         text = RaftSource(implementation, scope, pages).explain(schedule, outcome).text
     echo(text)
     findings = [] if outcome.violation is None else [outcome.violation.finding]
+    findings += filter(acceptance.accepts, outcome.accepted_findings)
+    is_whole = outcome.violation is None
     judgement = judge(
-        outcome.coverage, findings=findings, acceptance=acceptance, reports_unused=False
+        outcome.coverage, findings=findings, acceptance=acceptance, reports_unused=is_whole
     )
     for warning in judgement.warnings:
         echo(f"warning: {warning.with_id}", err=True)

@@ -1,7 +1,7 @@
 """Hunts in any subject: schedules are run, and one with each failure is saved and shrunk."""
 
 import sys
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -11,7 +11,7 @@ import attrs
 
 from kactors.evidence.acceptance import NOTHING_ACCEPTED, Acceptance
 from kactors.evidence.notice import Notice
-from kactors.evidence.verdict import Coverage, Evidence, Judgement
+from kactors.evidence.verdict import Coverage, Judgement
 from kactors.faults.injector import started_injectors
 from kactors.plain_text import counted
 from kactors.safe_output import shell_command
@@ -135,7 +135,7 @@ class SubjectHunt:
             )  # fmt: skip
         campaign.complete = runner.complete
         for name, coverage in campaign.coverage.items():
-            campaign.coverage[name] = coverage.requiring(*_evidence_of(campaign, coverage))
+            campaign.coverage[name] = _coverage_of_hunt(campaign, coverage)
         concluded = [(failure, self._conclude(failure)) for failure in campaign.failures.values()]
         new = (failed for failure, failed in concluded if not failure.is_accepted)
         return campaign, next(new, None)
@@ -235,12 +235,14 @@ class SubjectHunt:
         return self._saved[key]
 
 
-def _evidence_of(campaign: Campaign, coverage: Coverage) -> Iterator[Evidence]:
-    """Yield what a hunt needs for a pass, besides what its runs have declared."""
+def _coverage_of_hunt(campaign: Campaign, coverage: Coverage) -> Coverage:
+    """Return the coverage of the runs, with what only the hunt as a whole shows."""
+    # Only the subject knows whether a violation ends its run, so this is no lack of evidence.
     if coverage.ended_early and not campaign.new_failures:
-        lack = "every run ended at an accepted violation"
-        yield Evidence("end-reached", lack, observed=False, can_be_waived=True)
-    yield from fault_evidence(campaign.faults)
+        text = "every run had an accepted violation, so what comes after it may be untested"
+        warning = Notice("check-incomplete", text, check="after-accepted")
+        coverage = attrs.evolve(coverage, limits=(*coverage.limits, warning))
+    return coverage.requiring(*fault_evidence(campaign.faults))
 
 
 def _label(number: int) -> str:

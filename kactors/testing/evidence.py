@@ -1,4 +1,4 @@
-"""What the tests of Rafts, stores and Maelstrom's programs give to a verdict in the same way."""
+"""Evidence and warnings that the tests of Rafts, stores and Maelstrom's programs share."""
 
 from collections.abc import Iterable
 

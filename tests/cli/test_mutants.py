@@ -159,7 +159,7 @@ def test_a_harness_that_fails_costs_nothing_that_was_found(tmp_path: Path) -> No
 
     result = CliRunner().invoke(main, ["mutants", *TOYS, *arguments, "--json", str(file)])
 
-    assert isinstance(result.exception, ZeroDivisionError)
+    assert (result.exit_code, "ZeroDivisionError" in result.stderr) == (1, True)
     assert [mutant["name"] for mutant in json.loads(file.read_text())["mutants"]] == ["toy-second"]
 
 

@@ -206,7 +206,8 @@ ROWS = {
         (NIGHTLY,),
     ),
     "store": Row(
-        "store mine.py --runs 2 --no-shrink", {"mine.py": STORE, **SWITCH}, BREAK, (TRACED,)
+        "store mine.py --runs 2 --no-shrink --accept missing-evidence",
+        {"mine.py": STORE, **SWITCH}, BREAK, (TRACED,)
     ),
     "maelstrom": Row(
         "maelstrom -w unique-ids --bin ./ids.py --node-count 1 --time-limit 1 --runs 2 --no-shrink",

@@ -1,4 +1,4 @@
-"""What ``--accept`` and ``--accept-file`` match, and what that does to a verdict."""
+"""Tests of ``--accept`` and ``--accept-file``: their matches, and their effect on a verdict."""
 
 from contextlib import suppress
 

@@ -200,12 +200,12 @@ def test_each_kind_of_fault_without_an_effect_has_its_own_id():
     assert not untested_faults(campaign_of(("lost",)), ["Cut"])
 
 
-def test_a_search_whose_runs_all_end_at_an_accepted_violation_is_no_pass(tmp_path, monkeypatch):
+def test_a_search_whose_runs_all_have_an_accepted_violation_says_so(tmp_path, monkeypatch):
     monkeypatch.setattr(Toy, "draw", lambda *_: ("lost",))
     judgement = hunt(tmp_path, LOST)[2]
 
-    assert judgement.reason == "every run ended at an accepted violation"
-    assert hunt(tmp_path, LOST, judgement.warnings[0].id)[2].verdict == "held"
+    assert judgement.verdict == "held"
+    assert [warning.id for warning in judgement.warnings] == ["check-incomplete:after-accepted"]
 
 
 def test_two_causes_with_one_signature_keep_their_own_files(tmp_path):

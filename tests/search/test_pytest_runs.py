@@ -1,4 +1,4 @@
-"""What a replay concludes from the exit status and the files of pytest."""
+"""Tests of replays in pytest, which read its exit status and its files."""
 
 import json
 import sys

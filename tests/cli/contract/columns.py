@@ -141,7 +141,7 @@ WORDS_OF_CHECK = {"held": "linearizable", "violated": "not linearizable", "incon
 #: The released ``verdict`` of a single run of a scenario is "interrupted" after a signal.
 SAY_INTERRUPTED = ("run", "replay")
 #: The bug ends every run, so that evidence is missing even if the finding is accepted.
-INCONCLUSIVE_IF_ACCEPTED = ("bench", "subject", "script")
+INCONCLUSIVE_IF_ACCEPTED = ("bench",)
 #: They repeat one run that has ended before, so they have no ``--max-time``.
 WITHOUT_TIME_LIMIT = ("replay", "verify")
 #: It has a single finding, so that nothing would be left to test with ``--accept``.

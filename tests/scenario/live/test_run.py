@@ -284,7 +284,7 @@ def test_a_run_without_any_of_its_faults_or_goals_has_tested_nothing(
     monkeypatch.setattr(_Run, "start", lambda *_: held)
     scenario = Scenario(name="x", topology=TOPOLOGY, **changes)
     outcome = run_live(scenario, 0, LiveOptions(data=tmp_path))
-    assert outcome.coverage.nothing_tested == f"none of the {reason}"
+    assert outcome.judgement.reason == f"none of the {reason}"
     assert outcome.replay == str(token_for(scenario.drawn(0), 0))
 
 

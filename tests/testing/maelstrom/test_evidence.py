@@ -1,4 +1,4 @@
-"""What a test of a program must have seen in order to pass."""
+"""Tests of the evidence that a program needs in order to pass."""
 
 import sys
 from pathlib import Path
