@@ -29,7 +29,7 @@ class _ReleaseRule(Rule):
 
     def matches(self, notice: Notice, kind: Kind) -> bool:
         if kind == "finding":
-            return self.rule.matches(notice, kind) or self._names_cause_of(notice)
+            return self.rule.matches(notice, kind) or self.names_cause_of(notice)
         # A warning stays accepted when a new variable has one of its words as a value.
         return any(
             self.rule.matches(version.reworded(version.replace("drain-all", name)), kind)
@@ -37,13 +37,26 @@ class _ReleaseRule(Rule):
             for name in _DRAIN_ALL_NAMES
         )
 
-    def _names_cause_of(self, finding: Notice) -> bool:
+    def names_cause_of(self, finding: Notice) -> bool:
         name, _, cause = map(str.strip, self.value.rpartition(":"))
         if cause != finding.code or isinstance(self.rule, WarningText):
             return False
         with suppress(InvalidScenario):  # it may be another object, such as Service/web
             name = self.release.workload(name).label
         return name in {"", finding.fields["workload"]}
+
+
+def accepts_cause(acceptance: Acceptance, finding: Notice) -> bool:
+    """Return whether a finding is accepted as ``[NAME:]CAUSE``, and not only by its id."""
+    return any(
+        isinstance(rule, _ReleaseRule) and rule.names_cause_of(finding) for rule in acceptance.rules
+    )
+
+
+def is_unused_id(warning: Notice) -> bool:
+    """Return whether a warning says that the accepted id of a finding did not occur."""
+    prefixes = tuple(f"{code}:" for code in (*Cause, "worse-than-baseline"))
+    return warning.code == "unused-accept" and str(warning.fields["value"]).startswith(prefixes)
 
 
 def named_causes(acceptance: Acceptance, causes: Sequence[str]) -> list[tuple[str, str]]:

@@ -188,12 +188,10 @@ def test_an_id_does_not_hide_another_mistake_in_the_same_finding():
     [
         Rule("pinned"),
         Rule("web:pinned"),
-        Rule("pinned:db"),
         Rule("service-por*x"),
         Rule("Service/db:service-port"),
         Rule("fault-without-effect:Pinned"),
         Rule("not-simulated:nfs:pinned"),
-        Rule("pinned:unknown"),
         WarningText("service-port"),
         Rule("single-zone"),
         Rule("db:service-port", "known.txt:1"),
@@ -203,6 +201,13 @@ def test_an_id_does_not_hide_another_mistake_in_the_same_finding():
 def test_a_value_that_matches_nothing_is_pointed_out(rule):
     judgement = check(with_wrong_ports(81), acceptance=Acceptance((rule,))).judgement
     assert (judgement.verdict, judgement.warnings[-1].code) == ("violated", "unused-accept")
+
+
+@pytest.mark.parametrize("value", ["pinned:db", "pinned:unknown", "worse-than-baseline:web:drain"])
+def test_an_id_is_unused_only_if_no_failing_finding_can_mask_it(value):
+    for accept, is_unused in (([value], False), ([value, WRONG_PORT], True)):
+        notices = check(with_wrong_ports(81), accept=accept).judgement.as_json()["notices"]
+        assert ("unused-accept" in [notice["code"] for notice in notices]) == is_unused
 
 
 @pytest.mark.parametrize("value", ["no-budgte", "web:service-prot", "wb:no-budget"])
@@ -297,6 +302,29 @@ def test_a_worse_cell_fails_unless_it_has_an_excuse(settings, verdict):
     result = check(MISTAKES["single_replica"].objects(), trial=trial, baseline=baseline, **settings)
     assert result.judgement.verdict == verdict
     assert bool(result.failing_cells) == (verdict == "violated")
+
+
+@pytest.mark.parametrize("fail_on", ["outage", "mistake"])
+@pytest.mark.parametrize(
+    ("value", "unending", "verdict"),
+    [
+        ("too-few-replicas", False, "held"),
+        ("web:too-few-replicas", False, "held"),
+        ("web:too-few-replicas", True, "violated"),
+        ("too-few-replicas:web", False, "violated"),
+        ("worse-than-baseline:web:drain", True, "held"),
+    ],
+)
+def test_a_known_finding_excuses_only_by_its_cause_and_no_permanent_outage(
+    fail_on, value, unending, verdict
+):
+    objects = MISTAKES["single_replica"].objects()
+    trial = {"impact": attrs.evolve(OUTAGE, event="drain", nodes=("n1",), unending=unending)}
+    baseline = Baseline.parse(json.dumps(check(objects, trial=trial).as_json()), "")
+    baseline = attrs.evolve(baseline, cells={("web", "drain"): (0, 0, False)})
+    result = check(objects, trial=trial, baseline=baseline, accept=[value], fail_on=fail_on)
+    assert [finding.cause for finding in result.findings] == ["too-few-replicas"]
+    assert result.judgement.verdict == verdict
 
 
 @pytest.mark.parametrize("interrupt", [KeyboardInterrupt, TimeUp])

@@ -13,6 +13,7 @@ from kactors.evidence.acceptance import Acceptance, Rule
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage, Evidence, Judgement, judge
 from kactors.plain_text import listed
+from kactors.resilience.accept_rules import accepts_cause, is_unused_id
 from kactors.resilience.diagnosis.findings import Finding
 from kactors.resilience.fixes.proposals import why_standalone
 from kactors.resilience.fixes.search import FixSearch
@@ -98,10 +99,12 @@ class Result:
             lost=len(lost),
             strict=self.strict,
         )
+        # A failing finding may merely mask an accepted one, whose id is then still needed.
+        warnings = [one for one in judgement.warnings if not (failing and is_unused_id(one))]
         mask = self.redactor.mask
         return attrs.evolve(
             judgement,
-            warnings=tuple(warning.masked(mask) for warning in judgement.warnings),
+            warnings=tuple(warning.masked(mask) for warning in warnings),
             accepted_warnings=tuple(one.masked(mask) for one in judgement.accepted_warnings),
         )
 
@@ -159,12 +162,13 @@ class Result:
 
     def fails(self, finding: Finding) -> bool:
         """Return whether a finding violates. A hidden one is about another release."""
-        return self._matters(finding) and not (finding.is_known or finding.was_hidden)
+        is_exempt = finding.is_accepted or finding.is_known or finding.was_hidden
+        return self._matters(finding) and not is_exempt
 
     def _matters(self, finding: Finding) -> bool:
         if self.fail_on == MISTAKE:
-            return finding.is_mistake and not finding.is_accepted
-        return finding.severity.rank <= Severity(self.fail_on).rank and not finding.is_accepted
+            return finding.is_mistake
+        return finding.severity.rank <= Severity(self.fail_on).rank
 
     def _is_excused(self, label: str, event: str) -> bool:
         if self.acceptance.accepts(self.regression(label, event)):
@@ -172,14 +176,24 @@ class Result:
         if not (findings := self.findings_in(label, event)):
             return False
         if self.fail_on != MISTAKE:
-            return not any(map(self._matters, findings))
+            return all(self._excuses(one, label, event) for one in findings if self._matters(one))
         # A choice is no excuse, or a change from three replicas to one would pass.
         new = [finding for finding in findings if not finding.is_known]
-        return all(finding.is_accepted for finding in new or findings)
+        return all(self._excuses(finding, label, event) for finding in new or findings)
+
+    def _excuses(self, finding: Finding, label: str, event: str) -> bool:
+        """Return whether the acceptance of a finding extends to a cell that has become worse."""
+        if not (finding.is_accepted and finding.is_known):
+            return finding.is_accepted
+        # The baseline has it too, so something else has made the cell worse.
+        impacts = (impacts[label] for _, impacts in self.trial.runs if label in impacts)
+        if any(impact.unending for impact in impacts if impact.event == event):
+            return False
+        return all(accepts_cause(self.acceptance, notice) for notice in finding.notices)
 
     @property
     def failing_cells(self) -> dict[tuple[str, str], str]:
-        """The regressions, other than those whose findings are all accepted or too mild."""
+        """The regressions, other than those that are accepted or that their findings excuse."""
         return {
             cell: text
             for cell, text in (self.regressions or {}).items()
