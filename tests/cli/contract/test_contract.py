@@ -206,6 +206,8 @@ def test_an_interrupt_is_inconclusive_and_leaves_results(tmp_path, column, stop)
 def test_a_time_limit_before_the_first_run_is_inconclusive(tmp_path, column):
     options = offered(column, "--max-time 1ms", "--json -", "--junit junit.xml")
     hang = {"on_import" if "loads" in column.traits else "at_work": "time.sleep(999)"}
+    if column.name == "maelstrom":  # a node sleeps in virtual time, so its run has to be long
+        options += " --time-limit 100000"
 
     ended = run_in(tmp_path, column, options, long=True, **hang)
 
