@@ -233,6 +233,7 @@ class Verdicts:
             for line in self._of_session.warning_lines():
                 terminalreporter.line(line)
 
+    @pytest.hookimpl(tryfirst=True)  # before the JUnit XML is written
     def pytest_sessionfinish(self, session: pytest.Session) -> None:
         """Exit as the commands do, if every test that did not pass was inconclusive."""
         # A worker of pytest-xdist that ends with status 3 would count as crashed.
@@ -241,6 +242,7 @@ class Verdicts:
             return
         if self._unused_ids is not None:
             self._of_session = self._judge(self._unused_ids.warnings(session))
+            self._unused_ids.add_to_junit(self._of_session)
             session.exitstatus = session.exitstatus or self._of_session.exit_status
         has_failed = session.exitstatus == pytest.ExitCode.TESTS_FAILED
         if has_failed and 0 < self._inconclusive == session.testsfailed:

@@ -1,4 +1,4 @@
-"""What holds for a whole session: accepted ids, interrupts, and no effect on other projects."""
+"""Tests of whole sessions: accepted ids, interrupts, and no effect on other projects."""
 
 import linecache
 import re
@@ -93,6 +93,18 @@ def test_an_id_is_unused_only_if_its_tests_have_run(run, pytester, value, words,
 
     assert result.ret == status
     assert ("matches no finding" in str(result.stdout)) == bool(status)
+
+
+@pytest.mark.parametrize(("words", "failures"), [([], 0), (["--kactors-strict"], 1)])
+def test_an_unused_id_fails_the_junit_xml_of_a_strict_session(run, pytester, words, failures):
+    pytester.makepyfile(test_it="def test_it(): pass")
+
+    result = run("--kactors-accept=gone", "--junit-xml=junit.xml", *words)
+
+    suite = ET.parse(pytester.path / "junit.xml").find("testsuite")
+    assert result.ret == 3 * failures
+    assert suite.get("failures") == str(failures)
+    assert sum("gone" in failure.text for failure in suite.iter("failure")) == failures
 
 
 def test_each_warning_has_its_own_id(run):

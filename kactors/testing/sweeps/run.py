@@ -38,6 +38,7 @@ if TYPE_CHECKING:
     from kactors.programs.lives import Lives
     from kactors.testing.sweeps.aims import Aim
     from kactors.testing.sweeps.report import Failure
+    from kactors.transport.streams.sim.endpoint import Endpoint
 
 _START_S: Final = 1.0
 """The time that services get to start after the setup."""
@@ -100,6 +101,7 @@ class Outcome:
         events: those before the check, if they were asked for.
         gave_up: the error with which the workload has ended, or a skip; nothing was checked.
         missed: whether the point of a fault never came.
+        unreached: the targets of a workload without faults, if it has reached none of them.
     """
 
     failures: tuple[Failure, ...] = ()
@@ -108,6 +110,7 @@ class Outcome:
     warnings: tuple[Notice, ...] = ()
     events: tuple[Event, ...] = ()
     is_checked: bool = True
+    unreached: tuple[str, ...] = ()
 
 
 class Run:
@@ -129,6 +132,7 @@ class Run:
         self._errors: dict[str, BaseException | None] = {}
         self._gave_up: Notice | None = None
         self._checked_from: int | None = None
+        self._attempts: dict[Endpoint, None] = {}
 
     def outcome(self) -> Outcome:
         """Make the run, and return its result.
@@ -136,6 +140,8 @@ class Run:
         Raises:
             KactorsError: the world cannot have these faults.
         """
+        if not self._aims:
+            Points.of(self._world).listeners.append(self._note_attempt)
         self._inject()
         self.errors, untested = run_to_end(self._world, self._run)
         events, failures = tuple(self._timeline.events), []
@@ -151,7 +157,23 @@ class Run:
         missed = len(self._struck) < len(self._aims)
         events = events[: self._checked_from]
         is_checked = not self._gave_up and (self._test.check is None or "check" in self._errors)
-        return Outcome(tuple(failures), self._gave_up, missed, untested, events, is_checked)
+        unreached = self._unreached(events)
+        return Outcome(
+            tuple(failures), self._gave_up, missed, untested, events, is_checked, unreached
+        )
+
+    def _note_attempt(self, operation: Operation) -> None:
+        if operation.kind == "connect" and operation.host == CLIENT and self._checked_from is None:
+            endpoints = self._world.network.tcp.stack(CLIENT).endpoints
+            self._attempts.update((end, None) for end in endpoints if not end.opened)
+
+    def _unreached(self, events: tuple[Event, ...]) -> tuple[str, ...]:
+        """Return where the workload has tried to connect, unless it has reached a service."""
+        # Actors and datagrams need no connection.
+        has_delivered = any(event.kind == "delivery" and event.peer == CLIENT for event in events)
+        if has_delivered or any(end.opened for end in self._attempts):
+            return ()
+        return tuple(sorted({end.target for end in self._attempts}))
 
     def _with_cause(self, failure: Failure) -> Failure:
         """Add the last fault to a failure's finding; the run without that fault has passed."""

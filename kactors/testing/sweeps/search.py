@@ -174,6 +174,7 @@ class Sweep:
         self._gave_up: dict[Notice, list[Trial]] = {}
         self._warnings: dict[str, Notice] = {}
         self._unchecked = 0
+        self._unreached: tuple[str, ...] = ()
         self._has_begun = False
 
     def run(self, targets: Targets, calm: Outcome, *, second_faults: bool) -> None:
@@ -186,6 +187,7 @@ class Sweep:
             self._add_failures((), calm.failures)
             return
         self._has_begun, self._targets = True, targets
+        self._unreached = calm.unreached
         self._points = [event for event in calm.events if event.kind]
         self._runs.usual = frozenset(point.likeness for point in self._points)
         self._singles = targets.trials(self._points)
@@ -272,10 +274,15 @@ class Sweep:
         else:
             reason = f"the sweep {result}"
         lack = f"no fault took effect; {reason}"
+        unreached = (
+            "the workload reached no service even without faults: "
+            f"it could not connect to {listed(self._unreached)}"
+        )
         evidence = (
             # Each fault that strikes prevents or delays the operation at its point.
             Evidence("fault-took-effect", lack, bool(self._tried)),
             check_evidence(was_made=result.unchecked < len(self._tried)),
+            Evidence("operation-acknowledged", unreached, not self._unreached, can_be_waived=True),
         )
         return Coverage(limits=result.warnings, evidence=evidence)
 

@@ -1,6 +1,9 @@
 """The causes, the evidence and the verdict of a sweep, from outcomes that are given."""
 
+import socket
 import unittest
+from contextlib import suppress
+from functools import partial
 from types import SimpleNamespace
 from unittest.mock import Mock
 
@@ -20,6 +23,7 @@ from kactors.testing.sweeps.run import Test as SweptTest
 from kactors.testing.sweeps.search import Sweep
 from kactors.testing.sweeps.sweep import _report
 from kactors.testing.sweeps.timeline import Event
+from tests.testing.sweeps import ledger
 
 POINTS = tuple(Event(0, "db", "", "write", "", "disk", number) for number in (1, 2))
 CALM = Outcome(events=POINTS)
@@ -34,7 +38,7 @@ def failed(*names, is_checked=True, **fields):
     )
 
 
-def swept(outcomes, calm=CALM, **options):
+def swept(outcomes, calm=CALM, acceptance=KNOWN, **options):
     """Return the verdict of a sweep whose runs have these outcomes, until none is left."""
     left = iter(outcomes)
 
@@ -42,7 +46,7 @@ def swept(outcomes, calm=CALM, **options):
         def make_runs(self, _function, _groups, add, *, total, **_):
             any(map(add, zip(range(total), left, strict=False)))
 
-    caller = Caller(acceptance=KNOWN, **options)
+    caller = Caller(acceptance=acceptance, **options)
     search = Sweep(SimpleNamespace(test=SimpleNamespace(stall=1, token=str)), Given(), caller)
     search.run(Targets(["kill"], ["db"], ["db"], []), calm, second_faults=True)
     return caller.judge(search.coverage(), search.causes.findings)
@@ -208,3 +212,27 @@ def test_a_failure_is_doubted_unless_its_repetition_has_the_same_cause(
 
 def test_one_search_does_not_call_an_id_unused_that_another_test_may_need():
     assert not Caller(acceptance=KNOWN).judge(Coverage()).warnings
+
+
+def test_a_pass_needs_a_workload_that_reaches_a_service_unless_that_is_waived():
+    calm = Outcome(events=POINTS, unreached=("db:80",))
+    waiver = Acceptance.of(["missing-evidence:operation-acknowledged"])
+
+    assert swept([Outcome()], calm).reason.endswith("could not connect to db:80")
+    assert swept([Outcome()], calm, waiver).verdict == "held"
+
+
+@pytest.mark.parametrize(
+    ("ports", "unreached"), [([], ()), ([80, 80], ("ledger:80",)), ([80, 7000], ())]
+)
+def test_one_connection_of_the_workload_reaches_a_service_but_none_of_the_check(ports, unreached):
+    def workload():
+        for port in ports:
+            with suppress(OSError):
+                socket.create_connection(("ledger", port)).close()
+        return []
+
+    test = SweptTest(partial(ledger.setup, ""), workload, ledger.check, 0, 5, 0, 60, 1)
+    outcome = Run(test, (), test.new_world()).outcome()
+
+    assert (outcome.failures, outcome.unreached) == ((), unreached)
