@@ -52,12 +52,13 @@ def test_a_hunt_finds_the_power_failure_that_loses_an_increment(tmp_path, monkey
     assert "No violation in 3 runs." in CliRunner().invoke(command, ["--runs", "3"]).output
     with patch.object(guide.Wal, "sync", _skip):
         found = CliRunner().invoke(main, ["hunt", hunt.__file__, "--seed", "1"])
-        violation, schedule, again = found.stdout.splitlines()
+        violation, schedule, again, accept = found.stdout.splitlines()
         repeated = CliRunner().invoke(main, again.split()[2:])
 
     assert (found.exit_code, repeated.exit_code) == (1, 1)
     assert "is not between" in violation
     assert "Bounce(" in schedule
+    assert "--accept violation:the-counter:" in accept
     assert "is not between" in repeated.stdout
 
 

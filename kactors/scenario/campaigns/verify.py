@@ -103,6 +103,7 @@ def fingerprints(
                 stdin=subprocess.PIPE,
                 stdout=subprocess.PIPE,
                 text=True,
+                process_group=0,  # or a terminal's Ctrl-C would print the child's traceback
             )
             cleanup.enter_context(child)  # its input stays open until then, or it would end
             cleanup.callback(child.kill)
