@@ -52,6 +52,8 @@ def draw_campaign(campaign: Campaign, wall_s: float, judgement: Judgement | None
     judgement = judgement or campaign.judgement
     result = "had no violation" if judgement.verdict == "inconclusive" else "held"
     held = f"{campaign.held} of {campaign.runs} runs {result}"
+    if campaign.failures and not campaign.new_failures:
+        held = f"No new violation in {counted(campaign.runs, 'run')}"
     failures = "".join(_draw_failure(one, campaign.unit) for one in campaign.failures.values())
     return CAMPAIGN_PAGE.substitute(
         title=escape(held),

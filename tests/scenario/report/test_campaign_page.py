@@ -5,6 +5,7 @@ from typing import Any
 
 import pytest
 
+from kactors.evidence.acceptance import Acceptance
 from kactors.faults import FAULTS
 from kactors.faults.injector import Counts
 from kactors.scenario.report import draw_campaign
@@ -116,3 +117,10 @@ def test_equal_campaigns_have_equal_pages() -> None:
 def test_the_facts_of_a_campaign_are_escaped(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Campaign, "exact_reasons", {"of <lambda>": 1})
     assert "because of &lt;lambda&gt;" in draw_campaign(campaign(run("a", 1)), 10.0)
+
+
+def test_the_title_of_a_hunt_with_only_accepted_failures_agrees_with_its_verdict():
+    known = Campaign(acceptance=Acceptance.of(["violation"]))
+    known.add(Run(scenario="shop", seed=0, signature="lost", text="an order was lost"))
+
+    assert "No new violation in 1 run</h1>" in draw_campaign(known, 1.0)
