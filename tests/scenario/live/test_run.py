@@ -280,7 +280,7 @@ def test_a_goal_about_a_built_in_kind_is_kept_to_be_checked_or_refused(kind: str
 def test_a_run_without_any_of_its_faults_or_goals_has_tested_nothing(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, changes: dict[str, Any], reason: str
 ) -> None:
-    held = attrs.evolve(tiny(chaos_s=1, workload=()).run(), coverage=Coverage())
+    held = attrs.evolve(tiny(chaos_s=1, workload=()).run(), coverage=Coverage(), violations=())
     monkeypatch.setattr(_Run, "start", lambda *_: held)
     scenario = Scenario(name="x", topology=TOPOLOGY, **changes)
     outcome = run_live(scenario, 0, LiveOptions(data=tmp_path))
