@@ -181,5 +181,5 @@ def _run_one(
     if file is not None:
         warn_given(["seed", "faults"], "with --replay, whose file has the schedule")
         saved = Schedule.from_json(decoded(file.read_bytes(), lenient=True))
-        schedule = attrs.evolve(saved, accepted=schedule.accepted)
+        schedule = hunt.subject.accepting(saved, schedule.accepted)
     return hunt.run_one(attrs.evolve(schedule, plan=FaultPlan()) if no_faults else schedule)

@@ -1,13 +1,12 @@
 """Replays and shrinks the saved failure of a subject."""
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable
 from typing import Any
 
 import attrs
 
-from kactors.evidence.acceptance import Rule
 from kactors.evidence.notice import Notice
-from kactors.search.campaign import Campaign, run_of
+from kactors.search.campaign import Campaign
 from kactors.search.overruns import in_time
 from kactors.search.replay_file import Explanation, SavedFailure, SubjectSource, source_text
 from kactors.search.runner import Runner
@@ -66,15 +65,6 @@ class Replayed:
         }
 
 
-def rules_for(passed_over: Sequence[Notice], violations: Iterable[Notice]) -> list[Rule]:
-    """Return rules that accept the findings that runs have passed over, and no other violation.
-
-    A run may accept a finding by its text, and fail at another one with the same id.
-    """
-    failed = {violation.id for violation in violations if violation not in passed_over}
-    return [Rule(known) for known in sorted({finding.id for finding in passed_over} - failed)]
-
-
 def replay_saved(
     saved: SavedFailure, source: SubjectSource, schedule: Any, runner: Runner
 ) -> Replayed:
@@ -86,12 +76,7 @@ def replay_saved(
     subject = source.subject()
     schedule = subject.accepting(schedule, [rule.value for rule in runner.acceptance.rules])
     campaign, outcome = run_alone(subject, schedule, acceptance=runner.acceptance)
-    # The schedule of the file also has what its hunt has accepted.
-    if passed_over := campaign.results[0].accepted:
-        rules = rules_for(passed_over, findings_of(subject, outcome).values())
-        runner.acceptance = runner.acceptance.plus(rules)
-        campaign = Campaign(unit="schedule", acceptance=runner.acceptance)
-        campaign.add(run_of(subject, 0, outcome).until_it_fails(runner.acceptance))
+    runner.acceptance = campaign.acceptance
     warnings = []
     for failure in campaign.failures.values():
         failure.file = saved.path
@@ -142,6 +127,7 @@ def shrink_saved(
             on_smaller(as_smaller(best))
 
     on_smaller(as_smaller(best))
-    best, outcome = shrink_in_time(runner, subject, outcome, runs_max - 1, note_try, further)
+    cause = (findings_of(subject, outcome)[further] if further else subject.finding(outcome)).id
+    best, outcome = shrink_in_time(runner, subject, outcome, runs_max - 1, note_try, further, cause)
     smaller = attrs.evolve(as_smaller(best), complete=not runner.shrinking_cut_short)
     return smaller, source.explain(best, outcome)

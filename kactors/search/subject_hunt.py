@@ -1,7 +1,7 @@
 """Hunts in any subject: schedules are run, and one with each failure is saved and shrunk."""
 
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -9,7 +9,7 @@ from typing import Any, Final
 
 import attrs
 
-from kactors.evidence.acceptance import NOTHING_ACCEPTED, Acceptance
+from kactors.evidence.acceptance import NOTHING_ACCEPTED, Acceptance, Rule
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage, Judgement
 from kactors.faults.injector import started_injectors
@@ -22,7 +22,7 @@ from kactors.search.limits import TimeUp
 from kactors.search.overruns import in_time
 from kactors.search.replay_file import SavedFailure, SubjectSource, source_text
 from kactors.search.runner import Group, Runner
-from kactors.search.subject import Subject, shrink_schedule
+from kactors.search.subject import Subject, findings_of, shrink_schedule
 
 _NOT_SHRUNK: Final = "the schedule below is not fully shrunk."
 #: The number of schedules of a hunt that only its time limits.
@@ -172,7 +172,7 @@ class SubjectHunt:
         """Run one schedule and save it if it fails; return it as a campaign, and its outcome."""
         with self.runner.enforced():
             campaign, outcome = run_alone(self.subject, schedule, number, self.runner.acceptance)
-        self.runner.campaign = campaign
+        self.runner.campaign, self.runner.acceptance = campaign, campaign.acceptance
         for failure in campaign.failures.values():
             failure.file = self._save(failure.run, schedule, outcome).file
         return campaign, outcome
@@ -250,6 +250,15 @@ def _label(number: int) -> str:
     return f"check_{-number}" if number < 0 else str(number)
 
 
+def rules_for(passed_over: Sequence[Notice], violations: Iterable[Notice]) -> list[Rule]:
+    """Return rules that accept the findings that runs have passed over, and no other violation.
+
+    A run may accept a finding by its text, and fail at another one with the same id.
+    """
+    failed = {violation.id for violation in violations if violation not in passed_over}
+    return [Rule(known) for known in sorted({finding.id for finding in passed_over} - failed)]
+
+
 def run_alone(
     subject: Subject[Any, Any],
     schedule: Any,
@@ -263,8 +272,11 @@ def run_alone(
     """
     with endless_loops_end(subject.limit_s), started_injectors() as injectors:
         outcome = subject.run(schedule)
+    run = run_of(subject, number, outcome, injectors)
+    # The schedule of a replay file also has what its hunt has accepted.
+    acceptance = acceptance.plus(rules_for(run.accepted, findings_of(subject, outcome).values()))
     campaign = Campaign(unit="schedule", acceptance=acceptance)
-    campaign.add(run_of(subject, number, outcome, injectors).until_it_fails(acceptance))
+    campaign.add(run.until_it_fails(acceptance))
     return campaign, outcome
 
 

@@ -508,3 +508,9 @@ def test_it(cluster):
 
     result = run(tests, "--kactors-accept=*", "--kactors-replay=0:")
     result.stdout.fnmatch_lines(["*accepted: KeyError*", "*accepted: nobody has*", "*1 passed*"])
+
+    given = "@settings(max_examples=1)\n@given(st.none())\ndef test_it(cluster, value)"
+    imports = "\nfrom hypothesis import given, settings, strategies as st"
+    tests = imports + tests.replace("def test_it(cluster)", given)
+    result = run(tests, "--kactors-accept=test-failed")
+    result.stdout.fnmatch_lines(["*hidden", "*accept unhandled-error:*", "*1 failed*"])

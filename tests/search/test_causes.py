@@ -282,3 +282,15 @@ def test_a_run_keeps_the_accepted_findings_of_all_its_futures():
     whole = _combine_results(runs, Acceptance.of([LOST]))
 
     assert (whole.accepted, whole.text, whole.coverage.runs) == (("lost",), "stale", 1)
+
+
+def test_a_file_is_not_shrunk_to_another_cause_with_the_same_signature(tmp_path, monkeypatch):
+    def finding(_self, outcome):
+        return Notice("violation", "lost", alone=str("calm" not in outcome.schedule))
+
+    monkeypatch.setattr(Toy, "finding", finding)
+    file = hunt(tmp_path, shrinks=False)[1].file
+
+    result = CliRunner().invoke(main, ["shrink", str(file), "--json=-"])
+
+    assert json.loads(result.stdout)["faults"] == 2

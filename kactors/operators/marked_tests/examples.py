@@ -48,7 +48,7 @@ def fork_examples(item: pytest.Item, running: "Running") -> Generator[None]:
     def run_example(*args: Any, **kwargs: Any) -> None:
         result = in_copy(lambda: _call(inner, args, kwargs, running))
         assert not isinstance(result, Death), f"the process of an example {result.why}"
-        problem, finding, running.facts = result
+        problem, finding, running.further, running.facts = result
         if problem is not None:
             running.finding = finding
             raise problem
@@ -63,8 +63,8 @@ def fork_examples(item: pytest.Item, running: "Running") -> Generator[None]:
 
 def _call(
     inner: Callable[..., object], args: Any, kwargs: Any, running: "Running"
-) -> "tuple[BaseException | None, Notice | None, Facts]":
-    """Run an example; return its exception in a form for pickle, its finding, and its facts."""
+) -> "tuple[BaseException | None, Notice | None, list[Notice], Facts]":
+    """Run an example; return its exception in a form for pickle, its findings, and its facts."""
     running.facts = None
     problem: BaseException | None = None
     finding = None
@@ -81,4 +81,5 @@ def _call(
             problem = AssertionError(f"{type(raised).__name__}: {raised}")
         if type(raised).__module__.partition(".")[0] != "hypothesis":
             problem.add_note(f"in an example:\n{text}")
-    return problem, finding, running.recorded()
+            running.note_further(raised)
+    return problem, finding, running.further, running.recorded()

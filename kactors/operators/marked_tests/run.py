@@ -46,6 +46,16 @@ class Running:
     facts: Facts | None = None
     #: The cause of the next failure, if its exception has lost the traceback that shows it.
     finding: Notice | None = None
+    #: All that had gone wrong at the time of a failure, also in the background.
+    further: list[Notice] = attrs.field(factory=list)
+
+    def note_further(self, error: BaseException) -> None:
+        """Keep the other causes of a failure, which count if its own is accepted."""
+        environment = self.environment
+        self.further += [violation.finding for violation in environment.violations]
+        self.further += [one.notice for one in environment.world.simulation.unhandled.assertions()]
+        if isinstance(error, BaseExceptionGroup):
+            self.further += map(finding_of, parts_of(error))
 
     def recorded(self) -> Facts:
         """Return the records of the run."""
@@ -100,7 +110,7 @@ def run_once(
         # Without a next test, also the fixtures of module and session are torn down.
         reports = runtestprotocol(item, log=False, nextitem=None)
     failed, finding, accepted = None, None, []
-    further = [caller.scoped(cause) for cause in failures.further]
+    further = [caller.scoped(cause) for cause in running.further]
     for report, cause in failures.findings(caller):
         if running.cluster is not None:
             running.cluster.violate(str(cause))
@@ -135,14 +145,9 @@ def run_once(
 
 
 class _Failures:
-    """A pytest plugin that keeps the failures of a test's phases and subtests with their causes.
-
-    Attributes:
-        further: all that had gone wrong at the time of a failure, also in the background.
-    """
+    """A pytest plugin that keeps the failures of a test's phases and subtests with their causes."""
 
     def __init__(self, running: Running) -> None:
-        self.further: list[Notice] = []
         self._running = running
         self._failures: list[tuple[pytest.TestReport, Notice]] = []
 
@@ -155,13 +160,7 @@ class _Failures:
         if call.excinfo and (report.failed or hasattr(report, "wasxfail")):
             self._failures.append((report, self._running.finding or finding_of(call.excinfo.value)))
             self._running.finding = None
-            environment = self._running.environment
-            self.further += [violation.finding for violation in environment.violations]
-            self.further += [
-                one.notice for one in environment.world.simulation.unhandled.assertions()
-            ]
-            if isinstance(call.excinfo.value, BaseExceptionGroup):
-                self.further += map(finding_of, parts_of(call.excinfo.value))
+            self._running.note_further(call.excinfo.value)
         # A strict xfail has only passed unexpectedly if it does so with all seeds.
         elif report.failed and not report.longreprtext.startswith("[XPASS("):
             message = without_details(_message(report))

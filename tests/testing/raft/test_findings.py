@@ -11,7 +11,7 @@ from kactors.evidence.acceptance import Acceptance
 from kactors.search.campaign import Campaign, run_of
 from kactors.search.limits import TimeUp
 from kactors.search.runner import Runner
-from kactors.search.saved_runs import rules_for
+from kactors.search.subject_hunt import rules_for
 from kactors.testing.raft import OURS, Calm, Inconclusive, Knobs, Schedule, hunt, run, survives
 from kactors.testing.raft.checks import adapter_check
 from kactors.testing.raft.checks.progress_phase import Progress

@@ -13,8 +13,7 @@ from kactors.plain_text import counted
 from kactors.search.campaign import Campaign
 from kactors.search.overruns import in_time
 from kactors.search.runner import Runner
-from kactors.search.saved_runs import rules_for
-from kactors.search.subject_hunt import FailedSchedule, untested_faults, verdict_text
+from kactors.search.subject_hunt import FailedSchedule, rules_for, untested_faults, verdict_text
 from kactors.testing.raft.adapters.load import load_implementation
 from kactors.testing.raft.adapters.protocol import Capability
 from kactors.testing.raft.adapters.traits import traits_of
