@@ -199,6 +199,8 @@ def say(line: str) -> None:
 class OutputFile(StringIO):
     """The file of an option. Only `write_text` changes it, so a command that fails leaves it be."""
 
+    is_written = False
+
     def __init__(self, path: Path) -> None:
         super().__init__()
         self.name = str(path)
@@ -211,6 +213,8 @@ class OutputFile(StringIO):
 class HeldOutput(StringIO):
     """Keeps the latest result for a pipe, which cannot take an earlier one back."""
 
+    is_written = False
+
     def __init__(self, stream: IO[str]) -> None:
         super().__init__()
         self.name = stream.name
@@ -219,7 +223,7 @@ class HeldOutput(StringIO):
 
     def write(self, text: str, /) -> int:
         """Replace the result."""
-        self._latest = text
+        self._latest, self.is_written = text, True
         return len(text)
 
     def release(self) -> None:
@@ -250,6 +254,7 @@ def write_text(text: str, file: IO[str] | None) -> None:
     Long commands may call this for every partial result: each replaces the one before.
     """
     if isinstance(file, OutputFile):
+        file.is_written = True
         with warns_unwritten(file.name):
             replace_file(Path(file.name), text)
     elif file is not None:

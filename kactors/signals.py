@@ -7,6 +7,7 @@ import sys
 import time  # noqa: TID251 - signals come in real time
 from collections.abc import Callable, Generator
 from contextlib import ExitStack, contextmanager, suppress
+from functools import partial
 from types import FrameType
 from typing import Any
 
@@ -39,6 +40,37 @@ def handled(number: int, handler: Callable[[int, FrameType | None], None]) -> Ge
         with suppress(ValueError):
             stack.callback(signal.signal, number, signal.signal(number, handler))
         yield
+
+
+@contextmanager
+def uninterrupted() -> Generator[None]:
+    """Put off Ctrl-C, SIGTERM and time limits until the end of a step that must not be half done.
+
+    A second request is not put off, in case the step hangs. A fork that begins in the context
+    ignores Ctrl-C and SIGTERM until it has its own handlers.
+    """
+    process = os.getpid()
+    put_off: dict[int, Callable[[], object]] = {}
+
+    def hold(handler: Any, requests: Requests, number: int, frame: FrameType | None) -> None:
+        if os.getpid() != process:
+            if number == signal.SIGALRM:  # timers are not inherited, so it is the fork's own
+                handler(number, frame)
+        elif requests.is_new():
+            if number in put_off:
+                handler(number, frame)
+            put_off[number] = partial(handler, number, frame)
+
+    try:
+        # A signal mask would not do: if another thread gets a signal, this one runs the handler.
+        with ExitStack() as stack:
+            for number in (signal.SIGINT, signal.SIGTERM, signal.SIGALRM):
+                if callable(handler := signal.getsignal(number)):
+                    stack.enter_context(handled(number, partial(hold, handler, Requests())))
+            yield
+    finally:
+        for handle in put_off.values():
+            handle()
 
 
 @contextmanager

@@ -78,9 +78,8 @@ def pytest_collection_finish() -> None:
     All workers would also keep the environment variables of that hunt's test.
     """
     preload()
-    server = forkserver._forkserver
-    server.ensure_running = patch.dict(os.environ, dict(os.environ), clear=True)(
-        server.ensure_running
+    forkserver.ensure_running = patch.dict(os.environ, dict(os.environ), clear=True)(
+        forkserver.ensure_running
     )
     forkserver.set_forkserver_preload(
         [

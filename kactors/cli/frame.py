@@ -56,6 +56,8 @@ class _Context(click.Context):
                         stack.callback(held.release)
             if not prints_text():
                 stack.enter_context(_prints_diverted(self))
+            if "accept" in self.params or self.command.name == "verify":  # these have a verdict
+                stack.enter_context(_verdict_if_interrupted(self))
             stack.enter_context(_users_errors_end())
             return super().invoke(callback, *args, **kwargs)
 
@@ -95,6 +97,20 @@ def restart_command(environment: Mapping[str, str]) -> NoReturn:
     """Replace this process by the same command with other variables."""
     os.dup2(click.get_current_context().meta.get(_REAL_STDOUT, _STDOUT), _STDOUT)
     os.execve(sys.executable, [sys.executable, *sys.orig_argv[1:]], environment)  # noqa: S606 - this very command
+
+
+@contextmanager
+def _verdict_if_interrupted(context: click.Context) -> Iterator[None]:
+    """Write the verdict after an early interrupt, or CI would show the files of an earlier run."""
+    try:
+        yield
+    except KeyboardInterrupt as interrupt:
+        files = [file for name in ("json_file", "junit") if (file := context.params.get(name))]
+        if not files or any(getattr(file, "is_written", True) for file in files):
+            raise
+        from kactors.cli.searching import end_without_result
+
+        end_without_result(context, interrupt)
 
 
 @contextmanager

@@ -15,12 +15,12 @@ from kactors.cli.options import kubernetes_option
 from kactors.cli.output import OutputPath, echo
 from kactors.cli.progress import StatusLine
 from kactors.cli.scenarios import BROKEN, ScenarioFile
+from kactors.cli.searching import end_without_result
 from kactors.cli.shared_options import refuse_given, shared_option
 from kactors.errors import KactorsError
 from kactors.evidence.notice import Notice
-from kactors.evidence.verdict import Coverage, judge
 from kactors.garbage import loading_modules
-from kactors.safe_output import is_stdout, write_baseline, write_text
+from kactors.safe_output import is_stdout
 from kactors.search.limits import Limits, TimeUp
 from kactors.search_options import JOBS
 
@@ -294,7 +294,7 @@ def _run_release(context: click.Context, path: Path, acceptance: Acceptance) -> 
             result = check_release(path, options, look, show_table)
     except (TimeUp, RenderingLost) as problem:
         if result is None:
-            return _end_without_result(path, options, problem, is_quiet=is_quiet)
+            end_without_result(context, problem)
     except KeyboardInterrupt:
         if result is None:
             raise
@@ -314,23 +314,3 @@ def _run_release(context: click.Context, path: Path, acceptance: Acceptance) -> 
             if result.judgement.headline not in headlines:  # the search was interrupted
                 echo(f"{result.name}: {result.judgement.headline}")
     return result.judgement.exit_status
-
-
-def _end_without_result(
-    path: Path, options: dict[str, Any], problem: BaseException, *, is_quiet: bool
-) -> int:
-    """Report that the time limit, or the death of a renderer, came before any run."""
-    from kactors.search.junit import junit_xml
-    from kactors.search.overruns import cut_off_text
-
-    if isinstance(problem, TimeUp):
-        why = cut_off_text("the rendering or the installation of the release", problem)
-    else:
-        why = Notice("runs-lost", str(problem))
-    judgement = judge(Coverage(runs=0), warnings=[why])
-    files = options["json_file"], options["baseline"]
-    write_baseline(judgement.as_json(), *files, lack="no event was run")
-    if options["junit"] is not None:
-        write_text(junit_xml(f"kactors run {path}", (), judgement), options["junit"])
-    echo("\n".join((f"{path}: {judgement.headline}", *judgement.warning_lines())), err=is_quiet)
-    return judgement.exit_status

@@ -31,6 +31,7 @@ from kactors.cli.shared_options import (
 )
 from kactors.errors import KactorsError
 from kactors.evidence.acceptance import Acceptance
+from kactors.evidence.notice import Notice
 from kactors.safe_output import printable, write_baseline, write_json, write_text
 from kactors.search.cpu_limit import EndlessLoop
 from kactors.search.dask_workers import DaskWorkers, EngineError, Workers
@@ -122,13 +123,16 @@ class Search:
             try:
                 yield
             except KeyboardInterrupt as problem:
-                self._end_early(problem)
+                campaign = self.runner.campaign
+                if isinstance(problem, TimeUp) or (campaign and campaign.runs):
+                    self.end_early(problem)
+                raise
             except EndlessLoop as problem:
                 if self.runner.campaign and self.runner.campaign.new_failures:
-                    self._end_early(problem)
+                    self.end_early(problem)
                 raise
 
-    def _end_early(self, problem: KeyboardInterrupt | EndlessLoop) -> NoReturn:
+    def end_early(self, problem: BaseException) -> NoReturn:
         """End a command that a limit or Ctrl-C has cut off outside its runs, as in an import."""
         from kactors.search.campaign import Campaign
         from kactors.search.subject_hunt import failures_text
@@ -140,10 +144,10 @@ class Search:
             runner.cut_off.append(cut_off_text("the command", problem))
         elif isinstance(problem, EndlessLoop):
             echo(f"Error: {problem}", err=True)
-        elif campaign.runs:
+        elif isinstance(problem, KeyboardInterrupt):
             runner.interrupted = True
-        else:  # there is nothing to keep, and earlier results stay
-            raise problem
+        else:  # a process that prepares the runs has died
+            runner.skipped.append(Notice("runs-lost", str(problem)))
         judgement = runner.judge(campaign)
         if not self._has_written:  # a pipe gets one document
             lines = (judgement.headline, *judgement.warning_lines(), *judgement.findings)
@@ -152,8 +156,15 @@ class Search:
             body = (campaign.as_json(runner.wall_s) if campaign.runs else {}) | judgement.as_json()
             lack = "the command was ended early" if campaign.runs else "no run was made"
             write_baseline(body, self.json_file, baseline, lack=lack)
-            attrs.evolve(self, json_file=None).write(campaign, {}, text, judgement)
+            attrs.evolve(self, json_file=None).write(campaign, {}, "", judgement)
+            echo(text, err=not prints_text())
         raise click.exceptions.Exit(judgement.exit_status)
+
+
+def end_without_result(context: click.Context, problem: BaseException) -> NoReturn:
+    """End any command that has no run to report; see `Search.end_early`."""
+    options = context.params
+    Search(json_file=options.get("json_file"), junit=options.get("junit")).end_early(problem)
 
 
 def _keep_earlier_meaning(search: Search) -> None:

@@ -10,7 +10,7 @@ import select
 import signal
 import traceback
 from collections.abc import Callable, Generator, Iterable
-from contextlib import suppress
+from contextlib import ExitStack, closing, suppress
 from copy import copy as shallow_copy
 from functools import partial
 from multiprocessing.connection import Connection, wait
@@ -23,6 +23,7 @@ from kactors import platforms
 from kactors.forks.stack_probe import OnUnfinished, StackProbe
 from kactors.plain_text import file_and_line
 from kactors.preloading import preload
+from kactors.signals import uninterrupted
 
 T = TypeVar("T")
 
@@ -80,9 +81,12 @@ class Copy(Generic[T]):
             send(child_end, lambda: (function(),))
 
         self._process = context.Process(target=work)
-        with child_end, silent, platforms.forking():
-            self._process.start()
-        self.pid = self._process.pid
+        with ExitStack() as if_interrupted:
+            with uninterrupted(), child_end, silent, platforms.forking():
+                self._process.start()
+                if_interrupted.callback(self.kill)
+            self.pid = self._process.pid
+            if_interrupted.pop_all()
 
     def result(self) -> T | Death:
         """Wait for the function's result, and return it.
@@ -102,6 +106,7 @@ class Copy(Generic[T]):
             self._process.join()
         return result
 
+    @uninterrupted()
     def kill(self) -> None:
         """Kill the process; no error if it has ended."""
         self.pipe.close()
@@ -126,6 +131,7 @@ def in_copy(function: Callable[[], T]) -> T | Death:
 def leave_signals_to_parent() -> None:
     """Ignore Ctrl-C and SIGTERM, which the parent handles by killing this process."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGINT])  # the fork server blocks it
     # A handler, unlike SIG_IGN, is not inherited by programs that this process starts.
     signal.signal(signal.SIGTERM, lambda _number, _frame: None)
 
@@ -230,6 +236,6 @@ def in_copies(
             for number, copy in running.values():
                 on_unfinished(number, partial(probe.place, copy.pid))
         finally:
-            for _, copy in running.values():
-                copy.kill()
-            probe.close()
+            with uninterrupted(), closing(probe):
+                for _, copy in running.values():
+                    copy.kill()

@@ -31,6 +31,7 @@ from kactors.forks.forked_process import (
     send,
 )
 from kactors.preloading import preload
+from kactors.signals import uninterrupted
 
 __all__ = ["CopyServer", "WaitingCopy", "leave_copy"]
 
@@ -98,6 +99,7 @@ class CopyServer:
         platforms.adopt_orphans(True)
         return self
 
+    @uninterrupted()
     def __exit__(self, *_: object) -> None:
         self.accept()
         while self.copies:
@@ -106,6 +108,7 @@ class CopyServer:
         rmtree(self._folder, ignore_errors=True)
         platforms.adopt_orphans(False)
 
+    @uninterrupted()
     def accept(self) -> list[WaitingCopy[Any]]:
         """Return the copies that were left since the last call, and keep them."""
         new = []
@@ -122,6 +125,7 @@ class CopyServer:
         self.copies += new
         return new
 
+    @uninterrupted()
     def end(self, copy: WaitingCopy[Any]) -> None:
         """End one copy."""
         self.copies.remove(copy)
@@ -134,6 +138,7 @@ class CopyServer:
             copy.forget()
 
 
+@uninterrupted()
 def leave_copy(address: str, about: Any, function: Callable[[Any], Any]) -> None:
     """Fork a copy of this process that waits at this instant; return at once in the original.
 

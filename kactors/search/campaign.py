@@ -29,6 +29,7 @@ from kactors.runtime.probes import is_rare
 from kactors.safe_output import shell_command
 from kactors.search.cpu_limit import endless_loops_end
 from kactors.search.subject import Subject, findings_of, plus
+from kactors.signals import uninterrupted
 
 #: The number of a failure's seeds that a terminal shows.
 _SEEDS_SHOWN: Final = 20
@@ -364,6 +365,7 @@ class Campaign:
     acceptance: Acceptance = attrs.field(factory=Acceptance)
     passed_over: list[Notice] = attrs.field(factory=list)
 
+    @uninterrupted()  # or a failed run could be counted without its failure
     def add(self, run: Run) -> Failure | None:
         """Add a run; return its first failure with a new cause."""
         line = Result(

@@ -18,6 +18,7 @@ import attrs
 from kactors import platforms
 from kactors.preloading import modules_on_demand
 from kactors.search.dask_workers import DaskWorkers, Workers
+from kactors.signals import uninterrupted
 
 if TYPE_CHECKING:
     from kactors.forks.forked_process import Death
@@ -84,8 +85,6 @@ def run_series(
     from kactors.forks.stack_probe import StackProbe
 
     context: Any = multiprocessing.get_context("fork" if forks else "forkserver")
-    if not forks:
-        context.set_forkserver_preload([*preload, *modules_on_demand()])
     waiting, probe = iter(series), StackProbe()
     running: dict[Connection, _Worker] = {}
     begun = 0
@@ -99,9 +98,11 @@ def run_series(
                     target=_work, args=(child_end, silent, probe, function, arguments)
                 )
                 register_after_fork(held, Connection.close)  # only this process may hold it
-                with child_end, silent, platforms.forking():
+                with uninterrupted(), child_end, silent, platforms.forking():
+                    if not forks:
+                        _ensure_fork_server(preload)
                     process.start()
-                running[parent_end] = _Worker(process, held, range(begun, begun + size))
+                    running[parent_end] = _Worker(process, held, range(begun, begun + size))
                 begun += size
             if not running:
                 return
@@ -118,9 +119,22 @@ def run_series(
                 for number in worker.numbers[:1]:
                     on_unfinished(number, partial(probe.place, worker.process.pid))
         finally:
-            for pipe, worker in running.items():
-                _kill_worker(pipe, worker)
-            probe.close()
+            with uninterrupted(), closing(probe):
+                for pipe, worker in running.items():
+                    _kill_worker(pipe, worker)
+
+
+def _ensure_fork_server(preload: Sequence[str]) -> None:
+    """Start the server with Ctrl-C blocked, or it and new workers would print its traceback."""
+    from multiprocessing import forkserver, resource_tracker
+
+    forkserver.set_forkserver_preload([*preload, *modules_on_demand()])
+    resource_tracker.ensure_running()  # first, because its start unblocks the signal
+    mask = signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGINT])
+    try:
+        forkserver.ensure_running()
+    finally:
+        signal.pthread_sigmask(signal.SIG_SETMASK, mask)
 
 
 def _run_on_remote_workers(
@@ -178,10 +192,10 @@ def _collect_results(pipe: Connection, worker: _Worker) -> Iterator[JobResult[An
 def _kill_worker(pipe: Connection, worker: _Worker) -> None:
     """Kill a worker and its copies, if they are still running."""
     process = worker.process
-    pipe.close()
-    if worker.numbers:
-        process.kill()
-    process.join()
-    worker.held.close()
+    with worker.held:
+        pipe.close()
+        if worker.numbers:
+            process.kill()
+        process.join()
     if process.exitcode and process.pid is not None:
         platforms.signal_group(process.pid, signal.SIGKILL)

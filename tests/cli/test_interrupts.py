@@ -6,7 +6,7 @@ import weakref
 import pytest
 
 from kactors.cli import interrupts
-from kactors.signals import no_lost_ctrl_c, sigterm_as_ctrl_c
+from kactors.signals import handled, no_lost_ctrl_c, sigterm_as_ctrl_c, uninterrupted
 
 
 @pytest.fixture
@@ -48,3 +48,20 @@ def test_a_repeated_sigterm_does_not_disturb_how_a_command_ends(pass_time: list[
         pass_time[0] += 1.0
         with pytest.raises(KeyboardInterrupt):
             signal.raise_signal(signal.SIGTERM)
+
+
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGALRM])
+def test_only_a_second_request_interrupts_a_step(number: int, pass_time: list[float]) -> None:
+    arrived = []
+    with handled(number, lambda *_: arrived.append(number)):
+        with uninterrupted():
+            signal.raise_signal(number)
+            signal.raise_signal(number)
+            assert not arrived
+        assert len(arrived) == 1
+
+        with uninterrupted():
+            signal.raise_signal(number)
+            pass_time[0] += 1.0
+            signal.raise_signal(number)
+            assert len(arrived) == 2

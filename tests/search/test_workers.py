@@ -166,3 +166,55 @@ def test_a_waiting_copy_passes_on_an_exception_with_a_constructor_of_its_own() -
         for word in ("first", "second"):
             with pytest.raises(_TwoParts, match=f"{word} failure"):
                 copy.call(word)
+
+
+_INTERRUPTED = """
+import multiprocessing.forkserver, os, signal
+from kactors.forks.forked_process import in_copy
+from kactors.search.workers import run_series
+
+def press_after(owner, name):
+    function = getattr(owner, name)
+    def call(*arguments):
+        setattr(owner, name, function)
+        result = function(*arguments)
+        signal.raise_signal(signal.SIGINT)
+        return result
+    setattr(owner, name, call)
+
+def hang(**options):
+    list(run_series(signal.pause, [((), 1)], 1, **options))
+
+signal.signal(signal.SIGINT, signal.default_int_handler)
+try:
+    {}
+except KeyboardInterrupt:
+    print(multiprocessing.active_children())
+"""
+_MOMENTS = {
+    "the fork server imports": "hang(preload=['presses'])",
+    "a worker lacks its job": (
+        "press_after(multiprocessing.forkserver, 'connect_to_new_process'); hang()"
+    ),
+    "a fork has no handlers": "press_after(os, 'fork'); hang(forks=True)",
+    "a copy has no owner": (
+        "press_after(multiprocessing.process.BaseProcess, 'start'); in_copy(signal.pause)"
+    ),
+    "the first worker is killed": (
+        "jobs = run_series(eval, [(('[1]',), 2), (('__import__(\"signal\").pause()',), 1)], 2); "
+        "next(jobs); press_after(multiprocessing.process.BaseProcess, 'kill'); jobs.close()"
+    ),
+}
+
+
+@pytest.mark.parametrize("moment", _MOMENTS)
+def test_ctrl_c_leaves_no_traceback_and_no_process(moment: str, tmp_path: Path) -> None:
+    (tmp_path / "presses.py").write_text("import os, signal; os.killpg(0, signal.SIGINT)")
+
+    ended = subprocess.run(
+        [sys.executable, "-c", _INTERRUPTED.format(_MOMENTS[moment])],
+        cwd=tmp_path, start_new_session=True, capture_output=True, text=True, check=False,
+        timeout=120,
+    )  # fmt: skip
+
+    assert (ended.stdout, ended.stderr) == ("[]\n", "")

@@ -15,7 +15,7 @@ import tempfile
 import time  # noqa: TID251 - live only
 import warnings
 from collections.abc import Generator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 from typing import Any, Final
 from urllib.error import HTTPError, URLError
@@ -34,6 +34,7 @@ from kactors.operators.manifests import read_manifests
 from kactors.operators.scripted.cluster import NotSettled, words_in
 from kactors.operators.scripted.options import CONTROLLER, Options
 from kactors.runtime.random import stream
+from kactors.signals import uninterrupted
 
 _START_S: Final = 60.0
 _STOP_S: Final = 20.0
@@ -61,6 +62,7 @@ class LiveProgram:
     def __attrs_post_init__(self) -> None:
         self.start()
 
+    @uninterrupted()
     def start(self) -> None:
         """Start the process."""
         self.lives += 1
@@ -120,6 +122,7 @@ class LiveCluster:
         """Delete an object."""
         self._api.delete(resource, name, namespace)
 
+    @uninterrupted()
     def run_program(self, command: str, environment: Mapping[str, str] | None = None) -> Any:
         """Start a program in any language, with ``KUBECONFIG`` in its environment."""
         variables = {**os.environ, "KUBECONFIG": str(self.kubeconfig), **(environment or {})}
@@ -201,6 +204,7 @@ class LiveCluster:
         ]
         return len(pods), unready, others
 
+    @uninterrupted()
     def close(self) -> None:
         """Stop the programs."""
         for program in self._programs:
@@ -224,29 +228,28 @@ def live_cluster(options: Options, folder: Path) -> Generator[LiveCluster]:
         warnings.warn(
             Notice("ignored-input", text, input="topology"), UntestedWarning, stacklevel=1
         )
-    with tempfile.TemporaryDirectory(prefix="kactors-test-") as name:
+    with tempfile.TemporaryDirectory(prefix="kactors-test-") as name, ExitStack() as cleanup:
         data, log = Path(name, "data"), Path(name, "log")
         command = [sys.executable, "-m", "kactors.cli.main", "up", "--json", "--data", str(data),
                    "--masters", str(topology.masters), "--nodes", str(topology.nodes),
                    "--kubernetes", topology.kubernetes]  # fmt: skip
-        with log.open("wb") as file:
+        with uninterrupted(), log.open("wb") as file:
             process = subprocess.Popen(  # noqa: S603 - our own command
                 command, stdout=file, stderr=subprocess.STDOUT, start_new_session=True
             )
-        try:
-            _wait_until_ready(process, log)
-            cluster = LiveCluster(data, options, folder)
-            try:
-                yield cluster
-            finally:
-                cluster.close()
-        finally:
-            process.terminate()
-            try:
-                process.wait(_STOP_S)
-            except subprocess.TimeoutExpired:
-                platforms.signal_group(process.pid, signal.SIGKILL)
-                process.wait()
+            cleanup.callback(_stop, process)
+        _wait_until_ready(process, log)
+        yield cleanup.enter_context(closing(LiveCluster(data, options, folder)))
+
+
+@uninterrupted()
+def _stop(process: "subprocess.Popen[bytes]") -> None:
+    process.terminate()
+    try:
+        process.wait(_STOP_S)
+    except subprocess.TimeoutExpired:
+        platforms.signal_group(process.pid, signal.SIGKILL)
+        process.wait()
 
 
 def _wait_until_ready(process: "subprocess.Popen[bytes]", log: Path) -> None:

@@ -23,6 +23,7 @@ from kactors.scenario.detail import with_detail
 from kactors.scenario.errors import BrokenFile
 from kactors.scenario.loader import load, located
 from kactors.scenario.runner.run import Options, run
+from kactors.signals import uninterrupted
 
 #: Not ``-m``: garbage collection and generated code would double the time of the imports and exit.
 #: It takes the parent's import path, since ``-c`` lets the user's files hide standard modules.
@@ -97,16 +98,17 @@ def fingerprints(
     with ExitStack() as cleanup:
         outputs = []
         for way in ways:
-            child = subprocess.Popen(  # noqa: S603 - the arguments are only directories
-                [sys.executable, "-c", _PROGRAM, *sys.path],
-                env={**os.environ, "PYTHONHASHSEED": str(way.hash_seed)},
-                stdin=subprocess.PIPE,
-                stdout=subprocess.PIPE,
-                text=True,
-                process_group=0,  # or a terminal's Ctrl-C would print the child's traceback
-            )
-            cleanup.enter_context(child)  # its input stays open until then, or it would end
-            cleanup.callback(child.kill)
+            with uninterrupted():
+                child = subprocess.Popen(  # noqa: S603 - the arguments are only directories
+                    [sys.executable, "-c", _PROGRAM, *sys.path],
+                    env={**os.environ, "PYTHONHASHSEED": str(way.hash_seed)},
+                    stdin=subprocess.PIPE,
+                    stdout=subprocess.PIPE,
+                    text=True,
+                    process_group=0,  # or a terminal's Ctrl-C would print the child's traceback
+                )
+                cleanup.enter_context(child)  # its input stays open until then, or it would end
+                cleanup.callback(child.kill)
             assert child.stdout is not None, "the child was given a pipe"
             request = {**common, "detail": detail, **attrs.asdict(way)}
             print(json.dumps(request), file=child.stdin, flush=True)

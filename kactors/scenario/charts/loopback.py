@@ -16,6 +16,7 @@ from typing import Final
 
 from kactors.api.objects import Object
 from kactors.api.redaction import REDACTED
+from kactors.signals import uninterrupted
 
 Answer = Callable[[str, str], Object | None]
 """Takes the target and the ``Accept`` header of a GET; returns None if nothing is there."""
@@ -40,6 +41,7 @@ def run_client(
         OSError, subprocess.TimeoutExpired: the command does not start, or does not end in time.
     """
     deadline = time.monotonic() + timeout
+    variables = {**environment, "KUBECONFIG": str(folder / KUBECONFIG)}
     with ExitStack() as stack:
         selector = stack.enter_context(selectors.DefaultSelector())
         port = _Port(selector, stack, answer, timeout)
@@ -47,14 +49,15 @@ def run_client(
         (folder / KUBECONFIG).write_text(port.kubeconfig(), encoding="utf-8")
         output = stack.enter_context(TemporaryFile(dir=folder))
         errors = stack.enter_context(TemporaryFile(dir=folder))
-        process = stack.enter_context(
-            subprocess.Popen(  # noqa: S603 - the user's own program, without a shell
-                command, cwd=folder, env={**environment, "KUBECONFIG": str(folder / KUBECONFIG)},
-                stdin=subprocess.DEVNULL, stdout=output, stderr=errors,
-            )
-        )  # fmt: skip
-        stack.callback(process.wait)  # after Ctrl-C, Popen itself waits only for a moment
-        stack.callback(process.kill)
+        with uninterrupted():
+            process = stack.enter_context(
+                subprocess.Popen(  # noqa: S603 - the user's own program, without a shell
+                    command, cwd=folder, env=variables,
+                    stdin=subprocess.DEVNULL, stdout=output, stderr=errors,
+                )
+            )  # fmt: skip
+            stack.callback(process.wait)  # after Ctrl-C, Popen itself waits only for a moment
+            stack.callback(process.kill)
         while process.poll() is None:
             if time.monotonic() > deadline:
                 raise subprocess.TimeoutExpired(command, timeout)

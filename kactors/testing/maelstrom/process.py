@@ -21,6 +21,7 @@ from kactors.programs.native.keeper import check_available
 from kactors.programs.native.machine_disk import HOME, MachineDisk
 from kactors.runtime import sleep
 from kactors.runtime.clock import NANOSECONDS
+from kactors.signals import uninterrupted
 from kactors.testing.maelstrom.messages import CannotStart, NodeFailed
 
 if TYPE_CHECKING:
@@ -207,6 +208,7 @@ class RealTimeProcess(NodeProcess):
 
     _process: subprocess.Popen[bytes] | None = None
 
+    @uninterrupted()
     def _start(self) -> None:
         if self._kill not in self._host.on_crash:
             self._host.on_crash.append(self._kill)
@@ -250,6 +252,7 @@ class RealTimeProcess(NodeProcess):
         self._kill()
         super().close()
 
+    @uninterrupted()
     def _kill(self) -> None:
         process, self._process = self._process, None
         if process is not None:

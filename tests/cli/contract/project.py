@@ -14,7 +14,6 @@ from unittest.mock import patch
 import attrs
 from click.testing import CliRunner
 
-from kactors import platforms
 from kactors.cli.main import main
 from tests.cli.contract.columns import Column
 from tests.cli.contract.users_code import DATA
@@ -31,6 +30,12 @@ def wait_for_signal():
     open("at_work", "w").close()
     while not os.path.exists("signalled"):
         time.sleep(0.01)
+"""
+#: Without this, a command that runs no code of the user could end before it gets its signal.
+_WAITS_IN_WORKERS = """
+from kactors.cli.main import main
+os.register_at_fork(after_in_child=at_work)
+main()
 """
 PYTEST_OPTIONS = {
     "--junit": "--junitxml",
@@ -92,7 +97,11 @@ def write_project(
 def run_in(folder: Path, column: Column, options: str = "", *, stop: int = 0, **project) -> Ended:
     """Write a project, and run a column's command in it; ``stop`` is a signal for it."""
     line = write_project(folder, column, options, **project)
-    return execute(line, folder, stop, has_code=bool(column.code))
+    if stop and not column.code:
+        with (folder / "mine.py").open("a") as file:
+            file.write(_WAITS_IN_WORKERS)
+        line = line.replace("kactors", "python mine.py", 1)
+    return execute(line, folder, stop)
 
 
 def refused_in(folder: Path, column: Column, options: str = "", **project) -> Ended:
@@ -107,7 +116,7 @@ def refused_in(folder: Path, column: Column, options: str = "", **project) -> En
     return Ended(result.exit_code, result.stdout, result.stderr, folder)
 
 
-def execute(line: str, folder: Path, stop: int = 0, *, has_code: bool = True) -> Ended:
+def execute(line: str, folder: Path, stop: int = 0) -> Ended:
     """Run a command line, and send it a signal once it is at work."""
     program, *words = shlex.split(line)
     module = [] if program == "python" else ["-m", program]
@@ -121,11 +130,11 @@ def execute(line: str, folder: Path, stop: int = 0, *, has_code: bool = True) ->
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
         # A shell starts background jobs, such as this suite may be, with Ctrl-C ignored.
-        preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),  # noqa: PLW1509
+        preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),  # noqa: PLW1509 - it takes no locks
     ) as process:
         try:
             if stop:
-                _wait_for_work(process, folder, has_code=has_code)
+                _wait_for_work(process, folder)
                 # A terminal signals the whole group, and a CI system only the command.
                 (os.killpg if stop == signal.SIGINT else os.kill)(process.pid, stop)
                 (folder / "signalled").touch()
@@ -136,12 +145,10 @@ def execute(line: str, folder: Path, stop: int = 0, *, has_code: bool = True) ->
     return Ended(process.returncode, out, err, folder)
 
 
-def _wait_for_work(process: subprocess.Popen, folder: Path, *, has_code: bool) -> None:
-    """Wait for the file of the user's code; without any code, for the first worker."""
+def _wait_for_work(process: subprocess.Popen, folder: Path) -> None:
+    """Wait for the file of the user's code."""
     deadline = time.monotonic() + _PATIENCE_S
     while not (folder / "at_work").exists():
-        if not has_code and len(platforms.with_descendants([process.pid])) > 1:
-            return
         assert time.monotonic() < deadline, "the command has not begun its work"
         with suppress(subprocess.TimeoutExpired):
             output = process.communicate(timeout=0.02)

@@ -201,6 +201,16 @@ def test_an_interrupt_is_inconclusive_and_leaves_results(tmp_path, column, stop)
     expect_results(column, ended, ended.out, verdict)
 
 
+@columns("loads", but=[column.name for column in COLUMNS if "verdict" not in column.traits])
+def test_an_interrupt_before_the_first_run_leaves_a_verdict(tmp_path, column):
+    options = offered(column, "--json -", "--junit junit.xml")
+
+    ended = refused_in(tmp_path, column, options, on_import="raise KeyboardInterrupt")
+
+    ended.expect(3)
+    expect_results(column, ended, ended.out, "inconclusive")
+
+
 @pytest.mark.slow
 @columns("stopped", but=WITHOUT_TIME_LIMIT)
 def test_a_time_limit_before_the_first_run_is_inconclusive(tmp_path, column):

@@ -5,7 +5,7 @@ import subprocess
 import sys
 import time  # noqa: TID251 - live-only module
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
@@ -20,6 +20,7 @@ from kactors.bench.meters.external import (
     environment_for,
     last_lines,
 )
+from kactors.signals import uninterrupted
 
 _START_SECONDS: Final = 120.0
 _STOP_SECONDS: Final = 5.0
@@ -42,22 +43,27 @@ class Child:
 def _running(
     command: Sequence[str], log: Path, environment: Mapping[str, str] | None = None
 ) -> Iterator[Child]:
-    with log.open("wb") as file:
-        process = subprocess.Popen(  # noqa: S603 - our own command, or the user's
-            command,
-            stdin=subprocess.DEVNULL,
-            stdout=file,
-            stderr=subprocess.STDOUT,
-            env=environment,
-            start_new_session=True,  # Ctrl-C is for the meter, which ends things in order
-            preexec_fn=platforms.terminate_with_parent,  # noqa: PLW1509 - it takes no locks
-        )
-    try:
+    with ExitStack() as cleanup:
+        with uninterrupted(), log.open("wb") as file:
+            process = subprocess.Popen(  # noqa: S603 - our own command, or the user's
+                command,
+                stdin=subprocess.DEVNULL,
+                stdout=file,
+                stderr=subprocess.STDOUT,
+                env=environment,
+                start_new_session=True,  # Ctrl-C is for the meter, which ends things in order
+                preexec_fn=platforms.terminate_with_parent,  # noqa: PLW1509 - it takes no locks
+            )
+            cleanup.callback(_stop, process)
         yield Child(process, log)
-    finally:
+
+
+def _stop(process: "subprocess.Popen[bytes]") -> None:
+    try:
         platforms.signal_group(process.pid, signal.SIGTERM)
         with suppress(subprocess.TimeoutExpired):
             process.wait(_STOP_SECONDS)
+    finally:
         platforms.signal_group(process.pid, signal.SIGKILL)
         process.wait()
 
