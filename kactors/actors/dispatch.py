@@ -20,6 +20,8 @@ from kactors.actors.errors import HandlerError, OverloadedError, StreamBrokenErr
 from kactors.actors.handlers import Handler, HandlerKind, is_handler
 from kactors.actors.peers import Peer
 from kactors.actors.pending_reply import (
+    Deferred,
+    DeferredReply,
     DirectReply,
     PendingReply,
     encode_failure,
@@ -245,7 +247,7 @@ class AsyncRequests(BoundHandler):
     ) -> None:
         """Run the handler of a request and send its answer."""
         life = self.life
-        answered = False
+        answered = is_deferred = False
         try:
             with scope:
                 if self.wants_sender:
@@ -253,7 +255,7 @@ class AsyncRequests(BoundHandler):
                 else:
                     answer = await self.method(message)
             if not life.is_cut_off:
-                if not scope.cancelled_caught:
+                if not scope.cancelled_caught and not (is_deferred := type(answer) is Deferred):
                     self._sender.reply(envelope, answer)
                 answered = True
         except Exception as error:
@@ -263,11 +265,18 @@ class AsyncRequests(BoundHandler):
             if not declared:
                 raise
         finally:
-            life.end_serving()
             del life.scopes[scope]
-            peer.serving.pop(envelope.id, None)
+            if not is_deferred:
+                life.end_serving()
+                peer.serving.pop(envelope.id, None)
             if not answered:
                 life.report_interruption(partial(self._sender.fail, envelope))
+        if is_deferred:
+            reply = DeferredReply(life, envelope, peer.serving)
+            try:
+                answer.take(reply)
+            except Exception as error:  # noqa: BLE001 - the supervisor gets it, unless it travels
+                report_handler_error(life, reply, error)
 
 
 class Streams(BoundHandler):

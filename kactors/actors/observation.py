@@ -59,7 +59,7 @@ class Observation:
     """
 
     def __init__(self, observer: Observer, outgoing: Outgoing) -> None:
-        self._observer = observer
+        self.observer = observer
         self._outgoing = outgoing
         self._request = outgoing.request
         self._arrived: OrderedDict[tuple[Address, int], dict[str, str]] = OrderedDict()
@@ -69,7 +69,7 @@ class Observation:
     ) -> Any:
         """Do what `Outgoing.request` does, within the observer."""
         exchange = Exchange("client", source, target, message)
-        with self._observer(exchange):
+        with self.observer(exchange):
             if exchange.headers:
                 headers = Headers(self._outgoing.next_number, exchange.headers)
                 self._outgoing.send(source, Address(target.host, SYSTEM), headers)
@@ -91,11 +91,11 @@ class Observation:
         return observed
 
     def _call_handler(self, exchange: Exchange, method: Callable[..., Any], *args: Any) -> Any:
-        with self._observer(exchange):
+        with self.observer(exchange):
             return method(*args)
 
     async def _await_handler(
         self, exchange: Exchange, method: Callable[..., Awaitable[Any]], *args: Any
     ) -> Any:
-        with self._observer(exchange):
+        with self.observer(exchange):
             return await method(*args)

@@ -121,6 +121,33 @@ class PendingReply(Generic[AnswerT]):
         self._life.end_serving()
 
 
+class Deferred:
+    """The result of an async handler that ends its turn now, and answers later.
+
+    Args:
+        take: called at once with the `PendingReply`, unless the actor's stop has cut it off.
+    """
+
+    __slots__ = ("take",)
+
+    def __init__(self, take: Callable[[PendingReply[Any]], object]) -> None:
+        self.take = take
+
+
+class DeferredReply(PendingReply[Any]):
+    """The reply to a `Deferred` request, which stays in its peer's ``serving`` until it is sent."""
+
+    __slots__ = ("_serving",)
+
+    def __init__(self, life: ServingLife, request: Envelope, serving: dict[int, Any]) -> None:
+        super().__init__(life, request)
+        self._serving = serving
+
+    def _mark_answered(self) -> None:
+        self._serving.pop(self._request.id, None)
+        super()._mark_answered()
+
+
 class DirectReply(PendingReply[Any]):
     """The handle for the reply to an unencoded request; see `PendingReply`.
 

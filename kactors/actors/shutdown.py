@@ -34,12 +34,17 @@ async def shut_down(hosts: Collection[WorldHost], seconds: float) -> None:
         for host in hosts:
             host.system.receiver.close_to_all_but(own)
             host.system.shutdown_deadline = host.system.now() + seconds / 2
+        for host in hosts:
+            for listener in tuple(host.system.on_shutdown):
+                listener(own)
         await _wait_while([partial(_is_booting, host) for host in hosts], deadline)
         if cells := _in_order_of_deployment(hosts):
             await sleep(POLL_SECONDS)  # for what was sent last to arrive
             await _wait_while(
                 [work for host in hosts for work in _in_flight(host.system)], deadline
             )
+        await _wait_while([partial(_has_unfinished_work, hosts)], deadline)
+        if cells:
             while cells and current_time() < deadline:
                 # Not `end_at_rest`, after which the next would stop before a last message arrives.
                 await wait_for_start(cell := cells.pop())
@@ -57,6 +62,10 @@ async def shut_down(hosts: Collection[WorldHost], seconds: float) -> None:
 
 def _is_booting(host: WorldHost) -> bool:
     return host.machine.up and not host.system.running and bool(host.deployment_numbers())
+
+
+def _has_unfinished_work(hosts: Iterable[WorldHost]) -> bool:
+    return any(host.system.unfinished and not host.system.has_ended for host in hosts)
 
 
 def _in_order_of_deployment(hosts: Iterable[WorldHost]) -> list[Cell]:

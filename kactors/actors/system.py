@@ -85,6 +85,9 @@ class System:
         failures: the number of times that an actor ended with an error.
         family: the top-level actors, while the system runs.
         shutdown_deadline: the time by `now` for work in flight, once a shutdown has begun.
+        on_shutdown: called when a shutdown begins, with the hosts that stop together.
+        unfinished: the pieces of background work that a shutdown waits for.
+        has_ended: whether the system has stopped for good, as opposed to not having begun.
     """
 
     def __init__(
@@ -106,9 +109,11 @@ class System:
         self.cells: dict[str, Cell] = {}
         self.kept_down: Set[str] = frozenset()
         self.processes: Collection[str] = ()
-        self.failures = self.fetches = 0
+        self.failures = self.fetches = self.unfinished = 0
         self.family: Family | None = None
         self.shutdown_deadline: float | None = None
+        self.on_shutdown: list[Callable[[Set[str]], None]] = []
+        self.has_ended = False
         self.dead_letters = DeadLetters(host, recorder, expected=expect_crashes)
         codec = encode_shared if loopback or self.mostly_local else encode
         self.large_answers = LargeAnswers(self.start_soon, codec)
@@ -133,6 +138,7 @@ class System:
         self._lives: dict[str, int] = {}  # of the latest actors that have ended
         self._forgotten = 0  # the number of names that were dropped from there
         self._nursery: Nursery | None = None
+        self._early_tasks: list[Callable[[], None]] = []
 
     #: Set for a live process whose actors mostly talk to each other, so that they share messages as
     #: in the simulated world. Elsewhere the table of shared messages would be filled in vain.
@@ -251,13 +257,18 @@ class System:
                 self._nursery, self.family = actors, Family(actors)
                 self.start(lambda: SystemActor(self), SYSTEM)
                 begin(self)
+                for start in self._early_tasks:
+                    start()
+                self._early_tasks.clear()
                 await sleep_forever()
         finally:
             self._nursery = self.family = None
+            self.has_ended = True
 
     def silence(self) -> None:
         """Stop all sending, because the host has gone down."""
         self.sender.silence()
+        self.has_ended = True
 
     def start(
         self,
@@ -303,9 +314,11 @@ class System:
         return self._lives.pop(name, 0), self._forgotten
 
     def start_soon(self, async_fn: AsyncFunction, *args: Any, name: str) -> None:
-        """Run a task for as long as there are actors."""
+        """Run a task for as long as there are actors; before the system runs, it waits."""
         if self._nursery is not None:
             self._nursery.start_soon(async_fn, *args, name=name)
+        elif not self.has_ended:
+            self._early_tasks.append(partial(self.start_soon, async_fn, *args, name=name))
 
     def _find_server(self, target: Address, kind: type) -> LaterRequests | None:
         """Return the local handler for unencoded requests of a type, if its actor is running."""

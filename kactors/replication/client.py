@@ -6,7 +6,7 @@ from typing import Any, Final, TypeVar, overload
 import attrs
 
 from kactors.actors.actor import Actor
-from kactors.actors.errors import NOT_EXECUTED, RequestError
+from kactors.actors.errors import NOT_EXECUTED, NotRunningError, RequestError
 from kactors.actors.request import Request
 from kactors.actors.requester import HostRequester, Requester
 from kactors.actors.system import System
@@ -43,6 +43,8 @@ AnswerT = TypeVar("AnswerT", bound=Result | Group)
 _PAUSE_SECONDS: Final = 0.05
 #: An attempt that is cancelled sooner says nothing about its replica.
 _SILENCE_SECONDS: Final = 0.02
+#: The time for which a host that is about to exit is left out.
+_AVOID_SECONDS: Final = 3.0
 #: The calls in flight. More would only wait at the leader, time out there, and be sent again.
 _SMALL_CALLS_MAX: Final = 256
 _LARGE_CALLS_MAX: Final = 8
@@ -112,6 +114,7 @@ class ReplicaClient:
         self._name = name
         self._hosts = host_names(members)
         self._target = self._hosts[0]
+        self._avoided_until: dict[str, float] = {}
         self._timeout = timeout
         self._attempt_seconds = attempt_seconds
         self._session: _Session | None = None
@@ -244,6 +247,12 @@ class ReplicaClient:
         # By ID, so that a delayed request cannot remove the host after it was added again.
         await self._request(RemoveMember(ids[host]), call, writes=True)
 
+    def avoid(self, host: str) -> None:
+        """For three seconds, ask a host that is about to exit only if it leads, or none is left."""
+        self._avoided_until[host] = current_time() + _AVOID_SECONDS
+        if self._target == host:
+            self._target = self._host_after(host)
+
     def _begin(self, timeout: float | None) -> _Call:
         seconds = self._timeout if timeout is None else timeout
         return _Call(seconds, current_time() + seconds)
@@ -296,6 +305,8 @@ class ReplicaClient:
             except (RequestError, LeadershipLost) as error:
                 call.problems[host] = str(error)
                 call.in_doubt |= writes and not isinstance(error, NOT_EXECUTED)
+                if isinstance(error, NotRunningError) and error.state == "shutting down":
+                    self.avoid(host)
             except cancelled_class():
                 # Or callers that give up before an attempt does would ask a dead replica for ever.
                 if self._target == host and current_time() - began > _SILENCE_SECONDS:
@@ -319,7 +330,9 @@ class ReplicaClient:
 
     def _host_after(self, host: str) -> str:
         position = self._hosts.index(host) + 1 if host in self._hosts else 0
-        return self._hosts[position % len(self._hosts)]
+        order = self._hosts[position:] + self._hosts[:position]
+        avoided = [one for one, until in self._avoided_until.items() if until > current_time()]
+        return next((one for one in order if one not in avoided), order[0])
 
     def _time_is_up(self, call: _Call) -> OutcomeUnknown | ClusterUnavailable:
         problems = "; ".join(f"{host}: {text}" for host, text in sorted(call.problems.items()))

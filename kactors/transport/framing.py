@@ -28,7 +28,7 @@ FRAME_BYTES_MAX: Final = 16 * 2**20
 HOST_LENGTH_MAX: Final = 253
 """Maximum characters of a host name, as in DNS."""
 
-NAME_LENGTH_MAX: Final = 1024
+NAME_LENGTH_MAX: Final = 2100
 """Maximum characters of an actor's name."""
 
 # Wide enough for nanoseconds and counters, and a signed 64-bit integer in every language.

@@ -12,10 +12,13 @@ from kactors.actors import (
     PendingReply,
     World,
     handles,
+    serves,
     serves_later,
 )
+from kactors.actors.pending_reply import Deferred
 from tests.actors.cast import Answer, Ask, DeclaredError, Fail, Note, ask, fail, serve, small_world
 from tests.actors.cast import tell as send
+from tests.actors.test_serial import ask_together
 from tests.loops import every_world
 
 
@@ -190,3 +193,46 @@ def test_an_undeclared_error_after_the_answer_is_a_failure(how: str, failures: i
 
     assert ask(world, Fail(how)) == Answer(1)
     assert world.hosts["b"].system.failures == failures
+
+
+@every_world
+def test_a_deferred_request_ends_its_turn_and_is_under_way_until_it_is_answered():
+    replies, under_way = [], []
+
+    class Collector(Actor):
+        serial = True
+
+        @serves
+        async def on_ask(self, request: Ask):
+            under_way.append(peers.under_way)
+            if request.number:
+                return Deferred(replies.append)
+            replies[0].answer(Answer(1))
+            replies[1].answer(Answer(2))
+            return Answer(0)
+
+    world = small_world()
+    collector = serve(world, Collector, at="b/collector").last
+    peers = world.hosts["b"].system.receiver.peers
+
+    answers = ask_together(world, *(("b/collector", Ask(number), 9) for number in (1, 2, 0)))
+
+    assert answers == [Answer(1), Answer(2), Answer(0)]
+    assert under_way == [1, 2, 3]
+    assert peers.under_way == collector.life.serving == 0
+
+
+@every_world
+def test_an_error_in_taking_a_deferred_reply_fails_the_request():
+    class Careless(Actor):
+        @serves
+        async def on_ask(self, request: Ask):
+            return Deferred(lambda _reply: 1 / 0)
+
+    world = small_world()
+    serve(world, Careless, at="b/careless")
+
+    [error] = ask_together(world, ("b/careless", Ask(1), 9))
+
+    assert isinstance(error, ActorFailedError)
+    assert world.hosts["b"].system.receiver.peers.under_way == 0

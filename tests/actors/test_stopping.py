@@ -501,3 +501,27 @@ def test_a_shutdown_delivers_the_last_message_to_an_earlier_actor(loop, are_chil
     run_on_loop(loop, main, jumping=True)
 
     assert stores.last.notes == [1]
+
+
+@pytest.mark.ordinary_way("the world is live")
+@pytest.mark.parametrize("loop", ["asyncio", "trio"])
+def test_a_shutdown_is_announced_and_waits_for_work_that_came_before_the_system_ran(loop):
+    events = []
+
+    async def work(system):
+        await sleep(0.05)
+        events.append("done")
+        system.unfinished -= 1
+
+    async def main():
+        async with LiveWorld() as world:
+            system = world.add_host("b").system
+            system.on_shutdown.append(events.append)
+            system.unfinished += 1
+            system.start_soon(work, system, name="work")
+            assert not system.has_ended
+        assert system.has_ended
+
+    run_on_loop(loop, main, jumping=True)
+
+    assert events == [{"b"}, "done"]

@@ -211,3 +211,19 @@ def test_the_snapshots_that_a_leader_sends_do_not_pile_up() -> None:
         group.world.run_for(2)
     paths = group.world.hosts[follower].system.host.disk.paths()
     assert sum(path.endswith(".snap") for path in paths) == 2
+
+
+@pytest.mark.parametrize("avoided", [("a",), HOSTS[::-1]])
+def test_a_client_does_not_wait_for_a_host_that_it_avoids(avoided: tuple[str, ...]) -> None:
+    group = Group()
+    group.apply("first")
+    group.world.crash("a")
+    group.world.run_for(5)
+    client = group.new_client()
+
+    async def apply() -> Any:
+        for host in avoided:
+            client.avoid(host)
+        return await client.apply("second", timeout=0.5)
+
+    assert group.call(apply) == 1
