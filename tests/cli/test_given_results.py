@@ -1,0 +1,181 @@
+"""The output and the status of commands whose runs are replaced by given results."""
+
+import json
+from importlib import import_module
+from pathlib import Path
+from unittest.mock import Mock
+
+import attrs
+import click
+import pytest
+from click.testing import CliRunner
+
+from kactors.cli.main import main
+from kactors.cli.searching import search_options
+from kactors.evidence.notice import Notice
+from kactors.scenario.campaigns.verify import Verification
+from kactors.search.cpu_limit import EndlessLoop
+from kactors.search.limits import TimeUp
+from tests.cli.test_compare import SOURCE
+from tests.search.test_causes import campaign_of, hunt
+from tests.testing.maelstrom.test_evidence import PASSED
+
+pytestmark = pytest.mark.usefixtures("jobs_here")
+
+SEEDS = [("", "", 0), ("SEED = 4", "", 4), ("SEED = 4", "--seed=0", 0)]
+COMPARE = "compare empty.py --scheduler=mine"
+CHECK = "raft replay --check --members=3"
+
+
+@pytest.fixture(autouse=True)
+def _in_own_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path("empty.py").write_text(SOURCE)
+
+
+@pytest.fixture
+def given(monkeypatch):
+    def replace(name, result=None, **options):
+        module, _, function = f"kactors.{name}".rpartition(".")
+        monkeypatch.setattr(
+            import_module(module), function, mock := Mock(return_value=result, **options)
+        )
+        return mock
+
+    return replace
+
+
+def kactors(line):
+    return CliRunner().invoke(main, line.split(), catch_exceptions=False)
+
+
+@pytest.mark.parametrize(("line", "option", "seed"), SEEDS)
+def test_verify_prefers_the_given_seed_to_that_of_the_file(given, line, option, seed):
+    Path("empty.py").write_text(SOURCE + line)
+    verify = given("scenario.campaigns.verify.verify", Verification("abc", 9, None, True))
+
+    result = kactors(f"verify empty.py {option}")
+
+    assert (result.exit_code, result.stdout) == (0, "the same: 9 events, digest abc\n")
+    assert verify.call_args.args[1] == seed
+
+
+@pytest.mark.parametrize(
+    ("difference", "complete", "same", "remark"),
+    [
+        (None, True, True, "comparing"),
+        (None, False, None, "Interrupted"),
+        ("event 3", False, False, "events 2 and 5"),
+    ],
+)
+def test_verify_tells_and_saves_a_difference(given, difference, complete, same, remark):
+    def verify(*_, on_difference, **__):
+        if difference:
+            on_difference((2, 5))
+        return Verification("abc", 9, difference, complete)
+
+    given("scenario.campaigns.verify.verify", side_effect=verify)
+
+    result = kactors("verify empty.py --json=-")
+
+    body = json.loads(result.stdout)
+    assert (body["same"], body["digest"], body["first_difference"]) == (same, "abc", difference)
+    saved = ["event 3" in file.read_text() for file in Path().glob("replays/*.py")]
+    assert saved == [True] * bool(difference)
+    assert remark in kactors("verify empty.py").stderr
+
+
+@pytest.mark.parametrize(("line", "option", "seed"), SEEDS)
+def test_compare_prefers_the_given_seed_to_that_of_the_file(given, line, option, seed):
+    Path("empty.py").write_text(SOURCE + line)
+    compare = given(
+        "scenario.comparison.compare", Mock(complete=True, differences=[], as_json=dict)
+    )
+
+    assert kactors(f"{COMPARE} --json=- {option}").exit_code == 0
+    assert compare.call_args.args[1] == seed
+
+
+def test_a_comparison_that_is_cut_off_has_no_run(given):
+    given("scenario.comparison.compare", side_effect=TimeUp)
+
+    result = kactors(COMPARE)
+
+    assert (result.exit_code, result.stdout) == (1, "")
+    assert "INCONCLUSIVE: no run finished" in result.stderr
+
+
+def test_a_comparison_ends_at_its_next_second_when_the_time_is_over(given, monkeypatch):
+    def compare(scenario, *_, each_second, **__):
+        monkeypatch.setattr("kactors.search.limits.Limits.is_late", lambda _: True)
+        return Mock(complete=not each_second(Mock(scenario=scenario)), differences=[], as_json=dict)
+
+    given("scenario.comparison.compare", side_effect=compare)
+
+    assert json.loads(kactors(f"{COMPARE} --json=-").stdout)["inconclusive"] == "it was interrupted"
+
+
+@pytest.mark.parametrize(("option", "length"), [("", 3), ("--log-stderr", 10)])
+def test_a_failure_of_maelstrom_comes_with_its_files_and_logs(given, option, length):
+    def run_test(settings):
+        return attrs.evolve(PASSED, settings=settings, problems=(Notice("unsent-value", "wrong"),))
+
+    given("testing.maelstrom.run.run_test", side_effect=run_test)
+    log_lines = given("testing.maelstrom.report.log_lines", ["its log"])
+
+    result = kactors(f"maelstrom --bin /bin/cat --no-shrink {option}")
+
+    assert (result.exit_code, log_lines.call_args.args[1]) == (1, length)
+    assert all(text in result.stdout for text in ("History, results", "Again: ", "its log"))
+
+
+@pytest.mark.parametrize(("number", "status"), [(0, 2), (1, 0), (6, 0), (7, 2)])
+def test_a_raft_has_six_first_checks_with_one_size(given, number, status):
+    given("testing.raft.run.run", side_effect=click.exceptions.Exit(0))
+
+    assert kactors(f"{CHECK} {number}").exit_code == status
+
+
+def test_the_warnings_of_a_rafts_replay_go_to_standard_error():
+    result = kactors(f"{CHECK} 1 --accept=gone")
+
+    assert result.exit_code == 0
+    assert (
+        result.stderr
+        == "warning: --accept gone matches no finding or warning [unused-accept:gone]\n"
+    )
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("options", "warning"),
+    [
+        ("--implementation=tests.testing.raft.test_explanations:Unsaved", "is empty"),
+        ("", "does not support: it"),
+    ],
+)
+def test_a_trace_that_cannot_be_validated_gets_a_warning(given, options, warning):
+    given("testing.raft.checks.specification.unknown_to_the_specification", ["it"])
+
+    assert warning in kactors(f"{CHECK} 1 --no-shrink --trace=trace {options}").stderr
+
+
+def test_an_interrupted_replay_says_so(given):
+    file = hunt(Path("saved"), shrinks=False)[1].file
+    given("search.saved_runs.replay_saved", side_effect=KeyboardInterrupt)
+
+    result = kactors(f"replay {file}")
+
+    assert (result.exit_code, result.stdout.strip()) == (3, "INCONCLUSIVE: it was interrupted")
+
+
+def test_an_endless_loop_after_a_violation_is_told_on_standard_error():
+    @click.command()
+    @search_options(1)
+    def command(search):
+        search.runner.campaign = campaign_of(("lost",))
+        raise EndlessLoop
+
+    result = CliRunner().invoke(command)
+
+    assert (result.stdout.split()[0], result.stderr.split()[0]) == ("VIOLATED", "Error:")
