@@ -4,7 +4,7 @@ The group has no clock. A host that sends its second heartbeat in a *round* begi
 a host that has missed `_MISSED_ROUNDS` is removed. So nobody is removed while the group is down.
 """
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from heapq import merge
 from itertools import islice
 from typing import Any, Final
@@ -12,19 +12,22 @@ from typing import Any, Final
 from sortedcontainers import SortedList
 
 from kactors.actors.request import Request
-from kactors.entities.messages import Member, View
+from kactors.actors.system import System
+from kactors.entities.messages import GROUP, Member, TryAgain, View
 from kactors.entities.placement import shard_of
-from kactors.entities.record import FORMAT
-from kactors.entities.store import Row
+from kactors.entities.store import FLOOR_JUMP, FLOOR_KEY, RESTORING, Row, pages_of
 from kactors.errors import KactorsError
 from kactors.replication.client import ReplicaClient
 from kactors.replication.errors import SnapshotMalformed
+from kactors.replication.messages import Query
+from kactors.replication.values import COMMAND_LIMITS, pack
 from kactors.wire import message, remote_error
 
 _MISSED_ROUNDS: Final = 2
-#: The rows of one command or result, unless a single one is larger.
-_BATCH_BYTES_MAX: Final = 512 << 10
-_ROW_OVERHEAD_BYTES: Final = 32
+#: The formats of snapshots. The second is written only once there is a floor, so that a group can
+#: be upgraded host by host.
+_FORMAT: Final = 1
+_FORMAT_WITH_FLOOR: Final = 2
 
 
 @remote_error("entities.other-store")
@@ -64,6 +67,22 @@ class Save(Request[list[bool]]):
     versions: tuple[int, ...]
     data: tuple[bytes, ...]
     due_ms: tuple[int | None, ...]
+
+
+@message("entities.remove")
+class Remove(Request[list[bool]]):
+    """The command for `ReplicatedStore.remove`."""
+
+    rows: tuple[Row, ...]
+
+
+@message("entities.restore")
+class Restore(Request[bool]):
+    """A step of a restore, as a request to a host and as a command; see `ManagedStore.restore`."""
+
+    backup: str
+    floor: Row | None
+    rows: tuple[Row, ...]
 
 
 @message("entities.get_view")
@@ -108,11 +127,21 @@ class EntityTables:
         self.data: dict[str, bytes] = {}
         self.due: dict[str, int] = {}
         self._due_by_shard: dict[str, SortedList[tuple[int, str]]] = {}
+        self.keys: SortedList[str] = SortedList()
+        self.floor = Row(FLOOR_KEY, 0, b"")
+        #: The backup that is being restored, if there is one.
+        self.restoring = ""
 
-    def apply(self, command: Save | Heartbeat | Leave) -> object:
+    def apply(self, command: Save | Remove | Restore | Heartbeat | Leave) -> object:
         """Write rows, or change the hosts."""
         if isinstance(command, Save):
+            self.check_complete()
             return [*map(self._save, command.keys, command.versions, command.data, command.due_ms)]
+        if isinstance(command, Remove):
+            self.check_complete()
+            return self._remove_rows(command.rows)
+        if isinstance(command, Restore):
+            return self._restore_rows(command)
         if isinstance(command, Heartbeat):
             self._hear(command)
             return self._view()
@@ -122,37 +151,88 @@ class EntityTables:
 
     def query(self, query: Load | GetVersions | GetDue | GetView) -> object:
         """Read rows or the view."""
+        if isinstance(query, GetView):
+            return self._view()
+        self.check_complete()
         if isinstance(query, Load):
-            rows = (Row(k, self.versions.get(k, 0), self.data.get(k, b"")) for k in query.keys)
-            return [[row.version, row.data] for row in _fitting(rows)]
+            rows = next(pages_of(map(self.row, query.keys)), [])
+            return [[row.version, row.data] for row in rows]
         if isinstance(query, GetVersions):
-            return [self.versions.get(key, 0) for key in query.keys]
-        if isinstance(query, GetDue):
-            shards = filter(None, map(self._due_by_shard.get, query.shards))
-            due = merge(*(shard.irange(maximum=(query.now_ms + 1, "")) for shard in shards))
-            return [key for _, key in islice(due, query.limit)]
-        return self._view()
+            return [self.versions.get(key, self.floor.version) for key in query.keys]
+        shards = filter(None, map(self._due_by_shard.get, query.shards))
+        due = merge(*(shard.irange(maximum=(query.now_ms + 1, "")) for shard in shards))
+        return [key for _, key in islice(due, query.limit)]
 
     def snapshot(self) -> list[Any]:
         """Return the state, with the version of its format."""
         hosts = [self.store, self.epoch, self.round, self.members, self.heard]
-        return [FORMAT, hosts, self.versions, self.data, self.due]
+        tables = [hosts, self.versions, self.data, self.due]
+        if not self.floor.version:
+            return [_FORMAT, *tables]
+        return [_FORMAT_WITH_FLOOR, *tables, self.floor.version, self.floor.data, self.restoring]
 
     def restore(self, snapshot: list[Any]) -> None:
         """Take the state of a snapshot."""
-        if snapshot[0] != FORMAT:
+        if snapshot[0] not in (_FORMAT, _FORMAT_WITH_FLOOR):
             raise SnapshotMalformed(f"the entities are in format {snapshot[0]}: upgrade kactors")
-        _, hosts, self.versions, self.data, due = snapshot
+        _, hosts, self.versions, self.data, due, *rest = snapshot
         self.store, self.epoch, self.round, self.members, self.heard = hosts
+        if rest:
+            version, data, self.restoring = rest
+            self.floor = Row(FLOOR_KEY, version, data)
+        self.keys.update(self.versions)
         for key, due_ms in due.items():
             self._set_due(key, due_ms)
 
+    def row(self, key: str) -> Row:
+        """Return the version and the data of a row, or those of the floor."""
+        floor = self.floor
+        return Row(key, self.versions.get(key, floor.version), self.data.get(key, floor.data))
+
+    def check_complete(self) -> None:
+        """Raise `TryAgain` during a restore."""
+        if self.restoring:
+            raise TryAgain(RESTORING)
+
     def _save(self, key: str, version: int, data: bytes, due_ms: int | None) -> bool:
-        if version != self.versions.get(key, 0) + 1:
+        if version != self.versions.get(key, self.floor.version) + 1:
             return False
+        self._write(key, version, data, due_ms)
+        return True
+
+    def _write(self, key: str, version: int, data: bytes, due_ms: int | None) -> None:
+        if key not in self.versions:
+            self.keys.add(key)
         self.versions[key], self.data[key] = version, data
         if due_ms != self.due.get(key):
             self._set_due(key, due_ms)
+
+    def _remove_rows(self, rows: Sequence[Row]) -> list[bool]:
+        results = []
+        _, version, data, _ = self.floor
+        for row in rows:
+            results.append(self.versions.get(row.key) == row.version)
+            if results[-1]:
+                del self.versions[row.key], self.data[row.key]
+                self.keys.remove(row.key)
+                self._set_due(row.key, None)
+                version, data = max(version, row.version), max(data, row.data)
+        if version > self.floor.version:
+            version += FLOOR_JUMP
+        self.floor = Row(FLOOR_KEY, version, data)
+        return results
+
+    def _restore_rows(self, step: Restore) -> bool:
+        if step.floor is not None and not self.restoring and not self.versions:
+            version = max(self.floor.version, step.floor.version) + 1
+            self.floor = Row(FLOOR_KEY, version, max(self.floor.data, step.floor.data))
+            self.restoring = step.backup
+        if not self.restoring or self.restoring != step.backup:
+            return False
+        for row in step.rows:
+            self._write(row.key, self.floor.version, row.data, row.due_ms)
+        if not step.rows:
+            self.restoring = ""
         return True
 
     def _set_due(self, key: str, due_ms: int | None) -> None:
@@ -188,11 +268,16 @@ class EntityTables:
 
 
 class ReplicatedStore:
-    """The `kactors.entities.EntityStore` whose rows are in `EntityTables`."""
+    """The `kactors.entities.ManagedStore` whose rows are in `EntityTables`.
+
+    Args:
+        system: that of this host, whose own replica serves `scan` and `export`.
+    """
 
     name = "the built-in store"
 
-    def __init__(self, group: ReplicaClient) -> None:
+    def __init__(self, group: ReplicaClient, system: System | None = None) -> None:
+        self._system = system
         self._group = group
 
     async def load(self, keys: Sequence[str]) -> list[Row]:
@@ -206,21 +291,44 @@ class ReplicatedStore:
 
     async def save(self, rows: Sequence[Row]) -> list[bool]:
         """Write as many of the rows as fit into one command."""
-        return await self._group.apply(Save(*zip(*_fitting(rows), strict=True)))
+        return await self._group.apply(Save(*zip(*next(pages_of(rows)), strict=True)))
 
     async def due(self, shards: Sequence[str], now_ms: int, limit: int) -> list[str]:
         """Return the keys of the rows in some shards that have been due longest."""
         return await self._group.query(GetDue(list(shards), now_ms, limit))
 
+    async def remove(self, rows: Sequence[Row]) -> list[bool]:
+        """Remove as many of the rows as fit into one command."""
+        return await self._group.apply(Remove(tuple(next(pages_of(rows)))))
+
+    async def scan(self, after: str, limit: int) -> list[Row]:
+        """Return a page of the rows that follow a key."""
+        tables = await self._own_tables()
+        keys = islice(tables.keys.irange(after, inclusive=(False, True)), limit)
+        return next(pages_of(map(tables.row, keys)), [])
+
+    async def export(self, write: Callable[[Sequence[Row]], Awaitable[None]]) -> None:
+        """Pass on a copy of the tables, which shares the rows' bytes with them."""
+        tables = await self._own_tables()
+        data = tables.data.copy()
+        await write([tables.floor])
+        for page in pages_of(Row(key, 0, record) for key, record in data.items()):
+            await write(page)
+
+    async def restore(self, backup: str, floor: Row | None, rows: Sequence[Row]) -> bool:
+        """Take one step of a restore."""
+        return await self._group.apply(Restore(backup, floor, tuple(rows)))
+
     def close(self) -> None:
         """Do nothing: the client holds no connection."""
 
-
-def _fitting(rows: Iterable[Row]) -> Iterator[Row]:
-    """Yield the first row, and further ones while they fit into a batch."""
-    size = 0
-    for position, row in enumerate(rows):
-        size += len(row.key) + len(row.data) + _ROW_OVERHEAD_BYTES
-        if position and size > _BATCH_BYTES_MAX:
-            return
-        yield row
+    async def _own_tables(self) -> EntityTables:
+        """Return the state of this host's replica, once that has all that was committed."""
+        system = self._system
+        if system is None or GROUP not in system.cells:
+            raise TryAgain("it is not a member of the Raft group")
+        replica: Any = system.cells[GROUP].actor
+        await system.ref(replica.address).request(Query(pack(GetView(), COMMAND_LIMITS)))
+        tables: EntityTables = replica.machine
+        tables.check_complete()
+        return tables

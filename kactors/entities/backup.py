@@ -1,0 +1,186 @@
+"""Backups of all entities: their file, and how a client writes and restores it.
+
+After a line with the format's version, the file has blocks: a length of four bytes, a MessagePack
+map from keys to records, and the SHA-256 of the previous checksum and that map. The first block has
+the floor, and the last one is empty.
+"""
+
+import os
+import re
+import tempfile
+from collections.abc import AsyncGenerator, Callable
+from contextlib import aclosing
+from functools import partial
+from hashlib import sha256
+from pathlib import Path
+from typing import IO, TYPE_CHECKING, Final, TypeVar
+
+import msgpack
+
+from kactors import platforms
+from kactors.actors.reference import Ref
+from kactors.entities.messages import TryAgain
+from kactors.entities.record import Record
+from kactors.entities.replicated_store import Restore
+from kactors.entities.store import FLOOR_KEY, Row, pages_of
+from kactors.entities.store_access import Export, StoreHosts
+from kactors.errors import KactorsError
+from kactors.replication.errors import ClusterUnavailable, OutcomeUnknown
+from kactors.runtime import move_on_after
+from kactors.runtime.live.backend import current_backend
+from kactors.safe_output import is_stream
+
+if TYPE_CHECKING:
+    from kactors.entities.views import Views
+
+ResultT = TypeVar("ResultT")
+
+_TITLE: Final = b"kactors entities backup "
+_HEADER: Final = _TITLE + b"1\n"
+_LENGTH_BYTES: Final = 4
+_BLOCK_BYTES_MAX: Final = 2 << 20
+_KEY: Final = re.compile(r"[^:\x00]+:[!-~]*")
+
+
+class BackupError(KactorsError):
+    """A file is not a complete backup, or the store cannot take it."""
+
+
+async def back_up(views: "Views", path: str | os.PathLike[str], timeout: float) -> int:
+    """Write all rows to a file, and return their number; see `EntityClient.backup`."""
+    target = _regular_file(path)
+    descriptor, temporary = tempfile.mkstemp(".new", ".kactors-", target.parent)
+    try:
+        with os.fdopen(descriptor, "wb") as file:
+            count = await StoreHosts(views, timeout).call(partial(_download, views, file))
+            await _unblocked(views, _publish, file, Path(temporary), target)
+    finally:
+        Path(temporary).unlink(missing_ok=True)
+    return count
+
+
+async def restore(views: "Views", path: str | os.PathLike[str], timeout: float) -> int:
+    """Fill an empty store from a file; return the number of rows. See `EntityClient.restore`."""
+    with _regular_file(path).open("rb") as file:
+        checksums = [checksum async for checksum, _ in _blocks(views, file)]
+        try:
+            return await _upload(views, file, checksums, StoreHosts(views, timeout))
+        except ClusterUnavailable as error:
+            raise OutcomeUnknown(f"{error} Restore the same file again.") from None
+
+
+def _regular_file(path: str | os.PathLike[str]) -> Path:
+    if is_stream(Path(path)):
+        raise BackupError(f"{path} is a folder, a pipe or a device: name a regular file")
+    return Path(os.path.realpath(path))
+
+
+async def _unblocked(views: "Views", function: Callable[..., ResultT], *args: object) -> ResultT:
+    """Call a function that waits for the disk; a thread would make a simulation unrepeatable."""
+    if views.system.is_simulated:
+        return function(*args)
+    return await current_backend().run_in_thread(partial(function, *args))
+
+
+async def _download(views: "Views", file: IO[bytes], access: Ref, seconds: float) -> int:
+    """Write the file from its start, with the rows from one host."""
+    file.seek(0)
+    file.write(_HEADER)
+    checksum, count = b"", 0
+    async with access.open_stream(Export()) as pages:
+        while True:
+            with move_on_after(seconds) as waiting:
+                page = await anext(pages, None)
+            if waiting.cancelled_caught:
+                raise TryAgain(f"it has sent nothing for {seconds:.3g} s")
+            rows = {} if page is None else page.rows
+            if not checksum and list(rows) != [FLOOR_KEY]:
+                raise BackupError("the store's export must first pass on the floor, by itself")
+            checksum = await _unblocked(views, _write_block, file, checksum, rows)
+            count += len(rows)
+            if page is None:
+                return count - 1  # without the floor
+
+
+def _write_block(file: IO[bytes], previous: bytes, rows: dict[str, bytes]) -> bytes:
+    body = msgpack.packb(rows)
+    checksum = sha256(previous + body).digest()
+    file.write(len(body).to_bytes(_LENGTH_BYTES) + body + checksum)
+    return checksum
+
+
+def _publish(file: IO[bytes], temporary: Path, target: Path) -> None:
+    file.truncate()  # an earlier attempt may have written more
+    platforms.sync_file(file.fileno())
+    temporary.replace(target)
+    folder = os.open(target.parent, os.O_RDONLY)
+    try:
+        platforms.sync_file(folder)
+    finally:
+        os.close(folder)
+
+
+async def _upload(
+    views: "Views", file: IO[bytes], checksums: list[bytes], hosts: StoreHosts
+) -> int:
+    floor, count, expected = None, 0, iter(checksums)
+    async with aclosing(_blocks(views, file)) as blocks:
+        async for checksum, rows in blocks:
+            if checksum != next(expected):
+                raise BackupError(f"{file.name} has changed while it was being restored")
+            if checksum == checksums[0]:
+                # The time is above the versions of any activation, even if the table was emptied.
+                floor = rows[0]._replace(version=views.system.host.clock.wall_ns() // 1000)
+                continue
+            for page in pages_of(rows) if rows else [rows]:
+                was_marked = await hosts.request(Restore(checksums[-1].hex(), floor, tuple(page)))
+                # The last step finds no mark if it is repeated because its answer was lost.
+                if not was_marked and (page or not count):
+                    raise BackupError(
+                        "the store already has entities, or a part of another backup: restore into "
+                        "hosts with new folders, or into a new table"
+                    )
+                floor, count = None, count + len(page)
+    return count
+
+
+async def _blocks(views: "Views", file: IO[bytes]) -> AsyncGenerator[tuple[bytes, list[Row]], None]:
+    """Check a file from its start, and yield the checksum and the rows of each block."""
+    file.seek(0)
+    if (header := file.readline(2 * len(_HEADER))) != _HEADER:
+        if later := re.fullmatch(_TITLE + rb"(\d+)\n", header):
+            raise BackupError(f"{file.name} is in format {int(later[1])}: upgrade kactors")
+        raise BackupError(
+            f"{file.name} is not a backup of entities, or was compressed or converted"
+        )
+    checksum, is_last = b"", False
+    while not is_last:
+        offset, is_first = file.tell(), not checksum
+        try:
+            checksum, body = await _unblocked(views, _read_block, file, checksum)
+            rows = _rows_in(body, is_first=is_first)
+        except (ValueError, KactorsError) as error:
+            raise BackupError(f"{file.name} cannot be read from byte {offset}: {error}") from None
+        if (is_last := not rows) and file.read(1):
+            raise BackupError(f"{file.name} has further bytes after the end of the backup")
+        yield checksum, rows
+
+
+def _read_block(file: IO[bytes], previous: bytes) -> tuple[bytes, bytes]:
+    body = file.read(min(int.from_bytes(file.read(_LENGTH_BYTES)), _BLOCK_BYTES_MAX))
+    checksum = sha256(previous + body).digest()
+    if file.read(len(checksum)) != checksum:
+        raise BackupError("it is damaged or cut off")
+    return checksum, body
+
+
+def _rows_in(body: bytes, *, is_first: bool) -> list[Row]:
+    block, rows = msgpack.unpackb(body), []
+    if not isinstance(block, dict) or (is_first and list(block) != [FLOOR_KEY]):
+        raise BackupError("the block has a wrong shape")
+    for key, data in block.items():
+        is_entity = isinstance(key, str) and _KEY.fullmatch(key) and data
+        if not (isinstance(data, bytes) and (is_first or is_entity)):
+            raise BackupError(f"{key!r:.100} is not the row of an entity")
+        rows.append(Row(key, 0, data, Record.decode(data).due_ms if data else None))
+    return rows
