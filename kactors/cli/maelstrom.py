@@ -18,7 +18,7 @@ from kactors.search_options import MAX_TIME, RUNS
 
 if TYPE_CHECKING:
     from kactors.faults import FaultPlan
-    from kactors.search.campaign import Run
+    from kactors.search.run_summary import Run
     from kactors.testing.maelstrom.run import MaelstromOutcome
     from kactors.testing.maelstrom.settings import Settings
 

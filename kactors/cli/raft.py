@@ -186,7 +186,7 @@ def hunt_command(
       2  usage error
       3  inconclusive: nothing was tested, runs are missing or unfinished, or it was interrupted
     """
-    from kactors.search.campaign import cpu_s
+    from kactors.search.run_summary import cpu_s
     from kactors.search.subject_hunt import UNLIMITED, SubjectHunt, failures_text
     from kactors.testing.raft.checks.adapter_check import BrokenImplementation
     from kactors.testing.raft.report import hunt_report

@@ -23,7 +23,7 @@ class Rule:
     value: str
     origin: str = "--accept"
 
-    #: What it is meant to match, for the warning that it does not.
+    #: The kind of notice that it is meant to match, for the warning that it does not.
     noun = "finding or warning"
 
     def matches(self, notice: Notice, kind: Kind) -> bool:

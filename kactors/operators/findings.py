@@ -241,12 +241,12 @@ class Perturbation:
         elif self.has_leftovers and self.complete:
             text = "a limit has left some of the experiments that follow from the plans"
             untried = [Notice("runs-left", text)]
-        known = [found.notice_of(one) for found in self.found for one in found.known]
-        known += [notice for found in self.found if found.is_accepted for notice in found.notices]
+        known = [group.notice_of(one) for group in self.found for one in group.known]
+        known += [notice for group in self.found if group.is_accepted for notice in group.notices]
         rules = (*(Rule(notice.id) for notice in known), *map(WarningText, self.accepted_warnings))
         return judge(
             self.coverage,
-            findings=[notice for found in self.found for notice in found.notices],
+            findings=[notice for group in self.found for notice in group.notices],
             interrupted=not self.complete,
             lost=len(self.lost),
             warnings=(*untried, *self.lost, *self.skipped, *left_out, *self.warnings),

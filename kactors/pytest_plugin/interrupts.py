@@ -22,7 +22,7 @@ class Interrupts:
         self._is_armed = False
         self._is_worker = hasattr(config, "workerinput")
         self._running: dict[str, dict[str, Any]] = {}
-        self._found: dict[str, dict[str, Any]] = {}
+        self._findings: dict[str, dict[str, Any]] = {}
         self._process = os.getpid()
 
     def arm(self) -> None:
@@ -39,18 +39,18 @@ class Interrupts:
 
     def note_finding(self, nodeid: str, finding: "Notice") -> None:
         """Keep a finding of a running test, which an interrupt may prevent from reporting it."""
-        found = self._found.get(nodeid, {})
-        if finding.id not in found:
-            self._share({nodeid: found | {finding.id: finding.as_json()}})
+        findings = self._findings.get(nodeid, {})
+        if finding.id not in findings:
+            self._share({nodeid: findings | {finding.id: finding.as_json()}})
 
-    def _share(self, found: dict[str, Any]) -> None:
+    def _share(self, findings: dict[str, Any]) -> None:
         """Note that a search runs, and what it has found, also in the controller of this worker."""
         self._is_armed = True
-        self._found |= found
+        self._findings |= findings
         channel = getattr(self._config, "workerinput", {}).get("kactors")
         if channel is not None and os.getpid() == self._process:
             with suppress(OSError):  # the controller has been interrupted already
-                channel.send(found)
+                channel.send(findings)
 
     @pytest.hookimpl(optionalhook=True)
     def pytest_configure_node(self, node: Any) -> None:
@@ -99,7 +99,7 @@ class Interrupts:
         for nodeid, fields in list(self._running.items()):
             call = pytest.TestReport(nodeid, outcome="failed", when="call", **fields)
             teardown = pytest.TestReport(nodeid, outcome="passed", when="teardown", **fields)
-            findings = map(Notice.from_json, self._found.get(nodeid, {}).values())
+            findings = map(Notice.from_json, self._findings.get(nodeid, {}).values())
             judgement = judge(Coverage(), findings=findings, interrupted=True)
             mark_reports([call, teardown], judgement)
             texts = (finding.with_id for finding in judgement.findings)

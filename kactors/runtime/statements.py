@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 from kactors.evidence.notice import joint_fields, short_digest, without_details
 from kactors.runtime.frames import is_users
-from kactors.source_files import is_foreign
+from kactors.source_files import is_foreign, is_installed
 
 
 class _Statement(NamedTuple):
@@ -30,6 +30,11 @@ class _Statement(NamedTuple):
     has_message: bool
 
 
+def is_own(frame: FrameType) -> bool:
+    """Return whether a frame counts for ids, which must not depend on where libraries are."""
+    return is_users(frame) and not is_installed(frame.f_code.co_filename)
+
+
 def exception_fields(error: BaseException) -> dict[str, str]:
     """Return the fields of a finding about an exception: its class, function and statement."""
     if isinstance(error, BaseExceptionGroup):  # whose own statement is the same for every bug
@@ -40,7 +45,7 @@ def exception_fields(error: BaseException) -> dict[str, str]:
         message = ""
     calls = list(traceback.walk_tb(error.__traceback__))
     foreign = [(frame, line) for frame, line in calls if is_foreign(frame)]
-    own = [(frame, line) for frame, line in foreign if is_users(frame)] or foreign or calls[-1:]
+    own = [(frame, line) for frame, line in foreign if is_own(frame)] or foreign or calls[-1:]
     if not own:
         return {"exception": type(error).__name__, "message": without_details(message)}
     # Checks often share a helper, so that only its callers tell them apart. Other exceptions are
@@ -53,7 +58,7 @@ def exception_fields(error: BaseException) -> dict[str, str]:
     parts.append(authors[-1] if authors else without_details(message))
     # One `raise ... from` may wrap many bugs. The errors of libraries differ with the fault.
     origin = list(traceback.walk_tb(getattr(error.__cause__, "__traceback__", None)))[-1:]
-    parts += [_statement_at(frame, line, "").shape for frame, line in origin if is_users(frame)]
+    parts += [_statement_at(frame, line, "").shape for frame, line in origin if is_own(frame)]
     return {
         "exception": type(error).__name__,
         "function": own[-1][0].f_code.co_name,
@@ -64,9 +69,9 @@ def exception_fields(error: BaseException) -> dict[str, str]:
 def _statement_at(frame: FrameType, line: int, message: str) -> _Statement:
     code = frame.f_code
     source = "".join(linecache.getlines(code.co_filename, frame.f_globals))
-    if (found := _find(source, line)) is None:
+    if (statement := _find(source, line)) is None:
         return _Statement(f"{code.co_qualname} {line - code.co_firstlineno}", has_message=False)
-    shape, node = found
+    shape, node = statement
     if isinstance(node, ast.Assert) and node.msg is None:  # pytest adds the values as a message
         return _Statement(shape, has_message=True)
     texts = (text for part in _messages(node) for text in _literals(part))

@@ -161,13 +161,13 @@ def read_source(path: Path, options: ChartOptions | None = None) -> Source:
         return _source_of((entry.obj, origin) for entry in entries)
     contents = _contents_of(path) if path.is_dir() else None
     files = files_in(path) if contents is None else contents.manifests
-    found = [(e.obj, Origin(file, e.line)) for file in files for e in _entries_in(file)]
-    if contents is not None and contents.packages and not found:
+    objects = [(e.obj, Origin(file, e.line)) for file in files for e in _entries_in(file)]
+    if contents is not None and contents.packages and not objects:
         raise InvalidScenario(
             f"{path} contains only charts or kustomizations: "
             f"give one of {listed(contents.packages, NAMED_MAX)}"
         )
-    return _source_of(found, contents.ignored if contents else ())
+    return _source_of(objects, contents.ignored if contents else ())
 
 
 def versions_defined_by(obj: Object) -> Iterator[str]:
@@ -218,8 +218,10 @@ def parse_source(data: bytes, origin: str) -> Source:
     return Source(tuple(deep_copy(entry.obj) for entry in _parse_manifests(data, origin, False)))
 
 
-def _source_of(found: Iterable[tuple[Object, Origin]], ignored: tuple[Notice, ...] = ()) -> Source:
-    pairs = list(found)
+def _source_of(
+    objects: Iterable[tuple[Object, Origin]], ignored: tuple[Notice, ...] = ()
+) -> Source:
+    pairs = list(objects)
     origins = {_key_of(obj): origin for obj, origin in pairs}
     return Source(tuple(deep_copy(obj) for obj, _ in pairs), ignored, origins)
 

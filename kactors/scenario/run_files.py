@@ -15,8 +15,9 @@ from kactors.scenario.loader import LoadedScenario
 from kactors.scenario.replay import replay_source
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.run_environment import RunEnvironment
-from kactors.search.campaign import Campaign, Run
+from kactors.search.campaign import Campaign
 from kactors.search.failure_files import FailureFiles
+from kactors.search.run_summary import Run
 from kactors.search.runner import Runner
 
 

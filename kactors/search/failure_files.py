@@ -14,7 +14,7 @@ from kactors.safe_output import PRIVATE, note_private, replace_file, warn_unwrit
 from kactors.search.job_files import suffix_for
 
 if TYPE_CHECKING:
-    from kactors.search.campaign import Run
+    from kactors.search.run_summary import Run
 
 _LONGEST: Final = 60
 

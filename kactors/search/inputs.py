@@ -45,6 +45,8 @@ _CACHES: Final = ("__pycache__", ".git")
 #: A larger file, such as an image, is identified by its size and time, since a hash takes seconds.
 _HASHED_MAX: Final = 1 << 27
 _KACTORS: Final = Path(__file__).parents[1]
+#: Like an import, these list folders that may contain results.
+_LISTING_ANY_FOLDER: Final = (f"{_KACTORS}/programs/", f"{_KACTORS}/source_files.py")
 #: The inputs of every run. The variables select the user's modules, and the files of programs.
 _ALWAYS: Final = (
     _PACKAGE + _KACTORS.name, f"{_VARIABLE}PYTHONPATH", f"{_VARIABLE}KACTORS_SHARED_FOLDERS"
@@ -95,8 +97,8 @@ def _on_event(event: str, arguments: tuple[Any, ...]) -> None:
         return
     if kind == _LISTING:
         file = _caller().f_code.co_filename
-        if is_standard(file) or file.startswith(f"{_KACTORS}/programs/"):
-            return  # an import or a simulated disk lists folders that may contain results
+        if is_standard(file) or file.startswith(_LISTING_ANY_FOLDER):
+            return
     if event == "open" and arguments[2] & (os.O_WRONLY | os.O_TRUNC | os.O_EXCL):
         kind = _OUTPUT
     _log(kind, arguments[0])

@@ -6,7 +6,8 @@ from typing import Any, Final, Generic, Protocol, TypeVar
 
 import attrs
 
-from kactors.search.campaign import Campaign, Run
+from kactors.search.campaign import Campaign
+from kactors.search.run_summary import Run
 from kactors.search.runner import Group, Runner
 
 T = TypeVar("T")

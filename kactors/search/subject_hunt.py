@@ -15,12 +15,13 @@ from kactors.evidence.verdict import Coverage, Judgement
 from kactors.faults.injector import started_injectors
 from kactors.plain_text import counted
 from kactors.safe_output import shell_command
-from kactors.search.campaign import Campaign, Failure, Run, fault_evidence, run_of, run_schedules
+from kactors.search.campaign import Campaign, Failure
 from kactors.search.cpu_limit import EndlessLoop, endless_loops_end
 from kactors.search.failure_files import FailureFiles, file_name, slug_of
 from kactors.search.limits import TimeUp
 from kactors.search.overruns import in_time
 from kactors.search.replay_file import SavedFailure, SubjectSource, source_text
+from kactors.search.run_summary import Run, fault_evidence, run_of, run_schedules
 from kactors.search.runner import Group, Runner
 from kactors.search.subject import Subject, findings_of, shrink_schedule
 

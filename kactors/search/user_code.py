@@ -63,7 +63,7 @@ class Reference(NamedTuple):
 
     @property
     def is_file(self) -> bool:
-        """Whether the place is a file, and not the name of a module."""
+        """True if the place is a file, and not the name of a module."""
         if self.place.endswith(".py") or "/" in self.place:
             return True
         return not self.name and Path(self.place).is_file()
@@ -172,8 +172,8 @@ def importable_name(reference: Reference) -> str:
             raise CannotLoad(f"there is no file {reference.place!r} with Python code")
         return reference.place.removesuffix(".py")
     import_from(file.parent)
-    found = _file_of_module(file.stem)
-    if found is None or not found.is_file() or not found.samefile(file):
+    imported = _file_of_module(file.stem)
+    if imported is None or not imported.is_file() or not imported.samefile(file):
         raise CannotLoad(f"`import {file.stem}` does not lead to {file}: rename the file")
     return file.stem
 

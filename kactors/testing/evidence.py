@@ -1,11 +1,27 @@
-"""Evidence and warnings that the tests of Rafts, stores and Maelstrom's programs share."""
+"""The evidence and the findings that the tests of Rafts, stores and Maelstrom's programs share."""
 
 from collections.abc import Iterable
+from typing import Any
 
 from kactors.checking.linearizability import UNDECIDED
+from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Evidence
 from kactors.search.signatures import refined
+
+
+class AcceptingOutcome:
+    """The base of outcomes with ``findings``, whose ``schedule`` has the ids that it accepts."""
+
+    @property
+    def accepted_findings(self: Any) -> tuple[Notice, ...]:
+        """The violations that the schedule accepts."""
+        return tuple(filter(Acceptance.of(self.schedule.accepted).accepts, self.findings))
+
+    @property
+    def new_findings(self: Any) -> list[Notice]:
+        """The other violations."""
+        return [finding for finding in self.findings if finding not in self.accepted_findings]
 
 
 def history_decided(undecided: int) -> Evidence:

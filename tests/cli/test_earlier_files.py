@@ -15,8 +15,8 @@ from kactors.cluster.live.data_directory import DataDirectory
 from kactors.forks.forked_process import in_copy
 from kactors.resilience import command as release_command
 from kactors.safe_output import NewFile, replace_file, replace_files
-from kactors.search.campaign import Run
 from kactors.search.failure_files import FailureFiles
+from kactors.search.run_summary import Run
 from tests.cli.commands import COMMANDS, output_options, output_words
 from tests.resilience.small_cluster import small_cluster
 from tests.testing.stores.test_single_runs import STORE

@@ -300,3 +300,15 @@ def test_an_interrupted_verification_says_what_it_knows(
     found = json.loads(done.stdout)
     assert found["same"] is (False if finished else None)
     assert ("events 0 to 9" in str(found["first_difference"])) == bool(finished)
+
+
+@pytest.mark.slow
+@pytest.mark.reports("scenario-empty")
+def test_a_scenario_without_goals_faults_and_steps_passes_with_a_warning(folder: Path) -> None:
+    emptied = "import attrs\nSCENARIO = attrs.evolve(SCENARIO, goals=(), faults=FaultPlan())"
+    (folder / "tiny.py").write_text(f"{QUICK_LINES}\n{emptied}")
+
+    done = call("run", folder / "tiny.py")
+
+    assert done.exit_code == 0, done.output
+    assert "[scenario-empty:tiny]" in done.stdout

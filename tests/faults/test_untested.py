@@ -32,7 +32,8 @@ from kactors.faults import (
 from kactors.faults.untested import report_pending
 from kactors.replication import Replica
 from kactors.search import Subject, items_of
-from kactors.search.campaign import Campaign, run_schedules
+from kactors.search.campaign import Campaign
+from kactors.search.run_summary import run_schedules
 from tests.replication.group import HOSTS, Journal
 
 pytestmark = pytest.mark.filterwarnings("error::kactors.faults.UntestedWarning")

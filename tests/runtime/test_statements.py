@@ -46,6 +46,16 @@ def fields_of(tmp_path):
     return run
 
 
+@pytest.mark.parametrize(("installed", "function"), [("library", "check"), ("other", "fail")])
+def test_a_library_in_any_folder_is_not_the_users_code(fields_of, tmp_path, installed, function):
+    (tmp_path / "one-1.dist-info").mkdir()
+    (tmp_path / "one-1.dist-info/RECORD").write_text(f"{installed}.py,sha256=x,9\n")
+    (tmp_path / "library.py").write_text("def fail(): raise OSError")
+    library = runpy.run_path(str(tmp_path / "library.py"))
+
+    assert fields_of("n()", library["fail"])["function"] == function
+
+
 @pytest.mark.parametrize(
     ("before", "after"),
     [

@@ -28,7 +28,7 @@ from kactors.scenario.runner.convergence import core_of
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.run import Options, is_alike_until, prepare, resume, run
 from kactors.scenario.runner.run_environment import SHARED, RunEnvironment, beginning_of
-from kactors.search.campaign import Run
+from kactors.search.run_summary import Run
 from tests.scenario.tiny import QUICK_LINES, quick, tiny
 
 pytestmark = pytest.mark.slow

@@ -22,7 +22,7 @@ from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.run import run
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.token import Token, token_for
-from kactors.search.campaign import Run
+from kactors.search.run_summary import Run
 from kactors.search.saved_runs import Smaller
 from tests.scenario.tiny import quick, tiny
 from tests.seeds import usually

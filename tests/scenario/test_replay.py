@@ -38,7 +38,8 @@ from kactors.scenario.replay import MARK, replay_source
 from kactors.scenario.runner.run import run
 from kactors.scenario.runner.run_environment import SHARED
 from kactors.scenario.token import Token, token_for
-from kactors.search.campaign import Campaign, Run
+from kactors.search.campaign import Campaign
+from kactors.search.run_summary import Run
 from tests.scenario.tiny import LINES, QUICK_LINES, quick, tiny
 from tests.seeds import usually
 

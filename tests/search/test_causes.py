@@ -15,7 +15,7 @@ from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.notice import Notice
 from kactors.faults.injector import Counts
 from kactors.scenario.campaigns.seed_runs import _combine_results
-from kactors.search.campaign import Campaign, Run, fault_evidence, run_of
+from kactors.search.campaign import Campaign
 from kactors.search.cpu_limit import EndlessLoop
 from kactors.search.failure_files import FailureFiles
 from kactors.search.journal import Journal
@@ -23,6 +23,7 @@ from kactors.search.junit import as_junit
 from kactors.search.limits import TimeUp
 from kactors.search.overruns import in_time
 from kactors.search.python_source import PythonSource
+from kactors.search.run_summary import Run, fault_evidence, run_of
 from kactors.search.runner import Group, Runner
 from kactors.search.subject import Subject
 from kactors.search.subject_hunt import SubjectHunt, failures_text, untested_faults

@@ -11,9 +11,9 @@ from tempfile import TemporaryFile
 
 import pytest
 
-from kactors.search.campaign import Run
 from kactors.search.inputs import inputs_so_far, recording
 from kactors.search.journal import Journal, JournalError
+from kactors.search.run_summary import Run
 
 
 def opened(path: Path, notes: list[str] | None = None, options: str = "") -> Journal[Run]:

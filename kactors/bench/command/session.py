@@ -17,7 +17,7 @@ from kactors.search.user_code import users_line, with_callers
 
 @attrs.define
 class Session:
-    """What workloads or the replays of a trace have shown so far.
+    """The results so far of workloads, or of the replays of a trace.
 
     Attributes:
         complete: whether every run has come to its end.

@@ -79,5 +79,5 @@ class Run:
 
     @property
     def violation(self) -> str | None:
-        """What a smaller run must have in common with this one, if it failed."""
+        """The key that a smaller run must have in common with this one, if it failed."""
         return None if self.finding is None else f"{self.signature} {self.finding.id}"

@@ -21,9 +21,10 @@ from kactors.scenario.loader import find_files, load
 from kactors.scenario.runner.run_environment import SHARED, beginning_of
 from kactors.scenario.shipped import replay_command
 from kactors.scenario.storms.selection import storm_faults
-from kactors.search.campaign import Campaign, Run
+from kactors.search.campaign import Campaign
 from kactors.search.failure_files import FailureFiles
 from kactors.search.limits import GRACE_S
+from kactors.search.run_summary import Run
 from kactors.search.runner import Group, Runner
 from kactors.search.saved_runs import Smaller
 

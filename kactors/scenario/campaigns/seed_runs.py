@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Final
 import attrs
 
 from kactors.evidence.acceptance import NOTHING_ACCEPTED, Acceptance
+from kactors.evidence.notice import Notice
 from kactors.safe_output import printable
 from kactors.scenario.detail import for_hunt, with_detail
 from kactors.scenario.loader import LoadedScenario, load, located
@@ -19,8 +20,10 @@ from kactors.scenario.replay import replay_source
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.run import Options
 from kactors.scenario.runner.run_environment import SHARED
+from kactors.scenario.scenario import Scenario
 from kactors.scenario.token import Token, with_fault_names
-from kactors.search.campaign import Campaign, FurtherViolation, Run
+from kactors.search.campaign import Campaign
+from kactors.search.run_summary import FurtherViolation, Run
 
 if TYPE_CHECKING:
     from kactors.forks.forked_process import Death
@@ -157,9 +160,19 @@ def of_file(outcome: Outcome, loaded: LoadedScenario) -> Outcome:
     if any(violation.by == SameEnd.name for violation in outcome.violations):
         token = attrs.evolve(Token.parse(outcome.replay), reference=True)
         outcome = attrs.evolve(outcome, replay=str(token))
+    if outcome.verdict == "held" and _only_starts(loaded.scenario, outcome):
+        text = "the scenario has no goal, fault or step, so it shows only that its workload starts"
+        outcome = outcome.with_warnings(
+            [Notice("scenario-empty", text, scenario=loaded.scenario.name)]
+        )
     return attrs.evolve(outcome, file=loaded.path, about=loaded.about).with_warnings(
         loaded.warnings
     )
+
+
+def _only_starts(scenario: Scenario, outcome: Outcome) -> bool:
+    parts = (scenario.goals, scenario.script, scenario.load, scenario.clients, scenario.programs)
+    return not (outcome.coverage.faults_listed or any(parts))
 
 
 def further_mark(signature: str) -> str:

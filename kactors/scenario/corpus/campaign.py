@@ -23,9 +23,9 @@ from kactors.scenario.corpus.planted_bugs import (
     load_planted,
 )
 from kactors.scenario.errors import NothingPlanted
-from kactors.search.campaign import Run
 from kactors.search.failure_files import FailureFiles
 from kactors.search.planted_bugs import BugHunt, Column
+from kactors.search.run_summary import Run
 from kactors.search.user_code import import_from
 
 _COLUMNS: Final = (

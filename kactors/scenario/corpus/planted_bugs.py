@@ -25,9 +25,9 @@ from kactors.scenario.runner.run import Options, run
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.storms.selection import with_only_faults
 from kactors.scenario.storms.storm import storm_fault_names
-from kactors.search.campaign import cpu_s
 from kactors.search.failure_files import slug_of
 from kactors.search.planting_modules import planting_modules
+from kactors.search.run_summary import cpu_s
 
 #: The number of times that a replay file has to fail again.
 REPLAYS = 3

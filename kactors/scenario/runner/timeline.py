@@ -185,7 +185,7 @@ class FaultSpan:
 
     @property
     def has_struck(self) -> bool:
-        """Whether it has tested anything; a host that is down counts, whatever ran there."""
+        """True if it has tested anything; a host that is down counts, whatever ran there."""
         return self.felt or self.stops_host
 
     @property

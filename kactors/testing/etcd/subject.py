@@ -10,7 +10,7 @@ from kactors.evidence.verdict import Evidence
 from kactors.faults.injector import Counts
 from kactors.search import Hunt as AnyHunt
 from kactors.search import Subject, explore, items_of, milder, plainer
-from kactors.search.campaign import fault_evidence
+from kactors.search.run_summary import fault_evidence
 from kactors.search.subject import with_ideal_timing
 from kactors.testing.etcd.run import EtcdOutcome, run
 from kactors.testing.etcd.schedule import Schedule

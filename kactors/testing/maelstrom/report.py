@@ -45,7 +45,7 @@ def as_text(outcome: MaelstromOutcome, count: int, judgement: Judgement) -> str:
     lines = []
     if judgement.verdict == "violated":
         lines.append(f"{settings.workload} failed with seed {settings.seed}:")
-        lines += [*(outcome.new_problems or outcome.problems), *judgement.warning_lines()]
+        lines += [*(outcome.new_findings or outcome.problems), *judgement.warning_lines()]
         if outcome.plan:
             lines += ["", "Faults:", *(f"  {fault!r}" for fault in outcome.plan)]
     else:

@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Any
 import attrs
 import orjson
 
-from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.notice import Notice, without_details
 from kactors.evidence.verdict import Coverage, Evidence
 from kactors.faults import FaultPlan, to_yaml
@@ -19,7 +18,12 @@ from kactors.runtime.random import stream
 from kactors.safe_output import NewFile, replace_files, warns_unwritten
 from kactors.search import Subject, items_of
 from kactors.search.signatures import LAST_WORDS, refined
-from kactors.testing.evidence import add_by_signature, history_decided, history_limits
+from kactors.testing.evidence import (
+    AcceptingOutcome,
+    add_by_signature,
+    history_decided,
+    history_limits,
+)
 from kactors.testing.maelstrom.cluster import Cluster
 from kactors.testing.maelstrom.messages import json_text
 from kactors.testing.maelstrom.workloads import WORKLOADS
@@ -35,7 +39,7 @@ if TYPE_CHECKING:
 
 
 @attrs.frozen(kw_only=True)
-class MaelstromOutcome:
+class MaelstromOutcome(AcceptingOutcome):
     """The result of a test.
 
     Attributes:
@@ -65,18 +69,13 @@ class MaelstromOutcome:
     is_complete: bool = True
 
     @property
-    def accepted_findings(self) -> tuple[Notice, ...]:
-        """The problems that the settings accept."""
-        return tuple(filter(Acceptance.of(self.settings.accepted).accepts, self.problems))
-
-    @property
-    def new_problems(self) -> list[Notice]:
-        """The other problems."""
-        return [problem for problem in self.problems if problem not in self.accepted_findings]
+    def findings(self) -> list[Notice]:
+        """All violations."""
+        return list(self.problems)
 
     @property
     def coverage(self) -> Coverage:
-        """What the test has tested."""
+        """The parts that the run has tested."""
         given = self.settings.plan
         started = sum(counts.fired for counts in self.faults.values())
         untested = {}
@@ -94,7 +93,7 @@ class MaelstromOutcome:
             random_faults=given is None,
             untested=untested,
             limits=(*self.limits, *history_limits(self.accepted_findings)),
-            ended_early=bool(self.new_problems),
+            ended_early=bool(self.new_findings),
             evidence=(
                 Evidence("run-completed", "no run has reached its end", self.is_complete),
                 Evidence("operation-acknowledged", idle, self.answered > 0),

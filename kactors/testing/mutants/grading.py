@@ -15,9 +15,9 @@ from typing import Any
 import attrs
 
 from kactors.search import Subject, shrink_schedule
-from kactors.search.campaign import run_schedules
 from kactors.search.cpu_limit import EndlessLoop
 from kactors.search.replay_file import source_text
+from kactors.search.run_summary import run_schedules
 from kactors.testing.mutants.corpus import load_corpus
 from kactors.testing.mutants.mutant import Mutant
 from kactors.testing.mutants.source import MutantSource

@@ -7,9 +7,9 @@ from typing import Any, Final
 
 from kactors.plain_text import counted
 from kactors.safe_output import shell_command
-from kactors.search.campaign import Run
 from kactors.search.failure_files import FailureFiles
 from kactors.search.planted_bugs import BugHunt, Column
+from kactors.search.run_summary import Run
 from kactors.testing.mutants.grading import Grade, Try, grade
 from kactors.testing.mutants.mutant import Mutant
 

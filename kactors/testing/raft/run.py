@@ -12,7 +12,7 @@ from kactors.checking.raft_specification import Specification
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage, Evidence
 from kactors.faults.injector import Counts
-from kactors.search.campaign import coverage_of_faults
+from kactors.search.run_summary import coverage_of_faults
 from kactors.testing.evidence import history_decided
 from kactors.testing.raft.adapters.load import implementation_of
 from kactors.testing.raft.adapters.ours import OURS
@@ -75,7 +75,7 @@ class RaftOutcome:
 
     @property
     def coverage(self) -> Coverage:
-        """What the run has tested."""
+        """The parts that the run has tested."""
         coverage = coverage_of_faults(self.faults).requiring(*run_evidence(self))
         return attrs.evolve(coverage, limits=self.limits, ended_early=self.violation is not None)
 
@@ -120,7 +120,7 @@ def run(
     """
     specification = Specification()
     if schedule.specification:
-        observe = compared(specification, observe, lambda found: world.observer.excuses(found))  # noqa: PLW0108 - there is no world yet
+        observe = compared(specification, observe, lambda error: world.observer.excuses(error))  # noqa: PLW0108 - there is no world yet
     tested = implementation_of(implementation)
     liveness = schedule.calm is not Calm.NONE
     violation: Violation | None = None

@@ -13,7 +13,7 @@ from kactors.evidence.notice import Notice
 from kactors.faults.injector import Counts
 from kactors.search import Hunt as AnyHunt
 from kactors.search import Subject, explore
-from kactors.search.campaign import fault_evidence
+from kactors.search.run_summary import fault_evidence
 from kactors.search.signatures import refined
 from kactors.search.subject import with_ideal_timing
 from kactors.testing.raft.adapters.load import implementation_of, load_implementation

@@ -11,17 +11,17 @@ from kactors.actors import World
 from kactors.checking import Get, Operation, Put
 from kactors.checking.linearizability import Check
 from kactors.errors import KactorsError
-from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.notice import Notice, without_details
 from kactors.evidence.verdict import Coverage, Evidence
 from kactors.faults import FaultPlan
 from kactors.faults.injector import Counts
 from kactors.faults.vocabulary import add_roles, damaged_hosts
 from kactors.search import Subject, items_of, milder
-from kactors.search.campaign import coverage_of_faults
+from kactors.search.run_summary import coverage_of_faults
 from kactors.search.signatures import LAST_WORDS, refined
 from kactors.search.subject import with_ideal_timing
 from kactors.testing.evidence import (
+    AcceptingOutcome,
     add_by_signature,
     history_decided,
     history_limits,
@@ -50,7 +50,7 @@ _MEMBER_ENDED: Final = (
 
 
 @attrs.frozen
-class StoreOutcome:
+class StoreOutcome(AcceptingOutcome):
     """The outcome of a run.
 
     Attributes:
@@ -92,18 +92,8 @@ class StoreOutcome:
         return [] if self.violation is None else [self.violation, *self.further.values()]
 
     @property
-    def accepted_findings(self) -> tuple[Notice, ...]:
-        """The violations that the schedule accepts."""
-        return tuple(filter(Acceptance.of(self.schedule.accepted).accepts, self.findings))
-
-    @property
-    def new_findings(self) -> list[Notice]:
-        """The other violations."""
-        return [finding for finding in self.findings if finding not in self.accepted_findings]
-
-    @property
     def coverage(self) -> Coverage:
-        """What the run has tested."""
+        """The parts that the run has tested."""
         has_failed, untested = bool(self.new_findings), {}
         for name in () if has_failed else self.untested:
             text = f"the operation {name} never succeeded, so it was not tested"

@@ -115,7 +115,7 @@ class Caller:
         return self.acceptance.accepts(self.scoped(finding))
 
     def announce(self, finding: Notice, token: object) -> None:
-        """Tell the session of a failure, in case the search does not get to report it."""
+        """Pass a failure to the session, in case the search does not get to report it."""
         if not self.accepts(finding):
             text = f"{finding}\nAgain:  {self.command(token)}"
             self.on_found(self.scoped(finding).reworded(text))

@@ -218,8 +218,8 @@ def failure_of(part: str, error: BaseException, events: Sequence[Event], world: 
     """Return the description of an error that has ended a run."""
     programs = programs_of(world)
     logs = {f"{program.name} on {program.host.name}": program.output for program in programs}
-    what = f"the {part} failed"
-    return Failure(what, origin_of(error), _message_of(error), events, logs, finding_of(error))
+    title = f"the {part} failed"
+    return Failure(title, origin_of(error), _message_of(error), events, logs, finding_of(error))
 
 
 def origin_of(error: BaseException) -> str:

@@ -8,7 +8,8 @@ from kactors.evidence.notice import Notice
 from kactors.plain_text import counted
 from kactors.runtime.sim.unhandled import assertion_in
 from kactors.runtime.statements import exception_fields
-from kactors.search.campaign import Campaign, Run
+from kactors.search.campaign import Campaign
+from kactors.search.run_summary import Run
 
 
 def finding_of(error: BaseException) -> Notice:
@@ -48,7 +49,7 @@ class Causes(Campaign):
 
     @property
     def ends_search(self) -> bool:
-        """Whether no further run is needed."""
+        """True if no further run is needed."""
         return not self.keep_going and bool(self.new_failures)
 
     def with_headings(self) -> Iterator[tuple[str, Any]]:

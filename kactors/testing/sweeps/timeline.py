@@ -14,6 +14,7 @@ from kactors.faults.points import Operation, Points
 from kactors.faults.watcher import tag_of
 from kactors.programs.current import outside_of_programs
 from kactors.runtime.frames import calling, is_users
+from kactors.runtime.statements import is_own
 from kactors.search.user_code import Line, lines_of, lines_text
 from kactors.transport.envelope import Envelope, Kind
 
@@ -136,9 +137,9 @@ class Timeline:
 
 def functions_of(frames: Iterable[FrameType]) -> str:
     """Return the names of the two innermost functions, since one alone is often a shared helper."""
+    names = [frame.f_code.co_name for frame in frames if is_own(frame)]
     # Whether a comprehension has a frame depends on the version of Python.
-    names = [frame.f_code.co_name for frame in frames if frame.f_code.co_name.isidentifier()]
-    return ".".join(names[-2:])
+    return ".".join([name for name in names if name.isidentifier()][-2:])
 
 
 def _subject_of(operation: Operation) -> str:

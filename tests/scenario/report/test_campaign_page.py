@@ -10,7 +10,8 @@ from kactors.faults import FAULTS
 from kactors.faults.injector import Counts
 from kactors.scenario.report import draw_campaign
 from kactors.scenario.runner.run_environment import SHARED
-from kactors.search.campaign import Campaign, Run
+from kactors.search.campaign import Campaign
+from kactors.search.run_summary import Run
 from tests.scenario.report.test_page import Nesting
 
 

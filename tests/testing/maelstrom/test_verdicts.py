@@ -221,7 +221,7 @@ def test_each_accepted_failure_is_listed_and_reveals_the_next(tmp_path, monkeypa
 def test_a_run_that_cannot_go_on_after_an_accepted_failure_is_no_pass(tmp_path):
     outcome = outcome_of(tmp_path, "echo", "answer = None", accepted=("node-not-ready",))
 
-    assert outcome.new_problems == []
+    assert outcome.new_findings == []
     assert judge(outcome.coverage).reason == "no run has reached its end"
 
 

@@ -8,8 +8,9 @@ import pytest
 
 from kactors.checking.raft_invariants import Invariant, Violation
 from kactors.evidence.acceptance import Acceptance
-from kactors.search.campaign import Campaign, run_of
+from kactors.search.campaign import Campaign
 from kactors.search.limits import TimeUp
+from kactors.search.run_summary import run_of
 from kactors.search.runner import Runner
 from kactors.search.subject_hunt import rules_for
 from kactors.testing.raft import OURS, Calm, Inconclusive, Knobs, Schedule, hunt, run, survives

@@ -18,8 +18,9 @@ from kactors.faults import At, For, Partition, StalledDisk, Stop
 from kactors.faults.injector import FiredFault
 from kactors.faults.worlds import SimTarget
 from kactors.programs.network.datagrams import Datagrams
-from kactors.search.campaign import Campaign, Run
+from kactors.search.campaign import Campaign
 from kactors.search.limits import TimeUp
+from kactors.search.run_summary import Run
 from kactors.testing.evidence import add_by_signature, history_limits
 from kactors.testing.stores.failover import Acknowledgement, done_without, failover_evidence
 from kactors.testing.stores.report import hunt_evidence

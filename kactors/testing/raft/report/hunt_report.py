@@ -42,7 +42,7 @@ class Explainer:
     _explained: dict[int, tuple[FailedSchedule, str]] = attrs.field(init=False, factory=dict)
 
     def announce(self, failed: FailedSchedule) -> None:
-        """Tell of a failure as soon as it is saved, and of its cause before it is shrunk."""
+        """Announce a failure as soon as it is saved, and its cause before it is shrunk."""
         violation, say = failed.outcome.violation.text, self.runner.display.say
         news = [violation] if failed.number >= 0 else []  # that of a check is printed already
         if failed.file:

@@ -14,7 +14,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import run_state_machine_as_test
 
-from kactors.search.campaign import Campaign, run_of
+from kactors.search.campaign import Campaign
+from kactors.search.run_summary import run_of
 from kactors.search.runner import Runner
 from kactors.testing.raft import PROFILES, Calm, Fault, Kind, Knobs, RaftMachine, Schedule, run
 from kactors.testing.raft.adapters.load import NoImplementation
