@@ -45,17 +45,20 @@ _SCAN: Final = """
         SELECT *, sum(length(data)) OVER (ORDER BY key) - length(data) AS bytes_before
         FROM (SELECT * FROM {table} WHERE key > $1 ORDER BY key LIMIT $2) AS page) AS measured
     WHERE bytes_before < $3"""
-#: In the order of the keys, two hosts that write the same rows cannot deadlock. OFFSET keeps the
-#: planner from locking before it sorts.
+#: To avoid deadlocks, it locks the floor first, if a row may be new, and then the rows in the order
+#: of their keys. The count and OFFSET hold the planner to this.
 _SAVE: Final = """
+    WITH "Locked" AS MATERIALIZED (
+        SELECT version FROM {table} WHERE key = '' AND version + 1 = ANY($2::bigint[]) FOR SHARE)
     INSERT INTO {table} AS stored
     SELECT * FROM (
         SELECT * FROM unnest($1::text[], $2::bigint[], $3::bytea[], $4::bigint[], $5::text[])
         ORDER BY 1 OFFSET 0) AS given (key, version, data, due_ms, shard)
     WHERE NOT EXISTS (SELECT FROM {table} AS floor WHERE key = '' AND shard <> '')
-    AND version - 1 = coalesce(
+    AND (SELECT count(*) FROM "Locked") >= 0 AND version - 1 = coalesce(
         (SELECT version FROM {table} AS present WHERE key = given.key FOR NO KEY UPDATE),
-        (SELECT version FROM {table} AS floor WHERE key = '' FOR SHARE), 0)
+        (SELECT version FROM "Locked"),
+        (SELECT 0 WHERE NOT EXISTS (SELECT FROM {table} AS floor WHERE key = '')))
     ON CONFLICT (key) DO UPDATE
     SET version = excluded.version, data = excluded.data, due_ms = excluded.due_ms
     WHERE stored.version = excluded.version - 1

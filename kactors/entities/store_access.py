@@ -183,7 +183,7 @@ class StoreHosts:
                 deadline += max(0, current_time() - began - seconds)
             if not self._untried:
                 await sleep(_PAUSE_SECONDS)
-        reasons = "; ".join(problems.values()) or "the Raft group has named no host"
+        reasons = "; ".join(problems.values()) or views.problem or "no host runs entities"
         raise ClusterUnavailable(
             f"no answer from the store within {self._timeout:g} s ({reasons})."
         )
