@@ -1,49 +1,56 @@
-"""An entity in memory: the actor that runs its handlers, and commits what they have changed."""
+"""An entity in memory: the actor that gives each request, reminder and post its turn."""
 
 from __future__ import annotations
 
-from asyncio import CancelledError
 from collections.abc import Callable
 from contextlib import suppress
-from math import inf
-from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Final
-from urllib.parse import unquote
 
 from kactors.actors.actor import Actor
-from kactors.actors.errors import RequestCycleError, RequestError, leaves, text_of, travels
-from kactors.actors.handlers import HandlerKind, hook_of, serves
-from kactors.actors.request import check_plain_answer, is_answered_by
+from kactors.actors.errors import RequestError, text_of, travels
+from kactors.actors.handlers import serves
 from kactors.actors.supervision import RestartCondition, RestartPolicy
-from kactors.entities.entity import Entity, Kind, handler_for
-from kactors.entities.messages import Deliver, EntityConfigError, EntityFailed, Remind, TryAgain
-from kactors.entities.record import VALUE_LIMITS, Record, Reminder
+from kactors.entities.batches import record_in
+from kactors.entities.commits import Commits
+from kactors.entities.entity import Entity, Kind
+from kactors.entities.instance import FAILURES, Instance, cycle_behind
+from kactors.entities.messages import (
+    BacklogFull,
+    Collect,
+    Collected,
+    Deliver,
+    EntityFailed,
+    Remind,
+    Settle,
+    TryAgain,
+)
+from kactors.entities.placement import address_of, id_of, kind_of
+from kactors.entities.posts import HANDLER_SECONDS, Undelivered, posts_up_to
+from kactors.entities.record import MARKS_BYTES_MAX, VALUE_LIMITS, Mark, Post
 from kactors.entities.store import Row
 from kactors.replication.values import pack
-from kactors.runtime import current_effective_deadline, fail_after
+from kactors.runtime import current_time
 from kactors.transport.envelope import Address
-from kactors.wire import WireError, decode
+from kactors.wire import WireError, encode
 
 if TYPE_CHECKING:
     from kactors.entities.region import Region
 
-#: The time for the handler of a reminder, and the pause before one that has failed is repeated.
-_REMINDER_SECONDS: Final = 30
 _CYCLE_PAUSE_MS: Final = 2000
-#: A library may call `sys.exit` for bad input, or await a cancelled task. If that ended the host,
-#: the request would go on to end the next one.
-_FAILURES: Final = (Exception, SystemExit, CancelledError)
-#: The version before the first message has loaded the record.
-_UNKNOWN: Final = -1
-_NO_RECORD: Final = Record(b"", {})
-_BASE_ATTRIBUTES: Final = frozenset({"life", "logger", *Entity.__annotations__})
+#: After so many posts of one sender, or so much time, others get their turn.
+_POSTS_AT_ONCE: Final = 128
+_POSTS_SECONDS: Final = 1.0
+#: The number of further senders after which an entity looks for marks that it can forget.
+_NEW_MARKS_MAX: Final = 32
+_ERROR_BYTES_MAX: Final = 2000
+_ERROR_CHARACTERS_MAX: Final = 500
 
 
 class Activation(Actor):
-    """Runs an `Entity`, which shares this actor's life.
+    """Runs an `Entity`.
 
-    Whenever the instance may differ from the stored record in more than its state, or another
-    activation has written, it stops. The next request then starts a new one from the store.
+    Whenever the instance may differ from the record in more than its state, or a commit has failed,
+    it stops. The next request then starts a new one from the store.
 
     Args:
         factory: creates the entity.
@@ -58,214 +65,216 @@ class Activation(Actor):
         self._region = region
         self._kind = kind
         self._key = key
-        self._factory = factory
-        self._version = _UNKNOWN
-        self._record = _NO_RECORD
-        self._entity: Entity[Any] | None = None
-        self._is_committed = False  # whether the changes of `on_start` are committed
-        self._is_pending = False  # whether a turn has begun and is not committed
-        self._may_continue = True
+        self._commits = Commits(region, key, self._abandon)
+        self.instance = Instance(self, region, kind, key, self._commits, factory=factory)
+        self._marks_max = _NEW_MARKS_MAX
 
     async def on_start(self) -> None:
         """Keep the bugs of the entity's tasks from ending a live host."""
         self.life.cell.is_isolated = not self.life.system.is_simulated
 
-    @serves
-    async def deliver(self, request: Deliver, sender: Address) -> bytes:
-        """Return the outcome of a request, once the store has confirmed it."""
-        self._region.check_placement(self._key, request.epoch)
-        try:
-            before = await self._load() if self._version == _UNKNOWN else self._record
-            if (outcome := before.outcome_of(request)) is not None:
-                return outcome
-            try:
-                outcome, record = await self._run(request.body, sender)
-            except _FAILURES as error:
-                outcome, record = self._roll_back(error, is_answer=True), before
-            # Without a receipt, a delayed attempt could take effect after this one had none.
-            if record != before or request.repeated:
-                record = record.with_receipt(request, outcome, self.host.clock.wall_ns() // 1000)
-            await self._commit(record)
-        finally:
-            self._end_turn()
-        return outcome
-
-    @serves
-    async def remind(self, remind: Remind) -> bool:
-        """Handle the earliest reminder if it is due, and remove it in the same commit."""
-        try:
-            before = await self._load() if self._version == _UNKNOWN else self._record
-            now_ms = self.host.clock.wall_ns() // 1_000_000
-            if before.due_ms is None or before.due_ms > min(now_ms, remind.polled_ms):
-                await self._commit(before)  # which finds out whether another host has set one
-                return False
-            name = min(before.reminders, key=before.reminders.__getitem__)
-            reminder, entity = before.reminders[name], self._entity
-            # A task may have set or cancelled reminders since the last commit, even this one.
-            rest = dict(before.reminders if entity is None else entity._entity_reminders)
-            if rest.get(name) == reminder and (every_ms := rest.pop(name).every_ms):
-                late_ms = (now_ms - reminder.due_ms) % every_ms
-                rest[name] = reminder._replace(due_ms=now_ms - late_ms + every_ms)
-            try:
-                with fail_after(_REMINDER_SECONDS):
-                    _, record = await self._run(reminder.body, self.address, rest)
-            except _FAILURES as error:
-                now_ms, pause_ms = self.host.clock.wall_ns() // 1_000_000, _REMINDER_SECONDS * 1000
-                if isinstance(error, RequestCycleError):  # at random, or both would meet again
-                    pause_ms = self.random("reminder", now_ms).below(_CYCLE_PAUSE_MS)
-                error.add_note(f"The reminder {name!r} is repeated in {pause_ms / 1000:g} s.")
-                self._roll_back(error, is_answer=False)
-                later = reminder._replace(due_ms=now_ms + pause_ms)
-                record = before._replace(reminders={**before.reminders, name: later})
-            await self._commit(record)
-        finally:
-            self._end_turn()
-        return self._may_continue
-
-    def warn_of_unsaved_changes(self) -> None:
-        """Log a warning if a task, a timer or ``on_stop`` has changed what only handlers store."""
-        entity = self._entity
-        if entity is not None and self._may_continue and self._has_changed(entity):
-            self._may_continue = False
-            entity.logger.warning(
-                "the state or a reminder was changed outside of a handler, and this is lost: let "
-                "a reminder or a request change it"
-            )
-
     def on_down(self, address: Address, reason: str) -> None:
         """Notify the entity of the end of an actor that it watches."""
-        if self._entity is not None:
-            self._entity.on_down(address, reason)
+        if self.instance.entity is not None:
+            self.instance.entity.on_down(address, reason)
 
-    async def _load(self) -> Record:
-        row = await self._region.batches.loads.submit(self._key)
-        self._record = Record.decode(row.data) if row.version else _NO_RECORD
-        self._version = row.version
-        return self._record
+    @serves
+    async def take_turn(self, request: Deliver | Remind | Collect | Settle, sender: Address) -> Any:
+        """Serve a request, whose answer leaves when the store has confirmed it."""
+        if not isinstance(request, Remind):
+            self._region.check_placement(self._key, request.epoch)
+        answer: object
+        try:
+            if not self._commits.is_loaded:
+                await self._commits.load()
+            if isinstance(request, Deliver):
+                answer = await self._deliver(request, sender)
+            elif isinstance(request, Collect):
+                answer = await self._collect(request, address_of(sender.host, request.sender))
+            elif isinstance(request, Settle):
+                answer = await self._settle(request)
+            else:
+                answer = await self._handle_due(request)
+        finally:
+            self._region.note_use(self._key)
+            if not self.instance.is_usable:
+                self.stop()
+        return self._commits.answer(answer)
 
-    def _end_turn(self) -> None:
-        self._region.note_use(self._key)
-        if self._is_pending or not self._may_continue:
-            self._may_continue = False
-            self.stop()
+    def _abandon(self) -> None:
+        self.instance.is_usable = False
+        self.stop()
 
-    async def _run(
-        self, body: bytes, sender: Address, rest: dict[str, Reminder] | None = None
-    ) -> tuple[bytes, Record]:
-        """Call the handler of a message; return its packed result, and the record to commit.
+    async def _deliver(self, request: Deliver, sender: Address) -> bytes:
+        before = self._commits.record
+        if (outcome := before.outcome_of(request)) is not None:
+            return outcome
+        record, published_bytes = before, 0
+        try:
+            outcome, draft = await self.instance.run(request.body, sender, headers=request.headers)
+            record, published_bytes = draft.record, draft.published_bytes
+        except FAILURES as error:
+            outcome = self.instance.roll_back(error, is_answer=True)
+        # Without a receipt, a delayed attempt could take effect after this one had none.
+        if record != before or request.repeated:
+            record = record.with_receipt(request, outcome, self._region.wall_ms() * 1000)
+            self._commits.stage(record, len(outcome) + published_bytes)
+        return outcome
 
-        Args:
-            rest: if the message is a reminder, the reminders that remain after it.
-        """
-        self._is_pending = True
-        if (entity := self._entity) is None:
-            entity = await self._start_entity(self._record.reminders if rest is None else rest)
-        elif rest is not None:
-            entity._entity_reminders = rest
-        message: Any = decode(body)
-        handler = handler_for(entity, message)
-        if self._kind.admits and rest is None:
-            entity.admit(message, sender)
-        method = getattr(entity, handler.method)
-        result: Any = method(message, sender) if handler.wants_sender else method(message)
-        if handler.is_async or type(result) is CoroutineType:  # as under a plain decorator
-            result = await result
-        if handler.kind is HandlerKind.HANDLES:
-            result = None
-        elif not is_answered_by(message.__class__, result.__class__):
-            check_plain_answer(body, result)
-        return pack(result, VALUE_LIMITS), self._record_of(entity)
+    # Reminders and other work that is due -----------------------------------------------------
 
-    async def _start_entity(self, reminders: dict[str, Reminder]) -> Entity[Any]:
-        entity = self._factory()
-        if hasattr(entity, "state"):
-            raise EntityConfigError(
-                f"{type(entity).__qualname__} sets `state` before the stored one is loaded: give "
-                "the state's class defaults instead"
+    async def _handle_due(self, remind: Remind) -> bool:
+        """Do the work that is due first; return whether to ask for more."""
+        await self._commits.flush()
+        record = self._commits.record
+        if record.due_ms is None or record.due_ms > min(self._region.wall_ms(), remind.polled_ms):
+            return False
+        if record.due_ms != record.check_ms:
+            await self._remind(min(record.reminders, key=record.reminders.__getitem__))
+        elif record.outbox:
+            # The commit starts the couriers, and sets the time of the next check.
+            self._commits.stage(record._replace(check_ms=None))
+        else:
+            await self._remove_row()
+        return self.instance.is_usable
+
+    async def _remind(self, name: str) -> None:
+        """Handle a reminder, and remove it in the same commit."""
+        before, entity, now_ms = self._commits.record, self.instance.entity, self._region.wall_ms()
+        reminder = before.reminders[name]
+        # A task may have set or cancelled reminders since the last commit, even this one.
+        rest = dict(before.reminders if entity is None else entity._entity_reminders)
+        if rest.get(name) == reminder and (every_ms := rest.pop(name).every_ms):
+            late_ms = (now_ms - reminder.due_ms) % every_ms
+            rest[name] = reminder._replace(due_ms=now_ms - late_ms + every_ms)
+        try:
+            _, draft = await self.instance.run(
+                reminder.body, None, reminders=rest, seconds=HANDLER_SECONDS
             )
-        entity.life = self.life
-        entity.id = unquote(self._key.partition(":")[2], errors="surrogatepass")
-        entity.state = self._kind.decode(self._record.state)
-        entity._entity_client, entity._entity_reminders = self._region.client, reminders
-        await hook_of(entity, "on_start")()
-        self._entity, self._is_committed = entity, False
-        return entity
+        except FAILURES as error:
+            now_ms, pause_ms = self._region.wall_ms(), HANDLER_SECONDS * 1000
+            if cycle_behind(error):  # at random, or both would meet again
+                pause_ms = self.random("reminder", now_ms).below(_CYCLE_PAUSE_MS)
+            error.add_note(f"The reminder {name!r} is repeated in {pause_ms / 1000:g} s.")
+            self.instance.roll_back(error, is_answer=False)
+            later = reminder._replace(due_ms=now_ms + pause_ms)
+            self._commits.stage(before._replace(reminders={**before.reminders, name: later}))
+        else:
+            self._commits.stage(draft.record, draft.published_bytes)
 
-    def _record_of(self, entity: Entity[Any]) -> Record:
-        state, record = self._kind.encode(entity.state), self._record
-        reminders = entity._entity_reminders
-        if reminders:  # they share the state's limit
-            pack([state, [[name, *reminder] for name, reminder in reminders.items()]], VALUE_LIMITS)
-        elif not record.state and state == self._kind.initial:
-            state = b""  # so that an entity that is only read needs no row
-        return Record(state, reminders, record.receipts, record.horizon)
+    async def _remove_row(self) -> None:
+        """Remove the row of a deleted entity, unless a sender could still repeat a post."""
+        record, removals = self._commits.record, self._region.batches.removals
+        if marks := await self._needed_marks():
+            self._commits.stage(record._replace(marks=marks, check_ms=None))
+        elif removals is None:
+            self.logger.warning("is deleted, but its id stays: the store has no method `remove`")
+            self._commits.stage(record.blank())
+        else:
+            self.instance.is_usable = False
+            await removals.submit(Row(self._key, self._commits.version, record.blank().encode()))
 
-    def _has_changed(self, entity: Entity[Any]) -> bool:
-        with suppress(Exception):  # a state that cannot be encoded has been changed, too
-            return self._record_of(entity) != self._record
+    # Posts; see `kactors.entities.posts` ------------------------------------------------------
+
+    async def _collect(self, request: Collect, sender: Address) -> Collected:
+        """Apply the next posts that a sender has stored for this entity."""
+        row = await self._region.batches.loads.submit(request.sender)
+        posts = record_in(row).outbox.get(self._key, ())
+        mark = self._commits.record.marks.get(request.sender)
+        if mark is not None and posts_up_to(posts, mark.post):
+            return Collected(*mark, is_repeated=True)  # the sender has yet to remove these
+        await self._make_room_for_mark()
+        collected, deadline = Collected(), current_time() + _POSTS_SECONDS
+        for post in posts[:_POSTS_AT_ONCE]:
+            if (mark := await self._apply(post, request, sender)) is None:
+                return Collected(collected.post, failed_post=post.id)
+            collected = Collected(*mark)
+            if mark.error or not self.instance.is_usable or current_time() > deadline:
+                break
+        return collected
+
+    async def _apply(self, post: Post, request: Collect, sender: Address) -> Mark | None:
+        """Apply or reject a post, and mark it in the same commit; None if it is to be repeated."""
+        record, published_bytes, rejection = self._commits.record, 0, b""
+        try:
+            _, draft = await self.instance.run(post.body, sender, seconds=HANDLER_SECONDS)
+            record, published_bytes = draft.record, draft.published_bytes
+        except FAILURES as error:
+            may_pass = isinstance(error, RequestError | EntityFailed | BacklogFull)
+            is_refusal = travels(error) and not may_pass
+            rejection = self.instance.roll_back(error, is_answer=is_refusal)
+            if not is_refusal and post.id != request.last_attempt_of:
+                return None
+            if len(rejection) > _ERROR_BYTES_MAX:
+                failure = EntityFailed(self._key, text_of(error)[:_ERROR_CHARACTERS_MAX])
+                rejection = pack(failure, VALUE_LIMITS)
+        mark = Mark(post.id, rejection)
+        marks = {**record.marks, request.sender: mark}
+        self._commits.stage(record._replace(marks=marks), published_bytes)
+        return mark
+
+    async def _make_room_for_mark(self) -> None:
+        record = self._commits.record
+        if len(record.marks) >= self._marks_max or record.marks_bytes >= MARKS_BYTES_MAX:
+            record = record._replace(marks=await self._needed_marks())
+            if record.marks_bytes >= MARKS_BYTES_MAX:
+                raise TryAgain("too many other senders have yet to note what it has applied")
+            self._marks_max = 2 * len(record.marks) + _NEW_MARKS_MAX
+            self._commits.stage(record)
+
+    async def _needed_marks(self) -> dict[str, Mark]:
+        """Return the marks whose posts are still in the outboxes of their senders."""
+        marks = self._commits.record.marks
+        rows = await self._region.batches.loads.submit_all(list(marks))
+        return {
+            sender: mark
+            for (sender, mark), row in zip(marks.items(), rows, strict=True)
+            if posts_up_to(record_in(row).outbox.get(self._key, ()), mark.post)
+        }
+
+    async def _settle(self, request: Settle) -> bool:
+        """Remove the posts that a receiver has marked; return False if this is to be repeated."""
+        record, receiver, published_bytes = self._commits.record, request.receiver, 0
+        settled = posts_up_to(record.outbox.get(receiver, ()), request.post)
+        if settled and request.error:
+            notice = Undelivered(
+                kind_of(receiver), id_of(receiver), settled[-1].body, request.error
+            )
+            is_handled = False
+            if self._kind.handles_undelivered and not record.is_deleted:
+                try:
+                    body = encode(notice)
+                    _, draft = await self.instance.run(body, None, seconds=HANDLER_SECONDS)
+                    record, published_bytes, is_handled = draft.record, draft.published_bytes, True
+                except FAILURES as error:
+                    self.instance.roll_back(error, is_answer=False)
+                    if not request.is_last_attempt:
+                        return False
+            self._report(notice, is_handled=is_handled)
+        if settled:
+            outbox = {**record.outbox, receiver: record.outbox[receiver][len(settled) :]}
+            if not outbox[receiver]:
+                del outbox[receiver]
+            self._commits.stage(record._replace(outbox=outbox), published_bytes)
         return True
 
-    def _restore(self, entity: Entity[Any]) -> None:
-        entity.state = self._kind.decode(self._record.state)
-        entity._entity_reminders = self._record.reminders
-
-    def _roll_back(self, error: BaseException, *, is_answer: bool) -> bytes:
-        """Undo what a handler has changed; return its packed exception."""
-        is_bug = any(isinstance(cause, AssertionError) for cause in leaves(error))
-        if is_bug and not self.life.cell.is_isolated:
-            raise error  # it fails the test
-        if isinstance(error, CancelledError) and current_effective_deadline() == -inf:
-            raise error  # the caller has given up, or the host is stopping
-        entity = self._entity
-        # Any other error of a request would be taken for that of the client's own.
-        is_own = not isinstance(error, RequestError) or isinstance(error, RequestCycleError)
-        if is_answer and is_own and travels(error):
-            with suppress(WireError):
-                outcome = pack(error, VALUE_LIMITS)
-                if entity is None or not self._is_committed:
-                    self._may_continue = False  # it would lack what `on_start` has changed
-                elif self._has_changed(entity):
-                    self._restore(entity)
-                    # An attribute of its own may refer to a part of the discarded state.
-                    if {*vars(entity), *getattr(entity, "__slots__", ())} - _BASE_ATTRIBUTES:
-                        self._may_continue = False
-                return outcome
-        self._may_continue = False
-        (self if entity is None else entity).logger.error(
-            "has failed, and its state is unchanged", exc_info=error
-        )
-        return pack(EntityFailed(self._key, text_of(error)), VALUE_LIMITS)
-
-    async def _commit(self, record: Record) -> None:
-        """Write a record, or confirm that the present one is the latest.
-
-        Raises:
-            TryAgain: another activation has written, or the store has failed.
-        """
-        key, version, batches = self._key, self._version, self._region.batches
-        self._is_pending = True
-        if record == self._record:
-            is_latest = await batches.versions.submit(key) == version
+    def _report(self, notice: Undelivered, *, is_handled: bool) -> None:
+        message, problem = None, "an error that this host cannot read"
+        with suppress(WireError):
+            message = notice.message
+            problem = text_of(notice.error)
+        self._region.metrics.count_undelivered(notice.kind, message, is_returned=is_handled)
+        receiver = f"{notice.kind} {notice.id!r}"
+        if is_handled:
+            self.logger.warning("its post to %s has come back: %s", receiver, problem)
         else:
-            version += 1
-            row = Row(key, version, record.encode(), record.due_ms)
-            is_latest = await batches.saves.submit(row)
-        if not is_latest:
-            raise TryAgain("another activation has changed the entity")
-        self._version, self._record, self._is_committed = version, record, True
-        self._is_pending = False
+            content = notice.body if message is None else message
+            self.logger.error("its post %.1000r to %s is dropped: %s", content, receiver, problem)
 
 
 class StoppingActivation(Activation):
     """The activation of an entity with an ``on_stop``; the others need no task to stop."""
 
     async def on_stop(self) -> None:
-        """Stop the entity, with the last state that it is known to have committed."""
-        if (entity := self._entity) is not None:
-            if not self._may_continue:
-                self._restore(entity)
-            try:
-                await hook_of(entity, "on_stop")()
-            except SystemExit:
-                entity.logger.exception("has failed in on_stop")
-            self.warn_of_unsaved_changes()
+        """Stop the entity."""
+        await self.instance.stop()

@@ -1,72 +1,38 @@
-"""The client of entities: finds an entity's host, and repeats a request until it has an outcome."""
+"""The client of entities, and its references to them."""
 
-from collections import defaultdict
-from collections.abc import Iterable, Iterator
-from contextlib import suppress
-from functools import cached_property
-from itertools import count
-from math import inf
+from collections.abc import Iterable
+from functools import cached_property, partial
+from os import PathLike
 from typing import Any, Final, TypeVar, overload
-from weakref import WeakKeyDictionary
-
-import attrs
 
 from kactors.actors.actor import Actor
-from kactors.actors.errors import (
-    DeadlineExceededError,
-    KilledError,
-    NotAliveError,
-    RequestCycleError,
-    RequestError,
-    text_of,
-)
-from kactors.actors.logs import LOGGER
+from kactors.actors.observation import Exchange
 from kactors.actors.request import Request
 from kactors.actors.system import System
-from kactors.actors.turns import outside_of_turn
-from kactors.entities.entity import Entity, name_of
-from kactors.entities.messages import GROUP, REGION, Deliver, FindLost, TryAgain, View
-from kactors.entities.placement import NOBODY, Placement, address_of, key_of, kind_of
+from kactors.actors.system_messages import SYSTEM
+from kactors.actors.turns import TURN
+from kactors.entities.backup import back_up, restore
+from kactors.entities.calls import Call, Caller
+from kactors.entities.entity import Entity, draft_of, name_of
+from kactors.entities.messages import GROUP, Delete, EntityConfigError
+from kactors.entities.metrics import Metrics
+from kactors.entities.placement import address_of, key_of, kind_of
 from kactors.entities.record import VALUE_LIMITS
-from kactors.entities.replicated_store import GetView
-from kactors.replication.addresses import AddressBook
+from kactors.entities.sends import Sends
+from kactors.entities.store import CALL_SECONDS
+from kactors.entities.store_access import list_ids
+from kactors.entities.subscription import Subscription
+from kactors.entities.views import Views
 from kactors.replication.client import ReplicaClient, take_place
-from kactors.replication.errors import ClusterUnavailable, OutcomeUnknown
+from kactors.replication.errors import ReplicaConfigError
 from kactors.replication.values import unpack
-from kactors.runtime import Lock, Random, Semaphore, current_time, move_on_at, sleep
-from kactors.runtime.interface import AsyncFunction
+from kactors.runtime import Semaphore, current_time, move_on_at
 from kactors.transport.envelope import Address
 from kactors.wire import encode
 
 ResultT = TypeVar("ResultT")
 
 _REQUESTS_MAX: Final = 1024
-_PAUSE_SECONDS: Final = 0.05
-_PAUSE_SECONDS_MAX: Final = 0.2
-#: The interval at which hosts are asked about unanswered attempts, and the time for their answer.
-_CHECK_SECONDS: Final = 0.5
-_ANSWER_SECONDS: Final = 1.0
-_VIEW_SECONDS: Final = 2.0
-
-_clients: Final[WeakKeyDictionary[System, Iterator[int]]] = WeakKeyDictionary()
-
-
-@attrs.define
-class _Call:
-    """The state of one request over all its attempts.
-
-    Attributes:
-        in_doubt: whether an attempt may have been executed.
-        problem: the reason for which there is no outcome so far.
-    """
-
-    key: str
-    body: bytes
-    sender: Actor | System
-    deadline: float
-    stamp: int = 0
-    in_doubt: bool = False
-    problem: str = "there was no time for an attempt"
 
 
 class EntityClient:
@@ -85,23 +51,16 @@ class EntityClient:
     def __init__(
         self, owner: Actor | System, members: Iterable[str], *, timeout: float = 30.0
     ) -> None:
+        if not timeout > 0:
+            raise ReplicaConfigError(f"timeout is {timeout}: give more than 0")
         self._owner = owner
         self._timeout = timeout
-        self._group = ReplicaClient(owner, GROUP, members, timeout=timeout)
-        self._placement = Placement(NOBODY)
-        self._book = AddressBook()
-        self._refreshing = Lock()
-        self._refreshed_at = -inf
-        self._view_problem = ""
+        # The built-in store shares this client, and must learn the reason before it is cancelled.
+        group = ReplicaClient(owner, GROUP, members, timeout=CALL_SECONDS - 0.5)
+        self._views = Views(owner, group)
+        self._caller = Caller(owner, self._views)
+        self._sends = Sends(self._caller)
         self._places = Semaphore(_REQUESTS_MAX)
-        self._stamp = 0
-        #: For each entity the stamps of the requests that wait for it, in ascending order.
-        self._waiting: dict[str, dict[int, None]] = {}
-        #: The host and the key of each attempt without an answer, by the number of its request.
-        self._attempts: dict[int, tuple[str, str]] = {}
-        self._is_checking = False
-        #: Whether a request has ended without an outcome, perhaps too soon to ask for the view.
-        self._doubts_view = False
 
     def ref(
         self, kind: type[Entity[Any]] | str, entity_id: str, *, sender: Actor | None = None
@@ -117,178 +76,86 @@ class EntityClient:
         """
         return EntityRef(self, key_of(name_of(kind), entity_id), sender)
 
-    @cached_property
-    def _system(self) -> System:
-        return self._owner.life.system if isinstance(self._owner, Actor) else self._owner
+    async def ids(
+        self, kind: type[Entity[Any]] | str, *, after: str | None = None, limit: int = 1000
+    ) -> list[str]:
+        """Return a page of the ids of a kind that have stored something; only the last is short.
+
+        Args:
+            after: the last id of the previous page.
+
+        Raises:
+            ClusterUnavailable: the client's time is up.
+        """
+        return await list_ids(self._views, name_of(kind), after, limit, self._timeout)
+
+    async def backup(self, path: str | PathLike[str]) -> int:
+        """Write all entities as they are at one instant to a file; return the number of rows."""
+        return await back_up(self._views, path, self._timeout)
+
+    async def restore(self, path: str | PathLike[str]) -> int:
+        """Fill an empty store from a backup of either store; return the number of rows."""
+        return await restore(self._views, path, self._timeout)
 
     @cached_property
-    def _random(self) -> Random:
-        number = next(_clients.setdefault(self._system, count()))
-        return self._system.host.random("entity client", number)
-
-    @cached_property
-    def _id(self) -> int:
-        return self._random.getrandbits(63)
+    def _metrics(self) -> Metrics:
+        return Metrics.of(self._views.system)
 
     async def _request(
-        self, key: str, body: bytes, sender: Actor | None, timeout: float | None
+        self, ref: "EntityRef", message: object, body: bytes, seconds: float, *, is_send: bool
     ) -> Any:
-        seconds = self._timeout if timeout is None else timeout
-        call = _Call(key, body, self._owner if sender is None else sender, current_time() + seconds)
-        outcome, places = None, self._places
-        if not places.value:
+        """Make a request within the host's observer, and count it."""
+        system, sender, key = self._views.system, ref._sender, ref.key
+        began, failure = system.now(), None
+        try:
+            if system.observation is None:
+                return await self._call(ref, body, seconds, None, is_send=is_send)
+            source = Address(system.host.name, SYSTEM)
+            if isinstance(actor := self._owner if sender is None else sender, Actor):
+                source = actor.life.address
+            target = address_of(self._views.placement.owner(key) or "", key)
+            exchange = Exchange("client", source, target, message)
+            with system.observation.observer(exchange):
+                return await self._call(ref, body, seconds, exchange.headers, is_send=is_send)
+        except BaseException as error:
+            failure = error
+            raise
+        finally:
+            self._metrics.count_request(kind_of(key), message, failure, system.now() - began)
+
+    async def _call(
+        self,
+        ref: "EntityRef",
+        body: bytes,
+        seconds: float,
+        headers: dict[str, str] | None,
+        *,
+        is_send: bool,
+    ) -> Any:
+        sender, places, outcome = ref._sender, self._places, None
+        call = Call(ref.key, self._owner if sender is None else sender, current_time() + seconds)
+        # A turn must not wait for sends, because a cycle through these could not be detected.
+        earlier = None if is_send or TURN.get() is not None else self._sends.end_of(ref.key)
+        if earlier is not None or not places.value:
             call.problem = "the request has had to wait for earlier ones of this client"
+        if earlier is not None:
+            with move_on_at(call.deadline):
+                await earlier.wait()
+            if not earlier.is_set():
+                raise call.time_is_up(seconds)
         if sender is not None:  # an entity must not wait for the places of those that wait for it
-            outcome = await self._deliver(call)
+            outcome = await self._caller.deliver(call, body, headers, is_send=is_send)
         elif await take_place(places, call.deadline):
             try:
-                outcome = await self._deliver(call)
+                outcome = await self._caller.deliver(call, body, headers, is_send=is_send)
             finally:
                 places.release()
         if outcome is None:
-            text = f"no answer from {key} within {seconds:g} s ({call.problem})."
-            if call.in_doubt:
-                raise OutcomeUnknown(f"{text} The request may still take effect.")
-            raise ClusterUnavailable(f"{text} Nothing was changed.")
+            raise call.time_is_up(seconds)
         result = unpack(outcome, VALUE_LIMITS, strict=False)
         if isinstance(result, Exception):
             raise result
         return result
-
-    async def _deliver(self, call: _Call) -> bytes | None:
-        """Make attempts until one has an outcome; return None if the time is up first."""
-        waiting = self._waiting.setdefault(call.key, {})
-        waiting[self._renew_stamp(call)] = None
-        pause, outcome = 0.0, None
-        try:
-            while (seconds := call.deadline - current_time()) > 0:
-                placement = self._placement
-                try:
-                    outcome = await self._attempt(call, next(iter(waiting)), seconds)
-                    break
-                except TryAgain as refusal:
-                    if refusal.view is not None and refusal.view.epoch > self._placement.view.epoch:
-                        self._adopt(refusal.view)
-                    if refusal.horizon is not None:
-                        if call.in_doubt:
-                            raise OutcomeUnknown(
-                                f"{call.key} no longer knows whether it has handled the request"
-                            ) from None
-                        del waiting[call.stamp]
-                        waiting[self._renew_stamp(call, refusal.horizon)] = None
-                with move_on_at(call.deadline):
-                    # Requests that come back together would again queue behind one that fails.
-                    await sleep(self._random.uniform(0, 2 * pause))
-                    if self._placement is placement:
-                        await self._refresh()
-                pause = min(pause + _PAUSE_SECONDS, _PAUSE_SECONDS_MAX)
-        finally:
-            self._doubts_view |= outcome is None
-            del waiting[call.stamp]
-            if not waiting:
-                del self._waiting[call.key]
-        return outcome
-
-    def _renew_stamp(self, call: _Call, horizon: int = 0) -> int:
-        now_us = self._system.host.clock.wall_ns() // 1000
-        call.stamp = self._stamp = max(now_us, self._stamp + 1, horizon + 1)
-        return call.stamp
-
-    async def _attempt(self, call: _Call, oldest: int, seconds: float) -> bytes:
-        """Send a request to the entity's host, and wait for as long as that works on it.
-
-        Raises:
-            TryAgain: there is no outcome; ``call`` has the reason, and whether it is in doubt.
-        """
-        key, was_in_doubt = call.key, call.in_doubt
-        host = self._placement.owner(key)
-        # The first request may come before the system runs, and then only asks for the view.
-        if not self._is_checking and (host is not None or self._system.running):
-            self._start_soon(self._check_attempts)
-            self._is_checking = True
-        if host is None:
-            call.problem = self._view_problem or f"no host runs the kind {kind_of(key)}"
-            raise TryAgain(call.problem)
-        number, epoch = self._system.outgoing.next_number, self._placement.view.epoch
-        request = Deliver(call.body, self._id, call.stamp, oldest, was_in_doubt, epoch)
-        call.in_doubt, call.problem = True, f"{host} has not answered"
-        self._attempts[number] = host, key
-        try:
-            return await call.sender.ref(address_of(host, key)).request(request, timeout=seconds)
-        except DeadlineExceededError:
-            raise TryAgain(call.problem) from None
-        except RequestCycleError as cycle:
-            if was_in_doubt:
-                raise OutcomeUnknown(f"{cycle}. An earlier attempt may take effect.") from cycle
-            raise
-        except (TryAgain, RequestError) as error:
-            refusal = error if isinstance(error, TryAgain) else TryAgain.after(error)
-            call.in_doubt, call.problem = was_in_doubt or refusal.in_doubt, f"{host}: {error}"
-            raise refusal from None
-        finally:
-            del self._attempts[number]
-
-    def _start_soon(self, async_fn: AsyncFunction, *args: object) -> None:
-        if not self._system.running:
-            raise NotAliveError(f"{self._system!r} is not running: it cannot send to entities")
-        outside_of_turn(self._system.start_soon, async_fn, *args, name="entity client")
-
-    async def _check_attempts(self) -> None:
-        """Find the attempts that were lost, for as long as there are requests.
-
-        A timeout for each would be simpler, but would cancel every handler that takes longer.
-        """
-        while self._waiting or self._doubts_view:
-            if self._doubts_view:
-                self._doubts_view = False
-                self._start_soon(self._refresh)
-            newest = next(reversed(self._attempts), 0)
-            await sleep(_CHECK_SECONDS)
-            late: defaultdict[str, list[int]] = defaultdict(list)
-            for number, (host, _) in self._attempts.items():
-                if number <= newest:
-                    late[host].append(number)
-            for host, numbers in late.items():
-                self._start_soon(self._check_host, host, numbers)
-        self._is_checking = False
-
-    async def _check_host(self, host: str, numbers: list[int]) -> None:
-        """Give up the attempts that a host does not have, or whose entities have left it."""
-        region, lost = self._system.ref(Address(host, REGION)), numbers
-        with suppress(RequestError):
-            lost = await region.request(FindLost(numbers), timeout=_ANSWER_SECONDS)
-        is_silent = lost is numbers
-        if is_silent:
-            await self._refresh()
-        for number in filter(self._attempts.__contains__, lost):
-            if not is_silent or self._placement.owner(self._attempts[number][1]) != host:
-                self._system.outgoing.time_out(number)
-
-    async def _refresh(self) -> None:
-        """Ask the Raft group for the view, unless another task has just done so."""
-        asked_at = current_time() - _PAUSE_SECONDS
-        async with self._refreshing:
-            if self._refreshed_at < asked_at:
-                try:
-                    self._adopt(await self._group.query(GetView(), timeout=_VIEW_SECONDS))
-                except (ClusterUnavailable, KilledError) as error:  # a check outlives its owner
-                    self._view_problem = str(error)
-                self._refreshed_at = current_time()
-
-    def _adopt(self, view: View) -> None:
-        self._view_problem = ""
-        if view != self._placement.view:
-            self._placement = Placement(view)
-            others = (one for one in view.members if one.host != self._system.host.name)
-            self._book.learn(
-                self._system, [(one.host, one.address) for one in others if one.address]
-            )
-
-    async def _send(self, key: str, body: bytes, sender: Actor | None) -> None:
-        try:
-            await self._request(key, body, sender, None)
-        except Exception as error:  # noqa: BLE001 - nobody else waits for it
-            LOGGER.warning("a message for %s has failed: %s", key, text_of(error))
 
 
 class EntityRef:
@@ -329,12 +196,55 @@ class EntityRef:
             WireError: the message cannot be encoded, or is larger than 400 KiB.
         """
         body = encode(message, VALUE_LIMITS)
-        return await self._client._request(self.key, body, self._sender, timeout)
+        seconds = self._client._timeout if timeout is None else timeout
+        return await self._client._request(self, message, body, seconds, is_send=False)
 
     def send(self, message: object) -> None:
-        """Do the same as `request` in the background, and log a warning if that fails.
+        """Do the same as `request` in the background, after this client's earlier sends to it.
 
-        The message is lost if this host ends first, and may overtake an earlier one.
+        A warning is logged if that fails, or if this host stops before it is done. The message is
+        only in memory, so it is lost in a crash; between entities, `post` is not.
+
+        Raises:
+            BacklogFull: 100,000 messages of this client wait already.
         """
-        body = encode(message, VALUE_LIMITS)
-        self._client._start_soon(self._client._send, self.key, body, self._sender)
+        client, body = self._client, encode(message, VALUE_LIMITS)
+        delivery = partial(client._request, self, message, body, client._timeout, is_send=True)
+        client._sends.add(self.key, delivery)
+
+    def post(self, message: object) -> None:
+        """Store a message with the sender's state; it is then applied exactly once, and in order.
+
+        Call this in a handler, on a reference from `Entity.entity`. If the receiver refuses the
+        message or fails again and again, the sender gets an `Undelivered`.
+
+        Raises:
+            BacklogFull: too many posts of the sender wait already.
+            EntityConfigError: no handler of the sender is running.
+        """
+        draft_of(self._sender, "post").post(self.key, encode(message, VALUE_LIMITS))
+
+    def subscribe(self, after: int | None = None, *, timeout: float | None = None) -> Subscription:
+        """Follow what the entity publishes: ``async for number, event in ref.subscribe()``.
+
+        The iteration raises `EventsMissed` if the entity no longer keeps the next event, and
+        `EntityDeleted` if it is deleted.
+
+        Args:
+            after: the number of the last event that is not wanted, so 0 for all. By default it is
+                the latest one when the iteration begins.
+            timeout: the seconds without the entity's host after which the iteration raises
+                `ClusterUnavailable`.
+        """
+        if not (after is None or (type(after) is int and 0 <= after < 1 << 63)):
+            raise EntityConfigError(f"after is {after!r}: give the number of an event, or 0")
+        seconds = self._client._timeout if timeout is None else timeout
+        return Subscription(self._client._caller, self.key, after, seconds)
+
+    async def delete(self, *, timeout: float | None = None) -> None:
+        """Delete the entity's state, reminders, events and stored answers.
+
+        Its posts are still delivered, and a later message starts a new entity with the same id.
+        The errors are those of `request`.
+        """
+        await self.request(Delete(), timeout=timeout)

@@ -6,6 +6,7 @@ import math
 import sys
 from collections.abc import Callable
 from functools import partial
+from inspect import iscoroutinefunction, unwrap
 from types import SimpleNamespace
 from typing import (
     TYPE_CHECKING,
@@ -24,9 +25,13 @@ from kactors.actors.actor import Actor
 from kactors.actors.errors import UnhandledError, text_of
 from kactors.actors.handlers import Handler, HandlerKind, handlers_of, is_handler
 from kactors.actors.mailbox import MailboxPolicy
+from kactors.actors.resting import never_waits
 from kactors.actors.supervision import RestartPolicy
+from kactors.entities.draft import Draft
 from kactors.entities.messages import EntityConfigError
+from kactors.entities.posts import Undelivered
 from kactors.entities.record import VALUE_LIMITS, Reminder
+from kactors.replication.values import pack
 from kactors.wire import REGISTRY, WireError, encode, tag_of
 from kactors.wire.errors import UnknownField
 from kactors.wire.records import record_of
@@ -60,13 +65,32 @@ class Entity(Actor, Generic[StateT]):
     id: str
     state: StateT
 
-    # The activation sets these two. Their names are long to keep clear of those of subclasses.
+    # The activation sets these. Their names are long to keep clear of those of subclasses.
     _entity_client: EntityClient
     _entity_reminders: dict[str, Reminder]
+    _entity_draft: Draft | None
 
     def entity(self, kind: type[Entity[Any]] | str, entity_id: str) -> EntityRef:
         """Return a reference to another entity."""
-        return self._entity_client.ref(kind, entity_id, sender=self.life.actor)
+        return self._entity_client.ref(kind, entity_id, sender=self)
+
+    def publish(self, event: object) -> int:
+        """Store an event with the state, for those who subscribe; return its number, from 1 on.
+
+        Call this in a handler. An event is a message, or any other value that could be an answer.
+
+        Raises:
+            ValueError: the handler has published more than the entity keeps.
+        """
+        return draft_of(self, "publish").publish(pack(event, VALUE_LIMITS))
+
+    def last_event_number(self) -> int:
+        """Return the number after which a subscriber to the present state goes on; in a handler."""
+        return draft_of(self, "last_event_number").record.events.last
+
+    def delete_entity(self) -> None:
+        """Delete this entity if the running handler succeeds; see `EntityRef.delete`."""
+        draft_of(self, "delete_entity").deletes = True
 
     def remind(
         self, name: str, message: object, after: float, *, every: float | None = None
@@ -100,6 +124,17 @@ class Entity(Actor, Generic[StateT]):
         """Remove a reminder, if it exists. Call this in a handler."""
         reminders = self._entity_reminders
         self._entity_reminders = {key: reminders[key] for key in reminders if key != name}
+
+
+def draft_of(entity: object, method: str) -> Draft:
+    """Return the draft of an entity's running handler; raise `EntityConfigError` if none runs."""
+    draft: Draft | None = getattr(entity, "_entity_draft", None)
+    if draft is None:
+        raise EntityConfigError(
+            f"`{method}` belongs to the commit of an entity: call it in a handler, on `self` or on "
+            "a reference from `self.entity`"
+        )
+    return draft
 
 
 def _is_seconds(value: object, least: float) -> bool:
@@ -138,6 +173,8 @@ class Kind:
 
     Attributes:
         admits, has_on_stop: whether the class overrides `Actor.admit` and `Actor.on_stop`.
+        handles_undelivered: whether it has a handler of `Undelivered`.
+        immediate: the classes of the messages whose handlers never wait.
         initial: the encoded first state; None if it may differ between entities or with time.
 
     Raises:
@@ -153,7 +190,13 @@ class Kind:
             )
         self.factory = factory
         self.name = name_of(cls)
-        for handler in handlers_of(cls).values():
+        self.handles_undelivered = Undelivered in handlers_of(cls)
+        self.immediate: set[type] = set()
+        for message_class, handler in handlers_of(cls).items():
+            method = getattr(cls, handler.method)
+            # The plain wrapper of a decorator may return the coroutine of an async method.
+            if never_waits(method) or not (handler.is_async or iscoroutinefunction(unwrap(method))):
+                self.immediate.add(message_class)
             if handler.kind not in (HandlerKind.SERVES, HandlerKind.HANDLES):
                 raise EntityConfigError(
                     f"{cls.__qualname__}.{handler.method} would outlast the commit of its changes: "

@@ -7,7 +7,7 @@ have the same view agree without a message. Source: Thaler and Ravishankar's ren
 
 from hashlib import blake2b
 from typing import Final
-from urllib.parse import quote
+from urllib.parse import quote, unquote
 from zlib import crc32
 
 from kactors.entities.messages import REGION, EntityConfigError, View
@@ -37,13 +37,18 @@ def key_of(kind: str, entity_id: str) -> str:
 
 
 def address_of(host: str, key: str) -> Address:
-    """Return the address of an entity's activation on a host; a message starts it."""
+    """Return the address of a region's child; a message for an entity's key activates it."""
     return Address(host, f"{REGION}/{key}")
 
 
 def kind_of(key: str) -> str:
     """Return the name of the kind in a key or a shard."""
     return key.partition(":")[0]
+
+
+def id_of(key: str) -> str:
+    """Return the id in a key."""
+    return unquote(key.partition(":")[2], errors="surrogatepass")
 
 
 def shard_of(key: str) -> str:

@@ -1,25 +1,38 @@
-"""The stored form of an entity: its state, its reminders, and receipts of recent requests.
+"""The stored form of an entity: its state, reminders, posts, events, and receipts of requests.
 
 A receipt lets a repeated request get its first answer. Receipts cannot be kept for ever, so the
 record also has a *horizon*: the highest stamp among those that it has dropped. A request at or
 below it may be a repetition, and is refused. Stamps come from the clients' clocks only so that this
 is rare; whatever they are, no request is applied twice.
+
+Format 2 has further fields after those of format 1. A record that uses none of them is written in
+format 1, so that hosts of earlier releases can read it.
 """
 
+from collections.abc import Callable
 from typing import Final, NamedTuple
 
 from kactors.entities.messages import Deliver, TryAgain
 from kactors.replication.values import COMMAND_LIMITS
 from kactors.wire import REGISTRY, Limits
+from kactors.wire.encoding import pack
+from kactors.wire.errors import EncodeError
 
-FORMAT: Final = 1
-"""The version of the format of records, which is their first byte, and of the built-in store."""
+FORMAT: Final = 2
+"""The latest version of the format of records, which is their first byte."""
+_FIELDS_OF_FORMAT_1: Final = 4
 
 #: With the older receipts, a state and an answer of this size fit into one command of a replica.
 VALUE_LIMITS: Final = Limits(size_bytes=400 << 10)
 _RECEIPTS_BYTES_MAX: Final = 128 << 10
 _RECEIPT_OVERHEAD_BYTES: Final = 32
 _RECEIPT_MICROSECONDS: Final = 300_000_000
+MARKS_BYTES_MAX: Final = 32 << 10
+_ITEM_OVERHEAD_BYTES: Final = 20
+#: The room for all but the marks and the older receipts.
+_CONTENT_BYTES_MAX: Final = 832 << 10
+#: A record with posts is due so long after each write, in case its host has failed.
+_CHECK_MS: Final = 3000
 
 
 class Reminder(NamedTuple):
@@ -39,13 +52,52 @@ class Receipt(NamedTuple):
     outcome: bytes
 
 
+class Post(NamedTuple):
+    """An encoded message in an outbox, with a random id."""
+
+    id: int
+    body: bytes
+
+
+class Mark(NamedTuple):
+    """The id of the last post of a sender that was applied, or rejected with a packed error."""
+
+    post: int
+    error: bytes
+
+
+class Events(NamedTuple):
+    """The latest packed events, and the number of the last one.
+
+    Attributes:
+        series: a random number that tells them from the events before a deletion; 0 without any.
+    """
+
+    series: int = 0
+    last: int = 0
+    bodies: tuple[bytes, ...] = ()
+
+
 class Record(NamedTuple):
-    """Everything that is stored about an entity; an empty ``state`` stands for its first one."""
+    """Everything that is stored about an entity. Its dictionaries are replaced, never changed.
+
+    Attributes:
+        state: the encoded state; empty for the first one.
+        outbox: the posts that wait, by the keys of their receivers.
+        marks: the marks by the keys of their senders; see `kactors.entities.posts`.
+        deleted_ms: the wall time of the last deletion; 0 if none is known.
+        check_ms: the wall time at which a host looks after the posts, or removes the row.
+    """
 
     state: bytes
     reminders: dict[str, Reminder]
     receipts: tuple[Receipt, ...] = ()
     horizon: int = 0
+    outbox: dict[str, tuple[Post, ...]] = {}  # noqa: RUF012 - it is never changed
+    marks: dict[str, Mark] = {}  # noqa: RUF012 - it is never changed
+    events: Events = Events()
+    deleted_ms: int = 0
+    check_ms: int | None = None
 
     @classmethod
     def decode(cls, data: bytes) -> "Record":
@@ -54,21 +106,87 @@ class Record(NamedTuple):
         Raises:
             TryAgain: it has a later format, which another host may know.
         """
-        if data[0] != FORMAT:
+        if not 1 <= data[0] <= FORMAT:
             raise TryAgain(
-                f"the entity is stored in format {data[0]}, and this host knows only format "
+                f"the entity is stored in format {data[0]}, and this host knows only those up to "
                 f"{FORMAT}: upgrade kactors"
             )
         return REGISTRY.decode_record(data[1:], cls, COMMAND_LIMITS)
 
     def encode(self) -> bytes:
         """Return the data of the entity's row."""
-        return bytes([FORMAT]) + REGISTRY.encode_record(self, COMMAND_LIMITS)
+        if self._fits_format_1():
+            return b"\x01" + pack(self[:_FIELDS_OF_FORMAT_1])
+        return b"\x02" + pack(self)
+
+    def _fits_format_1(self) -> bool:
+        return not (self.outbox or self.marks or self.events.last or self.deleted_ms)
+
+    @property
+    def exists(self) -> bool:
+        """True if the entity has stored a state, a reminder or an event since its last deletion."""
+        return bool(self.state or self.reminders or self.events.last)
+
+    @property
+    def is_deleted(self) -> bool:
+        """True if the entity was deleted, and has stored nothing since."""
+        return self.deleted_ms != 0 and not self.exists
 
     @property
     def due_ms(self) -> int | None:
-        """The time of the earliest reminder, if there is one."""
-        return min((reminder.due_ms for reminder in self.reminders.values()), default=None)
+        """The time of the earliest reminder or of the check, if there is one."""
+        if not self.reminders:
+            return self.check_ms
+        due_ms = min(reminder.due_ms for reminder in self.reminders.values())
+        return due_ms if self.check_ms is None else min(due_ms, self.check_ms)
+
+    @property
+    def outbox_bytes(self) -> int:
+        """An upper bound for the encoded size of the outbox."""
+        return sum(posts_bytes(receiver, posts) for receiver, posts in self.outbox.items())
+
+    @property
+    def marks_bytes(self) -> int:
+        """An upper bound for the encoded size of the marks."""
+        marks = self.marks.items()
+        return sum(len(sender) + len(mark.error) + _ITEM_OVERHEAD_BYTES for sender, mark in marks)
+
+    def check_size(self, outcome: bytes) -> None:
+        """Raise `EncodeError` if the record might not fit into a row with a further receipt."""
+        if self._fits_format_1():
+            return  # the limits of the parts are enough
+        last_outcome = self.receipts[-1].outcome if self.receipts else b""
+        size = len(self.state) + len(pack(self.reminders)) + max(len(outcome), len(last_outcome))
+        size += self.outbox_bytes + sum(map(len, self.events.bodies))
+        if size > _CONTENT_BYTES_MAX:
+            raise EncodeError(
+                f"the state, the reminders, the posts, the events and the last answer have {size} "
+                f"bytes together: keep them below {_CONTENT_BYTES_MAX}"
+            )
+
+    def with_check(self, wall_ms: Callable[[], int]) -> "Record":
+        """Return the record with the time at which a host has to look after it next."""
+        check_ms = None
+        if self.outbox:
+            check_ms = wall_ms() + _CHECK_MS
+        elif self.is_deleted:
+            check_ms = max(self.deleted_ms + _RECEIPT_MICROSECONDS // 1000, wall_ms() + _CHECK_MS)
+        return self if check_ms == self.check_ms else self._replace(check_ms=check_ms)
+
+    def blank(self) -> "Record":
+        """Return an empty record that refuses all requests that this one has handled."""
+        stamps = [receipt.stamp for receipt in self.receipts]
+        return Record(b"", {}, horizon=max([self.horizon, *stamps]))
+
+    def deleted(self, now_ms: int) -> "Record":
+        """Return what remains of a deleted entity until its row is removed."""
+        return NO_RECORD._replace(
+            # The time also bars requests that their clients gave up before they arrived.
+            horizon=max(self.blank().horizon, now_ms * 1000),
+            outbox=self.outbox,
+            marks=self.marks,
+            deleted_ms=max(now_ms, self.deleted_ms + 1),
+        )
 
     def outcome_of(self, request: Deliver) -> bytes | None:
         """Return the outcome of an earlier attempt; None if none was committed.
@@ -100,4 +218,15 @@ class Record(NamedTuple):
                 horizon = max(horizon, receipt.stamp)
             else:
                 kept.append(receipt)
-        return Record(self.state, self.reminders, tuple(reversed(kept)), horizon)
+        return Record(self.state, self.reminders, tuple(reversed(kept)), horizon, *self[4:])
+
+
+NO_RECORD: Final = Record(b"", {})
+"""The record of an entity that was never written."""
+
+
+def posts_bytes(receiver: str, posts: tuple[Post, ...]) -> int:
+    """Return an upper bound for the encoded size of the posts for one receiver."""
+    if not posts:
+        return 0
+    return len(receiver) + sum(len(post.body) + _ITEM_OVERHEAD_BYTES for post in posts)

@@ -2,7 +2,7 @@
 
 from collections import OrderedDict
 from collections.abc import Callable, Iterable, Mapping
-from contextlib import closing, suppress
+from contextlib import closing
 from functools import partial
 from math import inf
 from typing import Any, Final, cast
@@ -12,9 +12,13 @@ from kactors.actors.errors import GaveUpError, RequestError, text_of
 from kactors.actors.handlers import serves
 from kactors.actors.world_host import WorldHost
 from kactors.entities.activation import Activation, StoppingActivation
+from kactors.entities.batches import BatchedStore
 from kactors.entities.client import EntityClient
 from kactors.entities.entity import Entity, Kind
+from kactors.entities.feeds import Feed, Feeds
+from kactors.entities.membership import Membership
 from kactors.entities.messages import (
+    FEEDS,
     GROUP,
     REGION,
     EntityConfigError,
@@ -22,29 +26,23 @@ from kactors.entities.messages import (
     Member,
     Remind,
     TryAgain,
-    View,
 )
-from kactors.entities.placement import NOBODY, Placement, address_of, kind_of
+from kactors.entities.metrics import Metrics
+from kactors.entities.placement import address_of, kind_of
+from kactors.entities.posts import Couriers
+from kactors.entities.record import Record
 from kactors.entities.replicated_store import (
     EntityTables,
-    Heartbeat,
-    Leave,
-    OtherStore,
     ReplicatedStore,
 )
-from kactors.entities.store import CALL_SECONDS, BatchedStore, EntityStore
-from kactors.replication.client import ReplicaClient
+from kactors.entities.store import CALL_SECONDS, EntityStore
+from kactors.entities.store_access import StoreAccess
 from kactors.replication.config import ReplicaConfig, host_names
-from kactors.replication.errors import ClusterUnavailable, OutcomeUnknown
-from kactors.replication.replica import Replica
-from kactors.runtime import cancel_scope, current_time, fail_after, sleep
+from kactors.runtime import current_time, fail_after, sleep
 from kactors.transport.envelope import Address
 
-#: All hosts must use the same interval, because the fastest one sets the pace of the rounds.
-_HEARTBEAT_SECONDS: Final = 1.0
 _POLL_SECONDS: Final = 1.0
 _REMINDERS_MAX: Final = 256
-_LEAVE_SECONDS: Final = 3.0
 _STOPS_AT_ONCE: Final = 200
 _PAUSE_SECONDS: Final = 0.02
 
@@ -89,6 +87,8 @@ def deploy_entities(
         raise EntityConfigError("store must return the store: pass `lambda: ...`")
     hosts = host_names(members)
     if host.name in hosts and not host.has_actor(GROUP):
+        from kactors.replication.replica import Replica  # other hosts need not load Raft
+
         host.deploy(partial(Replica, EntityTables, hosts, replicas), GROUP)
     region = partial(Region, by_name, hosts, idle_seconds, active_max, address, factory=store)
     host.deploy(region, REGION)
@@ -103,6 +103,8 @@ class Region(Actor):
     Attributes:
         client: the client through which its entities reach others.
         batches: the calls of the store.
+        feeds: the events of the entities that clients follow here, by their keys.
+        ids: the source of the ids of posts and of series of events.
     """
 
     def __init__(
@@ -120,19 +122,29 @@ class Region(Actor):
         self._idle_seconds = idle_seconds
         self._active_max = active_max
         self._endpoint = address
-        self._group = ReplicaClient(self, GROUP, members, timeout=CALL_SECONDS - 0.5)
         self.client = EntityClient(self, members)
-        try:
-            self._store = ReplicatedStore(self._group) if factory is None else factory()
-        except EntityConfigError as error:
-            raise GaveUpError(str(error)) from error
-        self.batches = BatchedStore(self._store)
-        self._placement = Placement(NOBODY)
+        self._views = self.client._views
+        self._views.on_change = self._follow_view
+        self._factory = factory
+        self.couriers = Couriers(self, self.client._caller)
+        self.feeds: dict[str, Feed] = {}
+        self._membership = Membership(self, self._views)
+        self._reaches_store = False
         self._shards: list[str] = []
-        self._first_epoch = inf
         #: The active entities, each with the time of its last message, the idlest first.
         self._used: OrderedDict[str, float] = OrderedDict()
         self._reminding: set[str] = set()
+
+    @property
+    def is_leaving(self) -> bool:
+        """True if the host has begun to stop."""
+        return self._membership.is_leaving
+
+    @property
+    def is_ready(self) -> bool:
+        """True if the host has joined, has caught up, reaches its store, and is not stopping."""
+        can_store = self._reaches_store or not self._kinds
+        return self._membership.is_ready and can_store and self.life.is_running
 
     async def on_start(self) -> None:
         """Join the view, and start the tasks that use the store."""
@@ -145,22 +157,29 @@ class Region(Actor):
                     "deploy_entities"
                 )
         life = self.random("life").getrandbits(63)
-        self._member = Member(self.host.name, life, tuple(self._kinds), endpoint)
-        self._heartbeats = cancel_scope()
-        self.life.system.receiver.on_demand[REGION] = self._activate
-        self.start_soon(self._send_heartbeats, name="heartbeats")
+        member = Member(self.host.name, life, tuple(self._kinds), endpoint)
+        system, factory = self.life.system, self._factory
+        try:
+            self._store = factory() if factory else ReplicatedStore(self._views.group, system)
+        except EntityConfigError as error:
+            raise GaveUpError(str(error)) from error
+        batches = self.batches = BatchedStore(self._store)
+        self.ids = self.random("ids")
+        self.metrics = Metrics.of(system)
+        system.receiver.on_demand[REGION] = self._activate
+        self._membership.join(member, self._store.name, has_replica=self.host.name in self._members)
+        self.spawn(partial(Feeds, self), FEEDS)
+        self.spawn(partial(StoreAccess, self._store, factory=factory), "store")
         self.start_soon(self._poll_reminders, name="reminders")
         self.start_soon(self._deactivate_unneeded, name="deactivation")
-        for batches in (self.batches.loads, self.batches.versions, self.batches.saves):
-            self.start_soon(batches.run, name="store")
+        for calls in (batches.loads, batches.versions, batches.saves, batches.removals):
+            if calls is not None:
+                self.start_soon(calls.run, name="store")
 
     async def on_stop(self) -> None:
         """Leave the view, so that the others take over at once."""
-        self._heartbeats.cancel()
-        self._shards = []
         del self.life.system.receiver.on_demand[REGION]
-        with suppress(ClusterUnavailable, OutcomeUnknown):  # they notice the missing heartbeats
-            await self._group.apply(Leave(self._member), timeout=_LEAVE_SECONDS)
+        await self._membership.leave()
 
     @serves
     def find_lost(self, request: FindLost, sender: Address) -> list[int]:
@@ -170,14 +189,24 @@ class Region(Actor):
 
     def check_placement(self, key: str, epoch: int) -> None:
         """Raise `TryAgain` if a client with a view of an epoch has to ask another host."""
-        view = self._placement.view
+        view = self._views.placement.view
         # A network may duplicate a request that an earlier life has executed, or refused.
-        if epoch < self._first_epoch:
+        if epoch < self._membership.first_epoch:
             raise TryAgain("it has just started", in_doubt=True, view=view)
         # A client with a later view knows better; either way, the store prevents any harm.
-        if epoch < view.epoch and self._has_moved(key):
+        if epoch < view.epoch and self.has_moved(key):
             self.stop_child(key)
             raise TryAgain("the entity has moved", view=view)
+
+    def wall_ms(self) -> int:
+        """Return the wall time of the host."""
+        return self.life.system.host.clock.wall_ns() // 1_000_000
+
+    def note_commit(self, key: str, version: int, record: Record) -> None:
+        """Pass on the posts and the events of a record that the store has confirmed."""
+        self.couriers.follow(key, record.outbox)
+        if key in self.feeds:
+            self.feeds[key].update(version, record)
 
     def note_use(self, key: str) -> None:
         """Make an entity the last one to leave memory."""
@@ -206,23 +235,24 @@ class Region(Actor):
             ):
                 self.note_use(key)
                 return
-            cast("Activation", cell.actor).warn_of_unsaved_changes()
+            cast("Activation", cell.actor).instance.warn_of_unsaved_changes()
             self.stop_child(key)
         del self._used[key]
 
-    def _has_moved(self, key: str) -> bool:
-        return self._placement.owner(key) != self.host.name
+    def has_moved(self, key: str) -> bool:
+        """Return whether the view assigns an entity to another host."""
+        return self._views.placement.owner(key) != self.host.name
 
     async def _deactivate_unneeded(self) -> None:
         """Stop the entities that have long been idle, are too many, or belong to other hosts."""
-        checked = self._placement
+        checked = self._views.placement
         while True:
             await sleep(_POLL_SECONDS)
             since, excess = current_time() - self._idle_seconds, len(self._used) - self._active_max
-            has_changed, checked = checked is not self._placement, self._placement
+            has_changed, checked = checked is not self._views.placement, self._views.placement
             unneeded = []
             for position, (key, used) in enumerate(self._used.items()):
-                if position < excess or used <= since or (has_changed and self._has_moved(key)):
+                if position < excess or used <= since or (has_changed and self.has_moved(key)):
                     unneeded.append((key, used))
                 elif not has_changed:
                     break
@@ -232,42 +262,31 @@ class Region(Actor):
                 if position % _STOPS_AT_ONCE == 0:
                     await sleep(_PAUSE_SECONDS)  # so that requests and Raft go on
 
-    async def _send_heartbeats(self) -> None:
-        heartbeat = Heartbeat(self._member, self._store.name)
-        with self._heartbeats:
-            while True:
-                try:
-                    self._adopt(await self._group.apply(heartbeat))
-                except OtherStore as error:
-                    raise GaveUpError(str(error)) from error
-                except (ClusterUnavailable, OutcomeUnknown) as error:
-                    self.logger.warning("its heartbeat has failed: %s", error)
-                else:
-                    await sleep(_HEARTBEAT_SECONDS)
-
-    def _adopt(self, view: View) -> None:
-        if view != self._placement.view:
-            self._placement = Placement(view)
-            self._shards = self._placement.shards(self.host.name)
-            self._first_epoch = min(self._first_epoch, view.epoch)
-            hosts = ", ".join(member.host for member in view.members)
-            self.logger.info("the entities run on %s", hosts)
+    def _follow_view(self) -> None:
+        placement = self._views.placement
+        self._shards = placement.shards(self.host.name)
+        hosts = ", ".join(member.host for member in placement.view.members if member.kinds)
+        self.logger.info("the entities run on %s", hosts or "no host")
+        for key, feed in self.feeds.items():
+            if self.has_moved(key):
+                feed.wake("the entity has moved")
 
     async def _poll_reminders(self) -> None:
-        """Start a task for each entity that has a reminder due."""
+        """Start a task for each entity that has a reminder or a check due."""
         has_failed = False
         with closing(self._store):
             while True:
-                keys, now_ms = [], self.host.clock.wall_ns() // 1_000_000
+                keys, now_ms = [], self.wall_ms()
                 try:
-                    if self._shards:
+                    if self._shards and not self.is_leaving:
                         with fail_after(CALL_SECONDS):
                             keys = await self._store.due(self._shards, now_ms, _REMINDERS_MAX)
+                        self._reaches_store = True
                     has_failed = False
                 except Exception as error:  # noqa: BLE001 - the store may work again later
                     if not has_failed:
                         self.logger.warning("its store has failed: %s", text_of(error))
-                    has_failed = True
+                    has_failed, self._reaches_store = True, False
                 for key in keys:
                     if key not in self._reminding:
                         self._reminding.add(key)

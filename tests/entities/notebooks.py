@@ -104,8 +104,8 @@ class Site:
     #: The worlds that the present test has to close.
     worlds: ClassVar[list[World]] = []
 
-    def __init__(self, kind=Notebook, **options):
-        self.world, self.kind = World(1), kind
+    def __init__(self, kind=Notebook, observer=None, **options):
+        self.world, self.kind = World(1, observer=observer), kind
         self.worlds.append(self.world)
         deploy(self.world, [kind], **options)
         self.client = EntityClient(self.world.add_host("client").system, MEMBERS)
@@ -125,7 +125,7 @@ class Site:
         keys = {}
         for name, host in self.world.hosts.items():
             for actor in host.system.cells if host.machine.up else ():
-                if actor.startswith("entities/"):
+                if actor.startswith("entities/") and ":" in actor:
                     keys.setdefault(actor.removeprefix("entities/"), []).append(name)
         return keys
 

@@ -80,10 +80,10 @@ def test_a_state_opens_after_a_field_was_added_and_old_code_does_not_drop_the_fi
 def test_a_record_of_a_later_format_is_left_alone(monkeypatch):
     site = Site(idle_seconds=0)
     with monkeypatch.context() as patch:
-        patch.setattr("kactors.entities.record.FORMAT", FORMAT + 1)
+        patch.setattr("kactors.entities.record.Record.encode", lambda _: bytes([FORMAT + 1]))
         site.ask(Append("a"))
     site.world.run_for(2)
-    with pytest.raises(ClusterUnavailable, match=r"stored in format 2.*upgrade kactors"):
+    with pytest.raises(ClusterUnavailable, match=r"stored in format 3.*upgrade kactors"):
         site.ask(Append("b"), timeout=1)
 
 

@@ -7,9 +7,10 @@ from hypothesis import strategies as st
 from kactors.entities.entity import Kind
 from kactors.entities.messages import Deliver, TryAgain
 from kactors.entities.placement import key_of, shard_of
-from kactors.entities.record import Receipt, Record, Reminder
+from kactors.entities.record import Events, Mark, Post, Receipt, Record, Reminder
 from kactors.entities.replicated_store import EntityTables, GetDue, Load, Save
-from kactors.replication.values import COMMAND_LIMITS, unpack
+from kactors.replication.values import COMMAND_LIMITS, pack, unpack
+from kactors.wire import EncodeError
 from tests.entities.notebooks import Notebook, Page
 
 SECOND = 1_000_000
@@ -85,6 +86,38 @@ def test_data_in_format_1_opens():
         assert tables.query(Load([key])) == [[1, RECORD]]
         assert tables.query(GetDue([shard_of(key)], 7, 10)) == [key]
     assert list(restored.members) == ["a"]
-    state, *rest = Record.decode(RECORD)
-    assert Kind(Notebook).decode(state) == Page(["x"])
-    assert rest == [{"alarm": Reminder(7, 0, b"m")}, (Receipt(1, 3, 2, b"r"),), 1]
+    record = Record.decode(RECORD)
+    assert Kind(Notebook).decode(record.state) == Page(["x"])
+    reminders, receipts = {"alarm": Reminder(7, 0, b"m")}, (Receipt(1, 3, 2, b"r"),)
+    assert record == Record(record.state, reminders, receipts, 1)
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {"outbox": {"Notebook:2": (Post(5, b"p"),)}},
+        {"marks": {"Notebook:2": Mark(5, b"e")}},
+        {"events": Events(9, 4, (b"a", b"b"))},
+        {"deleted_ms": 8},
+    ],
+)
+def test_a_record_moves_to_format_2_only_when_it_uses_a_new_field(fields):
+    record = Record.decode(RECORD)
+    assert record.with_check(lambda: 1).encode() == RECORD
+    extended = record._replace(**fields).with_check(lambda: 1)
+    assert extended.encode()[0] == 2
+    assert Record.decode(extended.encode()) == extended
+
+
+def test_the_largest_record_that_is_accepted_fits_into_a_command():
+    events = Events(1, 1000, (bytes(131),) * 1000)
+    marks = {f"{number:02000}": Mark(1 << 62, bytes(2000)) for number in range(9)}
+    outbox = {"Notebook:2": (Post(1 << 62, bytes(250 << 10)),)}
+    record = Record(bytes(400 << 10), {}, outbox=outbox, marks=marks, events=events)
+    for client in range(200):
+        record = record.with_receipt(attempt(client, 1, 1), bytes(1000), 1)
+    with pytest.raises(EncodeError, match="together"):
+        record.check_size(bytes(55 << 10))
+    record.check_size(outcome := bytes(54 << 10))
+    data = record.with_receipt(attempt(1000, 1, 1), outcome, 1).encode()
+    assert pack(Save(("k" * 2000,), (1,), (data,), (None,)), COMMAND_LIMITS)

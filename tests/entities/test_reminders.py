@@ -1,19 +1,16 @@
 """Reminders outlive activations and hosts, and hold up neither each other nor requests."""
 
 import re
-from collections import Counter
-from functools import partial
 from math import inf
 
 import pytest
 
-from kactors.actors import World
-from kactors.entities import EntityClient, EntityFailed
+from kactors.entities import EntityFailed
+from kactors.faults import At, For, Pause
 from kactors.replication import ReplicaConfig, SnapshotPolicy
 from kactors.runtime import sleep
 from tests.entities.notebooks import (
     HOSTS,
-    MEMBERS,
     Append,
     Missing,
     Note,
@@ -22,7 +19,6 @@ from tests.entities.notebooks import (
     Schedule,
     Site,
     call,
-    deploy,
     tables,
     together,
 )
@@ -140,25 +136,35 @@ def test_a_time_that_a_reminder_cannot_keep_is_refused(after, every):
         Site().ask(Schedule("a", after, every))
 
 
-def test_a_reminder_that_runs_on_several_joining_hosts_takes_effect_once():
-    runs = Counter()
+def test_a_reminder_that_runs_on_several_hosts_takes_effect_once():
+    hosts = set()
 
-    class Counting(Notebook):
-        def note(self, note: Note) -> None:
-            runs[note.text] += 1
+    class Slow(Notebook):
+        async def note(self, note: Note) -> None:
+            hosts.add(self.host.name)
+            await sleep(3)
             super().note(note)
 
-    async def remind(text, system):
-        notebook = EntityClient(system, MEMBERS).ref(Counting, "1")
-        await notebook.request(Schedule(text, 0))
-        await sleep(3)
-        return await notebook.request(Read())
+    site = Site(Slow)
+    site.ask(Schedule("a", 0))
+    site.world.inject(Pause(site.host_of(), start=At(1.5), end=For(8)))
+    site.world.run_for(15)
+    assert len(hosts) == 2
+    assert site.ask(Read()) == "a"
 
-    for seed in range(8):
-        with World(seed) as world:
-            deploy(world, [Counting])
-            assert world.call("a", partial(remind, str(seed))) == str(seed)
-    assert max(runs.values()) > 1
+
+def test_reminders_in_a_cycle_are_repeated_soon_also_after_a_fault(caplog):
+    class Partner(Notebook):
+        async def note(self, note: Note) -> None:
+            await self.entity(Partner, note.text).request(Read())
+
+    site = Site(Partner)
+    for number in range(40):
+        site.ask(Schedule(str(number ^ 1), 1), str(number))
+    site.world.crash("d")
+    site.world.run_for(8)
+    assert "An earlier attempt may take effect" in caplog.text
+    assert "repeated in 30 s" not in caplog.text
 
 
 @pytest.mark.parametrize("name", ["a", "another"])

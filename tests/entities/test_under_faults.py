@@ -197,9 +197,9 @@ SAFEGUARDS = {
         "replicated_store", "EntityTables._save", "version != ", "False and version != "
     ),
     "the fencing of reads": (
-        "activation", "Activation._commit", "await batches.versions.submit(key)", "version"
+        "commits", "Commits._compare_version", "version == self.version", "True"
     ),
-    "deduplication": ("activation", "Activation.deliver", "before.outcome_of(request)", "None"),
+    "deduplication": ("activation", "Activation._deliver", "before.outcome_of(request)", "None"),
 }  # fmt: skip
 
 

@@ -1,0 +1,100 @@
+"""The batches in which the entities of a host share the calls of their store."""
+
+from collections.abc import Awaitable, Callable, Sequence
+from itertools import islice
+from typing import Any, Final, Generic, TypeVar
+
+from kactors.actors.errors import text_of
+from kactors.entities.messages import TryAgain
+from kactors.entities.record import NO_RECORD, Record
+from kactors.entities.store import CALL_SECONDS, EntityStore, Row
+from kactors.replication.errors import ClusterUnavailable
+from kactors.replication.wakeup import Wakeup
+from kactors.runtime import Waiter, fail_after, waiter
+
+ItemT = TypeVar("ItemT")
+ResultT = TypeVar("ResultT")
+
+_BATCH_ITEMS_MAX: Final = 256
+
+
+class Batches(Generic[ItemT, ResultT]):
+    """Collects the items that arrive during one call of a store for the next call.
+
+    Args:
+        call: the method of the store.
+        writes: whether a call that has failed may have changed something.
+    """
+
+    def __init__(
+        self, call: Callable[[Sequence[ItemT]], Awaitable[list[ResultT]]], *, writes: bool = False
+    ) -> None:
+        self._call = call
+        self._writes = writes
+        self._queue: dict[Callable[[ResultT | TryAgain], object], ItemT] = {}
+        self._wakeup = Wakeup()
+
+    def add(self, item: ItemT, callback: Callable[[ResultT | TryAgain], object]) -> None:
+        """Have a callback called with the result for an item, or with the store's failure."""
+        self._queue[callback] = item
+        self._wakeup.set()
+
+    async def submit(self, item: ItemT) -> ResultT:
+        """Return the result for an item; raise `TryAgain` if the store has failed."""
+        [result] = await self.submit_all([item])
+        return result
+
+    async def submit_all(self, items: Sequence[ItemT]) -> list[ResultT]:
+        """Return the results for several items; raise `TryAgain` if the store has failed."""
+        waiters: list[Waiter[ResultT | TryAgain]] = [waiter() for _ in items]
+        for item, waiting in zip(items, waiters, strict=True):
+            self.add(item, waiting.wake)
+        results = []
+        try:
+            for waiting in waiters:
+                result = await waiting.wait()
+                if isinstance(result, TryAgain):
+                    raise result
+                results.append(result)
+        finally:
+            for waiting in waiters:
+                self._queue.pop(waiting.wake, None)
+        return results
+
+    async def run(self) -> None:
+        """Call the store whenever items wait, until cancelled."""
+        while True:
+            await self._wakeup.wait()
+            while batch := dict(islice(self._queue.items(), _BATCH_ITEMS_MAX)):
+                results: Sequence[Any]
+                try:
+                    with fail_after(CALL_SECONDS):
+                        results = await self._call(list(batch.values()))
+                except Exception as error:  # noqa: BLE001 - the clients get it, whatever it is
+                    in_doubt = self._writes and not isinstance(error, ClusterUnavailable)
+                    problem = f"its store has failed: {text_of(error)}"
+                    results = [TryAgain(problem, in_doubt) for _ in batch]
+                for callback, result in zip(batch, results, strict=False):
+                    self._queue.pop(callback, None)
+                    callback(result)
+
+
+class BatchedStore:
+    """The calls of a store for one entity at a time, each of which joins a batch.
+
+    Attributes:
+        removals: None if the store cannot remove rows.
+    """
+
+    def __init__(self, store: EntityStore) -> None:
+        self.loads = Batches(store.load)
+        self.versions = Batches(store.versions)
+        self.saves = Batches(store.save, writes=True)
+        self.removals: Batches[Row, bool] | None = None
+        if hasattr(store, "remove"):
+            self.removals = Batches(store.remove, writes=True)
+
+
+def record_in(row: Row) -> Record:
+    """Return the record of a loaded row, which is empty if the row was never written."""
+    return Record.decode(row.data) if row.data else NO_RECORD

@@ -1,0 +1,121 @@
+"""Posts: the messages between entities that are committed with the sender's state.
+
+A post waits in the *outbox* of its sender's record. A *courier* tells the receiver to collect it.
+The receiver reads the sender's record from the store, applies the first posts, and commits a *mark*
+with the id of the last one. The courier then tells the sender to remove them.
+
+No post travels over the network, so none can arrive late. A mark is therefore needed only while its
+post is in the stored outbox, and forgetting it depends on no clock. See ADR 54.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final
+
+from kactors.entities.messages import Collect, Settle
+from kactors.entities.record import VALUE_LIMITS, Post
+from kactors.replication.errors import ClusterUnavailable
+from kactors.replication.values import unpack
+from kactors.runtime import sleep
+from kactors.wire import decode, message
+
+if TYPE_CHECKING:
+    from kactors.entities.calls import Caller
+    from kactors.entities.region import Region
+
+HANDLER_SECONDS: Final = 30
+"""The time for the handler of a post or a reminder, for which no caller sets one."""
+
+#: The pauses between the attempts of a handler that fails.
+_PAUSES_SECONDS: Final = (1, 2, 4, 8, 15, 30, 60, 60, 60)
+_CALL_SECONDS: Final = 4 * HANDLER_SECONDS
+
+
+@message("entities.undelivered")
+class Undelivered:
+    """Tells an entity, exactly once, that one of its posts was not applied and will never be.
+
+    Attributes:
+        kind: the name of the receiver's kind.
+        id: the receiver's id.
+        body: the encoded `message`.
+        rejection: the packed `error`.
+    """
+
+    kind: str
+    id: str
+    body: bytes
+    rejection: bytes
+
+    @property
+    def message(self) -> Any:
+        """The message that was posted."""
+        return decode(self.body)
+
+    @property
+    def error(self) -> Exception:
+        """The declared error of the receiver's handler, or an `EntityFailed`."""
+        error: Exception = unpack(self.rejection, VALUE_LIMITS, strict=False)
+        return error
+
+
+def posts_up_to(posts: tuple[Post, ...], post_id: int | None) -> tuple[Post, ...]:
+    """Return the first posts, of which the last has an id; none if no post has it."""
+    for count, post in enumerate(posts, 1):
+        if post.id == post_id:
+            return posts[:count]
+    return ()
+
+
+class Couriers:
+    """Runs a task for each pair of a sender on this host and a receiver for which it has posts.
+
+    Attributes:
+        backlogs: for each such sender, the number of its stored posts by their receivers.
+    """
+
+    def __init__(self, region: Region, caller: Caller) -> None:
+        self.backlogs: dict[str, dict[str, int]] = {}
+        self._region = region
+        self._caller = caller
+        self._running: set[tuple[str, str]] = set()
+
+    def follow(self, sender: str, outbox: dict[str, tuple[Post, ...]]) -> None:
+        """Take note of an entity's committed outbox, and start the couriers that it needs."""
+        if not outbox:
+            self.backlogs.pop(sender, None)
+            return
+        self.backlogs[sender] = {receiver: len(posts) for receiver, posts in outbox.items()}
+        for receiver in outbox:
+            if (sender, receiver) not in self._running:
+                self._running.add((sender, receiver))
+                self._region.start_soon(self._run, sender, receiver, name="courier")
+
+    async def _run(self, sender: str, receiver: str) -> None:
+        failed_post, failures = None, 0
+        while receiver in self.backlogs.get(sender, ()):
+            if self._region.has_moved(sender):
+                del self.backlogs[sender]  # its new host finds the posts at the record's next check
+                break
+            last_attempt_of = failed_post if failures == len(_PAUSES_SECONDS) else None
+            try:
+                post = await self._carry(sender, receiver, last_attempt_of)
+            except ClusterUnavailable as error:
+                self._region.logger.warning("the posts of %s have to wait: %s", sender, error)
+                continue
+            if post != failed_post or last_attempt_of is not None:
+                failed_post, failures = post, 0
+            if post is not None:
+                await sleep(_PAUSES_SECONDS[failures])
+                failures += 1
+        self._running.remove((sender, receiver))
+
+    async def _carry(self, sender: str, receiver: str, last_attempt_of: int | None) -> int | None:
+        """Have some posts applied and removed; return the id of one for which a handler failed."""
+        collect = partial(Collect, sender, last_attempt_of)
+        collected = await self._caller.repeat(receiver, collect, _CALL_SECONDS)
+        is_last_attempt = collected.is_repeated and collected.post == last_attempt_of
+        settle = partial(Settle, receiver, collected.post, collected.error, is_last_attempt)
+        is_settled = await self._caller.repeat(sender, settle, _CALL_SECONDS)
+        return collected.failed_post if is_settled else collected.post

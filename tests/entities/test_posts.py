@@ -1,0 +1,211 @@
+"""Posts are committed with the state, and applied once and in order; sends keep their order."""
+
+import pytest
+
+from kactors.entities import (
+    BacklogFull,
+    EntityConfigError,
+    EntityFailed,
+    activation,
+    deploy_entities,
+    posts,
+    sends,
+)
+from kactors.faults import At, For, Isolate, Reboot
+from kactors.transport.hooks import Verdict
+from tests.entities.notebooks import (
+    HOSTS,
+    MEMBERS,
+    Append,
+    Erase,
+    Missing,
+    Note,
+    Notebook,
+    Read,
+    Site,
+    call,
+    together,
+)
+from tests.entities.scripts import Careful, Scripted, post, run, stored
+
+pytestmark = pytest.mark.slow
+
+DIGITS = [Note(str(digit)) for digit in range(10)]
+POISON = run(lambda _: 1 / 0)
+
+
+@pytest.fixture(autouse=True)
+def _three_attempts(monkeypatch):
+    monkeypatch.setattr(posts, "_PAUSES_SECONDS", (1, 2))
+
+
+@pytest.mark.parametrize("receiver", ["1", "2"])
+def test_posts_are_applied_at_once_and_in_order(receiver):
+    site = Site(Scripted)
+    for _ in range(2):
+        site.ask(post(receiver, *DIGITS * 20, Append("!", 0.01)))
+    site.world.run_for(0.3)
+    assert site.ask(Read(), receiver) == ("0123456789" * 20 + "!") * 2
+    assert stored(site).outbox == {}
+    assert stored(site).due_ms is None
+
+
+def test_a_handler_that_fails_posts_nothing():
+    site = Site(Scripted)
+    with pytest.raises(EntityFailed):
+        site.ask(run(lambda entity: entity.entity(Scripted, "2").post(Note("a")) or 1 / 0))
+    site.ask(post("2", Note("b")))
+    site.world.run_for(1)
+    assert site.ask(Read(), "2") == "b"
+
+
+def test_only_a_running_handler_can_post():
+    site = Site(Scripted)
+    refs = [site.client.ref(Scripted, "2")]
+    site.ask(run(lambda entity: refs.append(entity.entity(Scripted, "2"))))
+    for ref in refs:
+        with pytest.raises(EntityConfigError, match="call it in a handler"):
+            ref.post(Note("a"))
+
+
+def test_posts_wait_for_their_receiver_across_a_crash_of_all_hosts():
+    site = Site(Scripted)
+    site.ask(post("2", *DIGITS, kind=Notebook))
+    for name in HOSTS:
+        site.world.crash(name)
+        site.world.hosts[name].machine.restart()
+    deploy_entities(site.world.add_host("e"), [Notebook], MEMBERS)
+    site.world.run_for(8)
+    site.kind = Notebook
+    assert site.ask(Read(), "2") == "0123456789"
+
+
+@pytest.mark.parametrize(
+    ("backlog", "limit"), [(DIGITS * 100, "1000 messages"), ([Note("x" * 70_000)], "64 KiB")]
+)
+def test_a_receiver_that_is_down_has_a_bounded_backlog_and_delays_no_other(backlog, limit):
+    site = Site(Scripted)
+    site.ask(post("2", *backlog, kind="Absent"))
+    with pytest.raises(BacklogFull, match=f"Absent:2 exceeds the backlog of {limit}"):
+        site.ask(post("2", Note("a"), kind="Absent"))
+    site.ask(post("2", Note("b")))
+    site.world.run_for(0.1)
+    assert site.ask(Read(), "2") == "b"
+
+
+def test_the_backlog_for_all_receivers_is_bounded_and_reported(monkeypatch, caplog):
+    monkeypatch.setattr(posts, "_CALL_SECONDS", 1)
+    site = Site(Scripted)
+    site.ask(post("2", Note("x" * 200_000), kind="Absent"))
+    with pytest.raises(BacklogFull, match="256 KiB for all"):
+        site.ask(post("3", Note("x" * 70_000)))
+    site.world.run_for(1.5)
+    assert "posts of Scripted:1 have to wait" in caplog.text
+    assert "no host runs the kind Absent" in caplog.text
+
+
+@pytest.mark.parametrize("id_length", [1, 1500])
+def test_a_receiver_forgets_the_senders_that_know_what_it_has_applied(id_length):
+    site, request = Site(Scripted), post("sum", Note("a"))
+    for group in range(5):
+        ids = [f"{group} {number:{id_length}}".replace(" ", "_") for number in range(30)]
+        together(site, *(call(site, one, request) for one in ids))
+        site.world.run_for(1)
+    assert site.ask(Read(), "sum") == "a" * 150
+    assert len(stored(site, "sum").marks) < (100 if id_length == 1 else 24)
+
+
+def test_a_refused_post_comes_back_at_once():
+    site = Site(Careful)
+    site.ask(post("a/b", Note("a"), Erase("x"), Note("b")))
+    site.world.run_for(0.5)
+    assert site.ask(Read(), "a/b") == "ab"
+    assert site.ask(Read()) == "Scripted a/b Erase Missing"
+
+
+def test_a_post_that_fails_for_a_while_keeps_its_place():
+    site, divisors = Site(Careful), iter([0, 0, 1])
+    flaky = run(lambda entity: entity.state.lines.append(str(1 // next(divisors))))
+    site.ask(post("2", Note("a"), flaky, Note("b")))
+    site.world.run_for(4)
+    assert [site.ask(Read(), one) for one in "12"] == ["", "a1b"]
+
+
+@pytest.mark.parametrize("poison", [POISON, Append("!", 1000), run(lambda _: {}["x" * 500_000])])
+def test_a_post_that_always_fails_comes_back_and_lets_the_others_pass(poison, monkeypatch):
+    monkeypatch.setattr(activation, "HANDLER_SECONDS", 0.1)
+    site = Site(Careful)
+    site.ask(post("2", Note("a"), poison, Note("b")))
+    site.world.run_for(2)
+    assert site.ask(Read(), "2") == "a"
+    site.world.run_for(2)
+    assert site.ask(Read(), "2") == "ab"
+    assert site.ask(Read()) == f"Scripted 2 {type(poison).__name__} EntityFailed"
+
+
+class Clumsy(Careful):
+    """Fails to take a post back."""
+
+    def take_back(self, _: posts.Undelivered) -> None:
+        raise Missing
+
+
+@pytest.mark.parametrize("kind", [Scripted, Clumsy])
+def test_a_post_that_nobody_takes_back_is_logged_with_its_content(kind, caplog):
+    site = Site(kind)
+    site.ask(post("2", POISON, Note("b")))
+    site.world.run_for(7)
+    assert site.ask(Read(), "2") == "b"
+    assert caplog.text.count(f"its post {POISON!r} to Scripted '2' is dropped") == 1
+
+
+def send(site, *messages):
+    async def send_all():
+        for one in messages:
+            site.client.ref(Notebook, "1").send(one)
+
+    site.run(send_all)
+
+
+@pytest.mark.parametrize("fault", [None, Isolate, Reboot])
+def test_sends_and_a_later_request_keep_their_order(fault):
+    site = Site()
+    if fault:
+        site.world.inject(fault(site.host_of(), start=At(0.01), end=For(10)))
+    send(site, *DIGITS * 3)
+    assert site.ask(Read()) == "0123456789" * 3
+
+
+def test_a_send_that_was_given_up_takes_no_effect_after_a_later_one(caplog):
+    site = Site()
+    site.client._timeout, hooks = 0.3, site.world.network
+
+    def hold(envelope):
+        return Verdict.HOLD if b"late" in envelope.payload else Verdict.PASS
+
+    hooks.on_deliver.append(hold)
+    send(site, Note("late"), Read())
+    site.world.run_for(1)
+    assert "a message for Notebook:1 has failed: OutcomeUnknown" in caplog.text
+    hooks.on_deliver.remove(hold)
+    hooks.release(*hooks.held)
+    site.world.run_for(0.1)
+    assert site.ask(Read()) == ""
+
+
+def test_a_host_that_stops_finishes_its_sends_and_names_those_that_are_left(caplog):
+    site = Site()
+    send(site, *DIGITS, Append("a", 25), Note("b"))
+    site.world.inject(Reboot("client", start=At(0), end=For(60)))
+    site.world.run_for(12)
+    assert "client ends, so the messages that wait for Notebook:1 may be lost: 2" in caplog.text
+
+
+def test_the_sends_of_a_client_are_bounded(monkeypatch):
+    monkeypatch.setattr(sends, "_MESSAGES_MAX", 3)
+    site = Site()
+    with pytest.raises(BacklogFull, match="3 sent messages"):
+        send(site, *DIGITS)
+    assert site.ask(Read()) == "012"
+    send(site, Note("a"))
+    assert site.ask(Read()) == "012a"
