@@ -1,0 +1,94 @@
+"""The least that hunts and their runs need for a pass, from results that are given."""
+
+from importlib import import_module
+from unittest.mock import Mock
+
+import attrs
+import pytest
+
+from kactors.evidence.acceptance import Acceptance
+from kactors.evidence.notice import Notice
+from kactors.evidence.verdict import judge
+from kactors.faults import At, FaultPlan, For, Stop
+from kactors.faults.injector import Counts
+from kactors.search.junit import as_junit
+from kactors.search.run_summary import run_of
+from kactors.testing.maelstrom.cluster import Cluster
+from kactors.testing.raft import OURS, Inconclusive
+from kactors.testing.raft.checks.adapter_check import hunt_evidence
+from kactors.testing.stores.failover import done_without
+from tests.search.test_causes import Toy, campaign_of
+from tests.testing.maelstrom.test_evidence import PASSED
+from tests.testing.stores.test_verdicts import LEADER_AWAY, TAKEOVER, write
+
+PLAN = FaultPlan([Stop("n1", start=At(1), end=For(1))])
+
+
+@pytest.mark.parametrize("writes", [0, 1])
+def test_one_write_is_enough_for_a_raft(writes):
+    assert [one.observed for one in hunt_evidence(OURS, Acceptance(), writes)] == [bool(writes)]
+
+
+@pytest.mark.kubernetes
+def test_one_answer_is_enough_for_etcd(monkeypatch):
+    subject = import_module("kactors.testing.etcd.subject")
+    results = [Mock(found=None, counts={}, answered=count) for count in (1, 0)]
+    monkeypatch.setattr(subject, "explore", Mock(side_effect=results))
+
+    assert subject.hunt(0, ()).answered == 1
+    with pytest.raises(Inconclusive, match="no request was answered"):
+        subject.hunt(0, ())
+
+
+@pytest.mark.parametrize(
+    ("settings", "fired", "status", "warnings"),
+    [
+        ({}, 0, 0, 0),
+        ({"nemesis": ("stop",)}, 0, 0, 1),
+        ({"nemesis": ("stop",)}, 1, 0, 0),
+        ({"nemesis": ("stop",), "plan": PLAN}, 0, 3, 0),
+        ({"plan": PLAN}, 1, 0, 0),
+    ],
+)
+def test_a_given_fault_of_maelstrom_has_to_start_and_a_random_one_should(
+    settings, fired, status, warnings
+):
+    outcome = attrs.evolve(
+        PASSED,
+        settings=attrs.evolve(PASSED.settings, **settings),
+        plan=PLAN,
+        faults={"Stop": Counts(1, fired, 0)},
+    )
+
+    judgement = judge(outcome.coverage)
+
+    assert (judgement.exit_status, len(judgement.warnings)) == (status, warnings)
+
+
+@pytest.mark.parametrize(
+    ("code", "can_go_on", "ends"),
+    [("known", True, False), ("known", False, True), ("new", True, True)],
+)
+def test_maelstrom_goes_on_only_after_an_accepted_failure_that_allows_it(code, can_go_on, ends):
+    cluster = Mock(ended_early=False, over=False, _settings=Mock(accepted=["known"]))
+
+    Cluster.fail(cluster, Notice(code, ""), can_go_on=can_go_on)
+
+    assert (cluster.ended_early, cluster.over) == (ends, ends)
+
+
+def test_the_latest_write_before_a_fault_names_the_leader():
+    writes = [write("m2"), write("m2"), write("m2", leader="m1"), TAKEOVER]
+
+    assert "@leader" in done_without([LEADER_AWAY], writes)
+
+
+def test_a_run_brings_its_first_new_cause_and_later_ones_refer_to_it():
+    campaign = campaign_of()
+
+    added = [campaign.add(run_of(Toy(), seed, Toy().run(("lost", "stale")))) for seed in (0, 1)]
+
+    assert (added[0].run.text, added[0].count, added[1]) == ("lost", 2, None)
+    first, second = as_junit(campaign).split("<failure")[1:]
+    assert "in the same way" not in first
+    assert "lost [violation:toy:lost]\nseed 0 fails in the same way" in second
