@@ -167,6 +167,7 @@ class Replica(Actor, Generic[MachineT]):
 
     async def _serve(self, storage: StateStorage) -> None:
         state = self._state
+        storage.cuts_log_at_snapshots = getattr(type(state.machine), "cuts_log_at_snapshots", False)
         if storage.store is not None:
             state.restore(storage.store)
             storage.store = None  # it would keep a second copy of the state in memory

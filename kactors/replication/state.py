@@ -18,7 +18,7 @@ import attrs
 
 from kactors.actors.errors import GaveUpError, text_of, travels
 from kactors.raft.configuration import Action, ConfChange
-from kactors.raft.messages import Entry
+from kactors.raft.messages import Entry, SnapshotMetadata
 from kactors.replication.applier import Applier
 from kactors.replication.errors import (
     CommandFailed,
@@ -456,6 +456,15 @@ class _Decoder:
 
 class StateStorage(ReplicaStorage[SavedState | None]):
     """The log and the snapshots of a `ReplicatedState`."""
+
+    #: Whether each snapshot begins a new segment; else a quiet group keeps deleted data for days.
+    cuts_log_at_snapshots = False
+
+    async def compact(self, snapshot: SnapshotMetadata, *, keep: int) -> None:
+        """Remove the log entries that a saved snapshot covers."""
+        await super().compact(snapshot, keep=keep)
+        if self.cuts_log_at_snapshots:
+            await self.wal.cut()
 
     @staticmethod
     def new_decoder() -> _Decoder:
