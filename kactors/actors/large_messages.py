@@ -24,15 +24,7 @@ from typing import TYPE_CHECKING, Final
 from kactors.actors.errors import AnswerGoneError, AnswerTooLargeError
 from kactors.actors.request import StreamRequest, check_plain_answer
 from kactors.runtime import sleep
-from kactors.wire import (
-    DEFAULT_LIMITS,
-    REGISTRY,
-    EncodeError,
-    FrameTooLarge,
-    Limits,
-    encode,
-    message,
-)
+from kactors.wire import DEFAULT_LIMITS, REGISTRY, FrameTooLarge, Limits, encode, message
 from kactors.wire.answers import encode_answer
 
 if TYPE_CHECKING:
@@ -117,11 +109,9 @@ class LargeAnswers:
             WireError: the message cannot be encoded.
         """
         try:
-            try:
+            if REGISTRY.is_message(type(answer)):
                 payload = self._encode(answer, LARGE_LIMITS)
-            except EncodeError:
-                if REGISTRY.is_message(type(answer)):
-                    raise
+            else:
                 check_plain_answer(request.payload, answer)
                 payload = encode_answer(answer, LARGE_LIMITS)
         except FrameTooLarge as problem:

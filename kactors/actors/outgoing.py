@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Set
 from math import inf
-from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
 
 from kactors.actors.errors import (
     DeadlineExceededError,
@@ -195,12 +195,12 @@ class Outgoing:
                 del turn[number]
         if answer is None:
             raise DeadlineExceededError(str(target), tag_of(kind), seconds)
-        result = decode_answer(answer, answer.payload, DEFAULT_LIMITS)
+        result: AnswerT = decode_answer(answer, answer.payload, DEFAULT_LIMITS)
         if type(result) is LargeAnswer:
             result = await self._fetch(source, answer, seconds, tag_of(kind))
-        return cast("AnswerT", result)
+        return result
 
-    async def _fetch(self, source: Address, answer: Envelope, seconds: float, tag: str) -> object:
+    async def _fetch(self, source: Address, answer: Envelope, seconds: float, tag: str) -> Any:
         """Fetch an answer that was too large for an envelope, in parts."""
         parts: list[bytes] = []
         scope = current.runtime.cancel_scope(deadline=self._now() + seconds, shield=False)
@@ -366,7 +366,7 @@ def _too_large_error(target: Address, kind: type, problem: FrameTooLarge) -> Mes
     return MessageTooLargeError(str(target), tag_of(kind), size, limit)
 
 
-def decode_answer(answer: Envelope, payload: bytes, limits: Limits) -> object:
+def decode_answer(answer: Envelope, payload: bytes, limits: Limits) -> Any:
     """Decode the payload of an answer.
 
     Raises:

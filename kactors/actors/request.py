@@ -26,6 +26,9 @@ from kactors.wire.records import is_typeddict
 _TAG_BYTES_MAX: Final = 80
 """The tag of an encoded message is within so many bytes."""
 
+_SHORT_TEXT: Final = 0xA0
+"""A text of under 32 bytes begins with this plus its length; a short array with less."""
+
 AnswerT = TypeVar("AnswerT")
 EventT = TypeVar("EventT")
 
@@ -62,10 +65,14 @@ def check_plain_answer(request: bytes, answer: Any) -> None:
     Raises:
         EncodeError: it is not.
     """
-    reader = Unpacker(read_size=_TAG_BYTES_MAX)
-    reader.feed(request[:_TAG_BYTES_MAX])
-    reader.read_array_header()
-    cls: Any = REGISTRY.class_of(reader.unpack())
+    if request[0] < _SHORT_TEXT and (length := request[1] - _SHORT_TEXT) < 32:
+        tag = request[2 : 2 + length].decode()
+    else:
+        reader = Unpacker(read_size=_TAG_BYTES_MAX)
+        reader.feed(request[:_TAG_BYTES_MAX])
+        reader.read_array_header()
+        tag = reader.unpack()
+    cls: Any = REGISTRY.class_of(tag)
     if not is_answered_by(cls, answer.__class__):
         raise EncodeError(
             f"{cls.__qualname__} is answered by {type_names(alternatives(declared_reply(cls)))}, "

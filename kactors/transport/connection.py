@@ -10,7 +10,7 @@ from attrs.validators import gt
 from kactors.runtime.interface import current
 from kactors.runtime.live.backend import ParkingLot, current_backend
 from kactors.transport.channel import Channel, Handshake
-from kactors.transport.envelope import Deliver
+from kactors.transport.envelope import Deliver, Envelope
 from kactors.transport.errors import (
     ConnectionEnded,
     EndOfStream,
@@ -204,10 +204,10 @@ class StreamOptions:
     patience_seconds: float = attrs.field(default=5.0, validator=gt(0))
 
 
-BURST_SECONDS = 25e-6
-"""A frame that comes so soon after another waits for the writer and goes with those that
-follow it; one that comes alone goes at once, which spares a task switch. Frames of one batch
-(`kactors.runtime.batch`) go together at its end."""
+BURST_SECONDS = 100e-6
+"""A frame that comes so soon after a write waits for the writer and goes with those that follow it,
+and so does the frame after such a burst. One that comes alone goes at once, which spares a task
+switch. Frames of one batch (`kactors.runtime.batch`) go together at its end."""
 
 
 class Connection:
@@ -252,6 +252,7 @@ class Connection:
         self._writer_lot = ParkingLot()
         self._writer_awake = True  # so that it needs no nudge; False only while it is parked
         self._wrote_at = 0.0  # when a nudge last wrote by itself
+        self._had_burst = False  # whether the writer found several frames when it last woke up
         self._at_end = False  # of the open batch, something is to be written
         # For `beat`: what has changed since the last one?
         self._heard = True
@@ -321,12 +322,11 @@ class Connection:
             self._at_end = True
             batch.at_end(self._write_batch)
             return
-        now = self._now()
-        if now - self._wrote_at >= BURST_SECONDS:
-            self._wrote_at = now
-            if self._write_some():
-                return
-        self._wake_writer()
+        is_alone = not self._had_burst and self._now() - self._wrote_at >= BURST_SECONDS
+        if is_alone and self._write_some():
+            self._wrote_at = self._now()  # only now: the write itself may take longer than a burst
+        else:
+            self._wake_writer()
 
     def _write_batch(self) -> None:
         """Write all frames of a batch that has ended."""
@@ -344,6 +344,7 @@ class Connection:
                 await self._channel.wait_writable()
             self._writer_awake = False
             await self._writer_lot.park()
+            self._had_burst = len(self.send_queue) > 1
 
     def _write_some(self) -> bool:
         """Write queued frames; return False when the socket's buffer is full."""
@@ -390,7 +391,7 @@ class Connection:
         """Deliver the decoded frames; raise `ConnectionEnded` if one ends the connection."""
         next_frame, peer, host = self._decoder.next_frame, self.peer, self._host
         while (frame := next_frame()) is not None:
-            if isinstance(frame, Control):
+            if not isinstance(frame, Envelope):  # a test for an enumeration is slow
                 if frame is Control.PING:
                     self._pong_due = True
                     self._ensure_sending()

@@ -16,6 +16,7 @@ from msgpack import ExtType, Timestamp, UnpackException, packb, unpackb
 
 from kactors.wire import extensions
 from kactors.wire.class_names import class_named, decode_member, encode_member, name_of
+from kactors.wire.encoding import pack
 from kactors.wire.errors import EncodeError, FrameTooLarge, Malformed, WireError
 from kactors.wire.limits import Limits
 from kactors.wire.plain import LEAVES
@@ -30,6 +31,12 @@ ENCODABLE: Final = (
 #: What msgpack packs without asking, although it would not come back with its type.
 _DISGUISED: Final = frozenset({bytearray, memoryview, ExtType, Timestamp})
 _NESTED: Final = frozenset({list, dict, tuple})
+_FIXED_SIZE: Final = frozenset({type(None), bool, float})
+_BUFFER_BYTES: Final = 4096
+#: The first bytes of msgpack's maps, arrays and extensions; all other values need no hooks.
+_COMPOUND: Final = frozenset(
+    (*range(0x80, 0xA0), *range(0xC7, 0xCA), *range(0xD4, 0xD9), *range(0xDC, 0xE0))
+)
 _SEEN_BY_MSGPACK: Final = LEAVES | _NESTED
 _SCALARS: Final = {scalar.code: scalar for scalar in extensions.SCALARS.values()}
 _HEADS: Final[Mapping[type, ExtType]] = {
@@ -52,17 +59,25 @@ def can_pack(cls: type) -> bool:
     return cls in known or issubclass(cls, Enum) or record_of(cls) is not None
 
 
-def pack_value(value: object, registry: Registry, limits: Limits) -> bytes:
+def pack_value(value: Any, registry: Registry, limits: Limits) -> bytes:
     """Encode a value, with the messages in it as ``registry`` encodes them.
 
     Raises:
         WireError: the value has a part of another type, contains itself, or exceeds ``limits``.
     """
-    writer = _Writer(registry, limits)
+    kind = type(value)
     try:
-        data: bytes = packb(value, default=writer.default, strict_types=True)
-        if type(value) not in LEAVES and _has_disguised_part(value):
-            data = _packed(writer.form(value))
+        if (
+            (kind is int and value.bit_length() < 64)
+            or kind in _FIXED_SIZE
+            or ((kind is bytes or kind is str) and len(value) <= _BUFFER_BYTES)
+        ):
+            data = pack(value)  # this packer is shared, and would keep a large buffer for ever
+        else:
+            writer = _Writer(registry, limits)
+            data = packb(value, default=writer.default, strict_types=True, buf_size=_BUFFER_BYTES)
+            if kind not in LEAVES and _has_disguised_part(value):
+                data = _packed(writer.form(value))
     except WireError:
         raise
     except (ValueError, BufferError, RecursionError) as problem:
@@ -165,6 +180,8 @@ def unpack_value(data: bytes, registry: Registry, limits: Limits) -> Any:
         WireError: the data is malformed, or has a class that this program does not know.
     """
     try:
+        if data and data[0] not in _COMPOUND:
+            return unpackb(data)
         return unpackb(
             data,
             ext_hook=partial(_scalar, registry, limits),

@@ -18,7 +18,6 @@ from functools import lru_cache
 from typing import Final, TypeVar
 
 from kactors.wire.answers import PLAIN_ANSWER, decode_plain_answer
-from kactors.wire.errors import UnknownTag
 from kactors.wire.layout import inner_layouts
 from kactors.wire.limits import DEFAULT_LIMITS, Limits
 from kactors.wire.registry import REGISTRY
@@ -125,12 +124,9 @@ def decode_shared(data: bytes, answer_limits: Limits | None = None) -> object:
         message = _Messages.young.get(data) or _Messages.old.get(data)
         if message is not None:
             return message
-    try:
-        return REGISTRY.decode(data, None, answer_limits or DEFAULT_LIMITS)
-    except UnknownTag:
-        if answer_limits is None or not data.startswith(PLAIN_ANSWER):
-            raise
-    return decode_plain_answer(data, answer_limits)
+    if answer_limits is not None and data.startswith(PLAIN_ANSWER):
+        return decode_plain_answer(data, answer_limits)
+    return REGISTRY.decode(data, None, answer_limits or DEFAULT_LIMITS)
 
 
 def is_separate() -> bool:

@@ -259,6 +259,23 @@ async def test_frames_in_a_burst_go_together(monkeypatch: pytest.MonkeyPatch) ->
 
 
 @on_both_loops
+async def test_after_a_burst_frames_wait_until_one_has_come_alone(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    async with scene() as here:
+        frame, waiting = FrameEncoder().encode(envelope("a", "b")), []
+
+        for seconds, count in [(60, 5), (0, 5), (0, 1), (0, 1)]:
+            monkeypatch.setattr("kactors.transport.connection.BURST_SECONDS", seconds)
+            for _ in range(count):
+                here.connection.send_queue.put(frame)
+            waiting.append(here.connection.send_queue.pending)
+            await settle()
+
+        assert waiting[1:] == [5, 1, 0]
+
+
+@on_both_loops
 async def test_the_sender_of_a_slow_frame_gets_signs_of_life() -> None:
     async with scene(early=FrameEncoder().encode(envelope("b", "a"))[:-1]) as here:
         here.connection.beat(1)

@@ -203,7 +203,9 @@ class AsyncioRuntime:
             state = self.state()
         except NoRuntimeError:  # a plain function that the loop has called
             return math.inf
-        return -math.inf if state.has_deferred() else state.scope.effective_deadline()
+        if state.deferred is not None and state.has_deferred():
+            return -math.inf
+        return math.inf if state.scope is self._outermost else state.scope.effective_deadline()
 
     def current_host(self) -> Host:
         """Return the running task's host.

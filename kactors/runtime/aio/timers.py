@@ -26,20 +26,17 @@ class Timer(Protocol):
 
 
 class _LongTimer:
-    __slots__ = ("_waiting", "callback", "due", "handle")
+    __slots__ = ("callback", "due", "handle", "waiting")
 
-    def __init__(
-        self, due: float, callback: Callable[[], object], waiting: "dict[_LongTimer, None]"
-    ) -> None:
-        self.due = due
-        self.callback = callback
-        self.handle: Timer | None = None
-        self._waiting = waiting
-        waiting[self] = None
+    # `Timers.start` sets these, to save the call of a constructor.
+    due: float
+    callback: Callable[[], object]
+    handle: Timer | None
+    waiting: "dict[_LongTimer, None]"
 
     def cancel(self) -> None:
         if self.handle is None:
-            self._waiting.pop(self, None)
+            self.waiting.pop(self, None)
         else:
             self.handle.cancel()
 
@@ -61,7 +58,11 @@ class Timers:
             self._hand_over_is_due = True
             # In an empty context, so that no caller's variables reach the timers of others.
             Context().run(self.start_on_loop, _HAND_OVER_SECONDS, self._hand_over)
-        return _LongTimer(self._now() + seconds, callback, self._waiting)
+        timer = _LongTimer()
+        timer.due, timer.callback = self._now() + seconds, callback
+        timer.handle, timer.waiting = None, self._waiting
+        self._waiting[timer] = None
+        return timer
 
     def start_on_loop(self, seconds: float, callback: Callable[[], object]) -> Timer:
         """Like `start`, but the loop gets the timer at once."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import math
 from asyncio import CancelledError
+from collections.abc import Coroutine
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
@@ -34,7 +35,7 @@ class AsyncioWaiter:
         self._value: Any = _NOTHING
         self._future: asyncio.Future[None] | None = None
         self._timer: Timer | None = None
-        self._timed = False
+        self._timed = True
         self._host: LiveHost | None
 
     def wake(self, value: Any) -> bool:
@@ -58,22 +59,6 @@ class AsyncioWaiter:
         """End the wait with a cancellation, unless it has its value already."""
         self.wake(_GIVEN_UP)
 
-    async def wait(self) -> Any:
-        """Wait for the value and return it. Only one task may call this, and only once."""
-        return await self._wait(math.inf)
-
-    async def wait_for(self, seconds: float, late: Any) -> Any:
-        """Return the value, or ``late`` if there is none within ``seconds``.
-
-        Raises:
-            ValueError: ``seconds`` is negative or not a number.
-        """
-        if not seconds >= 0:
-            raise ValueError(f"a wait takes a number of seconds from 0 on, not {seconds!r}")
-        self._timed = True
-        value = await self._wait(seconds)
-        return late if value is _LATE else value
-
     def move_deadline(self, seconds: float) -> None:
         """End the running `wait_for` after ``seconds`` from now; do nothing if none is running."""
         if self._timed and self._future is not None:
@@ -91,16 +76,31 @@ class AsyncioWaiter:
     def _time_out(self) -> None:
         self.wake(_LATE)
 
-    async def _wait(self, seconds: float) -> Any:
+    def wait(self) -> Coroutine[Any, Any, Any]:
+        """Wait for the value and return it. Only one task may call this, and only once."""
+        self._timed = False
+        return self.wait_for(math.inf, None)
+
+    async def wait_for(self, seconds: float, late: Any) -> Any:
+        """Return the value, or ``late`` if there is none within ``seconds``.
+
+        Raises:
+            ValueError: ``seconds`` is negative or not a number.
+        """
+        if not seconds >= 0:
+            raise ValueError(f"a wait takes a number of seconds from 0 on, not {seconds!r}")
         runtime = self._runtime
         state = runtime.state()
-        state.check()
+        if state.deferred is not None or state.scope.cancelled:  # to save the call
+            state.check()
         host = self._host = runtime.live_host()
         if self._value is _NOTHING:
             loop, defers = runtime.loop, state.scope.defers_native
             self._future = _UncancellableFuture(loop=loop) if defers else loop.create_future()
-            if seconds != math.inf:
+            if host is not None and host.clock.skewed:
                 self._set_timer(seconds)
+            elif seconds != math.inf:
+                self._timer = runtime.call_later(seconds, self._time_out)
             state.wait = self
             earlier = state.task.cancelling()
             try:
@@ -114,11 +114,12 @@ class AsyncioWaiter:
             finally:
                 state.wait = self._future = None
                 if self._timer is not None:
-                    self._set_timer(math.inf)
+                    self._timer.cancel()
+                    self._timer = None
                 if state.scope.cancelled and not runtime.dead:
                     state.follow_scope()
         if host is not None and host.paused:
             await runtime.until_resumed()
         if self._value is _GIVEN_UP:
             raise state.cancellation()
-        return self._value
+        return late if self._value is _LATE else self._value
