@@ -44,7 +44,9 @@ _ON_DEMAND: Final = {
         api.kinds.flow_control api.kinds.networking api.kinds.resource_claims
         api.kinds.runtime_class api.kinds.storage_migration
     """,
+    "actors": "actors.world",
     "checking": "checking.history checking.linearizability",
+    "entities": "replication.replica",
     "faults": "faults.text",
     "testing.sweeps": "faults.injector",
 }

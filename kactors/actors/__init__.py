@@ -74,13 +74,13 @@ from kactors.actors.system_messages import DeadLetter as DeadLetter
 from kactors.actors.system_messages import Inspect as Inspect
 from kactors.actors.system_messages import SystemReport as SystemReport
 from kactors.actors.timer import Timer as Timer
-from kactors.actors.world import World as World
 from kactors.actors.world_host import WorldHost as WorldHost
 from kactors.exports import export_on_demand
 from kactors.transport.envelope import Address as Address
 
 if TYPE_CHECKING:
     from kactors.actors.live_world import LiveWorld as LiveWorld
+    from kactors.actors.world import World as World
     from kactors.wire import decode as decode
     from kactors.wire import encode as encode
     from kactors.wire import message as message

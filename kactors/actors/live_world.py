@@ -12,8 +12,6 @@ from threading import current_thread, main_thread  # noqa: TID251 - live-only mo
 from types import FrameType, TracebackType
 from typing import TYPE_CHECKING, Any, Final, Self, TypeVar, TypeVarTuple
 
-import trio  # noqa: TID251 - live-only module
-
 from kactors.actors.asyncio_use import with_loop_if_needed
 from kactors.actors.cell import LifecycleListeners
 from kactors.actors.errors import GaveUpError, PolicyError
@@ -29,12 +27,10 @@ from kactors.runtime.aio.task import absorb_cancellation
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.host_state import LIVE_HOST
 from kactors.runtime.interface import name_of
-from kactors.runtime.live.backend import trio_backend
+from kactors.runtime.live.asyncio_backend import AsyncioBackend
 from kactors.runtime.probes import Probes
 from kactors.transport.envelope import Transport
-from kactors.transport.faulty import FaultyTransport, no_latency
 from kactors.transport.hooks import MessageHooks
-from kactors.transport.link import LinkRules
 from kactors.transport.memory import MemoryHub
 
 if TYPE_CHECKING:
@@ -101,7 +97,12 @@ class LiveWorld:
         self._on_give_up = on_give_up
         self._observer = observer
         self.live = live.LiveHostGroup(seed)
-        self.rules = LinkRules(self.live.seed, no_latency()) if faults else None
+        self.rules = None
+        if faults:
+            from kactors.transport.faulty import no_latency
+            from kactors.transport.link import LinkRules
+
+            self.rules = LinkRules(self.live.seed, no_latency())
         self.hooks = MessageHooks(lambda: round(self.live.backend.clock()() * NANOSECONDS))
         self.recorder = recorder
         self.stream_timing = stream_timing
@@ -172,7 +173,9 @@ class LiveWorld:
 
         On asyncio, this removes what ``loop.add_signal_handler`` has set for these signals.
         """
-        if self.live.backend is trio_backend():
+        if not isinstance(self.live.backend, AsyncioBackend):
+            import trio  # noqa: TID251 - live-only module
+
             with trio.open_signal_receiver(*_SIGNALS) as signals:
                 return signal.Signals(await anext(signals))
         loop = asyncio.get_running_loop()
@@ -272,11 +275,11 @@ class LiveWorld:
         return results[0] if results else None  # type: ignore[return-value]  # after a crash
 
     def _with_fault_rules(self, name: str, transport: Transport) -> Transport:
-        return (
-            transport
-            if self.rules is None
-            else FaultyTransport(transport, self.rules, name, hooks=self.hooks)
-        )
+        if self.rules is None:
+            return transport
+        from kactors.transport.faulty import FaultyTransport
+
+        return FaultyTransport(transport, self.rules, name, hooks=self.hooks)
 
     def _crash_after_giving_up(self, host: WorldHost, reason: str) -> None:
         self.given_up.append((host.name, reason))

@@ -11,12 +11,16 @@ import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import wraps
 from importlib import import_module
-from importlib.abc import Loader, MetaPathFinder
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from types import ModuleType
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from kactors.deprecated_names.tables import ARGUMENTS, ATTRIBUTES, MODULES, NAMES
+
+if TYPE_CHECKING:
+    from importlib.abc import Loader, MetaPathFinder
+else:  # that module would load tempfile, shutil and the compressors
+    Loader = MetaPathFinder = object
 
 __all__ = ["ARGUMENTS", "ATTRIBUTES", "MODULES", "NAMES", "install"]
 

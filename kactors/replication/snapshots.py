@@ -1,17 +1,19 @@
 """Taking snapshots of a state machine in the background, and truncating the log behind them."""
 
 from collections.abc import AsyncIterator, Callable, Iterable
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import attrs
 
 from kactors import classes
 from kactors.actors.supervision import at_least
 from kactors.raft.messages import entry_bytes
-from kactors.replication.driver import Driver
 from kactors.replication.errors import SnapshotFailed
 from kactors.replication.wakeup import Wakeup
 from kactors.runtime import checkpoint, sleep
+
+if TYPE_CHECKING:  # clients import the policy, and need no Raft
+    from kactors.replication.driver import Driver
 
 #: Minimum entries or bytes between snapshots, as a divisor of the state's size.
 _SHARE: Final = 4
@@ -55,7 +57,7 @@ class Snapshotter:
 
     def __init__(
         self,
-        driver: Driver[Any, Any, Any],
+        driver: "Driver[Any, Any, Any]",
         policy: SnapshotPolicy,
         *,
         dump: Callable[[], Iterable[bytes]],

@@ -6,9 +6,11 @@ deleted. Both rules are POSIX's, and the simulated disk enforces them.
 """
 
 from types import TracebackType
-from typing import Any, Protocol, Self
+from typing import Any, Final, Protocol, Self
 
 from kactors.runtime.errors import RuntimeInterfaceError
+
+SECTOR_BYTES: Final = 512
 
 
 class File(Protocol):

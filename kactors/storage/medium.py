@@ -22,10 +22,9 @@ from typing import Final
 from zstandard import compress, decompress
 
 from kactors import classes
+from kactors.runtime.disk import SECTOR_BYTES
 from kactors.storage.disk_faults import Chance
 from kactors.wire import maker
-
-SECTOR_BYTES: Final = 512
 
 BLOCK_BYTES: Final = 1 << 20
 """Large files are compressed in blocks of this size, a multiple of a sector's."""

@@ -19,9 +19,8 @@ whole end.
 """
 
 from kactors import classes
-from kactors.runtime.disk import Disk
+from kactors.runtime.disk import SECTOR_BYTES, Disk
 from kactors.storage.errors import WalCorruptError, join
-from kactors.storage.medium import SECTOR_BYTES
 from kactors.storage.segment import (
     CUT,
     END,

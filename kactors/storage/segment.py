@@ -29,8 +29,8 @@ from typing import Final, NamedTuple
 from crc32c import crc32c
 
 from kactors import classes
+from kactors.runtime.disk import SECTOR_BYTES
 from kactors.storage.errors import WalCorruptError
-from kactors.storage.medium import SECTOR_BYTES
 
 UNIT_BYTES: Final = 16
 HEADER_BYTES: Final = 16

@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Callable
 from typing import Final, Self
 
+from kactors.runtime.disk import SECTOR_BYTES
 from kactors.runtime.errors import BrokenResourceError, ClosedResourceError
 from kactors.runtime.functions import sleep
 from kactors.runtime.random import stream
@@ -19,7 +20,7 @@ from kactors.storage.disk_faults import (
     SsdLatency,
 )
 from kactors.storage.errors import ancestors_of, check_directory, check_path, parent_of
-from kactors.storage.medium import SECTOR_BYTES, Content, sector_count
+from kactors.storage.medium import Content, sector_count
 from kactors.storage.names import Names
 
 _NS_PER_S: Final = 1_000_000_000

@@ -3,12 +3,15 @@
 from collections import Counter
 from collections.abc import Callable
 from enum import Enum, auto
+from typing import TYPE_CHECKING
 
 import attrs
 
 from kactors import classes
 from kactors.transport.envelope import Envelope
-from kactors.transport.link import Link
+
+if TYPE_CHECKING:
+    from kactors.transport.link import Link
 
 
 class Verdict(Enum):
@@ -52,7 +55,7 @@ class HeldMessage:
     envelope: Envelope
     since_ns: int
     reason: str
-    link: Link
+    link: "Link"
     go_on: Callable[[], None] = attrs.field(repr=False)
 
     @property
@@ -101,7 +104,7 @@ class MessageHooks:
         return tuple(self._held.values())
 
     def hold(
-        self, envelope: Envelope, reason: str, link: Link, go_on: Callable[[], None]
+        self, envelope: Envelope, reason: str, link: "Link", go_on: Callable[[], None]
     ) -> HeldMessage:
         """Keep a message until it is released or dropped, or its clogged link is free."""
         self._numbers = number = self._numbers + 1
@@ -125,7 +128,7 @@ class MessageHooks:
             self.held_counts[message.holder] -= 1
             message.link.lose("dropped")
 
-    def release_clogged(self, link: Link) -> None:
+    def release_clogged(self, link: "Link") -> None:
         """Release the messages that a link has held, in order, unless it is still clogged."""
         if self._held and not link.clogged:
             for message in self.held:

@@ -4,18 +4,16 @@ A session without I/O (`TlsSession`) is used like a plain socket, can write with
 kernel has room, and costs about half as much CPU time as a stream wrapper.
 """
 
+from __future__ import annotations
+
 import ssl
 from collections.abc import Mapping
 from contextlib import suppress
 from datetime import datetime
 from pathlib import Path
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import attrs
-from cryptography import x509
-from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
-from cryptography.hazmat.primitives.asymmetric.types import PrivateKeyTypes
-from cryptography.hazmat.primitives.serialization import load_pem_private_key
 
 from kactors.transport.errors import (
     CertificateExpiredError,
@@ -28,6 +26,10 @@ from kactors.transport.errors import (
     TlsFailed,
 )
 
+if TYPE_CHECKING:  # only a program that reads certificates needs this library
+    from cryptography import x509
+    from cryptography.hazmat.primitives.asymmetric.types import PrivateKeyTypes
+
 HOST_URI: Final = "kactors://"
 """The scheme of a subject alternative name that names a host by URI."""
 
@@ -36,7 +38,7 @@ _READ_BYTES: Final = 256 * 1024
 
 
 def _check_context(
-    instance: object, attribute: "attrs.Attribute[ssl.SSLContext]", value: object
+    instance: object, attribute: attrs.Attribute[ssl.SSLContext], value: object
 ) -> None:
     del instance
     if not isinstance(value, ssl.SSLContext):
@@ -67,7 +69,7 @@ class TlsConfig:
     client: ssl.SSLContext = attrs.field(validator=_check_context)
     server: ssl.SSLContext = attrs.field(validator=_check_context)
 
-    def session(self, *, server_side: bool) -> "TlsSession":
+    def session(self, *, server_side: bool) -> TlsSession:
         """Begin the TLS side of one connection."""
         return TlsSession(self.server if server_side else self.client, server_side=server_side)
 
@@ -262,6 +264,9 @@ def load_key(path: Path, *, belongs_to: x509.Certificate | None) -> PrivateKeyTy
         CertificateFileError: the file is missing, unreadable, or holds something else.
         CertificateMismatchError: the key does not belong to the certificate.
     """
+    from cryptography.exceptions import UnsupportedAlgorithm
+    from cryptography.hazmat.primitives.serialization import load_pem_private_key
+
     try:
         key = load_pem_private_key(_read_certificate_file(path), password=None)
     except (ValueError, TypeError, UnsupportedAlgorithm) as error:
@@ -278,6 +283,8 @@ def load_key(path: Path, *, belongs_to: x509.Certificate | None) -> PrivateKeyTy
 
 def load_certificates(path: Path) -> list[x509.Certificate]:
     """Return all certificates in a PEM file; see `load_certificate`."""
+    from cryptography import x509
+
     try:
         return x509.load_pem_x509_certificates(_read_certificate_file(path))
     except ValueError as error:
@@ -307,6 +314,8 @@ def _check_time(path: Path, certificate: x509.Certificate, now: datetime) -> Non
 def _check_issuer(
     path: Path, certificate: x509.Certificate, ca: Path, authorities: list[x509.Certificate]
 ) -> None:
+    from cryptography.exceptions import InvalidSignature
+
     for authority in authorities:
         with suppress(ValueError, TypeError, InvalidSignature):
             certificate.verify_directly_issued_by(authority)
@@ -318,6 +327,8 @@ def _check_issuer(
 
 
 def _check_host(path: Path, certificate: x509.Certificate, host: str) -> None:
+    from cryptography import x509
+
     names: list[str] = []
     try:
         extension = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName)

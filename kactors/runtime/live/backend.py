@@ -8,12 +8,11 @@ host is paused, ignore the drift of its clock, and need no running world.
 import asyncio
 import math
 import socket
+import sys
 from collections.abc import Callable
 from contextlib import AbstractAsyncContextManager
 from functools import cache
 from typing import Any, Protocol, TypeVar
-
-import trio  # noqa: TID251 - live-only module
 
 from kactors.runtime.errors import NoRuntimeError
 from kactors.runtime.interface import CancelScope, Runtime, Waiter
@@ -127,27 +126,30 @@ def current_backend() -> Backend:
     Raises:
         NoRuntimeError: neither asyncio nor trio is running.
     """
-    on_trio, on_asyncio = _backends()
+    # A program on asyncio need not have trio. Another thread may be halfway through importing it.
+    trio = getattr(sys.modules.get("trio"), "lowlevel", None)
     # In a guest run both are running, and the task decides.
-    if not trio.lowlevel.in_trio_task() and (loop := asyncio._get_running_loop()) is not None:
-        return on_asyncio(loop)
-    if trio.lowlevel.in_trio_run():
-        return on_trio
+    if not (trio and trio.in_trio_task()) and (loop := asyncio._get_running_loop()) is not None:
+        return _asyncio_backends()(loop)
+    if trio and trio.in_trio_run():
+        return trio_backend()
     raise NoRuntimeError("no event loop is running: call this within asyncio.run or trio.run")
 
 
+@cache
 def trio_backend() -> Backend:
     """Return the backend of all trio runs."""
-    return _backends()[0]
+    from kactors.runtime.live.trio_backend import TrioBackend
+
+    return TrioBackend()
 
 
 @cache
-def _backends() -> tuple[Backend, Callable[[asyncio.AbstractEventLoop], Backend]]:
-    """Import the two implementations, which themselves depend on this module."""
+def _asyncio_backends() -> Callable[[asyncio.AbstractEventLoop], Backend]:
+    """Import the implementation for asyncio, which itself depends on this module."""
     from kactors.runtime.live.asyncio_backend import backend_of
-    from kactors.runtime.live.trio_backend import TrioBackend
 
-    return TrioBackend(), backend_of
+    return backend_of
 
 
 class ParkingLot:

@@ -15,10 +15,13 @@ from kactors.runtime.disk import Disk
 from kactors.runtime.interface import AsyncFunction, current, name_of
 from kactors.runtime.live.asyncio_backend import backend_of
 from kactors.runtime.live.host import LiveHost
-from kactors.runtime.live.world import GUEST_LOOP, IN_USE, run_on_first_host
+from kactors.runtime.live.world import IN_USE, run_on_first_host
 
 ResultT = TypeVar("ResultT")
 ArgsT = TypeVarTuple("ArgsT")
+
+GUEST_LOOP = trio.lowlevel.RunVar["asyncio.AbstractEventLoop | None"]("GUEST_LOOP", None)
+"""Within a guest run, the asyncio loop that trio is a guest of."""
 
 
 async def run_beside_guest(

@@ -9,24 +9,22 @@ from contextlib import AbstractAsyncContextManager
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Final, Self, TypeVar, TypeVarTuple
 
-import trio  # noqa: TID251 - live-only module
-
 from kactors.runtime.disk import NoDisk
 from kactors.runtime.errors import raise_as_it_was
 from kactors.runtime.interface import Runtime, RuntimeChoice, current
-from kactors.runtime.live.backend import Backend, current_backend, trio_backend
+from kactors.runtime.live.asyncio_backend import AsyncioBackend
+from kactors.runtime.live.backend import Backend, current_backend
 from kactors.runtime.live.clock import LiveClock
 from kactors.runtime.live.host import LiveHost
 
 if TYPE_CHECKING:
+    import trio  # noqa: TID251 - live-only module
+
     from kactors.runtime.disk import Disk
     from kactors.runtime.interface import AsyncFunction
 
 ResultT = TypeVar("ResultT")
 ArgsT = TypeVarTuple("ArgsT")
-
-GUEST_LOOP = trio.lowlevel.RunVar["asyncio.AbstractEventLoop | None"]("GUEST_LOOP", None)
-"""Within a guest run, the asyncio loop that trio is a guest of."""
 
 
 class _BackendsInUse:
@@ -104,7 +102,10 @@ class LiveHostGroup:
 
     async def __aenter__(self) -> Self:
         self.backend = current_backend()
-        self.guest_loop = GUEST_LOOP.get() if self.backend is trio_backend() else None
+        if not isinstance(self.backend, AsyncioBackend):
+            from kactors.runtime.live.guest import GUEST_LOOP
+
+            self.guest_loop = GUEST_LOOP.get()
         self._manager = self.backend.open_nursery()
         self.nursery = await self._manager.__aenter__()
         IN_USE.add(self.backend)
@@ -150,6 +151,8 @@ def run(
     Raises:
         BaseException: the exception of ``async_fn`` or of another root task.
     """
+    import trio  # noqa: TID251 - live-only module
+
     result: ResultT = trio.run(run_on_first_host, async_fn, args, host, disk, seed, clock=clock)
     return result
 
