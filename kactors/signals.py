@@ -1,4 +1,4 @@
-"""Turns Ctrl-C and SIGTERM into one `KeyboardInterrupt`, for commands and the pytest plugin."""
+"""Turns Ctrl-C and SIGTERM into one `KeyboardInterrupt`, at a moment at which it does no harm."""
 
 import math
 import os
@@ -40,6 +40,25 @@ def handled(number: int, handler: Callable[[int, FrameType | None], None]) -> Ge
         with suppress(ValueError):
             stack.callback(signal.signal, number, signal.signal(number, handler))
         yield
+
+
+@contextmanager
+def interrupts() -> Generator[Callable[[], bool]]:
+    """Yield a function that returns whether Ctrl-C was pressed; a second one ends the command."""
+    pressed = False
+    requests = Requests()
+
+    def press(number: int, frame: FrameType | None) -> None:
+        """Handle Ctrl-C."""
+        nonlocal pressed
+        if not requests.is_new():
+            return
+        if pressed:
+            signal.default_int_handler(number, frame)
+        pressed = True
+
+    with handled(signal.SIGINT, press):
+        yield lambda: pressed
 
 
 @contextmanager

@@ -10,7 +10,6 @@ from typing import IO, TYPE_CHECKING
 import click
 
 from kactors.cli.detail import at_detail, detail_option
-from kactors.cli.interrupts import interrupts
 from kactors.cli.options import json_option, replay_seed_option
 from kactors.cli.output import echo, echo_notices
 from kactors.cli.progress import StatusLine, say_interrupted
@@ -23,6 +22,7 @@ from kactors.evidence.verdict import Coverage, judge
 from kactors.safe_output import is_stdout, write_json
 from kactors.search.limits import Limits, TimeUp
 from kactors.search.overruns import cut_off_text
+from kactors.signals import interrupts
 
 if TYPE_CHECKING:
     from kactors.scenario.comparison import Comparison

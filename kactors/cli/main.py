@@ -1,19 +1,21 @@
 """``kactors``: the entry point. The module of a command is imported on use."""
 
 import ast
-from collections.abc import Mapping
+from collections.abc import Generator, Mapping
+from contextlib import contextmanager
 from importlib import import_module, resources
 from typing import Any, Final
 
 import click
 
 from kactors import __version__, platforms
-from kactors.cli.interrupts import inconclusive_if_interrupted
 from kactors.cli.output import echo
 from kactors.errors import KactorsError
 from kactors.evidence.supervision_log import quiet_supervisors
+from kactors.evidence.verdict import EXIT_STATUS
 from kactors.garbage import collect_rarely_in_command, loading_modules
 from kactors.safe_output import printable
+from kactors.signals import no_lost_ctrl_c, sigterm_as_ctrl_c
 
 #: The three main uses, whose commands ``kactors --help`` describes in a line each.
 USES: Final[Mapping[str, tuple[str, ...]]] = {
@@ -42,6 +44,17 @@ COMMANDS: Final[Mapping[str, str]] = {
     for name in names
 }
 _SUMMARY_MAX: Final = 70
+
+
+@contextmanager
+def inconclusive_if_interrupted() -> Generator[None]:
+    """End a command as inconclusive if Ctrl-C or SIGTERM comes before it has a result."""
+    with sigterm_as_ctrl_c(), no_lost_ctrl_c():
+        try:
+            yield
+        except KeyboardInterrupt:  # click would end with 1, as if a test had failed
+            echo("Interrupted before there was a result.", err=True)
+            raise click.exceptions.Exit(EXIT_STATUS["inconclusive"]) from None
 
 
 class LazyGroup(click.Group):

@@ -9,7 +9,6 @@ import attrs
 import click
 
 from kactors.cli.detail import detail_option
-from kactors.cli.interrupts import interrupts
 from kactors.cli.options import DURATION, kubernetes_option
 from kactors.cli.output import echo, prints_text
 from kactors.cli.scenarios import ScenarioFile, broken_files_end, images_option
@@ -20,6 +19,7 @@ from kactors.safe_output import write_baseline, write_text
 from kactors.search.dask_workers import Workers
 from kactors.search.limits import family_cpu_s
 from kactors.search_options import FAULT, MAX_TIME
+from kactors.signals import interrupts
 
 _FOR_SAMPLES: Final = ("deployment", "cert_manager", "upgrade_from", "workload", "values")
 

@@ -8,7 +8,6 @@ from typing import IO, TYPE_CHECKING
 import attrs
 import click
 
-from kactors.cli.interrupts import interrupts
 from kactors.cli.options import json_option, strict_option
 from kactors.cli.output import echo, prints_text, warn
 from kactors.cli.saved_failures import opened, saved_failure_in, subject_option, write_explanation
@@ -26,6 +25,7 @@ from kactors.cli.scenarios import (
 )
 from kactors.cli.shared_options import accept_options, refuse_given, report_option, warn_given
 from kactors.safe_output import write_json
+from kactors.signals import interrupts
 
 if TYPE_CHECKING:
     from kactors.evidence.acceptance import Acceptance

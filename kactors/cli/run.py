@@ -11,7 +11,6 @@ import attrs
 import click
 
 from kactors.cli.detail import at_detail, detail_options
-from kactors.cli.interrupts import interrupts
 from kactors.cli.options import fault_plan_option, json_option, replay_seed_option, strict_option
 from kactors.cli.output import OutputPath, echo, prints_text, warn
 from kactors.cli.progress import StatusLine
@@ -42,6 +41,7 @@ from kactors.cli.shared_options import (
 from kactors.evidence.notice import Notice
 from kactors.safe_output import shell_command, write_json, write_text
 from kactors.search.limits import BUDGET_GRACE_S, Limits
+from kactors.signals import interrupts
 
 if TYPE_CHECKING:
     from kactors.evidence.acceptance import Acceptance

@@ -10,7 +10,6 @@ import attrs
 import click
 
 from kactors import platforms
-from kactors.cli.interrupts import interrupts
 from kactors.cli.options import kubernetes_option
 from kactors.cli.output import OutputPath, echo
 from kactors.cli.progress import StatusLine
@@ -23,6 +22,7 @@ from kactors.garbage import loading_modules
 from kactors.safe_output import is_stdout
 from kactors.search.limits import Limits, TimeUp
 from kactors.search_options import JOBS
+from kactors.signals import interrupts
 
 if TYPE_CHECKING:
     from kactors.evidence.acceptance import Acceptance
@@ -294,7 +294,7 @@ def _run_release(context: click.Context, path: Path, acceptance: Acceptance) -> 
             result = check_release(path, options, look, show_table)
     except (TimeUp, RenderingLost) as problem:
         if result is None:
-            end_without_result(context, problem)
+            end_without_result(context, problem, "the rendering or the installation of the release")
     except KeyboardInterrupt:
         if result is None:
             raise

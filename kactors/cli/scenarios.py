@@ -11,12 +11,12 @@ from typing import IO, TYPE_CHECKING, Any
 import attrs
 import click
 
-from kactors.cli.interrupts import interrupts
 from kactors.cli.output import echo
 from kactors.cli.progress import StatusLine
 from kactors.evidence.verdict import EXIT_STATUS
 from kactors.garbage import loading_modules
 from kactors.safe_output import printable, replace_file, warns_unwritten, write_text
+from kactors.signals import interrupts
 
 if TYPE_CHECKING:
     from collections.abc import Iterable

@@ -13,7 +13,6 @@ import attrs
 import click
 
 from kactors import platforms
-from kactors.cli.interrupts import interrupts
 from kactors.cli.options import json_option, strict_option
 from kactors.cli.output import echo, prints_text
 from kactors.cli.progress import Terminal
@@ -40,6 +39,7 @@ from kactors.search.limits import BUDGET_GRACE_S, TimeUp
 from kactors.search.overruns import cut_off_text, killed_if_stuck
 from kactors.search.runner import Runner
 from kactors.search_options import JOBS, RESUME, RUNS, SEED, SearchOption
+from kactors.signals import interrupts
 
 if TYPE_CHECKING:
     from kactors.evidence.verdict import Judgement
@@ -132,7 +132,7 @@ class Search:
                     self.end_early(problem)
                 raise
 
-    def end_early(self, problem: BaseException) -> NoReturn:
+    def end_early(self, problem: BaseException, activity: str = "the command") -> NoReturn:
         """End a command that a limit or Ctrl-C has cut off outside its runs, as in an import."""
         from kactors.search.campaign import Campaign
         from kactors.search.subject_hunt import failures_text
@@ -141,7 +141,7 @@ class Search:
         campaign = runner.campaign or Campaign()
         campaign.complete = False
         if isinstance(problem, TimeUp):
-            runner.cut_off.append(cut_off_text("the command", problem))
+            runner.cut_off.append(cut_off_text(activity, problem))
         elif isinstance(problem, EndlessLoop):
             echo(f"Error: {problem}", err=True)
         elif isinstance(problem, KeyboardInterrupt):
@@ -161,10 +161,13 @@ class Search:
         raise click.exceptions.Exit(judgement.exit_status)
 
 
-def end_without_result(context: click.Context, problem: BaseException) -> NoReturn:
+def end_without_result(
+    context: click.Context, problem: BaseException, activity: str = "the command"
+) -> NoReturn:
     """End any command that has no run to report; see `Search.end_early`."""
     options = context.params
-    Search(json_file=options.get("json_file"), junit=options.get("junit")).end_early(problem)
+    search = Search(json_file=options.get("json_file"), junit=options.get("junit"))
+    search.end_early(problem, activity)
 
 
 def _keep_earlier_meaning(search: Search) -> None:

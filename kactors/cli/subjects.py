@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 import click
 
 from kactors.cli.frame import framed
-from kactors.cli.interrupts import inconclusive_if_interrupted
+from kactors.cli.main import inconclusive_if_interrupted
 from kactors.cli.output import echo
 from kactors.cli.searching import Search, all_failures_option, search_options, shrink_option
 from kactors.evidence.supervision_log import quiet_supervisors

@@ -59,8 +59,13 @@ def is_unused_id(warning: Notice) -> bool:
     return warning.code == "unused-accept" and str(warning.fields["value"]).startswith(prefixes)
 
 
-def named_causes(acceptance: Acceptance, causes: Sequence[str]) -> list[tuple[str, str]]:
+def named_causes(
+    acceptance: Acceptance, causes: Sequence[str], objects: Sequence[str] = ()
+) -> list[tuple[str, str]]:
     """Return the values of ``--accept`` that are ``[NAME:]CAUSE``, split in two.
+
+    Args:
+        objects: names with which the id of a warning may end, however much they look like a cause.
 
     Raises:
         InvalidScenario: a value is nearly one. Others are ids, which need not occur.
@@ -69,6 +74,7 @@ def named_causes(acceptance: Acceptance, causes: Sequence[str]) -> list[tuple[st
     for rule in acceptance.rules:
         name, _, cause = map(str.strip, rule.value.rpartition(":"))
         is_id = ":" in name or name in causes or "*" in rule.value or not cause.islower()
+        is_id |= name == "unused-accept" or bool(name and cause in objects)
         if is_id or rule.origin != "--accept":  # a file also has the entries of other commands
             continue
         if cause in causes:
@@ -87,9 +93,8 @@ def for_release(acceptance: Acceptance, release: Release, mask: Callable[[str], 
     Raises:
         InvalidScenario: an ``--accept`` has a misspelt cause or workload.
     """
-    for name, cause in named_causes(acceptance, list(Cause)):
-        # The id of a warning may end with an object that is called like a cause.
-        if name and "/" not in name and cause not in map(name_of, release.objects):
+    for name, cause in named_causes(acceptance, list(Cause), [*map(name_of, release.objects)]):
+        if name and "/" not in name:
             try:
                 release.workload(name)
             except InvalidScenario as problem:

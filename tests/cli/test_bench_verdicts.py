@@ -2,12 +2,14 @@
 
 import json
 import os
+import signal
 import sys
 from pathlib import Path
 
 import pytest
 
 from kactors.bench.command import workloads
+from kactors.bench.command.session import Session
 from kactors.bench.notices import regression
 from kactors.search.limits import TimeUp
 from tests.cli.test_bench import run
@@ -58,6 +60,17 @@ def test_an_incomplete_result_keeps_its_baseline(work, ending, status):
     assert result.exit_code == status
     assert Path("b.json").read_text() == before
     assert "the earlier result is kept" in result.stderr
+
+
+@both
+def test_a_signal_after_the_measurement_leaves_its_verdict(work, monkeypatch):
+    def conclude(session):
+        signal.raise_signal(signal.SIGTERM)
+        return session.judgement
+
+    monkeypatch.setattr(Session, "conclude", conclude)
+
+    assert run(*work).exit_code == 0
 
 
 @pytest.mark.reports("regression")

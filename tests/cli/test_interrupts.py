@@ -5,8 +5,7 @@ import weakref
 
 import pytest
 
-from kactors.cli import interrupts
-from kactors.signals import handled, no_lost_ctrl_c, sigterm_as_ctrl_c, uninterrupted
+from kactors.signals import handled, interrupts, no_lost_ctrl_c, sigterm_as_ctrl_c, uninterrupted
 
 
 @pytest.fixture
@@ -18,7 +17,7 @@ def pass_time(monkeypatch: pytest.MonkeyPatch) -> list[float]:
 
 def test_two_signals_of_timeout_are_one_request(pass_time: list[float]) -> None:
     """``timeout`` signals the command, and then its process group."""
-    with interrupts.interrupts() as pressed:
+    with interrupts() as pressed:
         signal.raise_signal(signal.SIGINT)
         pass_time[0] += 0.1
         signal.raise_signal(signal.SIGINT)

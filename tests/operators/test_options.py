@@ -316,5 +316,7 @@ def test_a_misspelt_cause_is_refused_but_no_code_is_taken_for_one():
     codes = Acceptance.of(re.findall(r"^\| `([a-z-]+)` \| warning", page, re.MULTILINE))
 
     assert len(with_causes(codes).rules) > len(named_causes(codes, list(Cause))) == 0
+    ids = Acceptance.of(["unused-accept:no-budget", "job-not-finished:refuser"])
+    assert not named_causes(ids, list(Cause), ["refuser"])
     with pytest.raises(InvalidScenario, match="there is no cause 'crashes'; give one of crash, "):
         with_causes(Acceptance.of(["db:crashes"]))

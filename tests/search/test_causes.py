@@ -14,7 +14,6 @@ from kactors.cli.searching import search_options
 from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.notice import Notice
 from kactors.faults.injector import Counts
-from kactors.scenario.campaigns.seed_runs import _combine_results
 from kactors.search.campaign import Campaign
 from kactors.search.cpu_limit import EndlessLoop
 from kactors.search.failure_files import FailureFiles
@@ -277,7 +276,10 @@ def test_a_run_counts_up_to_its_first_new_violation(accepted, kept):
     assert len(run.until_it_fails(Acceptance.of(accepted)).by_failure()) == kept
 
 
+@pytest.mark.kubernetes
 def test_a_run_keeps_the_accepted_findings_of_all_its_futures():
+    from kactors.scenario.campaigns.seed_runs import _combine_results
+
     runs = (run_of(Toy(), 0, Toy().run((word,))) for word in ("lost", "calm", "stale", "twice"))
 
     whole = _combine_results(runs, Acceptance.of([LOST]))

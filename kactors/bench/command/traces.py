@@ -19,6 +19,7 @@ from kactors.bench.notices import assumption, named, omission, regression
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Judgement
 from kactors.safe_output import write_text
+from kactors.signals import interrupts
 
 if TYPE_CHECKING:
     from kactors.api.objects import Object
@@ -60,20 +61,21 @@ def compare_on_trace(options: BenchOptions) -> Judgement:
                 lambda name, count: reach(count, name),
                 lambda: _write_files(comparison, session, is_final=False),
             )
-    kept = len(comparison.outcomes[0].results) if comparison.outcomes else 0
-    write_text(pods.text_before(options.seed + kept), options.pods_csv_file)
-    if not options.takes_stdout:
-        options.display.show(as_text(comparison))
-    session.warn(comparison.warnings())
-    if options.fail_on_regression:
-        session.findings += [
-            regression(outcome.name, change.key, change)
-            for outcome in comparison.outcomes
-            for change in comparison.changes(outcome)
-            if change.regressed(options.tolerated_share)
-        ]
-    _write_files(comparison, session, is_final=True)
-    return session.conclude()
+    with interrupts():  # a first Ctrl-C would now only lose the result
+        kept = len(comparison.outcomes[0].results) if comparison.outcomes else 0
+        write_text(pods.text_before(options.seed + kept), options.pods_csv_file)
+        if not options.takes_stdout:
+            options.display.show(as_text(comparison))
+        session.warn(comparison.warnings())
+        if options.fail_on_regression:
+            session.findings += [
+                regression(outcome.name, change.key, change)
+                for outcome in comparison.outcomes
+                for change in comparison.changes(outcome)
+                if change.regressed(options.tolerated_share)
+            ]
+        _write_files(comparison, session, is_final=True)
+        return session.conclude()
 
 
 def _prepare(

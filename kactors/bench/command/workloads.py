@@ -19,6 +19,7 @@ from kactors.bench.notices import named, regression
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Judgement
 from kactors.safe_output import write_text
+from kactors.signals import interrupts
 
 if TYPE_CHECKING:
     from rich.table import Table
@@ -92,13 +93,14 @@ def measure_workloads(options: BenchOptions) -> Judgement | None:
                 session.findings += _regressions(latest, earlier, options.tolerated_share)
             keep()
         session.complete = all(record.complete for result in results for record in result.records)
-    keep(is_final=True)
-    if not options.takes_stdout:
-        _show(results, earlier, options)
-    elif earlier:  # the JSON has no place for the comparison
-        for result in results:
-            options.display.say(result.compared_in_words(earlier))
-    return session.conclude()
+    with interrupts():  # a first Ctrl-C would now only lose the result
+        keep(is_final=True)
+        if not options.takes_stdout:
+            _show(results, earlier, options)
+        elif earlier:  # the JSON has no place for the comparison
+            for result in results:
+                options.display.say(result.compared_in_words(earlier))
+        return session.conclude()
 
 
 def _chosen_workloads(options: BenchOptions) -> list[Workload]:
