@@ -7,17 +7,15 @@ the floor, and the last one is empty.
 
 import os
 import re
-import tempfile
-from collections.abc import AsyncGenerator, Callable
+from collections.abc import AsyncGenerator
 from contextlib import aclosing
 from functools import partial
 from hashlib import sha256
 from pathlib import Path
-from typing import IO, TYPE_CHECKING, Final, TypeVar
+from typing import IO, TYPE_CHECKING, Final
 
 import msgpack
 
-from kactors import platforms
 from kactors.actors.reference import Ref
 from kactors.entities.messages import TryAgain
 from kactors.entities.record import Record
@@ -27,13 +25,11 @@ from kactors.entities.store_access import Export, StoreHosts
 from kactors.errors import KactorsError
 from kactors.replication.errors import ClusterUnavailable, OutcomeUnknown
 from kactors.runtime import move_on_after
-from kactors.runtime.live.backend import current_backend
 from kactors.safe_output import is_stream
+from kactors.storage.user_files import replacing, unblocked
 
 if TYPE_CHECKING:
     from kactors.entities.views import Views
-
-ResultT = TypeVar("ResultT")
 
 _TITLE: Final = b"kactors entities backup "
 _HEADER: Final = _TITLE + b"1\n"
@@ -48,15 +44,8 @@ class BackupError(KactorsError):
 
 async def back_up(views: "Views", path: str | os.PathLike[str], timeout: float) -> int:
     """Write all rows to a file, and return their number; see `EntityClient.backup`."""
-    target = _regular_file(path)
-    descriptor, temporary = tempfile.mkstemp(".new", ".kactors-", target.parent)
-    try:
-        with os.fdopen(descriptor, "wb") as file:
-            count = await StoreHosts(views, timeout).call(partial(_download, views, file))
-            await _unblocked(views, _publish, file, Path(temporary), target)
-    finally:
-        Path(temporary).unlink(missing_ok=True)
-    return count
+    async with replacing(_regular_file(path), is_simulated=views.system.is_simulated) as file:
+        return await StoreHosts(views, timeout).call(partial(_download, views, file))
 
 
 async def restore(views: "Views", path: str | os.PathLike[str], timeout: float) -> int:
@@ -75,13 +64,6 @@ def _regular_file(path: str | os.PathLike[str]) -> Path:
     return Path(os.path.realpath(path))
 
 
-async def _unblocked(views: "Views", function: Callable[..., ResultT], *args: object) -> ResultT:
-    """Call a function that waits for the disk; a thread would make a simulation unrepeatable."""
-    if views.system.is_simulated:
-        return function(*args)
-    return await current_backend().run_in_thread(partial(function, *args))
-
-
 async def _download(views: "Views", file: IO[bytes], access: Ref, seconds: float) -> int:
     """Write the file from its start, with the rows from one host."""
     file.seek(0)
@@ -96,9 +78,12 @@ async def _download(views: "Views", file: IO[bytes], access: Ref, seconds: float
             rows = {} if page is None else page.rows
             if not checksum and list(rows) != [FLOOR_KEY]:
                 raise BackupError("the store's export must first pass on the floor, by itself")
-            checksum = await _unblocked(views, _write_block, file, checksum, rows)
+            checksum = await unblocked(
+                _write_block, file, checksum, rows, is_simulated=views.system.is_simulated
+            )
             count += len(rows)
             if page is None:
+                file.truncate()  # an earlier attempt may have written more
                 return count - 1  # without the floor
 
 
@@ -107,17 +92,6 @@ def _write_block(file: IO[bytes], previous: bytes, rows: dict[str, bytes]) -> by
     checksum = sha256(previous + body).digest()
     file.write(len(body).to_bytes(_LENGTH_BYTES) + body + checksum)
     return checksum
-
-
-def _publish(file: IO[bytes], temporary: Path, target: Path) -> None:
-    file.truncate()  # an earlier attempt may have written more
-    platforms.sync_file(file.fileno())
-    temporary.replace(target)
-    folder = os.open(target.parent, os.O_RDONLY)
-    try:
-        platforms.sync_file(folder)
-    finally:
-        os.close(folder)
 
 
 async def _upload(
@@ -157,7 +131,9 @@ async def _blocks(views: "Views", file: IO[bytes]) -> AsyncGenerator[tuple[bytes
     while not is_last:
         offset, is_first = file.tell(), not checksum
         try:
-            checksum, body = await _unblocked(views, _read_block, file, checksum)
+            checksum, body = await unblocked(
+                _read_block, file, checksum, is_simulated=views.system.is_simulated
+            )
             rows = _rows_in(body, is_first=is_first)
         except (ValueError, KactorsError) as error:
             raise BackupError(f"{file.name} cannot be read from byte {offset}: {error}") from None

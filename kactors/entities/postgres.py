@@ -46,13 +46,15 @@ _SCAN: Final = """
         FROM (SELECT * FROM {table} WHERE key > $1 ORDER BY key LIMIT $2) AS page) AS measured
     WHERE bytes_before < $3"""
 #: To avoid deadlocks, it locks the floor first, if a row may be new, and then the rows in the order
-#: of their keys. The count and OFFSET hold the planner to this.
+#: of their keys. The count and OFFSET hold the planner to this. The SELECT around the keys hides
+#: their number, or each small batch would be planned anew, which takes longer than writing it.
 _SAVE: Final = """
     WITH "Locked" AS MATERIALIZED (
         SELECT version FROM {table} WHERE key = '' AND version + 1 = ANY($2::bigint[]) FOR SHARE)
     INSERT INTO {table} AS stored
     SELECT * FROM (
-        SELECT * FROM unnest($1::text[], $2::bigint[], $3::bytea[], $4::bigint[], $5::text[])
+        SELECT * FROM
+        unnest((SELECT $1::text[]), $2::bigint[], $3::bytea[], $4::bigint[], $5::text[])
         ORDER BY 1 OFFSET 0) AS given (key, version, data, due_ms, shard)
     WHERE NOT EXISTS (SELECT FROM {table} AS floor WHERE key = '' AND shard <> '')
     AND (SELECT count(*) FROM "Locked") >= 0 AND version - 1 = coalesce(

@@ -116,6 +116,9 @@ class GetDue(Request[list[str]]):
 class EntityTables:
     """The replicated state; see `kactors.replication.StateMachine`."""
 
+    #: Otherwise an idle group would keep deleted entities in its log for days.
+    cuts_log_at_snapshots = True
+
     def __init__(self) -> None:
         self.store = ""
         self.epoch = self.round = 0

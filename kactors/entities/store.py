@@ -1,18 +1,10 @@
-"""The interface of the stores of entities, and the batches in which a host uses its store."""
+"""The interfaces of the stores of entities."""
 
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
-from itertools import islice
-from typing import Any, Final, Generic, NamedTuple, Protocol, TypeVar, cast
+from typing import Final, NamedTuple, Protocol, cast
 
-from kactors.actors.errors import text_of
-from kactors.entities.messages import EntityConfigError, TryAgain
+from kactors.entities.messages import EntityConfigError
 from kactors.entities.placement import shard_of
-from kactors.replication.errors import ClusterUnavailable
-from kactors.replication.wakeup import Wakeup
-from kactors.runtime import Waiter, fail_after, waiter
-
-ItemT = TypeVar("ItemT")
-ResultT = TypeVar("ResultT")
 
 CALL_SECONDS: Final = 5.0
 """The time after which a call of a store is cancelled."""
@@ -34,7 +26,6 @@ RESTORING: Final = (
     "interrupted"
 )
 
-_BATCH_ITEMS_MAX: Final = 256
 _ROW_OVERHEAD_BYTES: Final = 32
 
 
@@ -156,62 +147,3 @@ def pages_of(rows: Iterable[Row]) -> Iterator[list[Row]]:
         room -= size
     if page:
         yield page
-
-
-class Batches(Generic[ItemT, ResultT]):
-    """Collects the items that arrive during one call of a store for the next call.
-
-    Args:
-        call: the method of the store.
-        writes: whether a call that has failed may have changed something.
-    """
-
-    def __init__(
-        self, call: Callable[[Sequence[ItemT]], Awaitable[list[ResultT]]], *, writes: bool = False
-    ) -> None:
-        self._call = call
-        self._writes = writes
-        self._queue: dict[Waiter[ResultT | Exception], ItemT] = {}
-        self._wakeup = Wakeup()
-
-    async def submit(self, item: ItemT) -> ResultT:
-        """Return the result for an item.
-
-        Raises:
-            TryAgain: the store has failed.
-        """
-        waiting: Waiter[ResultT | Exception] = waiter()
-        self._queue[waiting] = item
-        self._wakeup.set()
-        try:
-            result = await waiting.wait()
-        finally:
-            self._queue.pop(waiting, None)
-        if isinstance(result, Exception):
-            in_doubt = self._writes and not isinstance(result, ClusterUnavailable)
-            raise TryAgain(f"its store has failed: {text_of(result)}", in_doubt)
-        return result
-
-    async def run(self) -> None:
-        """Call the store whenever items wait, until cancelled."""
-        while True:
-            await self._wakeup.wait()
-            while batch := dict(islice(self._queue.items(), _BATCH_ITEMS_MAX)):
-                results: Sequence[Any]
-                try:
-                    with fail_after(CALL_SECONDS):
-                        results = await self._call(list(batch.values()))
-                except Exception as error:  # noqa: BLE001 - the clients get it, whatever it is
-                    results = [error] * len(batch)
-                for waiting, result in zip(batch, results, strict=False):
-                    self._queue.pop(waiting, None)
-                    waiting.wake(result)
-
-
-class BatchedStore:
-    """The calls of a store for one entity at a time, each of which joins a batch."""
-
-    def __init__(self, store: EntityStore) -> None:
-        self.loads = Batches(store.load)
-        self.versions = Batches(store.versions)
-        self.saves = Batches(store.save, writes=True)

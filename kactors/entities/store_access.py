@@ -183,7 +183,7 @@ class StoreHosts:
                 deadline += max(0, current_time() - began - seconds)
             if not self._untried:
                 await sleep(_PAUSE_SECONDS)
-        reasons = "; ".join(problems.values()) or views.problem or "no host runs entities"
+        reasons = "; ".join(problems.values()) or views.problem or "no host is known"
         raise ClusterUnavailable(
             f"no answer from the store within {self._timeout:g} s ({reasons})."
         )
@@ -193,7 +193,7 @@ async def list_ids(
     views: "Views", kind: str, after: str | None, limit: int, timeout: float
 ) -> list[str]:
     """Return the ids that follow one in the order of their keys; see `EntityClient.ids`."""
-    if not isinstance(limit, int) or limit < 1:
+    if type(limit) is not int or limit < 1:
         raise EntityConfigError(f"limit is {limit!r}: give a whole number of at least 1")
     hosts = StoreHosts(views, timeout)
     keys: list[str] = []
