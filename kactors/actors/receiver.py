@@ -215,7 +215,8 @@ class Receiver:
             if waited_ns >= envelope.deadline_ns:
                 self._dead_letters.add_envelope("too late", envelope)
                 return None
-            envelope = envelope._replace(deadline_ns=envelope.deadline_ns - waited_ns)
+            *head, deadline_ns, payload = envelope  # `_replace` is several times slower
+            envelope = tuple.__new__(Envelope, (*head, deadline_ns - waited_ns, payload))
         return envelope, peer
 
     def refuse_early(

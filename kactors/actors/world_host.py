@@ -180,8 +180,10 @@ class WorldHost:
         return name in self.system.cells or name in self._deployments
 
     def needs_shutdown(self) -> bool:
-        """Return whether the actors form one program, and one of them has an `Actor.on_stop`."""
-        return not (self._processes or self.system.is_down) and any(
+        """Return whether the actors form one program, with an `Actor.on_stop` or work left."""
+        if self._processes or self.system.is_down:
+            return False
+        return self.system.unfinished > 0 or any(
             cell.life is not None and type(cell.life.actor).on_stop is not Actor.on_stop
             for cell in self.system.cells.values()
         )
