@@ -11,7 +11,6 @@ from kactors.actors.request import Request
 from kactors.actors.system import System
 from kactors.actors.system_messages import SYSTEM
 from kactors.actors.turns import TURN
-from kactors.entities.backup import back_up, restore
 from kactors.entities.calls import Call, Caller
 from kactors.entities.entity import Entity, draft_of, name_of
 from kactors.entities.messages import GROUP, Delete, EntityConfigError
@@ -91,10 +90,14 @@ class EntityClient:
 
     async def backup(self, path: str | PathLike[str]) -> int:
         """Write all entities as they are at one instant to a file; return the number of rows."""
+        from kactors.entities.backup import back_up  # few programs need what it imports
+
         return await back_up(self._views, path, self._timeout)
 
     async def restore(self, path: str | PathLike[str]) -> int:
         """Fill an empty store from a backup of either store; return the number of rows."""
+        from kactors.entities.backup import restore
+
         return await restore(self._views, path, self._timeout)
 
     @cached_property

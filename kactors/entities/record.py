@@ -33,6 +33,8 @@ _ITEM_OVERHEAD_BYTES: Final = 20
 _CONTENT_BYTES_MAX: Final = 832 << 10
 #: A record with posts is due so long after each write, in case its host has failed.
 _CHECK_MS: Final = 3000
+#: A removed row's horizon applies to all new entities, so it should be older than any request.
+_REMOVAL_MS: Final = _RECEIPT_MICROSECONDS // 1000
 
 
 class Reminder(NamedTuple):
@@ -170,7 +172,7 @@ class Record(NamedTuple):
         if self.outbox:
             check_ms = wall_ms() + _CHECK_MS
         elif self.is_deleted:
-            check_ms = max(self.deleted_ms + _RECEIPT_MICROSECONDS // 1000, wall_ms() + _CHECK_MS)
+            check_ms = max(self.deleted_ms + _REMOVAL_MS, wall_ms() + _CHECK_MS)
         return self if check_ms == self.check_ms else self._replace(check_ms=check_ms)
 
     def blank(self) -> "Record":
