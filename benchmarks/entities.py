@@ -24,9 +24,9 @@ from typing import Any, Final, NamedTuple
 import psutil
 
 from benchmarks.entity_failover import in_flight
-from benchmarks.entity_hosts import MEMBERS, Add, Counter, EntityHosts, Postgres
+from benchmarks.entity_hosts import MEMBERS, Add, Counter, EntityHosts, PlainCounter, Postgres
 from benchmarks.report import Row, command
-from kactors.actors import Actor, LiveWorld, serves
+from kactors.actors import Actor, LiveWorld
 from kactors.entities import EntityClient
 from kactors.replication import ReplicaClient
 
@@ -66,17 +66,11 @@ async def _figures(
     return Figures(memory, activations, await _rate(lambda n: update(n % actors), updates))
 
 
-class _Idle(Actor):
-    @serves
-    def add(self, request: Add) -> int:
-        return request.amount
-
-
 async def plain_actors(actors: int) -> list[Row]:
     """Start idle children of one actor, and shut their world down."""
     numbers, started = count(1), asyncio.Event()
 
-    class Child(_Idle):
+    class Child(PlainCounter):
         async def on_start(self) -> None:
             if next(numbers) == actors:
                 started.set()

@@ -1,7 +1,7 @@
 """Live hosts of entities in processes of their own, for the benchmarks and the tests of entities.
 
-``python -m benchmarks.entity_hosts NAME DIRECTORY`` is one host. Beside the entities it has a bare
-`Replica` of counters if the settings in the directory ask for it.
+``python -m benchmarks.entity_hosts NAME DIRECTORY`` is one host. Instead of entities it has a bare
+`Replica` of counters, or a plain actor, if the settings in the directory ask for it.
 """
 
 import asyncio
@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from benchmarks.processes import Cluster, free_endpoints
-from kactors.actors import LiveWorld, Request, System, message, serves
+from kactors.actors import Actor, LiveWorld, Request, System, message, serves
 from kactors.entities import Entity, PostgresStore, deploy_entities
 from kactors.replication import LiveDisk, Replica
 from kactors.transport import TcpTransport
@@ -44,6 +44,18 @@ class Counter(Entity[int]):
         """Add an amount."""
         self.state += request.amount
         return self.state
+
+
+class PlainCounter(Actor):
+    """A number that is not stored."""
+
+    total = 0
+
+    @serves
+    def add(self, request: Add) -> int:
+        """Add an amount."""
+        self.total += request.amount
+        return self.total
 
 
 class Counters:
@@ -121,14 +133,15 @@ class EntityHosts(Cluster):
     Args:
         dsn: the PostgreSQL server; without it, the store is the built-in one.
         bare: whether the hosts have a replica of `Counters` instead of entities.
+        plain: whether there is only the first host, with a `PlainCounter`.
     """
 
-    def __init__(self, dsn: str | None = None, *, bare: bool = False) -> None:
+    def __init__(self, dsn: str | None = None, *, bare: bool = False, plain: bool = False) -> None:
         super().__init__()
         self._endpoints = dict(zip(HOSTS, free_endpoints(len(HOSTS), self.ports), strict=True))
-        settings = {"endpoints": self._endpoints, "dsn": dsn, "bare": bare}
+        settings = {"endpoints": self._endpoints, "dsn": dsn, "bare": bare, "plain": plain}
         (self.directory / "settings.json").write_text(json.dumps(settings))
-        for name in MEMBERS:
+        for name in MEMBERS[:1] if plain else MEMBERS:
             self.start(name)
 
     def start(self, name: str) -> None:
@@ -156,6 +169,8 @@ async def serve(name: str, directory: Path) -> None:
         host = world.add_host(name, transport, disk=LiveDisk(directory / name))
         if settings["bare"]:
             host.deploy(partial(Replica, Counters, MEMBERS), "counters")
+        elif settings["plain"]:
+            host.deploy(PlainCounter, "counter")
         else:
             store = partial(PostgresStore, settings["dsn"]) if settings["dsn"] else None
             deploy_entities(host, [Counter], MEMBERS, store=store)

@@ -3,7 +3,7 @@
 import attrs
 import pytest
 
-from benchmarks import entities
+from benchmarks import entities, entity_costs
 from tests.benchmarks.quick_runs import follows
 
 pytestmark = [pytest.mark.slow, pytest.mark.live]
@@ -18,3 +18,18 @@ def test_durable_updates_are_compared_with_a_bare_replica(monkeypatch):
     assert len(rows) == 7
     assert all(row.ours > 0 for row in rows.values() if row.unit != "KiB")
     assert follows(attrs.asdict(rows["entity: updates"]), "higher")
+
+
+def test_the_cpu_time_of_requests_updates_and_the_import_is_measured():
+    ours = entity_costs.Subject("ours", "kactors", entity_costs.ROOT)
+
+    rows = list(entity_costs.rows([ours], quick=True))
+
+    assert [row.what for row in rows] == [*entity_costs.LOADS, "import"]
+    assert all(row.ours > 0 for row in rows)
+
+
+def test_costs_are_compared_with_each_other_subject():
+    rows = entity_costs.alternate("x", "µs", {"ours": lambda: 2, "a": lambda: 1, "b": lambda: 6}, 3)
+
+    assert [(row.baseline_name, row.ratio) for row in rows] == [("a", 0.5), ("b", 3)]
