@@ -17,7 +17,7 @@ from tests.pytest_plugin.inner_runs import WITHOUT_LITERALS
 from tests.seeds import usually
 
 GUIDE = (GUIDES / "entities.md").read_text(encoding="utf-8")
-CARTS, TEST, SHOP, EXPIRY = re.findall(r"```python\n(.*?)```", GUIDE, re.DOTALL)
+CARTS, TEST, SHOP, EXPIRY, MERGE = re.findall(r"```python\n(.*?)```", GUIDE, re.DOTALL)
 
 
 def test_the_carts_have_at_most_thirty_lines():
@@ -47,6 +47,18 @@ def test_a_cart_expires_when_the_clocks_jump():
             world.inject(ClockJump(host, 3600, start=At(0)))
         world.run_for(2)
         assert site.ask(carts["Get"]()) == {}
+
+
+@pytest.mark.slow
+def test_a_guests_cart_moves_to_the_customer():
+    carts = {"__name__": __name__}
+    exec(CARTS + EXPIRY + MERGE, carts)
+    site = Site(carts["SharedCart"])
+    with site.worlds.pop():
+        for request in (carts["Add"]("milk"), carts["Add"]("tea"), carts["Merge"]("ada")):
+            site.ask(request, "guest")
+        assert site.run(carts["wait_for_tea"], site.client, "ada") == 2
+        assert site.run(site.client.ids, site.kind) == ["ada"]
 
 
 @pytest.mark.slow
