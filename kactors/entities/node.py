@@ -5,13 +5,12 @@ from __future__ import annotations
 import signal
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, nullcontext
 from datetime import UTC, datetime
 from os import PathLike
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from kactors.actors.errors import GaveUpError
 from kactors.actors.live_world import LiveWorld
 from kactors.actors.observation import Observer
 from kactors.actors.world_host import WorldHost
@@ -20,7 +19,7 @@ from kactors.entities.entity import Entity
 from kactors.entities.messages import REGION, EntityConfigError
 from kactors.entities.placement import kind_of
 from kactors.entities.region import Region, deploy_entities
-from kactors.runtime import sleep
+from kactors.runtime import cancelled_class, sleep
 from kactors.storage.live_disk import LiveDisk
 from kactors.transport.tcp import TcpTransport
 from kactors.transport.tls import TlsConfig, load_tls
@@ -48,7 +47,12 @@ class Node(EntityClient):
 
     @property
     def is_ready(self) -> bool:
-        """True if the host has joined, has caught up, reaches its store, and is not stopping."""
+        """True if the host has joined, has caught up, reaches its store, and is not stopping.
+
+        A node that is only a client is ready until it stops.
+        """
+        if not self.host.has_actor(REGION):
+            return self.host.system.running and self.host.system.shutdown_deadline is None
         region = self._region()
         return region is not None and region.is_ready
 
@@ -101,7 +105,7 @@ async def open_node(
     """Run a host with entities in this process, under asyncio or trio; an async context manager.
 
     It is entered as soon as the host listens, and hands its entities over when the block ends. If
-    the host gives up, the block is cancelled, and a server that handles SIGTERM gets that signal.
+    the host fails, the block is cancelled, and a server that handles SIGTERM gets that signal.
 
     Args:
         kinds: the classes of the entities; none for a process that is only a client.
@@ -120,6 +124,10 @@ async def open_node(
     """
     if not isinstance(peers, Mapping):
         raise EntityConfigError(f"peers is {peers!r}: give a dict, such as {{'a': 'host:7000'}}")
+    kinds = [kinds] if callable(kinds) else list(kinds)
+    is_only_client = not kinds and name not in peers
+    if is_only_client and options:
+        raise EntityConfigError(f"{name!r} is only a client: remove {', '.join(options)}")
     listen = listen or peers.get(name)
     if kinds and listen is None:
         raise EntityConfigError(
@@ -134,17 +142,22 @@ async def open_node(
     def transport(life: int) -> TcpTransport:
         return TcpTransport(host=name, incarnation=life, listen=listen, peers=peers, tls=config)
 
+    was_cancelled = False
     try:
-        async with LiveWorld(observer=observer) as world:
-            disk = None if folder is None else LiveDisk(Path(folder))
-            host = world.add_host(name, transport, disk=disk)
-            if kinds or name in peers:
-                deploy_entities(host, kinds, peers, **options)
-            while not host.system.running:
-                await sleep(_POLL_SECONDS)
-            yield Node(world, host, peers)
-    except GaveUpError:
+        with nullcontext() if folder is None else LiveDisk(folder) as disk:
+            async with LiveWorld(observer=observer) as world:
+                host = world.add_host(name, transport, disk=disk)
+                if not is_only_client:
+                    deploy_entities(host, kinds, peers, **options)
+                while not host.system.running:
+                    await sleep(_POLL_SECONDS)
+                try:
+                    yield Node(world, host, peers)
+                except cancelled_class():
+                    was_cancelled = True
+                    raise
+    except Exception:
         # A web server only logs the error of its lifespan, and would go on without a node.
-        if callable(signal.getsignal(signal.SIGTERM)):
+        if was_cancelled and callable(signal.getsignal(signal.SIGTERM)):
             signal.raise_signal(signal.SIGTERM)
         raise
