@@ -530,3 +530,18 @@ def test_the_events_of_json_go_on_after_a_line_without_one(filler: str) -> None:
     first, *others = as_json(REGISTER).splitlines()
 
     assert len([*json_events(enumerate([first, filler, *others], 1))]) == len(REGISTER)
+
+
+@pytest.mark.parametrize(("opening", "closing"), [("[", "]"), ("#tag ", ""), ("#_", " 1")])
+def test_edn_may_be_nested_a_hundred_deep(opening, closing):
+    assert parse_edn(f"{opening * 100}1{closing * 100}")
+    with pytest.raises(MalformedEdn, match="more than 100 deep"):
+        parse_edn(f"{opening * 101}1{closing * 101}")
+
+
+def test_the_operations_of_porcupine_go_on_after_a_bracket():
+    line = b'{"ClientId": 0, "Input": {"op": "get", "key": "x"}, "Call": %d, "Return": %d}'
+
+    history = read_any_history([line % (1, 2), b"]", b"[", line % (3, 4)])
+
+    assert len(history.operations) == 2

@@ -285,3 +285,12 @@ def test_empty_fields_of_a_transaction_are_like_missing_ones(empty):
     spelled_out = parse_one(op="txn", value={"failure": None}, result={"succeeded": True, **empty})
 
     assert spelled_out == parse_one(op="txn", value={}, result={"succeeded": True})
+
+
+def test_a_result_with_an_error_is_a_refusal_whatever_else_it_has():
+    line = (
+        b'{"client": "c", "op": "get", "key": "x", "call": 1, "return": 2,'
+        b' "result": {"error": "busy", "value": null}}'
+    )
+
+    assert [operation.error for operation in parse_history([line])] == ["busy"]

@@ -12,13 +12,17 @@ from click.testing import CliRunner
 
 from kactors.cli.main import main
 from kactors.cli.searching import search_options
+from kactors.cli.subjects import hunt_command
 from kactors.evidence.notice import Notice
 from kactors.scenario.campaigns.verify import Verification
+from kactors.search.campaign import Campaign
 from kactors.search.cpu_limit import EndlessLoop
 from kactors.search.limits import TimeUp
+from kactors.testing.raft.subject import RaftSubject
 from tests.cli.test_compare import SOURCE
-from tests.search.test_causes import campaign_of, hunt
+from tests.search.test_causes import Toy, campaign_of, hunt
 from tests.testing.maelstrom.test_evidence import PASSED
+from tests.testing.stores.test_single_runs import STORE
 
 pytestmark = pytest.mark.usefixtures("jobs_here")
 
@@ -130,8 +134,8 @@ def test_a_failure_of_maelstrom_comes_with_its_files_and_logs(given, option, len
 
 
 @pytest.mark.parametrize(("number", "status"), [(0, 2), (1, 0), (6, 0), (7, 2)])
-def test_a_raft_has_six_first_checks_with_one_size(given, number, status):
-    given("testing.raft.run.run", side_effect=click.exceptions.Exit(0))
+def test_a_raft_has_six_first_checks_with_one_size(monkeypatch, number, status):
+    monkeypatch.setattr(RaftSubject, "draw", Mock(side_effect=click.exceptions.Exit(0)))
 
     assert kactors(f"{CHECK} {number}").exit_code == status
 
@@ -179,3 +183,25 @@ def test_an_endless_loop_after_a_violation_is_told_on_standard_error():
     result = CliRunner().invoke(command)
 
     assert (result.stdout.split()[0], result.stderr.split()[0]) == ("VIOLATED", "Error:")
+
+
+@pytest.mark.parametrize(("number", "status"), [(-1, 2), (0, 0), (1, 1)])
+def test_the_schedules_of_a_script_are_numbered_from_zero(number, status):
+    assert CliRunner().invoke(hunt_command(Toy), [f"--replay={number}"]).exit_code == status
+
+
+@pytest.mark.parametrize(("option", "files"), [("", 1), ("--detail=exact", 0)])
+def test_a_hunt_reorders_the_seeds_of_only_those_scenarios_that_run_fast(given, option, files):
+    groups = given("scenario.campaigns.hunt._groups", iter(()))
+
+    kactors(f"hunt empty.py --runs=1 {option}")
+
+    assert len(groups.call_args.args[1]) == files
+
+
+def test_a_store_without_a_finished_run_has_no_history(given):
+    Path("store.py").write_text(STORE.format(seconds=0))
+    given("cli.store._hunt", (Campaign(), None, Campaign().judgement))
+
+    assert kactors("store store.py --history=history").exit_code == 3
+    assert not Path("history").exists()

@@ -88,3 +88,9 @@ def test_each_notice_is_listed_with_its_kind_and_whether_it_is_accepted():
 )
 def test_the_ids_in_users_files_keep_their_form(values, end):
     assert Notice("code", "", **dict(zip("abcd", values, strict=False))).id == f"code{end}"
+
+
+def test_warnings_with_one_id_are_told_apart_by_their_first_lines():
+    warnings = [KNOWN.reworded(text) for text in ("a", "a\nseed 1", "b")]
+
+    assert judge(Coverage(), warnings=warnings).warnings == ("a", "b")

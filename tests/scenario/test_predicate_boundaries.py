@@ -23,6 +23,7 @@ from kactors.scenario import (
     NothingWritten,
     NoWriteAcknowledged,
     Ready,
+    Restarts,
     Served,
     Undecided,
 )
@@ -235,3 +236,13 @@ def test_one_symptom_in_the_answers_of_the_api_hides_no_other():
     Linearizability(scene).finish(converged=True)
 
     assert scene.report.call_count == 2
+
+
+def test_the_restarts_of_two_pods_with_one_name_add_up(monkeypatch):
+    monkeypatch.setattr(f"{Restarts.__module__}.termination", lambda *_: "")
+    status = {"status": {"containerStatuses": [{"name": "c", "restartCount": 1}]}}
+    changes = [Mock(at_ns=1, after=pod("db-0", uid=uid) | status) for uid in "ab"]
+    view = view_with(records=Mock(history=lambda *_: changes))
+    view.known.names.return_value = [("default", "db-0")]
+
+    assert "restarted 2 times" in Restarts("db").missing(view)

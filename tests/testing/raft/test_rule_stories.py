@@ -400,3 +400,26 @@ def test_a_follower_answers_keeps_and_applies_what_it_gets(story, rule):
     disk = SimpleNamespace(term=1, vote=None, last_index=5, snapshot=None, entry=LOG.entry)
 
     expect(book, MemberRules(book, 1, LOG, disk, FOLLOWER, Mock()), story, rule)
+
+
+@pytest.mark.parametrize(
+    ("leases", "message", "rule"),
+    [
+        (True, SnapshotReply(2), None),
+        (False, SnapshotReply(2), Rule.TERMS),
+        (True, Heartbeat(2, 0), Rule.TERMS),
+    ],
+)
+def test_a_lease_excuses_ignoring_a_newer_term_unless_it_is_a_leaders(leases, message, rule):
+    book = book_with(lease_reads=leases)
+
+    expect(book, MemberRules(book, 1, LOG, Mock(), FOLLOWER, Mock()), [hears(message)], rule)
+
+
+@pytest.mark.parametrize(("room", "rule"), [(1, None), (2, Rule.SENDS)])
+def test_a_forwarded_read_takes_one_place_until_it_is_answered(room, rule):
+    book = book_with(pending_reads=room)
+    story = [*OPENED, READ, beat(2), gets(HeartbeatReply(2, 2)), SERVES]
+    story += [gets(ReadRequest(2, 8)), beat(3), WRITTEN, gets(ReadRequest(2, 9)), WRITTEN]
+
+    expect(book, LeaderRules(book, 1, LOG, CANDIDATE, LEADER), story, rule)
