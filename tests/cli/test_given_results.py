@@ -125,6 +125,7 @@ def test_a_failure_of_maelstrom_comes_with_its_files_and_logs(given, option, len
         return attrs.evolve(PASSED, settings=settings, problems=(Notice("unsent-value", "wrong"),))
 
     given("testing.maelstrom.run.run_test", side_effect=run_test)
+    import_module("kactors.testing.maelstrom.source")  # or it would keep the replacement
     log_lines = given("testing.maelstrom.report.log_lines", ["its log"])
 
     result = kactors(f"maelstrom --bin /bin/cat --no-shrink {option}")
