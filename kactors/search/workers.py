@@ -193,9 +193,9 @@ def _kill_worker(pipe: Connection, worker: _Worker) -> None:
     """Kill a worker and its copies, if they are still running."""
     process = worker.process
     with worker.held:
-        pipe.close()
         if worker.numbers:
-            process.kill()
+            process.kill()  # first, or it could print the traceback of a broken pipe
+        pipe.close()
         process.join()
     if process.exitcode and process.pid is not None:
         platforms.signal_group(process.pid, signal.SIGKILL)
