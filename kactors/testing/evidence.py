@@ -32,7 +32,8 @@ def history_decided(undecided: int) -> Evidence:
 
 def history_limits(accepted: Iterable[Notice]) -> list[Notice]:
     """Return a warning if an accepted finding keeps a checker from judging all of a history."""
-    if not any(finding.code in {"not-linearizable", "isolation-anomaly"} for finding in accepted):
+    checks = {finding.fields.get("check", finding.code) for finding in accepted}
+    if not checks & {"linearizable", "not-linearizable", "isolation-anomaly"}:
         return []
     text = "a history with an accepted violation cannot be checked in full, so it may have others"
     return [Notice("history-partly-checked", text)]

@@ -13,7 +13,7 @@ from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage, Evidence
 from kactors.faults.injector import Counts
 from kactors.search.run_summary import coverage_of_faults
-from kactors.testing.evidence import history_decided
+from kactors.testing.evidence import history_decided, history_limits
 from kactors.testing.raft.adapters.load import implementation_of
 from kactors.testing.raft.adapters.ours import OURS
 from kactors.testing.raft.adapters.protocol import Testable
@@ -77,7 +77,8 @@ class RaftOutcome:
     def coverage(self) -> Coverage:
         """The parts that the run has tested."""
         coverage = coverage_of_faults(self.faults).requiring(*run_evidence(self))
-        return attrs.evolve(coverage, limits=self.limits, ended_early=self.violation is not None)
+        limits = (*self.limits, *history_limits(self.accepted_findings))
+        return attrs.evolve(coverage, limits=limits, ended_early=self.violation is not None)
 
     @property
     def virtual_s(self) -> float:

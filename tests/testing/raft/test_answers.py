@@ -3,6 +3,7 @@
 import gc
 from concurrent.futures import Future
 
+import attrs
 import pytest
 
 from kactors.checking.raft_invariants import Invariant
@@ -206,6 +207,8 @@ def test_a_read_of_an_uncommitted_command_is_found():
             return self.state == "leader" and self.log[-1][1]
 
     assert broken(Dirty) == Guarantee.LINEARIZABLE
+    accepted = run(attrs.evolve(ISOLATED, known=("linearizability",)), Dirty)
+    assert "history-partly-checked" in [warning.code for warning in accepted.coverage.limits]
 
 
 @pytest.mark.parametrize(

@@ -274,7 +274,8 @@ class Clients:
             number for number, write in self._writes.items() if write.return_ns is None
         } - seen
         history = self.history(without=repeated | unseen)
-        result = check(history, more_symptoms=bool(self._world.acceptance.rules))
+        may_go_on = bool(self._world.acceptance.rules)
+        result = check(history, more_symptoms=may_go_on, all_parts=may_go_on)
         self._world.undecided += result.undecided
         for failure in result.failures:
             text = f"Clients saw {failure.symptom or 'an impossible result'}: {failure}."
