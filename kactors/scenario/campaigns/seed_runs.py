@@ -172,7 +172,7 @@ def of_file(outcome: Outcome, loaded: LoadedScenario) -> Outcome:
 
 def _only_starts(scenario: Scenario, outcome: Outcome) -> bool:
     parts = (scenario.goals, scenario.script, scenario.load, scenario.clients, scenario.programs)
-    return not (outcome.coverage.faults_listed or any(parts))
+    return not (outcome.coverage.faults_listed or scenario.api_clients.count or any(parts))
 
 
 def further_mark(signature: str) -> str:
