@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from kactors.entities.client import EntityRef as EntityRef
     from kactors.entities.entity import Entity as Entity
     from kactors.entities.messages import BacklogFull as BacklogFull
-    from kactors.entities.messages import Delete as Delete
+    from kactors.entities.messages import DeleteEntity as DeleteEntity
     from kactors.entities.messages import EntityConfigError as EntityConfigError
     from kactors.entities.messages import EntityDeleted as EntityDeleted
     from kactors.entities.messages import EntityFailed as EntityFailed

@@ -13,7 +13,7 @@ from kactors.actors.system_messages import SYSTEM
 from kactors.actors.turns import TURN
 from kactors.entities.calls import Call, Caller
 from kactors.entities.entity import Entity, draft_of, name_of
-from kactors.entities.messages import GROUP, Delete, EntityConfigError
+from kactors.entities.messages import GROUP, DeleteEntity, EntityConfigError
 from kactors.entities.metrics import Metrics
 from kactors.entities.placement import address_of, key_of, kind_of
 from kactors.entities.record import VALUE_LIMITS
@@ -250,4 +250,4 @@ class EntityRef:
         Its posts are still delivered, and a later message starts a new entity with the same id.
         The errors are those of `request`.
         """
-        await self.request(Delete(), timeout=timeout)
+        await self.request(DeleteEntity(), timeout=timeout)

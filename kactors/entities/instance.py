@@ -15,7 +15,7 @@ from kactors.actors.observation import Exchange
 from kactors.actors.request import check_plain_answer, is_answered_by
 from kactors.entities.draft import Draft
 from kactors.entities.entity import Entity, Kind, handler_for
-from kactors.entities.messages import Delete, EntityConfigError, EntityFailed, TryAgain
+from kactors.entities.messages import DeleteEntity, EntityConfigError, EntityFailed, TryAgain
 from kactors.entities.placement import id_of
 from kactors.entities.record import VALUE_LIMITS, Record, Reminder
 from kactors.replication.errors import OutcomeUnknown
@@ -119,7 +119,7 @@ class Instance:
         reminders: dict[str, Reminder] | None,
     ) -> bytes:
         # An entity whose state no longer fits its class, or that cannot start, can be deleted.
-        if type(message) is Delete and not self._kind.admits:
+        if type(message) is DeleteEntity and not self._kind.admits:
             return self._delete(draft, None)
         if (entity := self.entity) is None:
             entity = await self._start(draft, reminders)
@@ -128,7 +128,7 @@ class Instance:
         entity._entity_draft = draft
         if self._kind.admits and sender is not None:
             entity.admit(message, sender)
-        if type(message) is Delete:
+        if type(message) is DeleteEntity:
             return self._delete(draft, None)
         handler = handler_for(entity, message)
         method = getattr(entity, handler.method)

@@ -131,7 +131,7 @@ class Deliver(Request[bytes]):
 
 
 @message("entities.delete")
-class Delete(Request[None]):
+class DeleteEntity(Request[None]):
     """The message of `EntityRef.delete`, as ``admit`` and observers see it; it can be posted."""
 
 

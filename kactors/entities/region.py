@@ -4,11 +4,10 @@ from collections import OrderedDict
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import closing
 from functools import partial
-from math import inf
 from typing import Any, Final, cast
 
 from kactors.actors.actor import Actor
-from kactors.actors.errors import GaveUpError, RequestError, text_of
+from kactors.actors.errors import GaveUpError, text_of
 from kactors.actors.handlers import serves
 from kactors.actors.world_host import WorldHost
 from kactors.entities.activation import Activation, StoppingActivation
@@ -28,7 +27,7 @@ from kactors.entities.messages import (
     TryAgain,
 )
 from kactors.entities.metrics import Metrics
-from kactors.entities.placement import address_of, kind_of
+from kactors.entities.placement import kind_of
 from kactors.entities.posts import Couriers
 from kactors.entities.record import Record
 from kactors.entities.replicated_store import (
@@ -38,10 +37,12 @@ from kactors.entities.replicated_store import (
 from kactors.entities.store import CALL_SECONDS, EntityStore
 from kactors.entities.store_access import StoreAccess
 from kactors.replication.config import ReplicaConfig, host_names
+from kactors.replication.errors import ClusterUnavailable
 from kactors.runtime import current_time, fail_after, sleep
 from kactors.transport.envelope import Address
 
 _POLL_SECONDS: Final = 1.0
+_REMIND_SECONDS: Final = 600
 _REMINDERS_MAX: Final = 256
 _STOPS_AT_ONCE: Final = 200
 _PAUSE_SECONDS: Final = 0.02
@@ -295,9 +296,8 @@ class Region(Actor):
 
     async def _remind(self, key: str, now_ms: int) -> None:
         try:
-            while await self.request(address_of(self.host.name, key), Remind(now_ms), timeout=inf):
+            while await self.client._caller.repeat(key, lambda _: Remind(now_ms), _REMIND_SECONDS):
                 pass
-        except (TryAgain, RequestError) as error:
-            self.logger.info("a reminder of %s has to wait: %s", key, error)
-            await sleep(_POLL_SECONDS)
+        except ClusterUnavailable as error:
+            self.logger.warning("a reminder has to wait: %s", error)
         self._reminding.discard(key)

@@ -7,6 +7,7 @@ from math import inf
 
 import pytest
 from hypothesis import Phase, given, settings
+from hypothesis import strategies as st
 
 from kactors.actors import Actor, Request, World, handles, message, serves
 from kactors.entities import (
@@ -19,17 +20,19 @@ from kactors.entities import (
     record,
 )
 from kactors.entities.record import Record
+from kactors.faults import At, Bounce, Clog, Drop, FaultPlan, For, Messages, Pause
 from kactors.runtime import open_nursery, sleep
-from kactors.testing import seeds, sweep
+from kactors.testing import KINDS, fault_plans, seeds, sweep
 from kactors.testing.mutants import Edit, edited
-from tests.entities.notebooks import MEMBERS, Missing, deploy
-from tests.entities.test_under_faults import PLANS, SECONDS, SMALL
+from tests.entities.notebooks import HOSTS, MEMBERS, Missing, deploy
+from tests.entities.test_under_faults import SMALL, survivable
 from tests.seeds import usually
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("faults_may_miss")]
 
+SECONDS = 4
 HOT = "hot"
-ACCOUNTS = ("1", "2", "3", HOT)
+ACCOUNTS = ("1", "2", HOT)
 #: This account refuses all money, which then comes back.
 FROZEN = "frozen"
 NO_OUTCOME = (ClusterUnavailable, OutcomeUnknown)
@@ -125,7 +128,7 @@ class Bank:
         deploy(world, [Account, Voucher, Session], **options)
         self.world, self.tokens = world, 0
         self.acknowledged, self.denied, self.deleted = [], [], []
-        self.followed, self.sent = [], []
+        self.followed, self.sent, self.customers = [], [], {}
 
     def token(self):
         self.tokens += 1
@@ -165,7 +168,8 @@ class Bank:
         replicas = [self.world.hosts[name].system.cells.get("entity-store") for name in MEMBERS]
         leaders = [cell.actor for cell in replicas if cell and cell.actor and cell.actor.leads]
         is_sending = any(host.system.unfinished for host in self.world.hosts.values())
-        if is_sending or len(leaders) != 1:
+        is_working = any(customer.is_working for customer in self.customers.values())
+        if is_sending or is_working or len(leaders) != 1:
             return True
         records = map(Record.decode, leaders[0].machine.data.values())
         return any(one.outbox or one.is_deleted for one in records)
@@ -198,7 +202,8 @@ class Bank:
         assert len(self.followed[-1]) == len(hot), "wrong: events are missing"
         for events in self.followed:
             assert events == list(enumerate(hot, 1))[: len(events)], "wrong: other events"
-        assert set(self.deleted).isdisjoint(await client.ids(Session)), "wrong: one is revived"
+        deleted = set(self.deleted)
+        assert deleted.isdisjoint(await client.ids(Session)), "wrong: one is revived"
 
 
 @pytest.fixture(autouse=True)
@@ -217,36 +222,63 @@ class Customer(Actor):
         self.client = EntityClient(self, MEMBERS, timeout=6)
 
     async def on_start(self):
+        self.is_working, self.bank.customers[self.host.name] = True, self
         self.start_soon(self.bank.follow, self.client)
         self.start_soon(self.work)
 
     async def work(self):
         random, bank, client = self.random("customer"), self.bank, self.client
-        while bank.world.time < self.until:
-            payer = random.choice(ACCOUNTS)
-            for _ in range(4 if payer == HOT else 1):
+        async with open_nursery() as tasks:
+            while bank.world.time < self.until:
+                payer = random.choice(ACCOUNTS)
                 receiver = random.choice((*ACCOUNTS, FROZEN, "a voucher"))
-                self.start_soon(bank.pay, client, payer, receiver)
-            if random.chance(0.1):
-                bank.send(client, 3)
-            # One host waits to delete the session that another is about to fill.
-            if self.sessions:
-                self.start_soon(bank.fill, client, self.sessions.pop())
-            else:
-                self.sessions.append(bank.token())
-                self.start_soon(bank.delete_when_filled, client, self.sessions[-1])
-            await sleep(random.uniform(0.2, 3))
+                for _ in range(3 if payer == HOT else 1):
+                    tasks.start_soon(bank.pay, client, payer, receiver)
+                if random.chance(0.1):
+                    bank.send(client, 3)
+                # One host waits to delete the session that another is about to fill.
+                if self.sessions:
+                    tasks.start_soon(bank.fill, client, self.sessions.pop())
+                else:
+                    self.sessions.append(bank.token())
+                    self.start_soon(bank.delete_when_filled, client, self.sessions[-1])
+                await sleep(random.uniform(0.2, 3))
+        self.is_working = False
+
+
+#: Faults that last until an entity has moved or a row is removed, which few of the usual ones do.
+LONG_FAULTS = {
+    "lost settlements": lambda _, at: Drop(Messages("entities.settle"), start=at, end=For(3)),
+    "lost answers": lambda host, at: Drop(
+        Messages(source="*/entities/*:*", target=host), start=at, end=For(4)
+    ),
+    "a crash": lambda host, at: Bounce(host, start=at, end=For(4)),
+    "a pause": lambda host, at: Pause(host, start=at, end=For(8)),
+    "late messages": lambda host, at: Clog(host, "*", one_way=True, start=at, end=For(8)),
+}
+
+
+@st.composite
+def plans(draw):
+    usual = fault_plans([*HOSTS, "client"], kinds=KINDS, seconds=SECONDS, points=True, min_faults=2)
+    names = draw(st.lists(st.sampled_from(list(LONG_FAULTS)), min_size=1, max_size=2, unique=True))
+    long = [
+        LONG_FAULTS[name](draw(st.sampled_from(HOSTS)), At(draw(st.integers(0, 40)) / 10))
+        for name in names
+    ]
+    return survivable(draw(usual)).faults, long
 
 
 def check_plan(seed, plan):
+    usual, long = plan
     with World(seed) as world:
         bank, sessions = Bank(world, **SMALL), []
         world.add_host("client")
         world.call("client", lambda system: bank.pay(EntityClient(system, MEMBERS), HOT, "1"))
         for host in world.hosts.values():
             host.deploy(partial(Customer, bank, world.time + SECONDS, sessions), "customer")
-        world.inject(plan)
-        world.run_for(SECONDS + 7)
+        world.inject(FaultPlan([*usual, *long]))
+        world.run_for(max(SECONDS, *(one.start.seconds + one.end.seconds for one in long)) + 0.5)
         # The check of a record waits for the clock that was ahead when it was written.
         for host in world.hosts.values():
             host.machine.clock.jump(10**15)
@@ -255,7 +287,7 @@ def check_plan(seed, plan):
 
 
 @settings(max_examples=usually(8, nightly=2000))
-@given(seeds(), PLANS)
+@given(seeds(), plans())
 def test_the_bank_is_right_under_all_kinds_of_faults(seed, plan):
     check_plan(seed, plan)
 
@@ -327,9 +359,9 @@ SAFEGUARDS = {
     ),
     "the version of the floor": (
         "replicated_store",
-        "EntityTables._remove_rows",
-        "max(version, row.version)",
-        "version",
+        "EntityTables._save",
+        "self.floor.version",
+        "version - 1",
     ),
     "events after the commit": (
         "commits",
@@ -359,7 +391,7 @@ def test_random_plans_object_without_a_safeguard(safeguard):
     @settings(
         max_examples=2000, phases=[Phase.generate], derandomize=True, report_multiple_bugs=False
     )
-    @given(seeds(), PLANS)
+    @given(seeds(), plans())
     def search(seed, plan):
         check_plan(seed, plan)
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kactors.entities import Delete, EntityClient, EntityFailed, deploy_entities
+from kactors.entities import DeleteEntity, EntityClient, EntityFailed, deploy_entities
 from kactors.entities.messages import Deliver, TryAgain
 from kactors.entities.placement import address_of
 from kactors.entities.replicated_store import ReplicatedStore
@@ -24,7 +24,9 @@ from tests.entities.scripts import Careful, Scripted, pass_five_minutes, post, p
 pytestmark = pytest.mark.slow
 
 
-@pytest.mark.parametrize("deletion", [Delete(), run(Scripted.delete_entity), post("1", Delete())])
+@pytest.mark.parametrize(
+    "deletion", [DeleteEntity(), run(Scripted.delete_entity), post("1", DeleteEntity())]
+)
 def test_the_data_goes_at_once_and_the_id_five_minutes_later(deletion):
     site = Site(Scripted)
     for request in (publish("secret"), Schedule("secret", 2), Append("secret")):
@@ -61,7 +63,7 @@ def test_neither_an_old_activation_nor_a_repeated_request_revives_it(first, is_r
     other = next(name for name in HOSTS if name != host)
     attempt(site, other, first, 1)
     site.ask(Append("b"))
-    site.ask(Delete())
+    site.ask(DeleteEntity())
     if is_removed:
         pass_five_minutes(site)
     with pytest.raises(TryAgain, match="another activation"):
@@ -74,7 +76,7 @@ def test_neither_an_old_activation_nor_a_repeated_request_revives_it(first, is_r
 def test_the_posts_of_a_deleted_entity_arrive_and_none_that_comes_back_revives_it(caplog):
     site = Site(Careful)
     site.ask(post("2", Erase("x"), Note("a"), kind=Notebook))
-    site.ask(Delete())
+    site.ask(DeleteEntity())
     pass_five_minutes(site)
     deploy_entities(site.world.add_host("e"), [Notebook], MEMBERS)
     site.world.run_for(8)
@@ -101,28 +103,28 @@ def test_an_entity_that_cannot_start_can_be_deleted():
     site = Site(Fussy, idle_seconds=0)
     site.ask(Append("a"))
     site.world.run_for(2)
-    site.ask(Delete())
+    site.ask(DeleteEntity())
     assert site.ask(Read()) == ""
 
 
 def test_an_entity_can_refuse_its_deletion():
     class Guarded(Notebook):
         def admit(self, request, _sender):
-            if isinstance(request, Delete) and self.state.lines:
+            if isinstance(request, DeleteEntity) and self.state.lines:
                 raise Missing
 
     site = Site(Guarded)
-    site.ask(Delete())
+    site.ask(DeleteEntity())
     site.ask(Append("a"))
     with pytest.raises(Missing):
-        site.ask(Delete())
+        site.ask(DeleteEntity())
     assert site.ask(Read()) == "a"
 
 
 def test_a_store_that_cannot_remove_rows_is_reported(monkeypatch, caplog):
     monkeypatch.delattr(ReplicatedStore, "remove")
     site = Site(Scripted)
-    site.ask(Delete())
+    site.ask(DeleteEntity())
     pass_five_minutes(site)
     assert caplog.text.count("its id stays") == 1
     assert stored(site).due_ms is None

@@ -4,7 +4,7 @@ import pytest
 
 from kactors.entities import (
     ClusterUnavailable,
-    Delete,
+    DeleteEntity,
     EntityConfigError,
     EntityDeleted,
     EntityFailed,
@@ -106,7 +106,7 @@ def test_a_deletion_ends_a_subscription_whatever_follows_it(before, is_removed, 
     site.ask(publish(*before))
     subscription = subscribe(site)
     site.run(events_within, subscription)
-    site.ask(Delete())
+    site.ask(DeleteEntity())
     if is_removed:
         pass_five_minutes(site)
     site.ask(publish(*after))
