@@ -104,7 +104,7 @@ def alternate(what: str, unit: str, measures: Mapping[str, Measure], rounds: int
 
 def rows(subjects: Sequence[Subject], *, quick: bool) -> Iterator[Row]:
     """Measure everything; the first subject is ours."""
-    rounds = 1 if quick else 9
+    rounds = 1 if quick else 7
     for servers, group in groupby(LOADS, lambda what: LOADS[what].servers):
         with ExitStack() as stack:
             clients = {}

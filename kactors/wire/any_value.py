@@ -75,7 +75,7 @@ def pack_value(value: Any, registry: Registry, limits: Limits) -> bytes:
             data = pack(value)  # this packer is shared, and would keep a large buffer for ever
         else:
             writer = _Writer(registry, limits)
-            data = packb(value, default=writer.default, strict_types=True, buf_size=_BUFFER_BYTES)
+            data = packb(value, default=writer.default, strict_types=True, buf_size=_BUFFER_BYTES)  # type: ignore[call-arg]  # the stubs lack it
             if kind not in LEAVES and _has_disguised_part(value):
                 data = _packed(writer.form(value))
     except WireError:
