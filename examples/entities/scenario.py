@@ -15,7 +15,7 @@ from kactors.scenario import (
     Bounce,
     Calls,
     Clients,
-    DrainInTurn,
+    Drain,
     Eventually,
     FasterThan,
     FaultPlan,
@@ -27,6 +27,7 @@ from kactors.scenario import (
     Served,
     SetImage,
     Topology,
+    Uncordon,
     manifests,
 )
 from kactors.testing import Get, Put
@@ -41,6 +42,13 @@ IMAGE = Image(
     entrypoint=[sys.executable, "-m", "uvicorn", "app:app"],
     directory=str(HERE),
 )
+#: Without it, the two drains could evict both DNS servers of the cluster.
+DNS_BUDGET = {
+    "apiVersion": "policy/v1",
+    "kind": "PodDisruptionBudget",
+    "metadata": {"name": "coredns", "namespace": "kube-system"},
+    "spec": {"maxUnavailable": 1, "selector": {"matchLabels": {"k8s-app": "kube-dns"}}},
+}
 
 
 def ask(method: str, path: str) -> int:
@@ -80,6 +88,7 @@ SCENARIO = Scenario(
     name="bank",
     topology=Topology.of(masters=1, nodes=3),
     workload=[
+        DNS_BUDGET,
         certificate_secret("bank-certificates", ["bank-0", "bank-1", "bank-2"]),
         *manifests(HERE / "bank.yaml"),
     ],
@@ -88,12 +97,15 @@ SCENARIO = Scenario(
     calls=[Calls("bank", path="/accounts/ann", period_s=2)],
     script=[
         SetImage("bank", kind="statefulsets", image="bank:2", at_s=2),
-        DrainInTurn(["n1", "n3"], at_s=42),
+        Drain("n1", at_s=40),
+        Drain("n3", at_s=42),
+        Uncordon("n1", at_s=48),
+        Uncordon("n3", at_s=62),
     ],
     faults=FaultPlan([Bounce("n2", start=At(70), end=For(15))]),
     goals=[
         Always("a majority runs", Running("bank", pods=2)),
-        Always("the rollout and the drains lose no call", Served("bank"), until=69),
+        Always("the rollout and the drains lose no call", Served("bank"), until=67),
         Eventually("the rollout ends", Ready("bank", image="bank:2"), after=2, within=60),
         Eventually("transfers go on", FasterThan("customer", 1, share=0.3), after=76, within=8),
         Eventually("all calls are served again", Served("bank"), after=85),

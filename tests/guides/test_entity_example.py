@@ -27,6 +27,12 @@ pytestmark = [pytest.mark.slow, pytest.mark.live]
 
 PAGE = TUTORIAL / "entities.md"
 START, CALLS, PASSING_RUN, FAILING_RUN, _ = blocks(PAGE, "console")
+SHORTENING = """
+import attrs
+faults = FaultPlan([Bounce("n2", start=At(2), end=For(2))])
+goals = SCENARIO.goals[:1]
+SCENARIO = attrs.evolve(SCENARIO, script=(), calls=(), faults=faults, goals=goals, chaos_s=6)
+"""
 
 
 @pytest.fixture(autouse=True)
@@ -61,6 +67,12 @@ def replace_in(name, old, new):
     text = Path(name).read_text()
     assert old in text
     Path(name).write_text(text.replace(old, new))
+
+
+def run_short_scenario():
+    """Run the scenario with nothing but a short loss of a node."""
+    Path("scenario.py").write_text(Path("scenario.py").read_text() + SHORTENING)
+    return CliRunner().invoke(main, ["run", "scenario.py", "--strict"])
 
 
 def test_the_counter_has_at_most_eighteen_lines():
@@ -133,6 +145,15 @@ def test_the_application_answers_as_the_page_shows(stack):
 
 
 @pytest.mark.usefixtures("_containers")
+def test_the_money_adds_up_after_the_loss_of_a_node():
+    result = run_short_scenario()
+
+    assert result.exit_code == 0, result.output
+    assert "real containers: bank:1" in result.output
+
+
+@pytest.mark.nightly
+@pytest.mark.usefixtures("_containers")
 def test_the_bank_and_its_manifest_hold_without_a_warning():
     assert "--strict" in PASSING_RUN
     assert_prints_what_is_shown(PASSING_RUN)
@@ -161,9 +182,9 @@ def test_the_scenario_objects_to_pods_that_start_one_after_another():
 @pytest.mark.usefixtures("_containers")
 def test_the_scenario_objects_to_a_bank_that_loses_a_credit():
     post = "self.entity(Account, request.to).post("
-    replace_in("bank.py", post, f"if not self.id.endswith('-7'): {post}")
+    replace_in("bank.py", post, f"if not self.id.endswith('payer-1'): {post}")
 
-    result = CliRunner().invoke(main, ["run", "scenario.py"])
+    result = run_short_scenario()
 
     paid, received = re.search(r"(\d+) were paid, but (\d+) were received", result.output).groups()
     assert (result.exit_code, int(paid) - int(received)) == (1, 10)
