@@ -66,7 +66,9 @@ class Coin:
 
 @message("tests.bank.fill")
 class Fill(Request[None]):
-    """Gives a session a state, and takes some time."""
+    """Gives a session a state, and takes some time; an account posts it to the session."""
+
+    session: str
 
 
 @message("tests.bank.get_book")
@@ -94,6 +96,10 @@ class Account(Entity[Book]):
         if self.id == FROZEN:
             raise Missing
 
+    @serves
+    def fill(self, request: Fill) -> None:
+        self.entity(Session, request.session).post(request)
+
     @handles
     def take_back(self, _: Undelivered) -> None:
         self.state.balance += 1
@@ -117,7 +123,7 @@ class Session(Entity[int]):
 
     @serves
     async def fill(self, _: Fill) -> None:
-        await sleep(0.3)
+        await sleep(1)
         self.state = self.publish("filled")
 
 
@@ -154,8 +160,9 @@ class Bank:
             events.append(event)  # noqa: PERF401 - it never ends
 
     async def fill(self, client, session):
+        ref = client.ref(Session, session) if int(session) % 3 else client.ref(Account, "2")
         with suppress(*NO_OUTCOME):
-            await client.ref(Session, session).request(Fill(), timeout=30)
+            await ref.request(Fill(session), timeout=30)
 
     async def delete_when_filled(self, client, session):
         with suppress(*NO_OUTCOME):
@@ -219,7 +226,7 @@ class Customer(Actor):
 
     def __init__(self, bank, until, sessions):
         self.bank, self.until, self.sessions = bank, until, sessions
-        self.client = EntityClient(self, MEMBERS, timeout=6)
+        self.client = EntityClient(self, MEMBERS, timeout=10)
 
     async def on_start(self):
         self.is_working, self.bank.customers[self.host.name] = True, self
@@ -253,7 +260,7 @@ LONG_FAULTS = {
         Messages(source="*/entities/*:*", target=host), start=at, end=For(4)
     ),
     "a crash": lambda host, at: Bounce(host, start=at, end=For(4)),
-    "a pause": lambda host, at: Pause(host, start=at, end=For(8)),
+    "a pause": lambda host, at: Pause(host, start=at, end=For(10)),
     "late messages": lambda host, at: Clog(host, "*", one_way=True, start=at, end=For(8)),
 }
 
@@ -272,7 +279,7 @@ def plans(draw):
 def check_plan(seed, plan):
     usual, long = plan
     with World(seed) as world:
-        bank, sessions = Bank(world, **SMALL), []
+        bank, sessions = Bank(world, **{**SMALL, "active_max": 4}), []
         world.add_host("client")
         world.call("client", lambda system: bank.pay(EntityClient(system, MEMBERS), HOT, "1"))
         for host in world.hosts.values():
@@ -382,6 +389,26 @@ SAFEGUARDS = {
 def without(safeguard):
     module, *edit = SAFEGUARDS[safeguard]
     return edited(Edit(f"kactors.entities.{module}", *edit))()
+
+
+#: The faults that some safeguards need, with their starts; the others need lost answers.
+NEEDED_BY = {
+    "the check of an outbox": {"lost settlements": 2, "a crash": 4},
+    "the version of the floor": {"a pause": 0.5},
+    "events after the commit": {"late messages": 1.5},
+    "refusing later turns": {"late messages": 1.5},
+}
+
+
+@pytest.mark.parametrize("safeguard", SAFEGUARDS)
+def test_the_check_objects_without_a_safeguard(safeguard):
+    def try_each_host():
+        starts = NEEDED_BY.get(safeguard, {"lost answers": 0.2})
+        for seed, host in enumerate(HOSTS * 15):
+            check_plan(seed, ((), [LONG_FAULTS[name](host, At(starts[name])) for name in starts]))
+
+    with without(safeguard), pytest.raises(AssertionError, match="wrong: "):
+        try_each_host()
 
 
 @pytest.mark.nightly
