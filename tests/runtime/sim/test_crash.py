@@ -473,3 +473,32 @@ def test_the_waiter_of_a_killed_task_accepts_no_value() -> None:
     crash_after(0.5, wait)
 
     assert not waiters[0].wake("a lock")
+
+
+def test_a_crash_within_a_function_that_a_generator_awaits_prints_no_error(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    errors: list[object] = []
+    steps: list[str] = []
+    monkeypatch.setattr(sys, "unraisablehook", lambda report: errors.append(report.exc_type))
+
+    async def connect() -> None:
+        try:
+            await sleep_forever()
+        finally:
+            steps.append("closing")
+            await sleep(1.0)
+            steps.append("closed")
+
+    @asynccontextmanager
+    async def connection() -> AsyncIterator[None]:
+        await connect()
+        yield
+
+    async def main() -> None:
+        async with connection():
+            steps.append("connected")
+
+    crash_after(1.0, main)
+
+    assert (steps, errors) == (["closing"], [])
