@@ -10,7 +10,6 @@ from kactors.actors.actor import Actor
 from kactors.actors.errors import RequestError, text_of, travels
 from kactors.actors.handlers import serves
 from kactors.actors.supervision import RestartCondition, RestartPolicy
-from kactors.entities.batches import record_in
 from kactors.entities.commits import Commits
 from kactors.entities.entity import Entity, Kind
 from kactors.entities.instance import FAILURES, Instance, cycle_behind
@@ -109,16 +108,14 @@ class Activation(Actor):
         before = self._commits.record
         if (outcome := before.outcome_of(request)) is not None:
             return outcome
-        record, published_bytes = before, 0
         try:
-            outcome, draft = await self.instance.run(request.body, sender, headers=request.headers)
-            record, published_bytes = draft.record, draft.published_bytes
+            outcome, record = await self.instance.run(request.body, sender, headers=request.headers)
         except FAILURES as error:
-            outcome = self.instance.roll_back(error, is_answer=True)
+            outcome, record = self.instance.roll_back(error, is_answer=True), before
         # Without a receipt, a delayed attempt could take effect after this one had none.
         if record != before or request.repeated:
             record = record.with_receipt(request, outcome, self._region.wall_ms() * 1000)
-            self._commits.stage(record, len(outcome) + published_bytes)
+            self._commits.stage(record, len(outcome))
         return outcome
 
     # Reminders and other work that is due -----------------------------------------------------
@@ -148,7 +145,7 @@ class Activation(Actor):
             late_ms = (now_ms - reminder.due_ms) % every_ms
             rest[name] = reminder._replace(due_ms=now_ms - late_ms + every_ms)
         try:
-            _, draft = await self.instance.run(
+            _, record = await self.instance.run(
                 reminder.body, None, reminders=rest, seconds=HANDLER_SECONDS
             )
         except FAILURES as error:
@@ -158,9 +155,8 @@ class Activation(Actor):
             error.add_note(f"The reminder {name!r} is repeated in {pause_ms / 1000:g} s.")
             self.instance.roll_back(error, is_answer=False)
             later = reminder._replace(due_ms=now_ms + pause_ms)
-            self._commits.stage(before._replace(reminders={**before.reminders, name: later}))
-        else:
-            self._commits.stage(draft.record, draft.published_bytes)
+            record = before._replace(reminders={**before.reminders, name: later})
+        self._commits.stage(record)
 
     async def _remove_row(self) -> None:
         """Remove the row of a deleted entity, unless a sender could still repeat a post."""
@@ -178,11 +174,11 @@ class Activation(Actor):
 
     async def _collect(self, request: Collect, sender: Address) -> Collected:
         """Apply the next posts that a sender has stored for this entity."""
-        row = await self._region.batches.loads.submit(request.sender)
-        posts = record_in(row).outbox.get(self._key, ())
+        _, stored = await self._region.batches.loads.submit(request.sender)
+        posts = stored.outbox.get(self._key, ())
         mark = self._commits.record.marks.get(request.sender)
         if mark is not None and posts_up_to(posts, mark.post):
-            return Collected(*mark, is_repeated=True)  # the sender has yet to remove these
+            return Collected(*mark)  # the sender has yet to remove these
         await self._make_room_for_mark()
         collected, deadline = Collected(), current_time() + _POSTS_SECONDS
         for post in posts[:_POSTS_AT_ONCE]:
@@ -195,10 +191,9 @@ class Activation(Actor):
 
     async def _apply(self, post: Post, request: Collect, sender: Address) -> Mark | None:
         """Apply or reject a post, and mark it in the same commit; None if it is to be repeated."""
-        record, published_bytes, rejection = self._commits.record, 0, b""
+        record, rejection = self._commits.record, b""
         try:
-            _, draft = await self.instance.run(post.body, sender, seconds=HANDLER_SECONDS)
-            record, published_bytes = draft.record, draft.published_bytes
+            _, record = await self.instance.run(post.body, sender, seconds=HANDLER_SECONDS)
         except FAILURES as error:
             may_pass = isinstance(error, RequestError | EntityFailed | BacklogFull)
             is_refusal = travels(error) and not may_pass
@@ -210,7 +205,7 @@ class Activation(Actor):
                 rejection = pack(failure, VALUE_LIMITS)
         mark = Mark(post.id, rejection)
         marks = {**record.marks, request.sender: mark}
-        self._commits.stage(record._replace(marks=marks), published_bytes)
+        self._commits.stage(record._replace(marks=marks))
         return mark
 
     async def _make_room_for_mark(self) -> None:
@@ -225,18 +220,20 @@ class Activation(Actor):
     async def _needed_marks(self) -> dict[str, Mark]:
         """Return the marks whose posts are still in the outboxes of their senders."""
         marks = self._commits.record.marks
-        rows = await self._region.batches.loads.submit_all(list(marks))
+        loaded = await self._region.batches.loads.submit_all(list(marks))
         return {
             sender: mark
-            for (sender, mark), row in zip(marks.items(), rows, strict=True)
-            if posts_up_to(record_in(row).outbox.get(self._key, ()), mark.post)
+            for (sender, mark), (_, stored) in zip(marks.items(), loaded, strict=True)
+            if posts_up_to(stored.outbox.get(self._key, ()), mark.post)
         }
 
     async def _settle(self, request: Settle) -> bool:
         """Remove the posts that a receiver has marked; return False if this is to be repeated."""
-        record, receiver, published_bytes = self._commits.record, request.receiver, 0
+        record, receiver = self._commits.record, request.receiver
         settled = posts_up_to(record.outbox.get(receiver, ()), request.post)
-        if settled and request.error:
+        if not settled:
+            return True
+        if request.error:
             notice = Undelivered(
                 kind_of(receiver), id_of(receiver), settled[-1].body, request.error
             )
@@ -244,18 +241,17 @@ class Activation(Actor):
             if self._kind.handles_undelivered and not record.is_deleted:
                 try:
                     body = encode(notice)
-                    _, draft = await self.instance.run(body, None, seconds=HANDLER_SECONDS)
-                    record, published_bytes, is_handled = draft.record, draft.published_bytes, True
+                    _, record = await self.instance.run(body, None, seconds=HANDLER_SECONDS)
+                    is_handled = True
                 except FAILURES as error:
                     self.instance.roll_back(error, is_answer=False)
                     if not request.is_last_attempt:
                         return False
             self._report(notice, is_handled=is_handled)
-        if settled:
-            outbox = {**record.outbox, receiver: record.outbox[receiver][len(settled) :]}
-            if not outbox[receiver]:
-                del outbox[receiver]
-            self._commits.stage(record._replace(outbox=outbox), published_bytes)
+        outbox = {**record.outbox, receiver: record.outbox[receiver][len(settled) :]}
+        if not outbox[receiver]:
+            del outbox[receiver]
+        self._commits.stage(record._replace(outbox=outbox))
         return True
 
     def _report(self, notice: Undelivered, *, is_handled: bool) -> None:

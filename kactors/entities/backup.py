@@ -12,7 +12,7 @@ from contextlib import aclosing
 from functools import partial
 from hashlib import sha256
 from pathlib import Path
-from typing import IO, TYPE_CHECKING, Final
+from typing import IO, Final
 
 import msgpack
 
@@ -22,14 +22,12 @@ from kactors.entities.record import Record
 from kactors.entities.replicated_store import Restore
 from kactors.entities.store import FLOOR_KEY, Row, pages_of
 from kactors.entities.store_access import Export, StoreHosts
+from kactors.entities.views import Views
 from kactors.errors import KactorsError
 from kactors.replication.errors import ClusterUnavailable, OutcomeUnknown
 from kactors.runtime import move_on_after
 from kactors.safe_output import is_stream
 from kactors.storage.user_files import replacing, unblocked
-
-if TYPE_CHECKING:
-    from kactors.entities.views import Views
 
 _TITLE: Final = b"kactors entities backup "
 _HEADER: Final = _TITLE + b"1\n"
@@ -42,13 +40,13 @@ class BackupError(KactorsError):
     """A file is not a complete backup, or the store cannot take it."""
 
 
-async def back_up(views: "Views", path: str | os.PathLike[str], timeout: float) -> int:
+async def back_up(views: Views, path: str | os.PathLike[str], timeout: float) -> int:
     """Write all rows to a file, and return their number; see `EntityClient.backup`."""
     async with replacing(_regular_file(path), is_simulated=views.system.is_simulated) as file:
         return await StoreHosts(views, timeout).call(partial(_download, views, file))
 
 
-async def restore(views: "Views", path: str | os.PathLike[str], timeout: float) -> int:
+async def restore(views: Views, path: str | os.PathLike[str], timeout: float) -> int:
     """Fill an empty store from a file; return the number of rows. See `EntityClient.restore`."""
     with _regular_file(path).open("rb") as file:
         checksums = [checksum async for checksum, _ in _blocks(views, file)]
@@ -64,7 +62,7 @@ def _regular_file(path: str | os.PathLike[str]) -> Path:
     return Path(os.path.realpath(path))
 
 
-async def _download(views: "Views", file: IO[bytes], access: Ref, seconds: float) -> int:
+async def _download(views: Views, file: IO[bytes], access: Ref, seconds: float) -> int:
     """Write the file from its start, with the rows from one host."""
     file.seek(0)
     file.write(_HEADER)
@@ -94,9 +92,7 @@ def _write_block(file: IO[bytes], previous: bytes, rows: dict[str, bytes]) -> by
     return checksum
 
 
-async def _upload(
-    views: "Views", file: IO[bytes], checksums: list[bytes], hosts: StoreHosts
-) -> int:
+async def _upload(views: Views, file: IO[bytes], checksums: list[bytes], hosts: StoreHosts) -> int:
     floor, count, expected = None, 0, iter(checksums)
     async with aclosing(_blocks(views, file)) as blocks:
         async for checksum, rows in blocks:
@@ -118,7 +114,7 @@ async def _upload(
     return count
 
 
-async def _blocks(views: "Views", file: IO[bytes]) -> AsyncGenerator[tuple[bytes, list[Row]], None]:
+async def _blocks(views: Views, file: IO[bytes]) -> AsyncGenerator[tuple[bytes, list[Row]], None]:
     """Check a file from its start, and yield the checksum and the rows of each block."""
     file.seek(0)
     if (header := file.readline(2 * len(_HEADER))) != _HEADER:
@@ -158,5 +154,5 @@ def _rows_in(body: bytes, *, is_first: bool) -> list[Row]:
         is_entity = isinstance(key, str) and _KEY.fullmatch(key) and data
         if not (isinstance(data, bytes) and (is_first or is_entity)):
             raise BackupError(f"{key!r:.100} is not the row of an entity")
-        rows.append(Row(key, 0, data, Record.decode(data).due_ms if data else None))
+        rows.append(Row(key, 0, data, Record.decode(data).due_ms))
     return rows

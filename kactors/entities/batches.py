@@ -1,12 +1,12 @@
 """The batches in which the entities of a host share the calls of their store."""
 
 from collections.abc import Awaitable, Callable, Sequence
-from itertools import islice
-from typing import Any, Final, Generic, TypeVar
+from itertools import islice, takewhile
+from typing import Final, Generic, TypeVar
 
 from kactors.actors.errors import text_of
 from kactors.entities.messages import TryAgain
-from kactors.entities.record import NO_RECORD, Record
+from kactors.entities.record import Record
 from kactors.entities.store import CALL_SECONDS, EntityStore, Row
 from kactors.replication.errors import ClusterUnavailable
 from kactors.replication.wakeup import Wakeup
@@ -27,7 +27,10 @@ class Batches(Generic[ItemT, ResultT]):
     """
 
     def __init__(
-        self, call: Callable[[Sequence[ItemT]], Awaitable[list[ResultT]]], *, writes: bool = False
+        self,
+        call: Callable[[Sequence[ItemT]], Awaitable[Sequence[ResultT | TryAgain]]],
+        *,
+        writes: bool = False,
     ) -> None:
         self._call = call
         self._writes = writes
@@ -66,7 +69,6 @@ class Batches(Generic[ItemT, ResultT]):
         while True:
             await self._wakeup.wait()
             while batch := dict(islice(self._queue.items(), _BATCH_ITEMS_MAX)):
-                results: Sequence[Any]
                 try:
                     with fail_after(CALL_SECONDS):
                         results = await self._call(list(batch.values()))
@@ -83,18 +85,26 @@ class BatchedStore:
     """The calls of a store for one entity at a time, each of which joins a batch.
 
     Attributes:
+        loads: gives the version and the record for a key.
         removals: None if the store cannot remove rows.
     """
 
     def __init__(self, store: EntityStore) -> None:
-        self.loads = Batches(store.load)
+        self._store = store
+        self.loads: Batches[str, tuple[int, Record]] = Batches(self._load)
         self.versions = Batches(store.versions)
         self.saves = Batches(store.save, writes=True)
         self.removals: Batches[Row, bool] | None = None
         if hasattr(store, "remove"):
             self.removals = Batches(store.remove, writes=True)
 
-
-def record_in(row: Row) -> Record:
-    """Return the record of a loaded row, which is empty if the row was never written."""
-    return Record.decode(row.data) if row.data else NO_RECORD
+    async def _load(self, keys: Sequence[str]) -> list[tuple[int, Record] | TryAgain]:
+        # All receivers of an entity's posts ask for its record at the same time.
+        distinct = list(dict.fromkeys(keys))
+        loaded: dict[str, tuple[int, Record] | TryAgain] = {}
+        for key, row in zip(distinct, await self._store.load(distinct), strict=False):
+            try:
+                loaded[key] = row.version, Record.decode(row.data)
+            except TryAgain as failure:
+                loaded[key] = failure
+        return [loaded[key] for key in takewhile(loaded.__contains__, keys)]

@@ -161,6 +161,11 @@ class EntityClient:
         return result
 
 
+def caller_of(client: EntityClient) -> Caller:
+    """Return the caller of a client, through which a region also makes its own calls."""
+    return client._caller
+
+
 class EntityRef:
     """A reference to an entity, wherever it is; see `EntityClient.ref`.
 

@@ -11,7 +11,6 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.actors.pending_reply import Deferred, PendingReply
-from kactors.entities.batches import record_in
 from kactors.entities.messages import TryAgain
 from kactors.entities.record import NO_RECORD, Record
 from kactors.entities.store import Row
@@ -23,6 +22,8 @@ if TYPE_CHECKING:
 #: The turns of one commit must not push each other's receipts and events out of the record.
 _TURNS_MAX: Final = 128
 _GROWTH_BYTES_MAX: Final = 32 << 10
+#: Tiny events count for more, because a record also limits their number.
+_EVENT_BYTES_MIN: Final = 128
 
 _Answers = list[tuple[PendingReply[Any], object]]
 
@@ -59,17 +60,18 @@ class Commits:
 
     async def load(self) -> None:
         """Read the record from the store."""
-        row = await self._region.batches.loads.submit(self._key)
-        self.stored = self.record = record_in(row)
-        self.version, self.is_loaded = row.version, True
+        self.version, self.stored = await self._region.batches.loads.submit(self._key)
+        self.record, self.is_loaded = self.stored, True
 
     def stage(self, record: Record, growth_bytes: int = 0) -> None:
         """Make a record the one that the next turn sees, and that the next commit writes.
 
         Args:
-            growth_bytes: the size of the answer and the events that the turn has added.
+            growth_bytes: the size of the answer that the turn has added; its events count, too.
         """
         if record != self.record:
+            for event in record.events.after(self.record.events.last):
+                growth_bytes += max(len(event), _EVENT_BYTES_MIN)
             self.record = record.with_check(self._region.wall_ms)
             self._growth_bytes += growth_bytes
 

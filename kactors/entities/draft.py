@@ -12,8 +12,6 @@ _RECEIVER_BYTES_MAX: Final = 64 << 10
 _OUTBOX_BYTES_MAX: Final = 256 << 10
 _EVENTS_MAX: Final = 1000
 _EVENTS_BYTES_MAX: Final = 128 << 10
-#: For the size of a commit, so that many tiny events count as much as a few large ones.
-_EVENT_BYTES_MIN: Final = _EVENTS_BYTES_MAX // _EVENTS_MAX
 
 
 class Draft:
@@ -21,13 +19,11 @@ class Draft:
 
     Attributes:
         deletes: whether the entity is to be deleted.
-        published_bytes: the room that the handler's events take among the kept ones.
     """
 
     def __init__(self, record: Record, random: Random) -> None:
         self.record = record
         self.deletes = False
-        self.published_bytes = 0
         self._published = 0
         self._random = random
         self._outbox_bytes: int | None = None
@@ -68,7 +64,6 @@ class Draft:
                 "together: publish less, and let subscribers ask for the rest"
             )
         self._published += 1
-        self.published_bytes += max(len(body), _EVENT_BYTES_MIN)
         series = events.series or self._random.getrandbits(63)
         self.record = self.record._replace(events=Events(series, events.last + 1, bodies[dropped:]))
         return events.last + 1

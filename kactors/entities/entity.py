@@ -28,7 +28,7 @@ from kactors.actors.mailbox import MailboxPolicy
 from kactors.actors.resting import never_waits
 from kactors.actors.supervision import RestartPolicy
 from kactors.entities.draft import Draft
-from kactors.entities.messages import EntityConfigError
+from kactors.entities.messages import DeleteEntity, EntityConfigError
 from kactors.entities.posts import Undelivered
 from kactors.entities.record import VALUE_LIMITS, Reminder
 from kactors.replication.values import pack
@@ -201,6 +201,11 @@ class Kind:
                 raise EntityConfigError(
                     f"{cls.__qualname__}.{handler.method} would outlast the commit of its changes: "
                     "mark the handlers of an entity with @serves or @handles"
+                )
+            if message_class is DeleteEntity:
+                raise EntityConfigError(
+                    f"{cls.__qualname__}.{handler.method} would never run: refuse a deletion in "
+                    "`admit`, or call `delete_entity` in the handler of a message of your own"
                 )
         for setting in ("mailbox", "restart_policy"):
             value = getattr(cls, setting)

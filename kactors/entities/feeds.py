@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Final
 from kactors.actors.actor import Actor
 from kactors.actors.handlers import serves
 from kactors.actors.mailbox import MailboxPolicy
-from kactors.entities.batches import record_in
 from kactors.entities.messages import Cursor, EventPage, ReadEvents, TryAgain
 from kactors.entities.record import Record
 from kactors.runtime import Waiter, sleep, waiter
@@ -49,14 +48,13 @@ class Feed:
         if version <= before.version:
             return
         self.cursor = Cursor(version, events.series, events.last, record.deleted_ms)
-        self._stored, added = len(events.bodies), events.last - before.last
-        if events.series != before.series or added > self._stored:
-            self._keep(0)
-            added = self._stored
-        bodies = events.bodies[self._stored - added :]
+        self._stored, bodies = len(events.bodies), events.after(before.last)
+        if events.series != before.series or before.last + len(bodies) != events.last:
+            self._keep(0)  # after a deletion, a gap or a restore
+            bodies = events.bodies
         self._bodies += bodies
         self._bytes += sum(map(len, bodies))
-        self._recent += added
+        self._recent += len(bodies)
         self._keep(len(self._bodies))
         if self.cursor.has_news(before):
             self.wake()
@@ -113,10 +111,11 @@ class Feeds(Actor):
         try:
             if known is None or known.version > feed.cursor.version:
                 await self._refresh(key, feed)
-            if known is not None and not feed.cursor.has_news(known):
+            if known is None or not feed.cursor.has_news(known):
                 if region.is_leaving:
                     raise TryAgain("it is stopping")
-                await feed.wait(request.seconds)
+                if known is not None:
+                    await feed.wait(request.seconds)
         finally:
             feed.readers -= 1
             feed.was_read = True
@@ -137,5 +136,4 @@ class Feeds(Actor):
     async def _refresh(self, key: str, feed: Feed) -> None:
         batches = self._region.batches
         if await batches.versions.submit(key) > feed.cursor.version:
-            row = await batches.loads.submit(key)
-            feed.update(row.version, record_in(row))
+            feed.update(*await batches.loads.submit(key))

@@ -72,8 +72,8 @@ class Instance:
         headers: dict[str, str] | None = None,
         reminders: dict[str, Reminder] | None = None,
         seconds: float = inf,
-    ) -> tuple[bytes, Draft]:
-        """Handle a message; return its packed result, and the draft with the record to commit.
+    ) -> tuple[bytes, Record]:
+        """Handle a message; return its packed result, and the record to commit.
 
         If this raises one of `FAILURES`, the caller must pass that to `roll_back`.
 
@@ -108,7 +108,7 @@ class Instance:
                 self.entity._entity_draft = None
         self._region.metrics.count_handler(self._kind.name, message, None)
         self._has_succeeded = True
-        return outcome, draft
+        return outcome, draft.record
 
     async def _handle(
         self,

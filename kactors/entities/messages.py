@@ -16,6 +16,7 @@ GROUP: Final = "entity-store"
 #: The children of a region that are no entities.
 DEPARTURE: Final = "departure"
 FEEDS: Final = "feeds"
+STORE: Final = "store"
 
 
 class EntityConfigError(KactorsError, ValueError):
@@ -142,13 +143,11 @@ class Collected:
     Attributes:
         post: the id of the last post that the sender can remove, if any.
         error: the packed error if that post was rejected.
-        is_repeated: whether it was applied or rejected before this request.
         failed_post: the id of the next post, if its handler has failed.
     """
 
     post: int | None = None
     error: bytes = b""
-    is_repeated: bool = False
     failed_post: int | None = None
 
 
@@ -212,7 +211,7 @@ class ReadEvents(Request[EventPage]):
     """Asks for the events of an entity after a number, or else only for the cursor.
 
     Attributes:
-        cursor: that of the last page, if there was one.
+        cursor: that of the last page; without it, the host asks its store and answers at once.
         seconds: the time to wait if there is nothing new since that.
     """
 

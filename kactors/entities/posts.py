@@ -11,7 +11,7 @@ post is in the stored outbox, and forgetting it depends on no clock. See ADR 54.
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from kactors.entities.messages import Collect, Settle
 from kactors.entities.record import VALUE_LIMITS, Post
@@ -68,6 +68,13 @@ def posts_up_to(posts: tuple[Post, ...], post_id: int | None) -> tuple[Post, ...
     return ()
 
 
+class _Failure(NamedTuple):
+    """A post for which the receiver's handler has failed, or else that of `Undelivered`."""
+
+    post: int | None
+    is_receivers: bool
+
+
 class Couriers:
     """Runs a task for each pair of a sender on this host and a receiver for which it has posts.
 
@@ -93,29 +100,32 @@ class Couriers:
                 self._region.start_soon(self._run, sender, receiver, name="courier")
 
     async def _run(self, sender: str, receiver: str) -> None:
-        failed_post, failures = None, 0
+        previous, failures = None, 0
         while receiver in self.backlogs.get(sender, ()):
             if self._region.has_moved(sender):
                 del self.backlogs[sender]  # its new host finds the posts at the record's next check
                 break
-            last_attempt_of = failed_post if failures == len(_PAUSES_SECONDS) else None
+            final = previous if failures == len(_PAUSES_SECONDS) else None
             try:
-                post = await self._carry(sender, receiver, last_attempt_of)
+                failure = await self._carry(sender, receiver, final)
             except ClusterUnavailable as error:
                 self._region.logger.warning("the posts of %s have to wait: %s", sender, error)
                 continue
-            if post != failed_post or last_attempt_of is not None:
-                failed_post, failures = post, 0
-            if post is not None:
+            if failure != previous or final is not None:
+                previous, failures = failure, 0
+            if failure is not None:
                 await sleep(_PAUSES_SECONDS[failures])
                 failures += 1
         self._running.remove((sender, receiver))
 
-    async def _carry(self, sender: str, receiver: str, last_attempt_of: int | None) -> int | None:
-        """Have some posts applied and removed; return the id of one for which a handler failed."""
-        collect = partial(Collect, sender, last_attempt_of)
+    async def _carry(self, sender: str, receiver: str, final: _Failure | None) -> _Failure | None:
+        """Have some posts applied and removed, and give one up if the failure ``final`` recurs."""
+        collect = partial(Collect, sender, None if final is None else final.post)
         collected = await self._caller.repeat(receiver, collect, _CALL_SECONDS)
-        is_last_attempt = collected.is_repeated and collected.post == last_attempt_of
-        settle = partial(Settle, receiver, collected.post, collected.error, is_last_attempt)
-        is_settled = await self._caller.repeat(sender, settle, _CALL_SECONDS)
-        return collected.failed_post if is_settled else collected.post
+        unsettled = _Failure(collected.post, is_receivers=False)
+        settle = partial(Settle, receiver, collected.post, collected.error, unsettled == final)
+        if not await self._caller.repeat(sender, settle, _CALL_SECONDS):
+            return unsettled
+        if collected.failed_post is None:
+            return None
+        return _Failure(collected.failed_post, is_receivers=True)

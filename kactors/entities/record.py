@@ -16,7 +16,7 @@ from kactors.entities.messages import Deliver, TryAgain
 from kactors.replication.values import COMMAND_LIMITS
 from kactors.wire import REGISTRY, Limits
 from kactors.wire.encoding import pack
-from kactors.wire.errors import EncodeError
+from kactors.wire.errors import EncodeError, WireError
 
 FORMAT: Final = 2
 """The latest version of the format of records, which is their first byte."""
@@ -79,6 +79,10 @@ class Events(NamedTuple):
     last: int = 0
     bodies: tuple[bytes, ...] = ()
 
+    def after(self, number: int) -> tuple[bytes, ...]:
+        """Return the kept events that follow a number."""
+        return self.bodies[number - self.last :] if number < self.last else ()
+
 
 class Record(NamedTuple):
     """Everything that is stored about an entity. Its dictionaries are replaced, never changed.
@@ -103,17 +107,22 @@ class Record(NamedTuple):
 
     @classmethod
     def decode(cls, data: bytes) -> "Record":
-        """Return the record that `encode` has encoded.
+        """Return the record that `encode` has encoded; an empty one for no data.
 
         Raises:
-            TryAgain: it has a later format, which another host may know.
+            TryAgain: it is damaged, or has a later format, which another host may know.
         """
+        if not data:
+            return NO_RECORD
         if not 1 <= data[0] <= FORMAT:
             raise TryAgain(
                 f"the entity is stored in format {data[0]}, and this host knows only those up to "
                 f"{FORMAT}: upgrade kactors"
             )
-        return REGISTRY.decode_record(data[1:], cls, COMMAND_LIMITS)
+        try:
+            return REGISTRY.decode_record(data[1:], cls, COMMAND_LIMITS)
+        except WireError as error:
+            raise TryAgain(f"the stored record is damaged: {error}") from None
 
     def encode(self) -> bytes:
         """Return the data of the entity's row."""

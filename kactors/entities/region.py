@@ -12,7 +12,7 @@ from kactors.actors.handlers import serves
 from kactors.actors.world_host import WorldHost
 from kactors.entities.activation import Activation, StoppingActivation
 from kactors.entities.batches import BatchedStore
-from kactors.entities.client import EntityClient
+from kactors.entities.client import EntityClient, caller_of
 from kactors.entities.entity import Entity, Kind
 from kactors.entities.feeds import Feed, Feeds
 from kactors.entities.membership import Membership
@@ -20,6 +20,7 @@ from kactors.entities.messages import (
     FEEDS,
     GROUP,
     REGION,
+    STORE,
     EntityConfigError,
     FindLost,
     Member,
@@ -30,10 +31,7 @@ from kactors.entities.metrics import Metrics
 from kactors.entities.placement import kind_of
 from kactors.entities.posts import Couriers
 from kactors.entities.record import Record
-from kactors.entities.replicated_store import (
-    EntityTables,
-    ReplicatedStore,
-)
+from kactors.entities.replicated_store import EntityTables, ReplicatedStore
 from kactors.entities.store import CALL_SECONDS, EntityStore
 from kactors.entities.store_access import StoreAccess
 from kactors.replication.config import ReplicaConfig, host_names
@@ -124,10 +122,11 @@ class Region(Actor):
         self._active_max = active_max
         self._endpoint = address
         self.client = EntityClient(self, members)
-        self._views = self.client._views
+        self._caller = caller_of(self.client)
+        self._views = self._caller.views
         self._views.on_change = self._follow_view
         self._factory = factory
-        self.couriers = Couriers(self, self.client._caller)
+        self.couriers = Couriers(self, self._caller)
         self.feeds: dict[str, Feed] = {}
         self._membership = Membership(self, self._views)
         self._reaches_store = False
@@ -170,7 +169,7 @@ class Region(Actor):
         system.receiver.on_demand[REGION] = self._activate
         self._membership.join(member, self._store.name, has_replica=self.host.name in self._members)
         self.spawn(partial(Feeds, self), FEEDS)
-        self.spawn(partial(StoreAccess, self._store, factory=factory), "store")
+        self.spawn(partial(StoreAccess, self._store, factory=factory), STORE)
         self.start_soon(self._poll_reminders, name="reminders")
         self.start_soon(self._deactivate_unneeded, name="deactivation")
         for calls in (batches.loads, batches.versions, batches.saves, batches.removals):
@@ -296,7 +295,7 @@ class Region(Actor):
 
     async def _remind(self, key: str, now_ms: int) -> None:
         try:
-            while await self.client._caller.repeat(key, lambda _: Remind(now_ms), _REMIND_SECONDS):
+            while await self._caller.repeat(key, lambda _: Remind(now_ms), _REMIND_SECONDS):
                 pass
         except ClusterUnavailable as error:
             self.logger.warning("a reminder has to wait: %s", error)

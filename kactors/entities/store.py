@@ -1,9 +1,8 @@
 """The interfaces of the stores of entities."""
 
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
-from typing import Final, NamedTuple, Protocol, cast
+from typing import Final, NamedTuple, Protocol
 
-from kactors.entities.messages import EntityConfigError
 from kactors.entities.placement import shard_of
 
 CALL_SECONDS: Final = 5.0
@@ -36,7 +35,7 @@ class Row(NamedTuple):
         key: its kind and its id.
         version: grows by one with each write; 0, or that of the floor, if the row is missing.
         data: its encoded record, of less than 1 MiB.
-        due_ms: the wall time of its earliest reminder, if it has one.
+        due_ms: the wall time of its earliest reminder or other work, if it has any.
     """
 
     key: str
@@ -118,20 +117,6 @@ class ManagedStore(EntityStore, Protocol):
             rows: are written with the floor's version. The last step has none, and ends the mark.
         """
         ...
-
-
-def managed(store: EntityStore, method: str) -> ManagedStore:
-    """Return a store that has a method of `ManagedStore`.
-
-    Raises:
-        EntityConfigError: it lacks the method.
-    """
-    if not hasattr(store, method):
-        raise EntityConfigError(
-            f"{type(store).__name__} has no method {method}: implement it as "
-            "kactors.entities.ManagedStore describes"
-        )
-    return cast("ManagedStore", store)
 
 
 def pages_of(rows: Iterable[Row]) -> Iterator[list[Row]]:

@@ -4,7 +4,7 @@ from asyncio import CancelledError
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import contextmanager
 from math import inf
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import Final, TypeVar, cast
 
 from kactors.actors.actor import Actor
 from kactors.actors.errors import RequestError, text_of
@@ -13,7 +13,7 @@ from kactors.actors.reference import Ref
 from kactors.actors.request import Request, StreamRequest
 from kactors.actors.stream_writer import StreamWriter
 from kactors.entities import placement
-from kactors.entities.messages import REGION, EntityConfigError, TryAgain
+from kactors.entities.messages import STORE, EntityConfigError, TryAgain
 from kactors.entities.record import Record
 from kactors.entities.replicated_store import Restore
 from kactors.entities.store import (
@@ -22,9 +22,9 @@ from kactors.entities.store import (
     EntityStore,
     ManagedStore,
     Row,
-    managed,
     pages_of,
 )
+from kactors.entities.views import Views
 from kactors.errors import KactorsError
 from kactors.replication.errors import ClusterUnavailable
 from kactors.runtime import (
@@ -34,11 +34,7 @@ from kactors.runtime import (
     move_on_after,
     sleep,
 )
-from kactors.transport.envelope import Address
 from kactors.wire import message, remote_error
-
-if TYPE_CHECKING:
-    from kactors.entities.views import Views
 
 ResultT = TypeVar("ResultT")
 
@@ -126,12 +122,13 @@ class StoreAccess(Actor):
     @contextmanager
     def _using(self, method: str) -> Iterator[ManagedStore]:
         """Yield the store, and turn every failure into an answer."""
+        if not hasattr(self._store, method):
+            raise MissingMethod(
+                f"{type(self._store).__name__} has no method {method}: implement it as "
+                "kactors.entities.ManagedStore describes"
+            )
         try:
-            store = managed(self._store, method)
-        except EntityConfigError as error:
-            raise MissingMethod(str(error)) from None
-        try:
-            yield store
+            yield cast("ManagedStore", self._store)
         except TryAgain:
             raise
         except (Exception, CancelledError) as error:
@@ -147,7 +144,7 @@ class StoreHosts:
         timeout: the seconds for which each step is tried.
     """
 
-    def __init__(self, views: "Views", timeout: float) -> None:
+    def __init__(self, views: Views, timeout: float) -> None:
         self._views = views
         self._timeout = timeout
         self._untried: list[str] = []
@@ -172,7 +169,7 @@ class StoreHosts:
                 self._untried = [member.host for member in views.placement.view.members]
             else:
                 host, began = self._untried[-1], current_time()
-                access = views.system.ref(Address(host, f"{REGION}/store"))
+                access = views.system.ref(placement.address_of(host, STORE))
                 try:
                     return await attempt(access, seconds)
                 except MissingMethod as error:
@@ -190,7 +187,7 @@ class StoreHosts:
 
 
 async def list_ids(
-    views: "Views", kind: str, after: str | None, limit: int, timeout: float
+    views: Views, kind: str, after: str | None, limit: int, timeout: float
 ) -> list[str]:
     """Return the ids that follow one in the order of their keys; see `EntityClient.ids`."""
     if type(limit) is not int or limit < 1:

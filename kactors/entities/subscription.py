@@ -1,7 +1,6 @@
 """A client's subscription to the events of an entity."""
 
 from collections import deque
-from functools import partial
 from typing import Any, Final, Self
 
 from kactors.entities.calls import Caller
@@ -38,7 +37,12 @@ class Subscription:
 
     async def _read(self) -> None:
         after, before = self._after, self._cursor
-        request = partial(ReadEvents, self._key, after, before, _POLL_SECONDS)
+        # Only the first attempt waits for an event, or a repetition would use up the time.
+        cursors = iter([before])
+
+        def request(epoch: int) -> ReadEvents:
+            return ReadEvents(self._key, after, next(cursors, None), _POLL_SECONDS, epoch)
+
         # The host's wait for an event does not count as a delay.
         timeout = self._timeout if before is None else self._timeout + _POLL_SECONDS
         page = await self._caller.repeat(self._key, request, timeout, FEEDS)

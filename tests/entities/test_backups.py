@@ -25,7 +25,6 @@ from kactors.entities.backup import BackupError
 from kactors.entities.replicated_store import ReplicatedStore
 from kactors.replication import LiveDisk, ReplicaConfig, SnapshotPolicy
 from kactors.runtime import sleep, sleep_forever
-from tests.entities import test_live
 from tests.entities.notebooks import (
     MEMBERS,
     Append,
@@ -41,7 +40,6 @@ from tests.entities.test_live import LOOPS
 from tests.entities.test_record import RECORD
 
 pytestmark = pytest.mark.slow
-server = test_live.server
 
 IDS = ["", "ä/:", "1", "10", "2", "B", "a"]
 

@@ -2,7 +2,14 @@
 
 import pytest
 
-from kactors.entities import DeleteEntity, EntityClient, EntityFailed, deploy_entities
+from kactors.actors import serves
+from kactors.entities import (
+    DeleteEntity,
+    EntityClient,
+    EntityConfigError,
+    EntityFailed,
+    deploy_entities,
+)
 from kactors.entities.messages import Deliver, TryAgain
 from kactors.entities.placement import address_of
 from kactors.entities.replicated_store import ReplicatedStore
@@ -128,3 +135,12 @@ def test_a_store_that_cannot_remove_rows_is_reported(monkeypatch, caplog):
     pass_five_minutes(site)
     assert caplog.text.count("its id stays") == 1
     assert stored(site).due_ms is None
+
+
+def test_a_handler_of_the_deletion_is_refused_instead_of_being_skipped():
+    class Tidy(Notebook):
+        @serves
+        def tidy(self, _: DeleteEntity) -> None: ...
+
+    with pytest.raises(EntityConfigError, match=r"Tidy\.tidy would never run"):
+        Site(Tidy)

@@ -11,6 +11,8 @@ from kactors.entities import (
     posts,
     sends,
 )
+from kactors.entities.calls import Caller
+from kactors.entities.replicated_store import ReplicatedStore
 from kactors.faults import At, For, Isolate, Reboot
 from kactors.transport.hooks import Verdict
 from tests.entities.notebooks import (
@@ -157,6 +159,35 @@ def test_a_post_that_nobody_takes_back_is_logged_with_its_content(kind, caplog):
     site.world.run_for(7)
     assert site.ask(Read(), "2") == "b"
     assert caplog.text.count(f"its post {POISON!r} to Scripted '2' is dropped") == 1
+
+
+def test_a_refund_has_its_own_attempts_even_if_the_answer_with_the_rejection_is_lost(monkeypatch):
+    repeat, divisors = Caller.repeat, iter([0, 0, 1])
+
+    async def lose_rejection(*arguments):
+        answer = await repeat(*arguments)
+        return await repeat(*arguments) if getattr(answer, "error", None) else answer
+
+    class Flaky(Careful):
+        def take_back(self, _: posts.Undelivered) -> None:
+            self.state.lines.append(str(1 // next(divisors)))
+
+    monkeypatch.setattr(Caller, "repeat", lose_rejection)
+    site = Site(Flaky)
+    site.ask(post("2", POISON))
+    site.world.run_for(7)
+    assert site.ask(Read()) == "1"
+
+
+def test_many_receivers_share_the_reads_of_their_senders_record(monkeypatch):
+    load, loaded = ReplicatedStore.load, []
+    monkeypatch.setattr(
+        ReplicatedStore, "load", lambda store, keys: loaded.extend(keys) or load(store, keys)
+    )
+    site, ids = Site(Scripted), [f"receiver {number}" for number in range(100)]
+    site.ask(run(lambda entity: [entity.entity(Scripted, one).post(Note("a")) for one in ids]))
+    assert stored(site).outbox == {}
+    assert loaded.count("Scripted:1") < 25
 
 
 def send(site, *messages):

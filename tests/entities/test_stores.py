@@ -14,12 +14,10 @@ from kactors.entities.placement import shard_of
 from kactors.entities.replicated_store import EntityTables, ReplicatedStore
 from kactors.entities.store import FLOOR_JUMP
 from kactors.replication.values import COMMAND_LIMITS, pack, pack_snapshot, unpack
-from tests.entities import test_live
 from tests.entities.test_record import SNAPSHOT
 from tests.seeds import usually
 
 pytestmark = [pytest.mark.slow, pytest.mark.live]
-server = test_live.server
 
 KEYS = ["A:", "A:a", "A:B", "Ä:1"]
 TABLES = (f"rows_{number}" for number in count())

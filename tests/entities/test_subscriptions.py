@@ -10,6 +10,8 @@ from kactors.entities import (
     EntityFailed,
     EventsMissed,
 )
+from kactors.entities.feeds import Feed
+from kactors.entities.record import Events, Record
 from kactors.faults import At, Bounce, For, Isolate, Pause, Reboot
 from kactors.runtime import move_on_after, sleep
 from tests.entities.notebooks import Note, Site, call, together
@@ -125,3 +127,37 @@ def test_a_subscription_reports_an_outage_and_can_go_on_after_it():
     with pytest.raises(ClusterUnavailable):
         site.run(events_within, subscription, 12)
     assert site.run(events_within, subscription, 8) == [(1, "a")]
+
+
+def test_a_move_late_in_a_quiet_time_is_no_outage():
+    site = Site(Scripted)
+    site.world.inject(Reboot(site.host_of(), start=At(8), end=For(60)))
+    assert site.run(events_within, subscribe(site, timeout=2), 13) == []
+
+
+def test_a_store_that_is_down_is_an_outage(monkeypatch):
+    site = Site(Scripted)
+    subscription = subscribe(site, timeout=1)
+    site.run(events_within, subscription)
+    monkeypatch.setattr("kactors.entities.replicated_store.GetVersions", None)
+    with pytest.raises(ClusterUnavailable):
+        site.run(events_within, subscription, 12)
+
+
+def test_a_damaged_record_is_named_and_disturbs_no_other_entity(monkeypatch):
+    site = Site(Scripted, idle_seconds=0)
+    with monkeypatch.context() as patch:
+        patch.setattr(Record, "encode", lambda _: b"\x02xx")
+        site.ask(Note("a"))
+    site.world.run_for(2)
+    requests = [call(site, str(number), Note("a"), timeout=1) for number in range(1, 21)]
+    results = together(site, lambda: anext(subscribe(site, timeout=1)), *requests)
+    assert all("record is damaged" in str(error) for error in results[:2])
+    assert results[2:] == [None] * 19
+
+
+def test_a_feed_forgets_the_events_that_a_restore_has_undone():
+    feed = Feed()
+    feed.update(1, Record(b"", {}, events=Events(7, 2, (b"a", b"b"))))
+    feed.update(2, Record(b"", {}, events=Events(7, 1, (b"a",))))
+    assert feed.page(0).bodies == (b"a",)
