@@ -233,6 +233,11 @@ class Activation(Actor):
         settled = posts_up_to(record.outbox.get(receiver, ()), request.post)
         if not settled:
             return True
+        # They go first, because the handler of `Undelivered` may need their room.
+        outbox = {**record.outbox, receiver: record.outbox[receiver][len(settled) :]}
+        if not outbox[receiver]:
+            del outbox[receiver]
+        record = record._replace(outbox=outbox)
         if request.error:
             notice = Undelivered(
                 kind_of(receiver), id_of(receiver), settled[-1].body, request.error
@@ -240,18 +245,16 @@ class Activation(Actor):
             is_handled = False
             if self._kind.handles_undelivered and not record.is_deleted:
                 try:
-                    body = encode(notice)
-                    _, record = await self.instance.run(body, None, seconds=HANDLER_SECONDS)
+                    _, record = await self.instance.run(
+                        encode(notice), None, record=record, seconds=HANDLER_SECONDS
+                    )
                     is_handled = True
                 except FAILURES as error:
                     self.instance.roll_back(error, is_answer=False)
                     if not request.is_last_attempt:
                         return False
             self._report(notice, is_handled=is_handled)
-        outbox = {**record.outbox, receiver: record.outbox[receiver][len(settled) :]}
-        if not outbox[receiver]:
-            del outbox[receiver]
-        self._commits.stage(record._replace(outbox=outbox))
+        self._commits.stage(record)
         return True
 
     def _report(self, notice: Undelivered, *, is_handled: bool) -> None:

@@ -71,6 +71,7 @@ class Instance:
         *,
         headers: dict[str, str] | None = None,
         reminders: dict[str, Reminder] | None = None,
+        record: Record | None = None,
         seconds: float = inf,
     ) -> tuple[bytes, Record]:
         """Handle a message; return its packed result, and the record to commit.
@@ -81,6 +82,7 @@ class Instance:
             sender: None for the entity's own messages, which need no admission.
             headers: those of the client's observer.
             reminders: if the message is a reminder, the reminders that remain after it.
+            record: the record to build on, if not that of the last turn.
             seconds: the time after which the handler fails.
         """
         commits, life, message = self._commits, self._actor.life, None
@@ -94,7 +96,7 @@ class Instance:
                 source = sender or life.address
                 exchange = Exchange("server", source, life.address, message, dict(headers or {}))
                 observer = life.system.observation.observer(exchange)
-            draft = Draft(commits.record, self._region.ids)
+            draft = Draft(record or commits.record, self._region.ids)
             with observer, _NO_CONTEXT if seconds == inf else fail_after(seconds):
                 outcome = await self._handle(message, body, sender, draft, reminders)
         except TryAgain:

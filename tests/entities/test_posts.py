@@ -179,6 +179,17 @@ def test_a_refund_has_its_own_attempts_even_if_the_answer_with_the_rejection_is_
     assert site.ask(Read()) == "1"
 
 
+def test_a_post_that_comes_back_leaves_its_room_to_the_handler_that_takes_it():
+    class Persistent(Careful):
+        def take_back(self, notice: posts.Undelivered) -> None:
+            self.entity(notice.kind, notice.id).post(Note("instead"))
+
+    site = Site(Persistent)
+    site.ask(post("2", Erase("x" * 70_000)))
+    site.world.run_for(0.2)
+    assert site.ask(Read(), "2") == "instead"
+
+
 def test_many_receivers_share_the_reads_of_their_senders_record(monkeypatch):
     load, loaded = ReplicatedStore.load, []
     monkeypatch.setattr(
