@@ -77,8 +77,7 @@ class RaftOutcome:
     def coverage(self) -> Coverage:
         """The parts that the run has tested."""
         coverage = coverage_of_faults(self.faults).requiring(*run_evidence(self))
-        limits = (*self.limits, *history_limits(self.accepted_findings))
-        return attrs.evolve(coverage, limits=limits, ended_early=self.violation is not None)
+        return attrs.evolve(coverage, limits=self.limits, ended_early=self.violation is not None)
 
     @property
     def virtual_s(self) -> float:
@@ -148,7 +147,7 @@ def run(
     if schedule.specification and not specification.steps:
         world.warn(Notice("specification-not-compared", _NOT_COMPARED))
     world.count_effects()
-    clients = world.clients
+    clients, accepted = world.clients, tuple(map(summary_of, world.accepted.values()))
     return RaftOutcome(
         schedule=schedule,
         violation=violation,
@@ -161,11 +160,11 @@ def run(
         terms=max(world.observer.leaders, default=0),
         history=tuple(clients.history()) if with_history else (),
         probes=world.coverage.states,
-        limits=tuple(world.limits),
+        limits=(*world.limits, *history_limits(accepted)),
         ignored=world.ignored,
         unfinished=world.unfinished,
         undecided=world.undecided,
-        accepted_findings=tuple(map(summary_of, world.accepted.values())),
+        accepted_findings=accepted,
     )
 
 

@@ -208,7 +208,7 @@ def test_a_read_of_an_uncommitted_command_is_found():
 
     assert broken(Dirty) == Guarantee.LINEARIZABLE
     accepted = run(attrs.evolve(ISOLATED, known=("linearizability",)), Dirty)
-    assert "history-partly-checked" in [warning.code for warning in accepted.coverage.limits]
+    assert "history-partly-checked" in [warning.code for warning in accepted.limits]
 
 
 @pytest.mark.parametrize(
