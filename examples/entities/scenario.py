@@ -102,7 +102,7 @@ SCENARIO = Scenario(
         Uncordon("n1", at_s=48),
         Uncordon("n3", at_s=62),
     ],
-    faults=FaultPlan([Bounce("n2", start=At(70), end=For(15))]),
+    faults=FaultPlan([Bounce("n1", start=At(70), end=For(15))]),
     goals=[
         Always("a majority runs", Running("bank", pods=2)),
         Always("the rollout and the drains lose no call", Served("bank"), until=67),
