@@ -1,7 +1,7 @@
 """The mailbox of an actor: a bounded queue of one-way messages."""
 
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from enum import Enum
 from math import inf
 from typing import Any, Final, Generic, TypeVar
@@ -75,6 +75,9 @@ class Mailbox(Generic[T]):
 
     def __len__(self) -> int:
         return len(self._items)
+
+    def __iter__(self) -> Iterator[T]:
+        return iter(self._items)
 
     @property
     def is_full(self) -> bool:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import suppress
+from itertools import islice
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.actors.actor import Actor
@@ -39,6 +40,8 @@ _CYCLE_PAUSE_MS: Final = 2000
 #: After so many posts of one sender, or so much time, others get their turn.
 _POSTS_AT_ONCE: Final = 128
 _POSTS_SECONDS: Final = 1.0
+#: The number of waiting requests whose senders' outboxes are read together.
+_READ_AHEAD: Final = 64
 #: The number of further senders after which an entity looks for marks that it can forget.
 _NEW_MARKS_MAX: Final = 32
 _ERROR_BYTES_MAX: Final = 2000
@@ -67,6 +70,8 @@ class Activation(Actor):
         self._commits = Commits(region, key, self._abandon)
         self.instance = Instance(self, region, kind, key, self._commits, factory=factory)
         self._marks_max = _NEW_MARKS_MAX
+        #: For some senders their next posts, or the mark up to which they have to remove theirs.
+        self._inbox: dict[str, list[Post] | Mark] = {}
 
     async def on_start(self) -> None:
         """Keep the bugs of the entity's tasks from ending a live host."""
@@ -174,14 +179,14 @@ class Activation(Actor):
 
     async def _collect(self, request: Collect, sender: Address) -> Collected:
         """Apply the next posts that a sender has stored for this entity."""
-        _, stored = await self._region.batches.loads.submit(request.sender)
-        posts = stored.outbox.get(self._key, ())
-        mark = self._commits.record.marks.get(request.sender)
-        if mark is not None and posts_up_to(posts, mark.post):
-            return Collected(*mark)  # the sender has yet to remove these
+        if request.sender not in self._inbox:
+            await self._read_outboxes(request.sender)
+        posts = self._inbox.pop(request.sender)
+        if isinstance(posts, Mark):
+            return Collected(*posts)
         await self._make_room_for_mark()
         collected, deadline = Collected(), current_time() + _POSTS_SECONDS
-        for post in posts[:_POSTS_AT_ONCE]:
+        for post in posts:
             if (mark := await self._apply(post, request, sender)) is None:
                 return Collected(collected.post, failed_post=post.id)
             collected = Collected(*mark)
@@ -189,11 +194,30 @@ class Activation(Actor):
                 break
         return collected
 
+    async def _read_outboxes(self, first: str) -> None:
+        """Fill the inbox for a sender, and for those whose turns will come soon.
+
+        An entry stays right until it is used, because only its use applies posts of that sender.
+        """
+        queued = [message for _, message, _ in islice(self.life.mailbox, _READ_AHEAD)]
+        senders = [first, *(one.sender for one in queued if isinstance(one, Collect))]
+        loaded = await self._region.batches.loads.submit_all(senders)
+        self._inbox = {}
+        for sender, (_, stored) in zip(senders, loaded, strict=True):
+            posts, mark = stored.outbox.get(self._key, ()), self._commits.record.marks.get(sender)
+            if mark is not None and posts_up_to(posts, mark.post):
+                self._inbox[sender] = mark
+            else:
+                self._inbox[sender] = list(posts[:_POSTS_AT_ONCE])
+
     async def _apply(self, post: Post, request: Collect, sender: Address) -> Mark | None:
         """Apply or reject a post, and mark it in the same commit; None if it is to be repeated."""
         record, rejection = self._commits.record, b""
         try:
-            _, record = await self.instance.run(post.body, sender, seconds=HANDLER_SECONDS)
+            if request.crash and post.id == request.last_attempt_of:
+                rejection = self._short_failure(request.crash)
+            else:
+                _, record = await self.instance.run(post.body, sender, seconds=HANDLER_SECONDS)
         except FAILURES as error:
             may_pass = isinstance(error, RequestError | EntityFailed | BacklogFull)
             is_refusal = travels(error) and not may_pass
@@ -201,12 +225,14 @@ class Activation(Actor):
             if not is_refusal and post.id != request.last_attempt_of:
                 return None
             if len(rejection) > _ERROR_BYTES_MAX:
-                failure = EntityFailed(self._key, text_of(error)[:_ERROR_CHARACTERS_MAX])
-                rejection = pack(failure, VALUE_LIMITS)
+                rejection = self._short_failure(text_of(error))
         mark = Mark(post.id, rejection)
         marks = {**record.marks, request.sender: mark}
         self._commits.stage(record._replace(marks=marks))
         return mark
+
+    def _short_failure(self, problem: str) -> bytes:
+        return pack(EntityFailed(self._key, problem[:_ERROR_CHARACTERS_MAX]), VALUE_LIMITS)
 
     async def _make_room_for_mark(self) -> None:
         record = self._commits.record

@@ -35,7 +35,13 @@ class Batches(Generic[ItemT, ResultT]):
         self._call = call
         self._writes = writes
         self._queue: dict[Callable[[ResultT | TryAgain], object], ItemT] = {}
+        self._sources: list[Callable[[], None]] = []
         self._wakeup = Wakeup()
+
+    def add_later(self, source: Callable[[], None]) -> None:
+        """Call a function just before the next call of the store, so that it can `add` an item."""
+        self._sources.append(source)
+        self._wakeup.set()
 
     def add(self, item: ItemT, callback: Callable[[ResultT | TryAgain], object]) -> None:
         """Have a callback called with the result for an item, or with the store's failure."""
@@ -68,7 +74,7 @@ class Batches(Generic[ItemT, ResultT]):
         """Call the store whenever items wait, until cancelled."""
         while True:
             await self._wakeup.wait()
-            while batch := dict(islice(self._queue.items(), _BATCH_ITEMS_MAX)):
+            while batch := self._next_batch():
                 try:
                     with fail_after(CALL_SECONDS):
                         results = await self._call(list(batch.values()))
@@ -79,6 +85,12 @@ class Batches(Generic[ItemT, ResultT]):
                 for callback, result in zip(batch, results, strict=False):
                     self._queue.pop(callback, None)
                     callback(result)
+
+    def _next_batch(self) -> dict[Callable[[ResultT | TryAgain], object], ItemT]:
+        sources, self._sources = self._sources, []
+        for source in sources:
+            source()
+        return dict(islice(self._queue.items(), _BATCH_ITEMS_MAX))
 
 
 class BatchedStore:

@@ -10,6 +10,8 @@ from weakref import WeakKeyDictionary
 from kactors import classes
 from kactors.actors.actor import Actor
 from kactors.actors.errors import (
+    ActorFailedError,
+    ActorStoppedError,
     DeadlineExceededError,
     NotAliveError,
     NotRunningError,
@@ -18,6 +20,7 @@ from kactors.actors.errors import (
 )
 from kactors.actors.request import Request
 from kactors.actors.system import System
+from kactors.actors.system_messages import SYSTEM
 from kactors.actors.turns import outside_of_turn
 from kactors.entities.messages import REGION, Deliver, FindLost, TryAgain
 from kactors.entities.placement import Placement, address_of, kind_of
@@ -26,6 +29,7 @@ from kactors.replication.errors import ClusterUnavailable, OutcomeUnknown
 from kactors.runtime import Random, current_time, move_on_at, sleep
 from kactors.runtime.interface import AsyncFunction
 from kactors.transport.envelope import Address
+from kactors.wire import maker
 
 AnswerT = TypeVar("AnswerT")
 
@@ -37,6 +41,7 @@ _BACKGROUND_PAUSE_SECONDS_MAX: Final = 1.0
 _CHECK_SECONDS: Final = 0.5
 _ANSWER_SECONDS: Final = 1.0
 
+_new_deliver: Final = maker(Deliver)
 _clients: Final[WeakKeyDictionary[System, Iterator[int]]] = WeakKeyDictionary()
 
 
@@ -47,6 +52,7 @@ class Call:
     Attributes:
         in_doubt: whether an attempt may have been executed.
         problem: the reason for which there is no outcome so far.
+        crash: the error if the serving actor has ended during an attempt.
         pause: the mean seconds before the next attempt.
     """
 
@@ -55,6 +61,7 @@ class Call:
     deadline: float
     in_doubt: bool = False
     problem: str = "there was no time for an attempt"
+    crash: RequestError | None = None
     pause: float = 0.0
 
     def time_is_up(self, seconds: float) -> OutcomeUnknown | ClusterUnavailable:
@@ -89,6 +96,10 @@ class Caller:
     def _id(self) -> int:
         return self._random.getrandbits(63)
 
+    @cached_property
+    def _system_address(self) -> Address:
+        return Address(self.views.system.host.name, SYSTEM)
+
     async def deliver(
         self, call: Call, body: bytes, headers: dict[str, str] | None, *, is_send: bool
     ) -> bytes | None:
@@ -107,7 +118,7 @@ class Caller:
             while outcome is None and (seconds := call.deadline - current_time()) > 0:
                 placement, repeated = self.views.placement, call.in_doubt or is_send
                 oldest, epoch = next(iter(waiting)), placement.view.epoch
-                request = Deliver(body, client, stamp, oldest, repeated, epoch, headers)
+                request = _new_deliver(body, client, stamp, oldest, repeated, epoch, headers)
                 try:
                     outcome = await self._attempt(call, call.key, request, seconds)
                 except TryAgain as refusal:
@@ -128,13 +139,20 @@ class Caller:
         return outcome
 
     async def repeat(
-        self, key: str, request: Callable[[int], Request[AnswerT]], timeout: float, actor: str = ""
+        self,
+        key: str,
+        request: Callable[[int], Request[AnswerT]],
+        timeout: float,
+        actor: str = "",
+        *,
+        raises_crash: bool = False,
     ) -> AnswerT:
         """Return the answer of an entity's host to a request that may be executed many times.
 
         Args:
             request: makes the request from the epoch of the present view.
             actor: the child of the region that serves it; the entity's activation by default.
+            raises_crash: whether to raise a `RequestError` if that actor ends, and not try again.
 
         Raises:
             ClusterUnavailable: the time is up.
@@ -147,6 +165,8 @@ class Caller:
                     call, actor or key, request(placement.view.epoch), seconds
                 )
             except TryAgain:
+                if raises_crash and call.crash is not None:
+                    raise call.crash from None
                 await self._pause(call, placement, _BACKGROUND_PAUSE_SECONDS_MAX)
         self._doubts_view = True
         raise ClusterUnavailable(f"no answer from {key} within {timeout:g} s ({call.problem})")
@@ -187,14 +207,15 @@ class Caller:
         if (host := views.placement.owner(call.key)) is None:
             call.problem = views.problem or f"no host runs the kind {kind_of(call.key)}"
             raise TryAgain(call.problem)
-        target = address_of(host, actor)
-        # An entity may have an attribute of its own with the name of this method.
-        ref = Actor.ref(sender, target) if isinstance(sender, Actor) else sender.ref(target)
+        if isinstance(sender, System):
+            outgoing, source = sender.outgoing, self._system_address
+        else:
+            outgoing, source = sender.life.outgoing, sender.life.address
         number = views.system.outgoing.next_number
         call.in_doubt, call.problem = True, f"{host} has not answered"
         self._attempts[number] = host, call.key
         try:
-            return await ref.request(request, timeout=seconds)
+            return await outgoing.request(source, address_of(host, actor), request, timeout=seconds)
         except DeadlineExceededError:
             raise TryAgain(call.problem) from None
         except RequestCycleError as cycle:
@@ -204,6 +225,8 @@ class Caller:
         except (TryAgain, RequestError) as error:
             refusal = error if isinstance(error, TryAgain) else TryAgain.after(error)
             call.in_doubt, call.problem = was_in_doubt or refusal.in_doubt, f"{host}: {error}"
+            if isinstance(error, ActorFailedError | ActorStoppedError):
+                call.crash = error
             if refusal.view is not None:
                 views.adopt(refusal.view)
             raise refusal from None

@@ -99,13 +99,18 @@ class Commits:
         """Begin to write the record, or to confirm that the stored one is the latest."""
         if self._is_committing:
             return
-        record, answers, batches = self.record, self._answers, self._region.batches
-        self._is_committing, self._answers, self._growth_bytes = True, [], 0
-        if record is self.stored:
+        self._is_committing, batches = True, self._region.batches
+        if self.record is self.stored:
+            answers, self._answers = self._answers, []
             batches.versions.add(self._key, partial(self._compare_version, answers))
         else:
-            row = Row(self._key, self.version + 1, record.encode(), record.due_ms)
-            batches.saves.add(row, partial(self._finish, answers, row.version, record))
+            batches.saves.add_later(self._write)  # further turns may end until then
+
+    def _write(self) -> None:
+        record, answers = self.record, self._answers
+        self._answers, self._growth_bytes = [], 0
+        row = Row(self._key, self.version + 1, record.encode(), record.due_ms)
+        self._region.batches.saves.add(row, partial(self._finish, answers, row.version, record))
 
     def _compare_version(self, answers: _Answers, version: int | TryAgain) -> None:
         is_latest = version if isinstance(version, TryAgain) else version == self.version

@@ -157,10 +157,12 @@ class Collect(Request[Collected]):
 
     Attributes:
         last_attempt_of: the id of a post that is to be rejected if its handler fails again.
+        crash: if that post ends each activation, the reason for which it is rejected untried.
     """
 
     sender: str
     last_attempt_of: int | None
+    crash: str
     epoch: int
 
 

@@ -75,8 +75,8 @@ class Node(EntityClient):
         waiting: Counter[str] = Counter()
         if (region := self._region()) is not None:
             for backlog in list(region.couriers.backlogs.values()):
-                for receiver, count in backlog.items():
-                    waiting[kind_of(receiver)] += count
+                for receiver, stored in backlog.items():
+                    waiting[kind_of(receiver)] += len(stored)
         posts = GaugeMetricFamily(
             "kactors_entity_waiting_posts", "The stored posts, by receiver.", labels=["kind"]
         )

@@ -5,6 +5,7 @@ highest hash of both names, so a host that joins or leaves moves only its own sh
 have the same view agree without a message. Source: Thaler and Ravishankar's rendezvous hashing.
 """
 
+from functools import lru_cache
 from hashlib import blake2b
 from typing import Final
 from urllib.parse import quote, unquote
@@ -17,6 +18,7 @@ from kactors.transport.envelope import Address
 _SHARDS: Final = 256
 #: PostgreSQL cannot index a key of more than about 2,700 bytes.
 _KEY_CHARACTERS_MAX: Final = 2000
+_CACHED_MAX: Final = 1024
 
 
 def key_of(kind: str, entity_id: str) -> str:
@@ -36,6 +38,7 @@ def key_of(kind: str, entity_id: str) -> str:
     return key
 
 
+@lru_cache(maxsize=_CACHED_MAX)
 def address_of(host: str, key: str) -> Address:
     """Return the address of a region's child; a message for an entity's key activates it."""
     return Address(host, f"{REGION}/{key}")
@@ -51,6 +54,7 @@ def id_of(key: str) -> str:
     return unquote(key.partition(":")[2], errors="surrogatepass")
 
 
+@lru_cache(maxsize=_CACHED_MAX)
 def shard_of(key: str) -> str:
     """Return the name of an entity's shard."""
     return f"{kind_of(key)}:{crc32(key.encode()) % _SHARDS}"

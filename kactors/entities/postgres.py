@@ -49,7 +49,7 @@ _SCAN: Final = """
 #: of their keys. The count and OFFSET hold the planner to this. The SELECT around the keys hides
 #: their number, or each small batch would be planned anew, which takes longer than writing it.
 _SAVE: Final = """
-    WITH "Locked" AS MATERIALIZED (
+    WITH "Locked" AS (
         SELECT version FROM {table} WHERE key = '' AND version + 1 = ANY($2::bigint[]) FOR SHARE)
     INSERT INTO {table} AS stored
     SELECT * FROM (
@@ -68,7 +68,7 @@ _SAVE: Final = """
 #: It locks the floor first and then waits for no row, so it cannot deadlock with a write. As one
 #: statement, it holds no lock for a host that hangs.
 _REMOVE: Final = """
-    WITH "Found" AS MATERIALIZED (
+    WITH "Found" AS (
         SELECT * FROM unnest($1::text[], $2::bigint[], $3::bytea[]) AS given (key, version, data)
         WHERE (SELECT shard = '' FROM {table} AS floor WHERE key = '' FOR NO KEY UPDATE)
         AND (SELECT true FROM {table} AS present

@@ -11,8 +11,12 @@ post is in the stored outbox, and forgetting it depends on no clock. See ADR 54.
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final
 
+import attrs
+
+from kactors import classes
+from kactors.actors.errors import RequestError
 from kactors.entities.messages import Collect, Settle
 from kactors.entities.record import VALUE_LIMITS, Post
 from kactors.replication.errors import ClusterUnavailable
@@ -68,22 +72,28 @@ def posts_up_to(posts: tuple[Post, ...], post_id: int | None) -> tuple[Post, ...
     return ()
 
 
-class _Failure(NamedTuple):
-    """A post for which the receiver's handler has failed, or else that of `Undelivered`."""
+@classes.frozen
+class _Failure:
+    """A post for which the receiver's handler has failed, or else that of `Undelivered`.
+
+    Attributes:
+        crash: the reason, if the receiver's activation has ended meanwhile, as when a task fails.
+    """
 
     post: int | None
     is_receivers: bool
+    crash: str = attrs.field(default="", eq=False)
 
 
 class Couriers:
     """Runs a task for each pair of a sender on this host and a receiver for which it has posts.
 
     Attributes:
-        backlogs: for each such sender, the number of its stored posts by their receivers.
+        backlogs: for each such sender, its stored outbox.
     """
 
     def __init__(self, region: Region, caller: Caller) -> None:
-        self.backlogs: dict[str, dict[str, int]] = {}
+        self.backlogs: dict[str, dict[str, tuple[Post, ...]]] = {}
         self._region = region
         self._caller = caller
         self._running: set[tuple[str, str]] = set()
@@ -93,7 +103,7 @@ class Couriers:
         if not outbox:
             self.backlogs.pop(sender, None)
             return
-        self.backlogs[sender] = {receiver: len(posts) for receiver, posts in outbox.items()}
+        self.backlogs[sender] = outbox
         for receiver in outbox:
             if (sender, receiver) not in self._running:
                 self._running.add((sender, receiver))
@@ -112,7 +122,8 @@ class Couriers:
                 self._region.logger.warning("the posts of %s have to wait: %s", sender, error)
                 continue
             if failure != previous or final is not None:
-                previous, failures = failure, 0
+                failures = 0
+            previous = failure
             if failure is not None:
                 await sleep(_PAUSES_SECONDS[failures])
                 failures += 1
@@ -120,8 +131,15 @@ class Couriers:
 
     async def _carry(self, sender: str, receiver: str, final: _Failure | None) -> _Failure | None:
         """Have some posts applied and removed, and give one up if the failure ``final`` recurs."""
-        collect = partial(Collect, sender, None if final is None else final.post)
-        collected = await self._caller.repeat(receiver, collect, _CALL_SECONDS)
+        last_attempt_of, crash = (None, "") if final is None else (final.post, final.crash)
+        collect = partial(Collect, sender, last_attempt_of, crash)
+        first = self.backlogs[sender][receiver][0]
+        try:
+            collected = await self._caller.repeat(
+                receiver, collect, _CALL_SECONDS, raises_crash=True
+            )
+        except RequestError as error:
+            return _Failure(first.id, is_receivers=True, crash=str(error))
         unsettled = _Failure(collected.post, is_receivers=False)
         settle = partial(Settle, receiver, collected.post, collected.error, unsettled == final)
         if not await self._caller.repeat(sender, settle, _CALL_SECONDS):

@@ -205,13 +205,14 @@ class Record(NamedTuple):
         Raises:
             TryAgain: the record has forgotten that.
         """
-        horizon = self.horizon
-        for receipt in self.receipts:
-            if receipt.client == request.client:
-                if receipt.stamp == request.stamp:
-                    return receipt.outcome
-                horizon = max(horizon, receipt.oldest - 1)
-        if request.stamp <= horizon:
+        horizon, client, stamp = self.horizon, request.client, request.stamp
+        for its_client, its_stamp, oldest, outcome in self.receipts:
+            if its_client == client:
+                if its_stamp == stamp:
+                    return outcome
+                if oldest - 1 > horizon:  # `max` is slow, and this loop is hot
+                    horizon = oldest - 1
+        if stamp <= horizon:
             raise TryAgain("the entity has forgotten requests of this age", horizon=horizon)
         return None
 

@@ -330,7 +330,7 @@ def test_the_bank_is_right_in_a_complete_sweep():
 
 
 SAFEGUARDS = {
-    "marks": ("activation", "Activation._collect", "mark is not None and", "False and"),
+    "marks": ("activation", "Activation._read_outboxes", "mark is not None and", "False and"),
     "keeping needed marks": (
         "activation",
         "Activation._needed_marks",

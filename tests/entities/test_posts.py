@@ -14,6 +14,7 @@ from kactors.entities import (
 from kactors.entities.calls import Caller
 from kactors.entities.replicated_store import ReplicatedStore
 from kactors.faults import At, For, Isolate, Reboot
+from kactors.runtime import sleep
 from kactors.transport.hooks import Verdict
 from tests.entities.notebooks import (
     HOSTS,
@@ -26,6 +27,7 @@ from tests.entities.notebooks import (
     Read,
     Site,
     call,
+    tables,
     together,
 )
 from tests.entities.scripts import Careful, Scripted, post, run, stored
@@ -145,6 +147,26 @@ def test_a_post_that_always_fails_comes_back_and_lets_the_others_pass(poison, mo
     assert site.ask(Read()) == f"Scripted 2 {type(poison).__name__} EntityFailed"
 
 
+def test_a_post_whose_task_ends_each_activation_comes_back():
+    class Fragile(Careful):
+        async def append(self, _: Append) -> str:
+            self.after(0, lambda: 1 / 0)
+            await sleep(10)
+
+    site = Site(Fragile)
+    site.ask(post("2", Note("a"), Append("!"), Note("b")))
+    site.world.run_for(6)
+    assert [site.ask(Read(), one) for one in "12"] == ["Scripted 2 Append EntityFailed", "ab"]
+
+
+def test_the_posts_of_many_senders_share_reads_and_commits():
+    site, request = Site(Scripted), post("sum", Note("a"))
+    together(site, *(call(site, str(number), request) for number in range(300)))
+    site.world.run_for(0.5)
+    assert site.ask(Read(), "sum") == "a" * 300
+    assert tables(site).versions["Scripted:sum"] < 30
+
+
 class Clumsy(Careful):
     """Fails to take a post back."""
 
@@ -164,9 +186,9 @@ def test_a_post_that_nobody_takes_back_is_logged_with_its_content(kind, caplog):
 def test_a_refund_has_its_own_attempts_even_if_the_answer_with_the_rejection_is_lost(monkeypatch):
     repeat, divisors = Caller.repeat, iter([0, 0, 1])
 
-    async def lose_rejection(*arguments):
-        answer = await repeat(*arguments)
-        return await repeat(*arguments) if getattr(answer, "error", None) else answer
+    async def lose_rejection(*arguments, **options):
+        answer = await repeat(*arguments, **options)
+        return await repeat(*arguments, **options) if getattr(answer, "error", None) else answer
 
     class Flaky(Careful):
         def take_back(self, _: posts.Undelivered) -> None:
