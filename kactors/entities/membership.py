@@ -16,7 +16,7 @@ from kactors.entities.replicated_store import Heartbeat, Leave, OtherStore
 from kactors.entities.views import Departure, Views
 from kactors.replication.errors import ClusterUnavailable, LeadershipLost, OutcomeUnknown, Redirect
 from kactors.replication.messages import ListMembers
-from kactors.runtime import cancel_scope, move_on_after, sleep
+from kactors.runtime import Event, cancel_scope, move_on_after, sleep
 from kactors.transport.envelope import Address
 from kactors.wire import evolve
 
@@ -27,6 +27,8 @@ if TYPE_CHECKING:
 _HEARTBEAT_SECONDS: Final = 1.0
 _LEAVE_SECONDS: Final = 3.0
 _CATCH_UP_SECONDS: Final = 0.25
+#: A host whose replica cannot catch up can still run entities, so it joins after this time.
+_JOIN_SECONDS_MAX: Final = 10.0
 
 
 class Membership:
@@ -42,25 +44,26 @@ class Membership:
         self.is_leaving = False
         self._region = region
         self._views = views
-        self._has_caught_up = False
+        self._caught_up = Event()
         self._leave_seconds = _LEAVE_SECONDS
         self._listeners: deque[PendingReply[View]] = deque()
 
     @property
     def is_ready(self) -> bool:
         """True if the region has joined and is not leaving, and its replica has caught up."""
-        return self.first_epoch < inf and self._has_caught_up and not self.is_leaving
+        return self.first_epoch < inf and self._caught_up.is_set() and not self.is_leaving
 
     def join(self, member: Member, store: str, *, has_replica: bool) -> None:
         """Start the tasks that keep a host in the view; ``store`` is its store's name."""
         self._member = member
         self._store = store
-        self._has_caught_up = not has_replica
         self._heartbeats = cancel_scope()
         self._region.spawn(partial(Departure, self._views, self._listeners), DEPARTURE)
         self._region.start_soon(self._send_heartbeats, name="heartbeats")
         if has_replica:
             self._region.start_soon(self._wait_for_replica, name="catching up")
+        else:
+            self._caught_up.set()
 
     async def leave(self) -> None:
         """Leave the view. If that fails, the others notice the missing heartbeats."""
@@ -107,6 +110,9 @@ class Membership:
         hooks.append(self._on_shutdown)
         try:
             with self._heartbeats:
+                # Requests would wait while the replica reads its snapshot and applies its log.
+                with move_on_after(_JOIN_SECONDS_MAX):
+                    await self._caught_up.wait()
                 while True:
                     try:
                         await self._send_heartbeat(None)
@@ -129,8 +135,9 @@ class Membership:
     async def _wait_for_replica(self) -> None:
         """Wait until this host counts for a majority, so that a rollout may stop the next one."""
         host = self._member.host
-        while not self._has_caught_up:
+        while not self._caught_up.is_set():
             await sleep(_CATCH_UP_SECONDS)
             with suppress(Redirect, LeadershipLost, RequestError):
                 group = await self._region.request(Address(host, GROUP), ListMembers())
-                self._has_caught_up = any(one.host == host and one.votes for one in group.members)
+                if any(one.host == host and one.votes for one in group.members):
+                    self._caught_up.set()

@@ -2,27 +2,33 @@
 
 from collections import deque
 from collections.abc import Callable
+from contextlib import suppress
 from functools import cached_property, partial
 from math import inf
 from typing import Final
 
 from kactors.actors.actor import Actor
-from kactors.actors.errors import KilledError
+from kactors.actors.errors import KilledError, LifeOverError, NotRunningError, ResetError
 from kactors.actors.handlers import serves_later
 from kactors.actors.pending_reply import PendingReply
 from kactors.actors.system import System
 from kactors.actors.system_messages import SYSTEM
+from kactors.actors.turns import outside_of_turn
 from kactors.entities.messages import DEPARTURE, AwaitDeparture, TryAgain, View
 from kactors.entities.placement import NOBODY, Placement, address_of
 from kactors.entities.replicated_store import GetView
 from kactors.replication.addresses import AddressBook
 from kactors.replication.client import ReplicaClient
 from kactors.replication.errors import ClusterUnavailable
-from kactors.runtime import Lock, current_time
+from kactors.runtime import Lock, current_time, sleep
 from kactors.transport.envelope import Address
 
 _FRESH_SECONDS: Final = 0.05
 _QUERY_SECONDS: Final = 2.0
+#: A new client does not know which members are up, so its first attempts are short.
+_FIRST_QUERIES_SECONDS: Final = (0.25, 0.25)
+#: The pauses between the queries for a view without a host that has stopped or crashed.
+_REMOVAL_PAUSES_SECONDS: Final = (0.1, 0.2, 0.4, 1.0, 2.0, 4.0)
 _LISTENERS_MAX: Final = 4096
 
 
@@ -58,10 +64,17 @@ class Views:
         async with self._refreshing:
             if self._refreshed_at < asked_at and self.placement is before:
                 try:
-                    self.adopt(await self.group.query(GetView(), timeout=_QUERY_SECONDS), before)
+                    self.adopt(await self._query(), before)
                 except (ClusterUnavailable, KilledError) as error:  # a check outlives its owner
                     self.problem = str(error)
                 self._refreshed_at = current_time()
+
+    async def _query(self) -> View:
+        if self._refreshed_at == -inf and self.placement.view is NOBODY:
+            for seconds in _FIRST_QUERIES_SECONDS:
+                with suppress(ClusterUnavailable):
+                    return await self.group.query(GetView(), timeout=seconds)
+        return await self.group.query(GetView(), timeout=_QUERY_SECONDS)
 
     def adopt(self, view: View, replaced: Placement | None = None) -> None:
         """Take a view if it is later than the present one.
@@ -90,17 +103,37 @@ class Views:
         request = AwaitDeparture(self.placement.view)
         for host, life in lives:
             if (number := earlier.pop((host, life), None)) is None:
-                target = address_of(host, DEPARTURE)
-                number = outgoing.request_later(source, target, request, partial(self._hear, host))
+                # A host that is back dials the other members, but not its clients.
+                if redial := getattr(self.system.transport, "redial", None):
+                    redial(host)
+                target, hear = address_of(host, DEPARTURE), partial(self._hear, host, life)
+                number = outgoing.request_later(source, target, request, hear)
             self._watches[host, life] = number
         for number in earlier.values():
             outgoing.withdraw(source, number)
 
-    def _hear(self, host: str, answer: View | Exception) -> None:
-        # After an error, the client notices the end of that host by its silence.
-        if isinstance(answer, View):
+    def _hear(self, host: str, life: int, answer: View | Exception) -> None:
+        """Take the end of a watch. Of a host that cannot be watched, only silence tells."""
+        if self.system.has_ended:
+            return
+        if isinstance(answer, ResetError):
+            lives = list(self._watches)
+            del self._watches[host, life]
+            self._watch(lives)
+        elif isinstance(answer, View | NotRunningError | LifeOverError):
             self.group.avoid(host)
-            self.adopt(answer)
+            if isinstance(answer, View):
+                self.adopt(answer)
+            outside_of_turn(self.system.start_soon, self._await_removal, host, life, name="view")
+
+    async def _await_removal(self, host: str, life: int) -> None:
+        """Ask for the view while it gives entities to a host that will tell nothing more."""
+        for seconds in _REMOVAL_PAUSES_SECONDS:
+            await sleep(seconds)
+            members = self.placement.view.members
+            if not any(one.kinds for one in members if (one.host, one.life) == (host, life)):
+                return
+            await self.refresh()
 
 
 class Departure(Actor):

@@ -331,8 +331,9 @@ class ReplicaClient:
     def _host_after(self, host: str) -> str:
         position = self._hosts.index(host) + 1 if host in self._hosts else 0
         order = self._hosts[position:] + self._hosts[:position]
-        avoided = [one for one, until in self._avoided_until.items() if until > current_time()]
-        return next((one for one in order if one not in avoided), order[0])
+        # If all are avoided, as in a quick rolling restart, the first to exit is back first.
+        now = current_time()
+        return min(order, key=lambda one: max(now, self._avoided_until.get(one, now)))
 
     def _time_is_up(self, call: _Call) -> OutcomeUnknown | ClusterUnavailable:
         problems = "; ".join(f"{host}: {text}" for host, text in sorted(call.problems.items()))

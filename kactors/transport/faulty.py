@@ -103,6 +103,11 @@ class FaultyTransport:
         go_on = partial(self._apply_rules, link, envelope)
         self._pass_hooks(self._hooks.on_send, "sent", link, envelope, go_on)
 
+    def redial(self, host: str) -> None:
+        """End the inner transport's backoff towards a host, if it has one."""
+        if redial := getattr(self._inner, "redial", None):
+            redial(host)
+
     def set_peer(self, host: str, endpoint: str | None) -> None:
         """Change the address book of the wrapped transport, if it has one."""
         set_peer = getattr(self._inner, "set_peer", None)

@@ -94,6 +94,12 @@ class Peer:
             if self._pause is not None:
                 self._pause.cancel()
 
+    def redial(self) -> None:
+        """End the backoff, and a repeated attempt, which may wait for an address that is gone."""
+        if self._failures and self.connection is None and self._scope is not None:
+            self._failures, self._out_of_reach_since = 0, None
+            self._scope.cancel()
+
     def reached(self, connection: Connection) -> None:
         """Note that the handshake is done and that ``connection`` serves the outbox."""
         self.connection = connection

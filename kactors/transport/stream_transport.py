@@ -172,6 +172,12 @@ class StreamTransport(ABC):
         if new is not None:
             self._start_peer_task(new)
 
+    def redial(self, host: str) -> None:
+        """End the backoff towards a host that is known to be up again."""
+        for peer in self._routes.peers():
+            if peer.host == host:
+                peer.redial()
+
     def watch_lives(self, tell: LifeOver) -> None:
         """Call ``tell`` when an incarnation of a host in the address book ends.
 

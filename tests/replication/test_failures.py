@@ -1,6 +1,7 @@
 """A replica returns after a failure of its disk, and gives up if it can never serve again."""
 
 import errno
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -227,3 +228,19 @@ def test_a_client_does_not_wait_for_a_host_that_it_avoids(avoided: tuple[str, ..
         return await client.apply("second", timeout=0.5)
 
     assert group.call(apply) == 1
+
+
+def test_a_client_that_avoids_all_hosts_asks_the_one_that_has_exited_first() -> None:
+    group = Group()
+    group.apply("first")
+    group.world.crash("a")
+    group.world.run_for(5)
+    client = group.new_client()
+
+    async def avoid(host: str) -> None:
+        client.avoid(host)
+
+    for host in ("b", "a", "c"):
+        group.call(partial(avoid, host))
+        group.world.run_for(0.1)
+    assert group.call(lambda: client.apply("second", timeout=0.5)) == 1

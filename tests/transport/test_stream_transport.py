@@ -551,6 +551,22 @@ async def test_a_wrong_configuration_is_logged_once(
 
 
 @on_both_loops
+async def test_a_redial_ends_the_backoff(kind: str, tmp_path: Path) -> None:
+    options = attrs.evolve(QUICK, backoff_seconds=1000.0, backoff_seconds_max=1000.0)
+    async with place(kind, tmp_path) as here:
+        a, b = await here.pair(options=options)
+        await b.transport.aclose()
+        a.transport.send(envelope("a", "b"))
+        await a.wait_counted("failed: unreachable")
+
+        again = await here.open("b", listen=b.endpoint)
+        a.transport.redial("b")
+        await again.wait_received(1)
+
+        assert again.received == [envelope("a", "b")]
+
+
+@on_both_loops
 async def test_a_peer_that_dials_us_ends_the_backoff(kind: str, tmp_path: Path) -> None:
     options = attrs.evolve(QUICK, backoff_seconds=1000.0, backoff_seconds_max=1000.0)
     async with place(kind, tmp_path) as here:
