@@ -17,6 +17,7 @@ from kactors.entities import (
     OutcomeUnknown,
     Undelivered,
     activation,
+    deploy_entities,
     record,
 )
 from kactors.entities.record import Record
@@ -24,7 +25,7 @@ from kactors.faults import At, Bounce, Clog, Drop, FaultPlan, For, Messages, Pau
 from kactors.runtime import open_nursery, sleep
 from kactors.testing import KINDS, fault_plans, seeds, sweep
 from kactors.testing.mutants import Edit, edited
-from tests.entities.notebooks import HOSTS, MEMBERS, Missing, deploy
+from tests.entities.notebooks import HOSTS, MEMBERS, Missing
 from tests.entities.test_under_faults import SMALL, survivable
 from tests.seeds import usually
 
@@ -130,9 +131,11 @@ class Session(Entity[int]):
 class Bank:
     """The operations of all clients, and what they have been told."""
 
-    def __init__(self, world, **options):
-        deploy(world, [Account, Voucher, Session], **options)
-        self.world, self.tokens = world, 0
+    def __init__(self, world, hosts=HOSTS, members=MEMBERS, **options):
+        for name in dict.fromkeys([*hosts, *members]):
+            kinds = [Account, Voucher, Session] if name in hosts else []
+            deploy_entities(world.add_host(name), kinds, members, **options)
+        self.world, self.members, self.tokens = world, members, 0
         self.acknowledged, self.denied, self.deleted = [], [], []
         self.followed, self.sent, self.customers = [], [], {}
 
@@ -172,7 +175,9 @@ class Bank:
 
     def has_work_left(self):
         """Look at the replicas, because a request would itself start the couriers."""
-        replicas = [self.world.hosts[name].system.cells.get("entity-store") for name in MEMBERS]
+        replicas = [
+            self.world.hosts[name].system.cells.get("entity-store") for name in self.members
+        ]
         leaders = [cell.actor for cell in replicas if cell and cell.actor and cell.actor.leads]
         is_sending = any(host.system.unfinished for host in self.world.hosts.values())
         is_working = any(customer.is_working for customer in self.customers.values())
@@ -187,7 +192,7 @@ class Bank:
                 break
             await sleep(1)
         assert not self.has_work_left(), "wrong: posts or deleted rows are left"
-        client = EntityClient(system, MEMBERS, timeout=120)
+        client = EntityClient(system, self.members, timeout=120)
         books = {one: await client.ref(Account, one).request(GetBook()) for one in ACCOUNTS}
         assert sum(book.balance for book in books.values()) == 0, "wrong: the sum of the money"
         for payer in ACCOUNTS:
@@ -300,14 +305,15 @@ def test_the_bank_is_right_under_all_kinds_of_faults(seed, plan):
 
 
 def sweep_the_bank(**options):
+    """Sweep two hosts and their links. One replica is enough, because Raft has its own sweeps."""
     banks = []
 
     def setup(world):
-        banks[:] = [Bank(world)]
+        banks[:] = [Bank(world, ["a", "b"], ["store"])]
         world.run_for(4)
 
     async def workload(system):
-        [bank], client = banks, EntityClient(system, MEMBERS)
+        [bank], client = banks, EntityClient(system, ["store"])
         system.start_soon(bank.follow, client, name="subscription")
         bank.send(client, 2)
         async with open_nursery() as nursery:
@@ -319,12 +325,14 @@ def sweep_the_bank(**options):
     async def check(system):
         await banks[0].check(system)
 
-    return sweep(setup, workload, check, stall=8, settle=1, second_faults=False, **options)
+    return sweep(
+        setup, workload, check, hosts=["a", "b"], stall=8, settle=1, second_faults=False, **options
+    )
 
 
 @pytest.mark.nightly
 def test_the_bank_is_right_in_a_complete_sweep():
-    result = sweep_the_bank(max_time=3000)
+    result = sweep_the_bank(max_time=1100)
     assert result.faults_tried == result.faults > 100
     assert not result.unchecked
 
