@@ -82,6 +82,7 @@ async def events(hosts: EntityHosts, seconds: float) -> AsyncIterator[str]:
             await asyncio.sleep(seconds)
     yield "SIGSTOP of each host"
     for name in MEMBERS:
+        await hosts.wait_for_start(name)
         await end(name, signal.SIGTERM)
         hosts.start(name)
         await asyncio.sleep(seconds)

@@ -148,6 +148,13 @@ class EntityHosts(Cluster):
         """Start a host, over what its disk has kept."""
         self.spawn(name, [sys.executable, "-m", __spec__.name, name, str(self.directory)])
 
+    async def wait_for_start(self, name: str) -> None:
+        """Wait until a host handles SIGTERM, or has ended."""
+        process = self.processes[name]
+        sign = self.directory / f"{process.pid}.started"
+        while process.poll() is None and not sign.exists():
+            await asyncio.sleep(0.05)
+
     @asynccontextmanager
     async def client(self) -> AsyncIterator[System]:
         """Run a host in this process, which at first knows only the members."""
@@ -174,6 +181,7 @@ async def serve(name: str, directory: Path) -> None:
         else:
             store = partial(PostgresStore, settings["dsn"]) if settings["dsn"] else None
             deploy_entities(host, [Counter], MEMBERS, store=store)
+        asyncio.get_running_loop().call_soon((directory / f"{os.getpid()}.started").touch)
         await world.wait_for_signal()
 
 

@@ -9,7 +9,6 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from benchmarks.entity_failover import Load, trial
-from benchmarks.entity_hosts import Postgres
 from kactors.actors import GaveUpError, LiveWorld, serves
 from kactors.entities import (
     EntityClient,
@@ -87,14 +86,6 @@ async def live_story(folder, store=None, meanwhile=lambda: None):
 @pytest.mark.parametrize("loop", LOOPS)
 def test_entities_run_live_and_their_bugs_end_no_host(loop, tmp_path):
     LOOPS[loop](partial(live_story, tmp_path))
-
-
-@pytest.fixture(scope="module")
-def server():
-    if not Postgres.programs():
-        pytest.skip("apt-get install postgresql")
-    with Postgres() as postgres:
-        yield postgres
 
 
 def test_entities_in_postgres_survive_a_crash_of_the_server(server, tmp_path):

@@ -9,7 +9,6 @@ from itertools import cycle, product
 
 import pytest
 
-from benchmarks.entity_hosts import Postgres
 from benchmarks.processes import Cluster, free_endpoints
 from kactors.entities import open_node
 from tests.entities.bank_node import Count, Purse, Transfer
@@ -35,13 +34,23 @@ class Nodes(Cluster):
             self.spawn(name, [sys.executable, "-c", PROGRAM, name, str(self.directory)])
         for name in names:
             while not (sign := self.directory / f"{name}.ready").exists():
-                assert self.processes[name].poll() is None, sign.with_suffix(".log").read_text()
-                await asyncio.sleep(0.05)
+                await self.poll()
             sign.unlink()
 
     async def end(self, name, how):
         self.processes[name].send_signal(how)
-        return await asyncio.to_thread(self.processes[name].wait)
+        status = await asyncio.to_thread(self.processes[name].wait)
+        del self.processes[name]
+        return status
+
+    async def poll(self):
+        """Let a moment pass, and fail if a process has ended by itself."""
+        await asyncio.sleep(0.05)
+        for name, process in self.processes.items():
+            assert process.poll() is None, self.log(name)
+
+    def log(self, name):
+        return (self.directory / f"{name}.log").read_text()
 
 
 class Load:
@@ -62,7 +71,7 @@ class Load:
             self.progress.set()
 
     async def wait_for_transfers(self):
-        """Wait until all purses have answered several times."""
+        """Wait until each pair of purses has had another transfer."""
         before = self.acknowledged.copy()
         while len(self.acknowledged - before) < len(IDS) ** 2:
             self.progress.clear()
@@ -99,12 +108,12 @@ async def story(table, other_table, backup, hosts):
             follower = tasks.create_task(follow(client, events))
             workers = [tasks.create_task(load.work()) for _ in range(16)]
             await load.wait_for_transfers()
-            before_backup, load.gap = load.acknowledged.copy(), 0.0
+            before_backup = load.acknowledged.copy()
             assert await client.backup(backup) == len(IDS)
-            gaps = []
+            gaps, load.gap = [], 0.0
             for how, status in ((signal.SIGTERM, 0), (signal.SIGKILL, -signal.SIGKILL)):
                 for name in hosts:
-                    assert await nodes.end(name, how) == status
+                    assert await nodes.end(name, how) == status, nodes.log(name)
                     await load.wait_for_transfers()
                     await nodes.start(name)
                 await load.wait_for_transfers()
@@ -124,15 +133,12 @@ async def story(table, other_table, backup, hosts):
 
 
 @pytest.mark.parametrize("first_store", ["built-in", "PostgreSQL"])
-def test_no_coin_is_lost_by_restarts_kills_or_a_move_to_the_other_store(first_store, tmp_path):
-    if not Postgres.programs():
-        pytest.skip("apt-get install postgresql")
-    with Postgres() as server:
-        tables = [None, (server.dsn, "bank")]
-        if first_store == "PostgreSQL":
-            tables.reverse()
-        hosts = usually(["a"], nightly=MEMBERS)
-        gap, transfers = asyncio.run(
-            asyncio.wait_for(story(*tables, tmp_path / "backup", hosts), 400)
-        )
+def test_no_coin_is_lost_by_restarts_kills_or_a_move_to_the_other_store(
+    first_store, server, tmp_path
+):
+    tables = [None, (server.dsn, "restored")]
+    if first_store == "PostgreSQL":
+        tables = [(server.dsn, "original"), None]
+    hosts = usually(["a"], nightly=MEMBERS)
+    gap, transfers = asyncio.run(asyncio.wait_for(story(*tables, tmp_path / "backup", hosts), 400))
     print(f"{transfers} transfers; the longest wait in the rolling restart was {gap:.2f} s")  # noqa: T201 - it depends on the machine
