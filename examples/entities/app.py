@@ -8,12 +8,18 @@ from typing import Annotated
 
 from fastapi import FastAPI, Query, Request, Response
 from fastapi.responses import PlainTextResponse, StreamingResponse
-from kactors.entities import ClusterUnavailable, EventsMissed, OutcomeUnknown, open_node
+from kactors.entities import (
+    BacklogFull,
+    ClusterUnavailable,
+    EventsMissed,
+    OutcomeUnknown,
+    open_node,
+)
 
 from bank import Account, Balance, Overdrawn, Transfer
 from chat import Room, Say
 
-STATUSES = {Overdrawn: 409, ClusterUnavailable: 503, OutcomeUnknown: 504}
+STATUSES = {Overdrawn: 409, BacklogFull: 429, ClusterUnavailable: 503, OutcomeUnknown: 504}
 
 
 @asynccontextmanager

@@ -134,8 +134,7 @@ class Activation(Actor):
         if record.due_ms != record.check_ms:
             await self._remind(min(record.reminders, key=record.reminders.__getitem__))
         elif record.outbox:
-            # The commit starts the couriers, and sets the time of the next check.
-            self._commits.stage(record._replace(check_ms=None))
+            self._commits.postpone_check()  # whose commit starts the couriers
         else:
             await self._remove_row()
         return self.instance.is_usable

@@ -59,7 +59,9 @@ async def restore(views: Views, path: str | os.PathLike[str], timeout: float) ->
 def _regular_file(path: str | os.PathLike[str]) -> Path:
     if is_stream(Path(path)):
         raise BackupError(f"{path} is a folder, a pipe or a device: name a regular file")
-    return Path(os.path.realpath(path))
+    file = Path(os.path.realpath(path))
+    file.parent.stat()  # or the error for a missing folder would name a temporary file
+    return file
 
 
 async def _download(views: Views, file: IO[bytes], access: Ref, seconds: float) -> int:
@@ -94,15 +96,17 @@ def _write_block(file: IO[bytes], previous: bytes, rows: dict[str, bytes]) -> by
 
 async def _upload(views: Views, file: IO[bytes], checksums: list[bytes], hosts: StoreHosts) -> int:
     floor, count, expected = None, 0, iter(checksums)
+    now_us = views.system.host.clock.wall_ns() // 1000
     async with aclosing(_blocks(views, file)) as blocks:
         async for checksum, rows in blocks:
             if checksum != next(expected):
                 raise BackupError(f"{file.name} has changed while it was being restored")
             if checksum == checksums[0]:
                 # The time is above the versions of any activation, even if the table was emptied.
-                floor = rows[0]._replace(version=views.system.host.clock.wall_ns() // 1000)
+                floor = rows[0]._replace(version=now_us)
                 continue
-            for page in pages_of(rows) if rows else [rows]:
+            renewed = [_with_new_series(row, now_us) for row in rows]
+            for page in pages_of(renewed) if rows else [rows]:
                 was_marked = await hosts.request(Restore(checksums[-1].hex(), floor, tuple(page)))
                 # The last step finds no mark if it is repeated because its answer was lost.
                 if not was_marked and (page or not count):
@@ -112,6 +116,15 @@ async def _upload(views: Views, file: IO[bytes], checksums: list[bytes], hosts: 
                     )
                 floor, count = None, count + len(page)
     return count
+
+
+def _with_new_series(row: Row, now_us: int) -> Row:
+    """Let subscribers notice that the numbers of the events since the backup are used again."""
+    record = Record.decode(row.data)
+    if not record.events.series:
+        return row
+    events = record.events._replace(series=record.events.series ^ now_us)
+    return row._replace(data=record._replace(events=events).encode())
 
 
 async def _blocks(views: Views, file: IO[bytes]) -> AsyncGenerator[tuple[bytes, list[Row]], None]:

@@ -6,6 +6,7 @@ from os import PathLike
 from typing import Any, Final, TypeVar, overload
 
 from kactors.actors.actor import Actor
+from kactors.actors.errors import NotAliveError
 from kactors.actors.observation import Exchange
 from kactors.actors.request import Request
 from kactors.actors.system import System
@@ -13,7 +14,7 @@ from kactors.actors.system_messages import SYSTEM
 from kactors.actors.turns import TURN
 from kactors.entities.calls import Call, Caller
 from kactors.entities.entity import Entity, draft_of, name_of
-from kactors.entities.messages import GROUP, DeleteEntity, EntityConfigError
+from kactors.entities.messages import GROUP, DeleteEntity
 from kactors.entities.metrics import Metrics
 from kactors.entities.placement import address_of, key_of, kind_of
 from kactors.entities.record import VALUE_LIMITS
@@ -109,6 +110,8 @@ class EntityClient:
     ) -> Any:
         """Make a request within the host's observer, and count it."""
         system, sender, key = self._views.system, ref._sender, ref.key
+        if system.has_ended:
+            raise NotAliveError(f"{system.host.name} has stopped: use a client while its host runs")
         began, failure = system.now(), None
         try:
             if system.observation is None:
@@ -232,20 +235,20 @@ class EntityRef:
         """
         draft_of(self._sender, "post").post(self.key, encode(message, VALUE_LIMITS))
 
-    def subscribe(self, after: int | None = None, *, timeout: float | None = None) -> Subscription:
+    def subscribe(
+        self, after: int | str | None = None, *, timeout: float | None = None
+    ) -> Subscription:
         """Follow what the entity publishes: ``async for number, event in ref.subscribe()``.
 
         The iteration raises `EventsMissed` if the entity no longer keeps the next event, and
         `EntityDeleted` if it is deleted.
 
         Args:
-            after: the number of the last event that is not wanted, so 0 for all. By default it is
-                the latest one when the iteration begins.
+            after: the number of the last event that is not wanted, so 0 for all, or a
+                `Subscription.position`. By default, the latest event when the iteration begins.
             timeout: the seconds without the entity's host after which the iteration raises
                 `ClusterUnavailable`.
         """
-        if not (after is None or (type(after) is int and 0 <= after < 1 << 63)):
-            raise EntityConfigError(f"after is {after!r}: give the number of an event, or 0")
         seconds = self._client._timeout if timeout is None else timeout
         return Subscription(self._client._caller, self.key, after, seconds)
 

@@ -75,6 +75,11 @@ class Commits:
             self.record = record.with_check(self._region.wall_ms)
             self._growth_bytes += growth_bytes
 
+    def postpone_check(self) -> None:
+        """Stage a later time for the check of the record's posts."""
+        is_delayed = self._key in self._region.couriers.backlogs
+        self.record = self.record.with_check(self._region.wall_ms, is_delayed=is_delayed)
+
     def answer(self, answer: object) -> Any:
         """Return the result for a handler whose answer is to follow the next commit."""
         return Deferred(partial(self._hold, answer))

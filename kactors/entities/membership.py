@@ -134,10 +134,18 @@ class Membership:
 
     async def _wait_for_replica(self) -> None:
         """Wait until this host counts for a majority, so that a rollout may stop the next one."""
-        host = self._member.host
+        host, has_warned = self._member.host, False
         while not self._caught_up.is_set():
             await sleep(_CATCH_UP_SECONDS)
             with suppress(Redirect, LeadershipLost, RequestError):
                 group = await self._region.request(Address(host, GROUP), ListMembers())
                 if any(one.host == host and one.votes for one in group.members):
                     self._caught_up.set()
+                hosts = [one.host for one in group.members]
+                if host not in hosts and not has_warned:
+                    has_warned = True
+                    self._region.logger.warning(
+                        "is not ready, because the members are %s: if it has the folder of one of "
+                        "them, give it that name",
+                        ", ".join(hosts),
+                    )

@@ -59,7 +59,7 @@ class BacklogFull(KactorsError):
 
 
 class EntityDeleted(KactorsError):
-    """The entity of a subscription was deleted, together with its events."""
+    """The entity of a subscription was deleted with its events, or replaced from a backup."""
 
 
 @remote_error("entities.events-missed")

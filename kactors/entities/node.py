@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import signal
 from collections import Counter
-from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping
+from collections.abc import AsyncIterator, Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import asynccontextmanager, nullcontext
 from datetime import UTC, datetime
 from os import PathLike
@@ -16,9 +16,10 @@ from kactors.actors.observation import Observer
 from kactors.actors.world_host import WorldHost
 from kactors.entities.client import EntityClient
 from kactors.entities.entity import Entity
-from kactors.entities.messages import REGION, EntityConfigError
+from kactors.entities.messages import GROUP, REGION, EntityConfigError
 from kactors.entities.placement import kind_of
 from kactors.entities.region import Region, deploy_entities
+from kactors.replication.client import ReplicaClient
 from kactors.runtime import cancelled_class, sleep
 from kactors.storage.live_disk import LiveDisk
 from kactors.transport.tcp import TcpTransport
@@ -36,12 +37,16 @@ class Node(EntityClient):
     It is a collector, which a registry of ``prometheus_client`` takes.
 
     Attributes:
+        group: the client of the Raft group, which lists, adds and removes its members.
         world: the world of the process.
         host: the host, on which further actors can be deployed.
     """
 
-    def __init__(self, world: LiveWorld, host: WorldHost, members: Iterable[str]) -> None:
-        super().__init__(host.system, members)
+    def __init__(
+        self, world: LiveWorld, host: WorldHost, members: Collection[str], timeout: float = 30.0
+    ) -> None:
+        super().__init__(host.system, members, timeout=timeout)
+        self.group = ReplicaClient(host.system, GROUP, members, timeout=timeout)
         self.world = world
         self.host = host
 
@@ -99,6 +104,7 @@ async def open_node(
     *,
     tls: str | PathLike[str] | TlsConfig | None,
     listen: str | None = None,
+    timeout: float = 30.0,
     observer: Observer | None = None,
     **options: Any,
 ) -> AsyncIterator[Node]:
@@ -115,6 +121,7 @@ async def open_node(
         tls: the directory with ``ca.crt``, ``NAME.crt`` and ``NAME.key``, or the loaded
             certificates. With None, anybody who can connect may pose as any host.
         listen: the ``host:port`` to listen at; by default that in ``peers``.
+        timeout: the seconds after which a request gives up, unless it names another limit.
         observer: the hook for traces, around each request and each handler.
         options: further arguments of `deploy_entities`, such as ``store``.
 
@@ -152,7 +159,7 @@ async def open_node(
                 while not host.system.running:
                     await sleep(_POLL_SECONDS)
                 try:
-                    yield Node(world, host, peers)
+                    yield Node(world, host, peers, timeout)
                 except cancelled_class():
                     was_cancelled = True
                     raise

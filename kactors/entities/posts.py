@@ -11,17 +11,19 @@ post is in the stored outbox, and forgetting it depends on no clock. See ADR 54.
 from __future__ import annotations
 
 from functools import partial
+from math import inf
 from typing import TYPE_CHECKING, Any, Final
 
 import attrs
 
 from kactors import classes
 from kactors.actors.errors import RequestError
-from kactors.entities.messages import Collect, Settle
+from kactors.entities.messages import Collect, Collected, Settle
 from kactors.entities.record import VALUE_LIMITS, Post
+from kactors.replication.client import take_place
 from kactors.replication.errors import ClusterUnavailable
 from kactors.replication.values import unpack
-from kactors.runtime import sleep
+from kactors.runtime import Semaphore, sleep
 from kactors.wire import decode, message
 
 if TYPE_CHECKING:
@@ -34,6 +36,8 @@ HANDLER_SECONDS: Final = 30
 #: The pauses between the attempts of a handler that fails.
 _PAUSES_SECONDS: Final = (1, 2, 4, 8, 15, 30, 60, 60, 60)
 _CALL_SECONDS: Final = 4 * HANDLER_SECONDS
+#: The couriers of a host in the mailbox of one receiver, behind which its requests have to wait.
+_COLLECTS_MAX: Final = 32
 
 
 @message("entities.undelivered")
@@ -97,6 +101,7 @@ class Couriers:
         self._region = region
         self._caller = caller
         self._running: set[tuple[str, str]] = set()
+        self._places: dict[str, Semaphore] = {}
 
     def follow(self, sender: str, outbox: dict[str, tuple[Post, ...]]) -> None:
         """Take note of an entity's committed outbox, and start the couriers that it needs."""
@@ -131,13 +136,9 @@ class Couriers:
 
     async def _carry(self, sender: str, receiver: str, final: _Failure | None) -> _Failure | None:
         """Have some posts applied and removed, and give one up if the failure ``final`` recurs."""
-        last_attempt_of, crash = (None, "") if final is None else (final.post, final.crash)
-        collect = partial(Collect, sender, last_attempt_of, crash)
         first = self.backlogs[sender][receiver][0]
         try:
-            collected = await self._caller.repeat(
-                receiver, collect, _CALL_SECONDS, raises_crash=True
-            )
+            collected = await self._collect(sender, receiver, final)
         except RequestError as error:
             return _Failure(first.id, is_receivers=True, crash=str(error))
         unsettled = _Failure(collected.post, is_receivers=False)
@@ -147,3 +148,15 @@ class Couriers:
         if collected.failed_post is None:
             return None
         return _Failure(collected.failed_post, is_receivers=True)
+
+    async def _collect(self, sender: str, receiver: str, final: _Failure | None) -> Collected:
+        last_attempt_of, crash = (None, "") if final is None else (final.post, final.crash)
+        collect = partial(Collect, sender, last_attempt_of, crash)
+        places = self._places.setdefault(receiver, Semaphore(_COLLECTS_MAX))
+        await take_place(places, inf)
+        try:
+            return await self._caller.repeat(receiver, collect, _CALL_SECONDS, raises_crash=True)
+        finally:
+            places.release()
+            if places.value == _COLLECTS_MAX:
+                self._places.pop(receiver, None)

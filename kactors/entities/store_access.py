@@ -9,6 +9,7 @@ from typing import Final, TypeVar, cast
 from kactors.actors.actor import Actor
 from kactors.actors.errors import RequestError, text_of
 from kactors.actors.handlers import serves, streams
+from kactors.actors.logs import LOGGER
 from kactors.actors.reference import Ref
 from kactors.actors.request import Request, StreamRequest
 from kactors.actors.stream_writer import StreamWriter
@@ -201,4 +202,6 @@ async def list_ids(
         found = await hosts.request(ListKeys(kind, resume, rows))
         keys += found.keys
         resume = found.resume
+    if not keys and after is None and views.placement.owner(f"{kind}:") is None:
+        LOGGER.warning("the kind %s has no ids, and no host runs it: check its name", kind)
     return [placement.id_of(key) for key in keys[:limit]]

@@ -22,7 +22,7 @@ from kactors.entities import (
 )
 from kactors.entities.record import Record
 from kactors.faults import At, Bounce, Clog, Drop, FaultPlan, For, Messages, Pause
-from kactors.runtime import open_nursery, sleep
+from kactors.runtime import move_on_after, open_nursery, sleep
 from kactors.testing import KINDS, fault_plans, seeds, sweep
 from kactors.testing.mutants import Edit, edited
 from tests.entities.notebooks import HOSTS, MEMBERS, Missing
@@ -168,7 +168,8 @@ class Bank:
             await ref.request(Fill(session), timeout=30)
 
     async def delete_when_filled(self, client, session):
-        with suppress(*NO_OUTCOME):
+        # Rows are removed so soon here that the floor may refuse a repeated `Fill` for good.
+        with suppress(*NO_OUTCOME), move_on_after(20):
             await anext(client.ref(Session, session).subscribe(0))
             await client.ref(Session, session).delete()
             self.deleted.append(session)
@@ -200,6 +201,12 @@ class Bank:
                 paid = [token for one, token in books[payer].paid if one == receiver]
                 received = [token for one, token in books[receiver].received if one == payer]
                 assert received == paid, "wrong: posts are lost, doubled or reordered"
+        issued = [
+            token for book in books.values() for one, token in book.paid if one == "a voucher"
+        ]
+        redeemed = [token for one, token in books[HOT].received if one == "voucher"]
+        assert sorted(issued) == sorted(redeemed), "wrong: vouchers are lost or doubled"
+        assert self.acknowledged, "no payment was tested"
         tokens = [token for book in books.values() for _, token in book.paid]
         assert len(tokens) == len(set(tokens)), "wrong: a request is doubled"
         assert set(self.acknowledged) <= set(tokens), "wrong: an acknowledged request is lost"
@@ -410,13 +417,16 @@ NEEDED_BY = {
 
 @pytest.mark.parametrize("safeguard", SAFEGUARDS)
 def test_the_check_objects_without_a_safeguard(safeguard):
+    starts, tried = NEEDED_BY.get(safeguard, {"lost answers": 0.2}), []
+
     def try_each_host():
-        starts = NEEDED_BY.get(safeguard, {"lost answers": 0.2})
         for seed, host in enumerate(HOSTS * 15):
-            check_plan(seed, ((), [LONG_FAULTS[name](host, At(starts[name])) for name in starts]))
+            tried[:] = seed, ((), [LONG_FAULTS[name](host, At(starts[name])) for name in starts])
+            check_plan(*tried)
 
     with without(safeguard), pytest.raises(AssertionError, match="wrong: "):
         try_each_host()
+    check_plan(*tried)
 
 
 @pytest.mark.nightly

@@ -14,6 +14,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from benchmarks.processes import free_endpoints
 from kactors.actors import Actor, GaveUpError, LiveWorld, Request, handles, message, serves
+from kactors.actors.errors import NotAliveError
 from kactors.entities import (
     ClusterUnavailable,
     EntityClient,
@@ -167,6 +168,44 @@ def test_a_host_outside_the_group_runs_entities_without_a_folder(member, peers, 
             return await node.ref(Notebook, "1").request(Append("x"))
 
     assert run_on_loop("asyncio", main) == "x"
+
+
+def test_a_node_adds_a_member(member, endpoints, tmp_path):
+    async def main():
+        peers = dict(zip("ab", endpoints, strict=True))
+        async with (
+            member(replicas=None, timeout=120) as first,
+            open_node([Notebook], "b", peers, tmp_path / "b", tls=None) as second,
+        ):
+            await first.group.add_member("b", peers["b"])
+            await until(lambda: second.is_ready)
+            return [one.host for one in await first.group.members()]
+
+    assert run_on_loop("asyncio", main) == ["a", "b"]
+
+
+def test_a_member_in_the_folder_of_another_says_why_it_is_not_ready(member, peers, caplog):
+    async def main():
+        async with member() as node:
+            await until(lambda: node.is_ready)
+        async with member(name="b", peers={"b": peers["a"]}) as node:
+            await until(lambda: "is not ready, because the members are a" in caplog.text)
+            assert not node.is_ready
+
+    run_on_loop("asyncio", main)
+
+
+def test_a_misspelt_kind_a_missing_folder_and_a_closed_node_are_named(member, tmp_path, caplog):
+    async def main():
+        async with member() as node:
+            assert await node.ids("Notbook") == []
+            with pytest.raises(FileNotFoundError, match=r"absent'$"):
+                await node.backup(tmp_path / "absent" / "backup")
+        with pytest.raises(NotAliveError, match="a has stopped"):
+            await node.ref(Notebook, "1").request(Read())
+
+    run_on_loop("asyncio", main)
+    assert "the kind Notbook has no ids, and no host runs it" in caplog.text
 
 
 def test_the_longest_id_works_over_tcp(member, peers):

@@ -167,6 +167,16 @@ def test_the_posts_of_many_senders_share_reads_and_commits():
     assert tables(site).versions["Scripted:sum"] < 30
 
 
+def test_a_request_does_not_wait_for_all_senders_which_are_seldom_written(monkeypatch):
+    monkeypatch.setattr(posts, "_COLLECTS_MAX", 1)
+    site, request = Site(Scripted), post("sum", Append("a", 0.5))
+    together(site, *(call(site, str(number), request) for number in range(30)))
+    assert len(site.ask(Read(), "sum")) <= len(HOSTS)
+    site.world.run_for(15)
+    assert site.ask(Read(), "sum") == "a" * 30
+    assert max(tables(site).versions[f"Scripted:{number}"] for number in range(30)) == 3
+
+
 class Clumsy(Careful):
     """Fails to take a post back."""
 

@@ -161,3 +161,23 @@ def test_a_feed_forgets_the_events_that_a_restore_has_undone():
     feed.update(1, Record(b"", {}, events=Events(7, 2, (b"a", b"b"))))
     feed.update(2, Record(b"", {}, events=Events(7, 1, (b"a",))))
     assert feed.page(0).bodies == (b"a",)
+
+
+@pytest.mark.parametrize("is_restored", [False, True])
+def test_a_position_resumes_only_the_same_events(is_restored, tmp_path):
+    site = Site(Scripted)
+    site.ask(publish("a"))
+    site.run(site.client.backup, tmp_path / "backup")
+    site.ask(publish("b", "c"))
+    subscription = subscribe(site, 1)
+    assert site.run(subscription.__anext__) == (2, "b")
+    assert site.run(events_within, subscribe(site, subscription.position)) == [(3, "c")]
+    if is_restored:
+        site.worlds.pop().close()
+        site = Site(Scripted)
+        site.run(site.client.restore, tmp_path / "backup")
+    else:
+        site.ask(DeleteEntity())
+    site.ask(publish(*"xyz"))
+    with pytest.raises(EntityDeleted):
+        site.run(events_within, subscribe(site, subscription.position))
