@@ -9,10 +9,12 @@ import pytest
 
 from kactors.actors import System
 from kactors.faults import At, Cut, DiskFull, For
+from kactors.raft.messages import AppendEntries, AppendEntriesReply, HeartbeatReply
 from kactors.replication import CommandFailed, OutcomeUnknown, ReplicaConfig, state
 from kactors.replication import replica as replica_module
-from kactors.replication.messages import Submit
+from kactors.replication.messages import RaftMessages, Submit
 from kactors.replication.values import unpack
+from kactors.transport.envelope import Address
 from kactors.wire import Malformed
 from tests.replication.group import HOSTS, Group, Journal
 
@@ -244,3 +246,28 @@ def test_a_client_that_avoids_all_hosts_asks_the_one_that_has_exited_first() -> 
         group.call(partial(avoid, host))
         group.world.run_for(0.1)
     assert group.call(lambda: client.apply("second", timeout=0.5)) == 1
+
+
+@pytest.mark.slow
+def test_a_burst_of_late_replies_gets_two_probes(monkeypatch: pytest.MonkeyPatch) -> None:
+    group = Group(config=ReplicaConfig())
+    members = group.call(group.client.members)
+    absent = next(member for member in members if not member.leads)
+    leader = group.replicas[group.leader()]
+    group.world.crash(absent.host)
+    for number in range(20):
+        group.apply(str(number))
+    driver, sent = leader._running_driver(), []
+    raft, head = driver.raft, driver.storage.head
+    disk = raft.progress[absent.id].disk or 0
+    rejection = AppendEntriesReply(raft.term, success=False, index=raft.log.last_index, disk=disk)
+    monkeypatch.setattr(leader, "send", lambda _, batch: sent.extend(batch.messages))
+
+    async def reply(_: System) -> None:
+        for message in [rejection, HeartbeatReply(raft.term, 1, disk)] * 50:
+            batch = RaftMessages(head.cluster_id, absent.id, head.member_id, (message,))
+            leader.on_raft_messages(batch, Address(absent.host, "journal"))
+
+    group.world.call(leader.host.name, reply)
+    group.world.run_for(0.01)
+    assert sum(isinstance(one, AppendEntries) and bool(one.entries) for one in sent) == 2
