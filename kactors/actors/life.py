@@ -260,10 +260,9 @@ class Life(LifeTasks):
                     self._is_hot = False
                     continue
                 bound, message, sender = item
-                if is_serial and type(bound) is QueuedRequest:
-                    await self._take_turn(bound.serve, message, sender)
-                elif is_serial and type(bound) is AsyncMessages:
-                    await self._take_turn(bound.handle, message, sender)
+                if is_serial and not isinstance(bound, PlainMessages):
+                    handle = bound.serve if isinstance(bound, QueuedRequest) else bound.handle
+                    await self._take_turn(handle, message, sender)
                 elif type(bound) is AsyncMessages:
                     await bound.handle(message, sender)
                 else:

@@ -198,14 +198,14 @@ def test_a_member_in_the_folder_of_another_says_why_it_is_not_ready(member, peer
 def test_a_misspelt_kind_a_missing_folder_and_a_closed_node_are_named(member, tmp_path, caplog):
     async def main():
         async with member() as node:
-            assert await node.ids("Notbook") == []
+            assert await node.ids("Diary") == []
             with pytest.raises(FileNotFoundError, match=r"absent'$"):
                 await node.backup(tmp_path / "absent" / "backup")
         with pytest.raises(NotAliveError, match="a has stopped"):
             await node.ref(Notebook, "1").request(Read())
 
     run_on_loop("asyncio", main)
-    assert "the kind Notbook has no ids, and no host runs it" in caplog.text
+    assert "the kind Diary has no ids, and no host runs it" in caplog.text
 
 
 def test_the_longest_id_works_over_tcp(member, peers):
