@@ -70,6 +70,8 @@ class Activation(Actor):
         self._commits = Commits(region, key, self._abandon)
         self.instance = Instance(self, region, kind, key, self._commits, factory=factory)
         self._marks_max = _NEW_MARKS_MAX
+        #: A request with a higher stamp is new, which spares a search of the receipts.
+        self._highest_stamp = 0
         #: For some senders their next posts, or the mark up to which they have to remove theirs.
         self._inbox: dict[str, list[Post] | Mark] = {}
 
@@ -91,6 +93,7 @@ class Activation(Actor):
         try:
             if not self._commits.is_loaded:
                 await self._commits.load()
+                self._highest_stamp = self._commits.record.blank().horizon
             if isinstance(request, Deliver):
                 answer = await self._deliver(request, sender)
             elif isinstance(request, Collect):
@@ -111,7 +114,9 @@ class Activation(Actor):
 
     async def _deliver(self, request: Deliver, sender: Address) -> bytes:
         before = self._commits.record
-        if (outcome := before.outcome_of(request)) is not None:
+        if request.stamp > max(self._highest_stamp, before.horizon):
+            self._highest_stamp = request.stamp
+        elif (outcome := before.outcome_of(request)) is not None:
             return outcome
         try:
             outcome, record = await self.instance.run(request.body, sender, headers=request.headers)
@@ -119,7 +124,7 @@ class Activation(Actor):
             outcome, record = self.instance.roll_back(error, is_answer=True), before
         # Without a receipt, a delayed attempt could take effect after this one had none.
         if record != before or request.repeated:
-            record = record.with_receipt(request, outcome, self._region.wall_ms() * 1000)
+            record = record.with_receipt(request, outcome)
             self._commits.stage(record, len(outcome))
         return outcome
 

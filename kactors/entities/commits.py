@@ -112,8 +112,8 @@ class Commits:
             batches.saves.add_later(self._write)  # further turns may end until then
 
     def _write(self) -> None:
-        record, answers = self.record, self._answers
-        self._answers, self._growth_bytes = [], 0
+        record = self.record = self.record.pruned(self._region.wall_ms() * 1000)
+        answers, self._answers, self._growth_bytes = self._answers, [], 0
         row = Row(self._key, self.version + 1, record.encode(), record.due_ms)
         self._region.batches.saves.add(row, partial(self._finish, answers, row.version, record))
 

@@ -221,15 +221,23 @@ class Record(NamedTuple):
             raise TryAgain("the entity has forgotten requests of this age", horizon=horizon)
         return None
 
-    def with_receipt(self, request: Deliver, outcome: bytes, now_us: int) -> "Record":
-        """Return the record with a further receipt, and without those that are no longer needed."""
-        kept = [Receipt(request.client, request.stamp, request.oldest, outcome)]
+    def with_receipt(self, request: Deliver, outcome: bytes) -> "Record":
+        """Return the record with a further receipt; it has to be `pruned` before it is stored."""
+        receipt = Receipt(request.client, request.stamp, request.oldest, outcome)
+        return Record(self.state, self.reminders, (*self.receipts, receipt), *self[3:])
+
+    def pruned(self, now_us: int) -> "Record":
+        """Return the record without the receipts that are no longer needed, or have no room."""
+        if len(self.receipts) < 2:
+            return self
+        *earlier, last = self.receipts
+        kept, oldest = [last], {last.client: last.oldest}
         # One clock that is far ahead must not expire the receipts of all others.
-        expired = min(request.stamp, now_us) - _RECEIPT_MICROSECONDS
+        expired = min(last.stamp, now_us) - _RECEIPT_MICROSECONDS
         horizon, room = self.horizon, _RECEIPTS_BYTES_MAX
-        for receipt in reversed(self.receipts):
-            if receipt.client == request.client and receipt.stamp < request.oldest:
-                continue  # the new receipt's `oldest` stands for it
+        for receipt in reversed(earlier):
+            if receipt.stamp < oldest.setdefault(receipt.client, receipt.oldest):
+                continue  # the `oldest` of the client's last receipt stands for it
             room -= len(receipt.outcome) + _RECEIPT_OVERHEAD_BYTES
             if room < 0 or receipt.stamp < expired:
                 horizon = max(horizon, receipt.stamp)

@@ -44,7 +44,9 @@ def test_no_order_of_attempts_and_no_clock_lets_a_request_run_twice(attempts):
         assert outcome == outcomes.get((client, step))
         if outcome is None:
             outcome = outcomes[client, step] = bytes([client, step]) + bytes(size)
-            record = Record.decode(record.with_receipt(request, outcome, now * SECOND).encode())
+            record = record.with_receipt(request, outcome)
+            if now % 2 or size > 10:  # otherwise it shares the commit of the next one
+                record = Record.decode(record.pruned(now * SECOND).encode())
 
 
 @pytest.mark.parametrize(
@@ -54,7 +56,7 @@ def test_only_the_receipts_that_may_be_needed_are_kept(clients, seconds_between,
     record = Record(b"", {})
     for number in range(1, 100):
         now = number * seconds_between * SECOND
-        record = record.with_receipt(attempt(number % clients, now, now), b"answer", now)
+        record = record.with_receipt(attempt(number % clients, now, now), b"answer").pruned(now)
     assert len(record.receipts) == receipts
 
 
@@ -115,9 +117,9 @@ def test_the_largest_record_that_is_accepted_fits_into_a_command():
     outbox = {"Notebook:2": (Post(1 << 62, bytes(250 << 10)),)}
     record = Record(bytes(400 << 10), {}, outbox=outbox, marks=marks, events=events)
     for client in range(200):
-        record = record.with_receipt(attempt(client, 1, 1), bytes(1000), 1)
+        record = record.with_receipt(attempt(client, 1, 1), bytes(1000))
     with pytest.raises(EncodeError, match="together"):
         record.check_size(bytes(55 << 10))
     record.check_size(outcome := bytes(54 << 10))
-    data = record.with_receipt(attempt(1000, 1, 1), outcome, 1).encode()
+    data = record.with_receipt(attempt(1000, 1, 1), outcome).pruned(1).encode()
     assert pack(Save(("k" * 2000,), (1,), (data,), (None,)), COMMAND_LIMITS)
