@@ -121,9 +121,9 @@ class Activation(Actor):
         try:
             outcome, record = await self.instance.run(request.body, sender, headers=request.headers)
         except FAILURES as error:
-            outcome, record = self.instance.roll_back(error, is_answer=True), before
+            outcome, record = self.instance.roll_back(error, is_answer=True), self._commits.record
         # Without a receipt, a delayed attempt could take effect after this one had none.
-        if record != before or request.repeated:
+        if record != self._commits.record or request.repeated:
             record = record.with_receipt(request, outcome)
             self._commits.stage(record, len(outcome))
         return outcome

@@ -35,6 +35,19 @@ def test_a_burst_needs_few_commits_and_its_errors_undo_only_their_own_changes():
     assert tables(site).versions["Notebook:1"] < 8
 
 
+def test_a_read_that_waits_for_a_commit_stores_no_answer():
+    class Patient(Notebook):
+        async def read(self, _: Read) -> str:
+            await sleep(0)
+            return "an answer"
+
+    site = Site(Patient)
+    for _ in range(5):
+        together(site, *[call(site, "1", Note("a")), call(site, "1", Read())] * 3)
+        site.world.run_for(0.2)
+        assert b"an answer" not in tables(site).data["Patient:1"]
+
+
 def test_large_answers_in_a_burst_all_arrive():
     class Loud(Notebook):
         def append(self, request: Append) -> str:
