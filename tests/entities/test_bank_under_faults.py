@@ -301,7 +301,7 @@ def check_plan(seed, plan):
         # The check of a record waits for the clock that was ahead when it was written.
         for host in world.hosts.values():
             host.machine.clock.jump(10**15)
-        # A fault that waits for a point may still strike, but not this host.
+        # Any other host may still be shutting down for a reboot.
         world.call(world.add_host("auditor").name, bank.check)
         assert not world.given_up
 
