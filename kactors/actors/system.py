@@ -75,6 +75,7 @@ class System:
         observer: the hook around requests and handlers.
 
     Attributes:
+        address: the sender of the messages that come from no actor.
         cells: the actors, by name.
         kept_down: the names of the actors that must not start; see `WorldHost.keep_down`.
         processes: see `WorldHost.deploy_process`.
@@ -130,7 +131,7 @@ class System:
         self.observation = None if observer is None else Observation(observer, self.outgoing)
         if self.observation is not None:  # replaced, so that other hosts pay nothing for it
             self.outgoing.request = self.observation.request  # type: ignore[method-assign]
-        self._address = Address(host.name, SYSTEM)
+        self.address = Address(host.name, SYSTEM)
         self._loopback = loopback
         self._recorder = recorder
         self._on_life = on_life
@@ -370,7 +371,7 @@ class System:
         """
         if type(target) is not Address:
             target = as_address(target)
-        return Ref(self, as_address(source) if source else self._address, target)
+        return Ref(self, as_address(source) if source else self.address, target)
 
     # -- statistics ---------------------------------------------------------------------
 

@@ -20,7 +20,6 @@ from kactors.actors.errors import (
 )
 from kactors.actors.request import Request
 from kactors.actors.system import System
-from kactors.actors.system_messages import SYSTEM
 from kactors.actors.turns import outside_of_turn
 from kactors.entities.messages import REGION, Deliver, FindLost, TryAgain
 from kactors.entities.placement import Placement, address_of, kind_of
@@ -95,10 +94,6 @@ class Caller:
     @cached_property
     def _id(self) -> int:
         return self._random.getrandbits(63)
-
-    @cached_property
-    def _system_address(self) -> Address:
-        return Address(self.views.system.host.name, SYSTEM)
 
     async def deliver(
         self, call: Call, body: bytes, headers: dict[str, str] | None, *, is_send: bool
@@ -208,7 +203,7 @@ class Caller:
             call.problem = views.problem or f"no host runs the kind {kind_of(call.key)}"
             raise TryAgain(call.problem)
         if isinstance(sender, System):
-            outgoing, source = sender.outgoing, self._system_address
+            outgoing, source = sender.outgoing, sender.address
         else:
             outgoing, source = sender.life.outgoing, sender.life.address
         number = views.system.outgoing.next_number

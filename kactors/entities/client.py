@@ -10,7 +10,6 @@ from kactors.actors.errors import NotAliveError
 from kactors.actors.observation import Exchange
 from kactors.actors.request import Request
 from kactors.actors.system import System
-from kactors.actors.system_messages import SYSTEM
 from kactors.actors.turns import TURN
 from kactors.entities.calls import Call, Caller
 from kactors.entities.entity import Entity, draft_of, name_of
@@ -27,7 +26,6 @@ from kactors.replication.client import ReplicaClient, take_place
 from kactors.replication.errors import ReplicaConfigError
 from kactors.replication.values import unpack
 from kactors.runtime import Semaphore, current_time, move_on_at
-from kactors.transport.envelope import Address
 from kactors.wire import encode
 
 ResultT = TypeVar("ResultT")
@@ -116,7 +114,7 @@ class EntityClient:
         try:
             if system.observation is None:
                 return await self._call(ref, body, seconds, None, is_send=is_send)
-            source = Address(system.host.name, SYSTEM)
+            source = system.address
             if isinstance(actor := self._owner if sender is None else sender, Actor):
                 source = actor.life.address
             target = address_of(self._views.placement.owner(key) or "", key)

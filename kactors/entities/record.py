@@ -215,8 +215,7 @@ class Record(NamedTuple):
             if its_client == client:
                 if its_stamp == stamp:
                     return outcome
-                if oldest - 1 > horizon:  # `max` is slow, and this loop is hot
-                    horizon = oldest - 1
+                horizon = max(horizon, oldest - 1)
         if stamp <= horizon:
             raise TryAgain("the entity has forgotten requests of this age", horizon=horizon)
         return None

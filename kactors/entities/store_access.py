@@ -199,9 +199,9 @@ async def list_ids(
     resume: str | None = f"{kind}9\U0010ffff" if after is None else placement.key_of(kind, after)
     while resume is not None and len(keys) < limit:
         rows = min(max(limit - len(keys), _SCAN_ROWS_MIN), PAGE_ROWS_MAX)
-        found = await hosts.request(ListKeys(kind, resume, rows))
-        keys += found.keys
-        resume = found.resume
+        page = await hosts.request(ListKeys(kind, resume, rows))
+        keys += page.keys
+        resume = page.resume
     if not keys and after is None and views.placement.owner(f"{kind}:") is None:
         LOGGER.warning("the kind %s has no ids, and no host runs it: check its name", kind)
     return [placement.id_of(key) for key in keys[:limit]]

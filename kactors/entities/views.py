@@ -12,7 +12,6 @@ from kactors.actors.errors import KilledError, LifeOverError, NotRunningError, R
 from kactors.actors.handlers import serves_later
 from kactors.actors.pending_reply import PendingReply
 from kactors.actors.system import System
-from kactors.actors.system_messages import SYSTEM
 from kactors.actors.turns import outside_of_turn
 from kactors.entities.messages import DEPARTURE, AwaitDeparture, TryAgain, View
 from kactors.entities.placement import NOBODY, Placement, address_of
@@ -21,7 +20,6 @@ from kactors.replication.addresses import AddressBook
 from kactors.replication.client import ReplicaClient
 from kactors.replication.errors import ClusterUnavailable
 from kactors.runtime import Lock, current_time, sleep
-from kactors.transport.envelope import Address
 
 _FRESH_SECONDS: Final = 0.05
 _QUERY_SECONDS: Final = 2.0
@@ -98,7 +96,7 @@ class Views:
 
     def _watch(self, lives: list[tuple[str, int]]) -> None:
         """Wait for the departure of these hosts, and no longer for that of others."""
-        outgoing, source = self.system.outgoing, Address(self.system.host.name, SYSTEM)
+        outgoing, source = self.system.outgoing, self.system.address
         earlier, self._watches = self._watches, {}
         request = AwaitDeparture(self.placement.view)
         for host, life in lives:

@@ -21,7 +21,8 @@ class AcceptingOutcome:
     @property
     def new_findings(self: Any) -> list[Notice]:
         """The other violations."""
-        return [finding for finding in self.findings if finding not in self.accepted_findings]
+        accepted = self.accepted_findings
+        return [finding for finding in self.findings if finding not in accepted]
 
 
 def history_decided(undecided: int) -> Evidence:
