@@ -89,6 +89,32 @@ def test_a_module_that_a_manual_named_in_prose_keeps_its_contents(module: str, n
     assert callable(getattr(importlib.import_module(f"kactors.{module}"), name))
 
 
+@pytest.mark.parametrize(
+    ("module", "names"),
+    [
+        ("cli.interrupts", "Requests interrupts no_lost_ctrl_c sigterm_as_ctrl_c"),
+        ("cli.interrupts", "inconclusive_if_interrupted"),
+        ("cli.main", "keep_lists"),
+        ("cli.output", "refuse_replaced_inputs"),
+        ("entities.store", "BatchedStore Batches"),
+        ("operators.findings", "Evidence"),
+        ("pytest_plugin.examples", "fork_examples has_examples"),
+        ("pytest_plugin.protocol", "run_item"),
+        ("pytest_plugin.regression_test", "regression_test"),
+        ("pytest_plugin.run", "CURRENT Running cluster_of run_once"),
+        ("pytest_plugin.runs", "detach_copy prepare_for_copies reserved_cores"),
+        ("runtime.live.world", "GUEST_LOOP"),
+        ("search.campaign", "FurtherViolation cpu_s run_of run_schedules"),
+        ("search.signatures", "without_details"),
+        ("search.user_code", "is_foreign"),
+    ],
+)
+def test_a_name_that_has_moved_is_still_in_its_released_module(module: str, names: str) -> None:
+    released = importlib.import_module(f"kactors.{module}")
+
+    assert [name for name in names.split() if not hasattr(released, name)] == []
+
+
 def test_a_raft_driver_may_still_number_its_disk() -> None:
     assert Config(member=1, boot=1, chance=lambda term, _: stream(term), disk=7).disk == 7
 

@@ -77,6 +77,7 @@ MODULES: Final[Mapping[str, str]] = {
     "bench.traces.swf": "bench.traces.readers.swf",
     "bench.traces.table": "bench.traces.readers.table",
     "bench.workload_warnings": "bench.workloads.workload_warnings",
+    "cli.interrupts": "signals",
     "cli.loading": "garbage",
     "cluster.ingress": "cluster.manifests",
     "cluster.live.cri.image_archive": "cluster.live.cri.images",
@@ -110,6 +111,11 @@ MODULES: Final[Mapping[str, str]] = {
     "programs.surviving_files": "programs.files.surviving_files",
     "programs.thread": "programs.processes.thread",
     "programs.wires": "programs.network.sockets",
+    "pytest_plugin.examples": "operators.marked_tests.examples",
+    "pytest_plugin.protocol": "operators.marked_tests.protocol",
+    "pytest_plugin.regression_test": "operators.marked_tests.regression_test",
+    "pytest_plugin.run": "operators.marked_tests.run",
+    "pytest_plugin.runs": "operators.marked_tests.runs",
     "resilience.application": "resilience.inputs.application",
     "resilience.assumptions": "resilience.runs.assumptions",
     "resilience.causes": "resilience.diagnosis.causes",
@@ -219,8 +225,12 @@ MODULES: Final[Mapping[str, str]] = {
 }
 
 
+def _moved_to(module: str, *names: str) -> dict[str, str]:
+    return {name: f"{module}:{name}" for name in names}
+
+
 def _kinds(*names: str) -> dict[str, str]:
-    return {name: f"api.kinds.on_demand:{name}" for name in names}
+    return _moved_to("api.kinds.on_demand", *names)
 
 
 #: Classes, functions and constants, by their module; ``module:name`` is one of another module.
@@ -263,20 +273,33 @@ NAMES: Final[Mapping[str, Mapping[str, str]]] = {
     "bench.results.record": {"Record": "WorkloadRecord"},
     "checking": {"Delete": "DeleteKey"},
     "checking.actions": {"Delete": "DeleteKey"},
+    "cli.main": {"keep_lists": "cli.frame:framed"},
+    "cli.output": _moved_to("cli.protected_inputs", "refuse_replaced_inputs"),
     "client": {"OutcomeUnknown": "WriteOutcomeUnknown", "SystemAsker": "HostRequester"},
     "client.errors": {"OutcomeUnknown": "WriteOutcomeUnknown"},
     "cluster": {"Target": "TrafficTarget", "connect": "connect_to_cluster"},
     "cluster.live.access": {"connect": "connect_to_cluster"},
     "cluster.traffic": {"Outcome": "CallOutcome", "Target": "TrafficTarget"},
+    "entities.store": _moved_to("entities.batches", "BatchedStore", "Batches"),
+    "operators.findings": {"Evidence": "Circumstances"},
     "resilience.fixes.search": {"Repair": "FixSearch"},
     "resilience.runs.impact": {"Obstacle": "WaitReason"},
     "resilience.terms": {"Problem": "Diagnosis", "Remedy": "Fix"},
     "runtime": {"RuntimeFaceError": "RuntimeInterfaceError"},
     "runtime.live": {"LiveWorld": "LiveHostGroup"},
-    "runtime.live.world": {"LiveWorld": "LiveHostGroup"},
+    "runtime.live.world": {
+        **_moved_to("runtime.live.guest", "GUEST_LOOP"),
+        "LiveWorld": "LiveHostGroup",
+    },
     "scenario.storms.storm": {"STORM_FAULTS": "scenario.storms.selection:STORM_FAULTS"},
     "search": {"Outcome": "SubjectOutcome", "shrink": "shrink_schedule"},
+    "search.campaign": _moved_to(
+        "search.run_summary", "FurtherViolation", "cpu_s", "run_of", "run_schedules"
+    ),
+    "search.signatures": _moved_to("evidence.notice", "without_details"),
     "search.subject": {"shrink": "shrink_schedule"},
+    "search.user_code": _moved_to("source_files", "is_foreign"),
+    "signals": _moved_to("cli.main", "inconclusive_if_interrupted"),
     "testing": {
         "Delete": "DeleteKey",
         "EtcdClient": "EtcdGatewayClient",
