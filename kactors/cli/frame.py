@@ -4,7 +4,7 @@ import atexit
 import os
 import sys
 import traceback
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager, redirect_stdout, suppress
 from pathlib import Path
 from typing import Any, Final, NoReturn
@@ -21,6 +21,8 @@ _STDOUT: Final = 1
 _STDERR: Final = 2
 #: The key in `click.Context.meta` of a descriptor for the real standard output.
 _REAL_STDOUT: Final = "kactors.stdout"
+#: The attribute that `with_verdict` gives a function; `functools.wraps` passes it on.
+_HAS_VERDICT: Final = "has_verdict"
 
 
 class _Formatter(click.HelpFormatter):
@@ -56,10 +58,16 @@ class _Context(click.Context):
                         stack.callback(held.release)
             if not prints_text():
                 stack.enter_context(_prints_diverted(self))
-            if "accept" in self.params or self.command.name == "verify":  # these have a verdict
+            if getattr(callback, _HAS_VERDICT, False):
                 stack.enter_context(_verdict_if_interrupted(self))
             stack.enter_context(_users_errors_end())
             return super().invoke(callback, *args, **kwargs)
+
+
+def with_verdict(function: Callable[..., Any]) -> Callable[..., Any]:
+    """Declare that a command's result has a verdict, which an interrupt must not leave out."""
+    setattr(function, _HAS_VERDICT, True)
+    return function
 
 
 def framed(command: click.Command) -> click.Command:

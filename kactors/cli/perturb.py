@@ -69,6 +69,7 @@ _FOR_SAMPLES: Final = ("deployment", "cert_manager", "upgrade_from", "workload",
     runs_text="one for each plan",
     earlier={MAX_TIME: ["--budget"], FAULT: ["--pattern"]},
     has_engine=False,
+    zero_budget_is_no_limit=True,
 )
 @click.option(
     "--max-cpu-time",

@@ -170,13 +170,12 @@ def end_without_result(
     search.end_early(problem, activity)
 
 
-def _keep_earlier_meaning(search: Search) -> None:
+def _keep_earlier_meaning(search: Search, *, zero_budget_is_no_limit: bool) -> None:
     """Let the runs that are under way finish after a limit that has one of its earlier names."""
     spellings = {spelling_of("max_time"), spelling_of("max_cpu_time")}
     if spellings & {"--budget", "--time-limit", "--cpu-budget"}:
         search.runner.grace_s = BUDGET_GRACE_S
-    is_perturb = click.get_current_context().command.name == "perturb"
-    if is_perturb and "--budget" in spellings and not search.max_time:  # there 0 has meant none
+    if zero_budget_is_no_limit and "--budget" in spellings and not search.max_time:
         search.runner.until = inf
 
 
@@ -202,6 +201,7 @@ def search_options(
     earlier: Mapping[SearchOption, Sequence[str]] | None = None,
     has_verdict: bool = True,
     has_engine: bool = True,
+    zero_budget_is_no_limit: bool = False,
 ) -> Callable[[CommandT], CommandT]:
     """Return the options of every search, which the command receives as ``search``.
 
@@ -211,6 +211,7 @@ def search_options(
         earlier: the spellings that the command has had for these options.
         has_verdict: whether to offer ``--strict`` and ``--accept``.
         has_engine: whether to show ``--engine``; otherwise the command has to refuse it.
+        zero_budget_is_no_limit: whether the earlier spelling ``--budget 0`` has had that meaning.
     """
     spellings = {option.name: names for option, names in (earlier or {}).items()}
     options: list[Callable[[Any], Any]] = [
@@ -242,7 +243,7 @@ def search_options(
         def call(*arguments: Any, **values: Any) -> Any:
             names = [field.name for field in attrs.fields(Search) if field.name in values]
             search = Search(**{name: values.pop(name) for name in names})
-            _keep_earlier_meaning(search)
+            _keep_earlier_meaning(search, zero_budget_is_no_limit=zero_budget_is_no_limit)
             if not isinstance(search.jobs, int):
                 warn_given(["jobs"], "with --engine, whose workers have their own numbers of cores")
             with search.guarded():

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 import click
 from click.core import ParameterSource
 
+from kactors.cli.frame import with_verdict
 from kactors.cli.output import OutputPath, warn
 from kactors.evidence.acceptance import Acceptance
 from kactors.search_options import (
@@ -159,6 +160,7 @@ def shared_option(
 def accept_options(command: Callable[..., Any]) -> Callable[..., Any]:
     """Add ``--accept`` and ``--accept-file``, which the command receives as ``acceptance``."""
 
+    @with_verdict
     @shared_option(ACCEPT, multiple=True)
     @shared_option(ACCEPT_FILE, multiple=True)
     @wraps(command)

@@ -8,6 +8,7 @@ from typing import IO
 import click
 
 from kactors.cli.detail import at_detail, detail_options
+from kactors.cli.frame import with_verdict
 from kactors.cli.options import json_option, replay_seed_option
 from kactors.cli.output import echo
 from kactors.cli.scenarios import VIOLATED, ScenarioFile, broken_files_end, images_option
@@ -34,6 +35,7 @@ from kactors.safe_output import is_stdout, write_json
 @detail_options
 @replays_option
 @json_option
+@with_verdict
 @click.pass_context
 def verify(
     context: click.Context,

@@ -23,8 +23,7 @@ from kactors.scenario.runner.end_state import EndState
 from kactors.scenario.script.steps import Patch
 from kactors.search.signatures import is_covered_by
 
-#: The beginnings of signatures, which replay files keep from changing.
-_UNSETTLED: Final = "liveness: did not settle"
+#: The beginning of a signature, which replay files keep from changing.
 _CANNOT_START: Final = "program: ends at every start"
 #: The further runs that a sample gets, each with something that it may lack.
 _REMEDIES_MAX: Final = 6
@@ -65,9 +64,10 @@ class Reference:
     def is_unsettled(self) -> bool:
         """True if the operator has done some work, but its pods have not all become ready."""
         trial = self.trial
-        return bool(
-            trial and trial.observed.writes and trial.outcome.signature.startswith(_UNSETTLED)
-        )
+        if not (trial and trial.observed.writes and trial.outcome.violations):
+            return False
+        finding = trial.outcome.violations[0].finding
+        return finding.code == "not-settled" and finding.fields["phase"] == "end"
 
     @property
     def cannot_start(self) -> bool:
