@@ -37,6 +37,7 @@ LEVEL_OF: Final[Mapping[str, str]] = {
 
 #: Maximum transactions of a component from which the shortest cycle is searched.
 _STARTS_MAX: Final = 200
+#: The nodes are pairs: a transaction, and whether an ``rw`` dependency that counts has led to it.
 _Edges = Mapping[Any, Iterable[Any]]
 
 
@@ -75,8 +76,11 @@ def strongest_of(models: Iterable[str]) -> str:
     return max((LEVEL_OF[model] for model in models), key=LEVELS.index)
 
 
-def check_isolation(invocations: Sequence[Invocation]) -> Isolation:
+def check_isolation(invocations: Sequence[Invocation], *, all_levels: bool = False) -> Isolation:
     """Find the anomalies in a history of transactions.
+
+    Args:
+        all_levels: whether to look for the cycles of stronger levels after a level is broken.
 
     Raises:
         MalformedHistory: a transaction is not a list of reads, appends and writes.
@@ -85,14 +89,15 @@ def check_isolation(invocations: Sequence[Invocation]) -> Isolation:
     graph = dependencies(transactions)
     anomalies = {anomaly.name: anomaly for anomaly in reversed(graph.anomalies)}
     by_number = {transaction.number: transaction for transaction in transactions}
-    for name, breaks, search in _SEARCHES:
-        if any(
+    for name, breaks, edges_of in _SEARCHES:
+        if not all_levels and any(
             LEVELS.index(anomaly.breaks) <= LEVELS.index(breaks) for anomaly in anomalies.values()
         ):
             continue  # A weaker level is broken, which says more.
         if breaks == "strict-serializable":
             add_real_time(transactions, graph)
-        if cycle := search(graph):
+        edges = edges_of(graph)
+        if cycle := [number for number, _ in _shortest_cycle(edges)]:
             steps = tuple(
                 (by_number[first], graph.edges[first][other])
                 for first, other in zip(cycle, [*cycle[1:], cycle[0]], strict=True)
@@ -100,6 +105,10 @@ def check_isolation(invocations: Sequence[Invocation]) -> Isolation:
             unseen = sum(dependency.kind == "rw" for _, dependency in steps)
             shown = "G-nonadjacent" if breaks == "snapshot-isolation" and unseen > 1 else name
             anomalies[shown] = Anomaly(shown, _cycle_text(steps), breaks, steps)
+            # The stronger levels forbid these cycles, too, and would report them again.
+            for component in _strong_components(edges):
+                for number, _ in component:
+                    graph.edges[number].clear()
     order = sorted(anomalies.values(), key=lambda anomaly: LEVELS.index(anomaly.breaks))
     committed = sum(transaction.outcome == "ok" for transaction in transactions)
     return Isolation(len(transactions), committed, tuple(order))
@@ -119,24 +128,22 @@ def _cycle_text(steps: Sequence[tuple[Transaction, Dependency]]) -> str:
 # Cycles -----------------------------------------------------------------------------------------
 
 
-def _of_kinds(*kinds: str) -> Callable[[Graph], list[int]]:
-    """Return a function that finds cycles of the given kinds of dependencies."""
+def _of_kinds(*kinds: str) -> Callable[[Graph], _Edges]:
+    """Return a function that selects the given kinds of dependencies."""
 
-    def find_cycle(graph: Graph) -> list[int]:
-        edges = {
-            source: [other for other, edge in others.items() if edge.kind in kinds]
+    def select(graph: Graph) -> _Edges:
+        return {
+            (source, False): [
+                (other, False) for other, edge in others.items() if edge.kind in kinds
+            ]
             for source, others in graph.edges.items()
         }
-        return _shortest_cycle(edges)
 
-    return find_cycle
+    return select
 
 
-def _without_two_unseen(graph: Graph) -> list[int]:
-    """Return a cycle without two adjacent ``rw`` dependencies, which snapshot isolation forbids.
-
-    The nodes of the search are pairs: a transaction, and whether an ``rw`` dependency led to it.
-    """
+def _without_two_unseen(graph: Graph) -> _Edges:
+    """Return the paths without two adjacent ``rw`` dependencies, for snapshot isolation."""
     edges: dict[tuple[int, bool], list[tuple[int, bool]]] = {}
     for source, others in graph.edges.items():
         for unseen in (False, True):
@@ -145,10 +152,10 @@ def _without_two_unseen(graph: Graph) -> list[int]:
                 for other, edge in others.items()
                 if edge.kind in {"ww", "wr"} or (edge.kind == "rw" and not unseen)
             ]
-    return [number for number, _ in _shortest_cycle(edges)]
+    return edges
 
 
-_SEARCHES: Final[Sequence[tuple[str, str, Callable[[Graph], list[int]]]]] = (
+_SEARCHES: Final[Sequence[tuple[str, str, Callable[[Graph], _Edges]]]] = (
     ("G0 (dirty write)", "read-uncommitted", _of_kinds("ww")),
     ("G1c (circular information flow)", "read-committed", _of_kinds("ww", "wr")),
     ("G-single (read skew)", "snapshot-isolation", _without_two_unseen),

@@ -16,7 +16,7 @@ from typing import Any
 
 import attrs
 
-from kactors.checking.actions import Put
+from kactors.checking.actions import Cas, Get, Put
 from kactors.checking.distinct import Decision
 from kactors.checking.joined_parts import joined_part
 from kactors.checking.model import KeyValue, Model, Part, Register, as_model
@@ -146,7 +146,8 @@ def check(
         stop: called every thousand steps or so; return True to stop the search, for example after a
             timeout.
         more_symptoms: whether to look behind the first violation of a part for other kinds.
-        all_parts: whether the other parts keep the whole budget after a violation.
+        all_parts: whether the other parts keep the whole budget after a violation. With
+            ``more_symptoms``, each kind of answer in a failing part is also checked on its own.
         on_violation: called with an operation that fits no order, before the violation is
             explained, which may take long.
 
@@ -174,6 +175,8 @@ def check(
         failures.append(_failure_of(part, decision, allowance, operations))
         if more_symptoms:
             failures += _later_failures(part, failures[-1], operations)
+        if more_symptoms and all_parts:
+            failures += _separate_failures(part, operations)
         if is_first and not all_parts:
             spent = budget - allowance.left
             unspent = max(0, allowance.left - spent - _LOOK_AROUND)
@@ -236,6 +239,37 @@ def _later_failures(part: Part, first: Failure, history: Sequence[Operation]) ->
                 return
             failure = _failure_of(rest, decision, budget, history)
             yield failure
+
+
+def _separate_failures(part: Part, history: Sequence[Operation]) -> Iterator[Failure]:
+    """Yield the first failure of the writes, of the reads of nothing, and of the other reads.
+
+    Each check leaves out the other answers, so that no number of wrong ones hides a violation.
+    """
+    if not isinstance(part.model, KeyValue | Register):
+        return
+    writes = [op for op in part.operations if not isinstance(op.action, Get)]
+    reads = [op for op in part.operations if isinstance(op.action, Get)]
+    effects = [effect for write in writes for effect in _without_comparison(write)]
+    for operations in (
+        writes,
+        [*effects, *(read for read in reads if read.result is None)],
+        [*effects, *(read for read in reads if read.result is not None)],
+    ):
+        rest = Part(part.model, tuple(operations))
+        budget = SearchBudget(_LOOK_AROUND + 2 * len(operations))
+        with suppress(OutOfBudget):
+            if (decision := _decide(rest, budget)).blocked is not None:
+                yield _failure_of(rest, decision, budget, history)
+
+
+def _without_comparison(write: Operation) -> Iterator[Operation]:
+    """Yield what a write may have done: for a cas, that is a put unless it has failed."""
+    action = write.action
+    if not isinstance(action, Cas):
+        yield write
+    elif write.result is not False:
+        yield attrs.evolve(write, action=Put(action.key, action.new), result=None)
 
 
 def _failure_of(

@@ -147,17 +147,18 @@ class HistoryCheck:
                 with paused_collector():  # what is raised in its callbacks is lost, and printed
                     loaded = read_any_history(history, self.model, _number_or_text(self.initial))
             runner.grace_s = _GRACE_S
+            may_go_on = bool(runner.acceptance.rules)
             with runner.enforced():
                 if loaded.transactions:
-                    answer = _isolation_answer(loaded, self.isolation, began)
+                    answer = _isolation_answer(loaded, self.isolation, began, all_levels=may_go_on)
                 else:
                     outcome = check_history(
                         loaded.operations,
                         model or _model_of(loaded.model),
                         budget=self.max_steps,
                         stop=runner.is_late,
-                        more_symptoms=bool(runner.acceptance.rules),
-                        all_parts=bool(runner.acceptance.rules),
+                        more_symptoms=may_go_on,
+                        all_parts=may_go_on,
                         on_violation=blocked.append,
                     )
                     answer = self._order_answer(loaded, outcome, history.name, began)
@@ -250,8 +251,8 @@ def _has_reads(history: AnyHistory) -> bool:
     )
 
 
-def _isolation_answer(history: AnyHistory, level: str, began: float) -> Answer:
-    answer = check_isolation(history.transactions)
+def _isolation_answer(history: AnyHistory, level: str, began: float, *, all_levels: bool) -> Answer:
+    answer = check_isolation(history.transactions, all_levels=all_levels)
     holds = answer.holds(level)
     verdict = ("" if holds else "not ") + level if answer.committed else str(Verdict.UNKNOWN)
     body = {

@@ -9,7 +9,7 @@ import pytest
 from click.testing import CliRunner, Result
 
 from kactors.checking import linearizability
-from kactors.checking.actions import DeleteKey, Get, Put
+from kactors.checking.actions import Cas, DeleteKey, Get, Put
 from kactors.checking.history import parse_history, write_history
 from kactors.checking.operation import Operation
 from kactors.cli.check import check
@@ -350,6 +350,76 @@ def test_an_accepted_symptom_does_not_hide_another(tmp_path: Path) -> None:
     assert run(tmp_path, text(BAD), accept).exit_code == 0
     assert run(tmp_path, text([*BAD, op(Get("x"), 6, 7, 99)]), accept).exit_code == 1
     assert "matches no finding" in run(tmp_path, text(GOOD), accept).stderr
+
+
+def lagging(count: int) -> list[tuple[object, object]]:
+    """Return writes, of which each is followed by a read of the one before."""
+    later = (step for n in range(1, count) for step in ((Put("x", n), None), (Get("x"), n - 1)))
+    return [(Put("x", 0), None), *later]
+
+
+WRONG_CAS = [(Put("x", "a"), None), (Cas("x", "never written", "b"), True)]
+LOST_WRITE = [(Put("x", "c"), None), (Get("x"), None)]
+
+
+@pytest.mark.parametrize(
+    ("steps", "accepted", "other"),
+    [
+        ([*lagging(100), *LOST_WRITE], "a-stale-read", "a-lost-write"),
+        ([*lagging(100), *WRONG_CAS], "a-stale-read", "a-cas-that-wrongly-succeeded"),
+        ([*WRONG_CAS, *LOST_WRITE], "a-cas-that-wrongly-succeeded", "a-lost-write"),
+        ([*WRONG_CAS, *lagging(2)], "a-cas-that-wrongly-succeeded", "a-stale-read"),
+        ([*WRONG_CAS, (Get("x"), "b")], "a-cas-that-wrongly-succeeded", None),
+        (lagging(100), "a-stale-read", None),
+    ],
+)
+def test_an_accepted_symptom_hides_no_later_one_of_its_key(tmp_path, steps, accepted, other):
+    history = text([op(action, 2 * n, 2 * n + 1, got) for n, (action, got) in enumerate(steps)])
+
+    result = run(tmp_path, history, f"--accept=not-linearizable:{accepted}", "--json=-")
+
+    assert new_causes(result) == ([f"not-linearizable:{other}"] if other else [])
+
+
+def new_causes(result: Result) -> list[str]:
+    notices = json.loads(result.stdout)["notices"]
+    return [one["id"] for one in notices if one["kind"] == "finding" and not one["accepted"]]
+
+
+def together(*transactions: list[list[object]]) -> str:
+    """Return a history of committed transactions that all overlap."""
+    events = (
+        {"process": process, "type": kind, "f": "txn", "value": steps}
+        for kind in ("invoke", "ok")
+        for process, steps in enumerate(transactions)
+    )
+    return "\n".join(map(json.dumps, events))
+
+
+WRITE_SKEW = (
+    [["r", "x", []], ["append", "y", 1]],
+    [["r", "y", []], ["append", "x", 1]],
+    [["r", "x", [1]], ["r", "y", [1]]],
+)
+
+
+@pytest.mark.parametrize(
+    "known",
+    [
+        [[["append", "a", 1], ["r", "b", [1]]], [["append", "b", 1], ["r", "a", [1]]]],
+        [[["append", "a", 1], ["append", "b", 1]], [["r", "a", []], ["r", "b", [1]]]],
+        [[["append", "a", 1], ["r", "a", []]]],
+    ],
+    ids=["circular information flow", "read skew", "internal inconsistency"],
+)
+def test_an_accepted_anomaly_hides_none_of_a_stronger_level(tmp_path, known):
+    (cause,) = new_causes(run(tmp_path, together(*known), "--json=-"))
+    accept = f"--accept={cause}"
+
+    (other,) = new_causes(run(tmp_path, together(*known, *WRITE_SKEW), accept, "--json=-"))
+
+    assert "write-skew" in other
+    assert run(tmp_path, together(*known), accept).exit_code == 0
 
 
 def test_an_accepted_violation_warns_that_it_may_hide_others(tmp_path: Path) -> None:

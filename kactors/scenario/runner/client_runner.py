@@ -138,9 +138,10 @@ class ClientRunner:
                 problem = next(iter(self._problems(histories)), "no operation has ended")
                 text = f"no operation of {clients.name} was answered: {problem}"
                 self._report_violation("client", f"{clients.name} got no answer", text)
+        may_go_on = bool(self._environment.acceptance.rules)
         for model, operations in by_model.items():
             try:
-                result = check(operations, model(), more_symptoms=True)
+                result = check(operations, model(), more_symptoms=True, all_parts=may_go_on)
             except TypeError as problem:
                 text = f"the history cannot be checked with the model {model.__name__}: {problem}"
                 self._report_violation("client", "an operation is not of the model", text)

@@ -21,8 +21,12 @@ _BUDGET_WITH_UNSEEN: Final = 100_000
 _UNSEEN: Final = "(a value that nobody saw)"
 
 
-def check_history(history: Sequence[Operation]) -> Check:
-    """Return whether a history is linearizable; no value may be written twice in it."""
+def check_history(history: Sequence[Operation], *, all_parts: bool = False) -> Check:
+    """Return whether a history is linearizable; no value may be written twice in it.
+
+    Args:
+        all_parts: see `kactors.checking.check`.
+    """
     seen = {operation.result for operation in history if isinstance(operation.action, Get)}
     seen |= {request.action.expected for request in history if isinstance(request.action, Cas)}
 
@@ -33,11 +37,13 @@ def check_history(history: Sequence[Operation]) -> Check:
         return False
 
     def decide(operations: Sequence[Operation], budget: int = DEFAULT_BUDGET) -> Check:
-        first = check(operations, budget=_BUDGET_WITH_VALUES, more_symptoms=True)
+        first = check(
+            operations, budget=_BUDGET_WITH_VALUES, more_symptoms=True, all_parts=all_parts
+        )
         if not first.undecided:
             return first
         alike = [_anonymous(one) if is_unseen(one) else one for one in operations]
-        second = check(alike, budget=budget, more_symptoms=True)
+        second = check(alike, budget=budget, more_symptoms=True, all_parts=all_parts)
         return first if first.failures and not second.failures else second
 
     without_unseen = [one for one in history if not (one.unknown and is_unseen(one))]

@@ -178,7 +178,7 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
             limits += tuple(text for program in programs.values() for text in program.limits())
             assertions = world.simulation.unhandled.assertions()
         history = tuple(clients.history)
-        result = self._check(history)
+        result = self._check(history, all_parts=bool(schedule.accepted))
         if result.failures and schedule.accepted:  # wrong reads would hide a wrong cas
             writes = check_history([one for one in history if not isinstance(one.action, Get)])
             result = attrs.evolve(result, failures=result.failures + writes.failures)
@@ -232,7 +232,7 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
                 yield (f"{member} {number + 1}" if number else member), program
             world.hosts[member].programs.clear()  # the fault `reboot` has to kill a member
 
-    def _check(self, history: Sequence[Operation]) -> Check:
+    def _check(self, history: Sequence[Operation], *, all_parts: bool) -> Check:
         """Check a history, without the reads that may be stale."""
         return check_history(
             [
@@ -241,7 +241,8 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
                 if not isinstance(operation.action, Get)
                 or self.store.promise == "linearizable"
                 or operation.client == FINAL_CLIENT
-            ]
+            ],
+            all_parts=all_parts,
         )
 
     def _violations(

@@ -156,7 +156,7 @@ def test_a_hunt_needs_answers_and_a_failover_of_which_only_the_second_can_be_wai
 
 def test_a_run_needs_a_decided_history_and_an_acknowledged_write(monkeypatch):
     undecided = attrs.evolve(check([]), undecided=1)
-    monkeypatch.setattr("kactors.testing.stores.run.check_history", lambda _: undecided)
+    monkeypatch.setattr("kactors.testing.stores.run.check_history", lambda _, **__: undecided)
 
     outcome = in_memory()[0].run(schedule())
 

@@ -67,7 +67,8 @@ class Registers(Workload):
     def check(self, history: OperationHistory) -> Finding:
         """Return why the history is not linearizable."""
         operations = history_of("a test", list(invocations(history.events)), "register")
-        outcome = check(operations.operations, more_symptoms=True)
+        may_go_on = bool(self.settings.accepted)
+        outcome = check(operations.operations, more_symptoms=True, all_parts=may_go_on)
         facts = {"operations": outcome.operations, "keys": outcome.parts}
         if outcome.undecided:
             facts["undecided keys"] = outcome.undecided

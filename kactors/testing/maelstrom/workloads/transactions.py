@@ -59,7 +59,9 @@ class ListAppend(Workload):
 
     def check(self, history: OperationHistory) -> Finding:
         """Return the anomalies that the selected consistency model forbids."""
-        outcome = check_isolation(list(invocations(history.events)))
+        outcome = check_isolation(
+            list(invocations(history.events)), all_levels=bool(self.settings.accepted)
+        )
         wanted = strongest_of(self.settings.consistency_model.split(","))
         problems = [
             Notice(
