@@ -16,7 +16,7 @@ from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.actors.actor import Actor
-from kactors.actors.errors import HandlerError, OverloadedError, StreamBrokenError
+from kactors.actors.errors import ACTOR_ENDING, HandlerError, OverloadedError, StreamBrokenError
 from kactors.actors.handlers import Handler, HandlerKind, is_handler
 from kactors.actors.peers import Peer
 from kactors.actors.pending_reply import (
@@ -373,7 +373,7 @@ class QueuedRequest:
     def handle(self, message: object, _sender: Address) -> None:
         """Begin to serve the request, unless its sender has stopped waiting."""
         if self._bound.life.refuses_requests:
-            self.refuse("ending")
+            self.refuse(ACTOR_ENDING)
         elif request := self._system.receiver.after_waiting(self._envelope, self._since_ns):
             self._bound.take(message, *request)
 

@@ -7,6 +7,7 @@ from enum import Enum
 from typing import TYPE_CHECKING, Final
 
 from kactors.actors.errors import (
+    ACTOR_ENDING,
     ActorFailedError,
     ActorStoppedError,
     GaveUpError,
@@ -35,7 +36,7 @@ class CellState(Enum):
 
     STARTING = "starting"
     RUNNING = "running"
-    ENDING = "ending"
+    ENDING = ACTOR_ENDING
     WAITING = "waiting to be restarted"
     KEPT_DOWN = "kept down"
     ENDED = "ended"

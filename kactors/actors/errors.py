@@ -10,6 +10,11 @@ from kactors.wire import EncodeError, remote_error, tag_of
 TEXT_MAX: Final = 1000
 """Characters of an error's text that travel."""
 
+#: The states in a `NotRunningError` by which senders decide. They cross the wire between releases,
+#: so they must stay as they are.
+HOST_SHUTTING_DOWN: Final = "shutting down"
+ACTOR_ENDING: Final = "ending"
+
 
 class ActorError(KactorsError):
     """Base of the errors of actors; never raised itself."""

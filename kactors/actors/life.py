@@ -9,7 +9,7 @@ from math import inf
 from typing import TYPE_CHECKING, Any, Final, cast
 
 from kactors.actors.dispatch import AsyncMessages, BoundHandler, PlainMessages, QueuedRequest, bind
-from kactors.actors.errors import OverloadedError, leaves
+from kactors.actors.errors import ACTOR_ENDING, OverloadedError, leaves
 from kactors.actors.family import POLL_SECONDS, Family, stop_siblings
 from kactors.actors.handlers import handlers_of, hook_of
 from kactors.actors.killed import KilledOutgoing
@@ -403,7 +403,7 @@ class Life(LifeTasks):
 
     def _drop_mailbox(self) -> None:
         for bound, message, _ in self.mailbox.drain():
-            self._drop(bound, message, "left in the mailbox", "ending")
+            self._drop(bound, message, "left in the mailbox", ACTOR_ENDING)
 
     def _drop(self, bound: Message, message: object, reason: str, state: str) -> None:
         if isinstance(bound, QueuedRequest):

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final
 from kactors.actors.cell import Cell
 from kactors.actors.ending import CellState
 from kactors.actors.errors import (
+    HOST_SHUTTING_DOWN,
     NoSuchActorError,
     NotRunningError,
     RequestCycleError,
@@ -89,7 +90,7 @@ class Receiver:
             if peer is None or envelope.source.host in hosts:
                 self._on_request(envelope)
             elif not peer.seen.is_copy(envelope.id):  # the original may have been executed
-                error = NotRunningError(str(envelope.target), "shutting down")
+                error = NotRunningError(str(envelope.target), HOST_SHUTTING_DOWN)
                 self._refuse(envelope, error.state, error)
 
         self._ways[Kind.REQUEST] = on_request

@@ -10,6 +10,8 @@ from weakref import WeakKeyDictionary
 from kactors import classes
 from kactors.actors.actor import Actor
 from kactors.actors.errors import (
+    ACTOR_ENDING,
+    HOST_SHUTTING_DOWN,
     ActorFailedError,
     ActorStoppedError,
     DeadlineExceededError,
@@ -39,6 +41,7 @@ _BACKGROUND_PAUSE_SECONDS_MAX: Final = 1.0
 #: The interval at which hosts are asked about unanswered attempts, and the time for their answer.
 _CHECK_SECONDS: Final = 0.5
 _ANSWER_SECONDS: Final = 1.0
+_STOPPING: Final = (HOST_SHUTTING_DOWN, ACTOR_ENDING)
 
 _new_deliver: Final = maker(Deliver)
 _clients: Final[WeakKeyDictionary[System, Iterator[int]]] = WeakKeyDictionary()
@@ -254,7 +257,7 @@ class Caller:
         try:
             lost = await region.request(FindLost(numbers), timeout=_ANSWER_SECONDS)
         except RequestError as error:
-            if isinstance(error, NotRunningError) and error.state in ("shutting down", "ending"):
+            if isinstance(error, NotRunningError) and error.state in _STOPPING:
                 return  # it has handed over, but finishes the requests in flight
             lost, is_silent = numbers, True
             await views.refresh()

@@ -6,7 +6,7 @@ from typing import Any, Final, TypeVar, overload
 import attrs
 
 from kactors.actors.actor import Actor
-from kactors.actors.errors import NOT_EXECUTED, NotRunningError, RequestError
+from kactors.actors.errors import HOST_SHUTTING_DOWN, NOT_EXECUTED, NotRunningError, RequestError
 from kactors.actors.request import Request
 from kactors.actors.requester import HostRequester, Requester
 from kactors.actors.system import System
@@ -305,7 +305,7 @@ class ReplicaClient:
             except (RequestError, LeadershipLost) as error:
                 call.problems[host] = str(error)
                 call.in_doubt |= writes and not isinstance(error, NOT_EXECUTED)
-                if isinstance(error, NotRunningError) and error.state == "shutting down":
+                if isinstance(error, NotRunningError) and error.state == HOST_SHUTTING_DOWN:
                     self.avoid(host)
             except cancelled_class():
                 # Or callers that give up before an attempt does would ask a dead replica for ever.
