@@ -11,6 +11,7 @@ import zlib
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from io import BytesIO, StringIO, TextIOWrapper
+from itertools import count
 from pathlib import Path
 from typing import IO, Any, BinaryIO, Final, NamedTuple, TextIO
 
@@ -24,6 +25,8 @@ _DESCRIPTOR: Final = re.compile(r"/dev/std(out|err)|/(dev|proc/[^/]+)/fd/\d+")
 #: the surrogates that undecodable bytes become.
 _CONTROL: Final = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069\ud800-\udfff]")
 _COLOUR: Final = re.compile("\x1b\\[[0-9;]*m")
+#: Two tasks may stage a successor of the same file.
+_STAGED_NUMBERS: Final = count()
 
 
 def printable(text: str) -> str:
@@ -91,7 +94,7 @@ def replace_files(files: Iterable[NewFile]) -> None:
     Raises:
         OSError: a file cannot be written; its old content is unchanged.
     """
-    staged: list[tuple[NewFile, Path]] = []
+    staged: list[StagedFile] = []
     direct: list[NewFile] = []
     try:
         for file in files:
@@ -101,23 +104,16 @@ def replace_files(files: Iterable[NewFile]) -> None:
             if is_stream(path) or not os.access(target.parent, os.W_OK):
                 direct.append(file)
             else:
-                tag = zlib.crc32(bytes(target))  # containers on one volume have equal process IDs
-                temporary = target.with_name(f".kactors-{os.getpid()}-{tag}-{len(staged)}.new")
-                staged.append((file._replace(path=target), temporary))
-                _write_temporary(*staged[-1])
+                staged.append(StagedFile(target, file.mode))
+                file.write_to(staged[-1].stream)
+                staged[-1].finish()
         for file in direct:
             _overwrite(file)
-        for file, temporary in staged:
-            try:
-                temporary.replace(file.path)
-            except OSError as problem:
-                # The file is mounted by itself, as in a container, or is another user's in /tmp.
-                if problem.errno not in (errno.EBUSY, errno.EPERM):
-                    raise
-                _overwrite(file._replace(content=temporary.read_bytes()))
+        for successor in staged:
+            successor.publish()
     finally:
-        for _, temporary in staged:
-            temporary.unlink(missing_ok=True)
+        for successor in staged:
+            successor.close()
 
 
 def is_stream(path: Path) -> bool:
@@ -125,22 +121,50 @@ def is_stream(path: Path) -> bool:
     return bool(_DESCRIPTOR.fullmatch(str(path))) or (path.exists() and not path.is_file())
 
 
-def _write_temporary(file: NewFile, temporary: Path) -> None:
-    earlier = file.path.stat() if file.path.exists() else None
-    mode = file.mode or (stat.S_IMODE(earlier.st_mode) if earlier else None)
-    temporary.unlink(missing_ok=True)  # left by a killed process with the same number
-    descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode or 0o666)
-    with os.fdopen(descriptor, "wb") as stream:
-        if mode is not None:
-            with suppress(PermissionError):  # some file systems, such as FAT, have no permissions
-                os.fchmod(descriptor, mode)  # whatever the umask took away
-        if earlier and file.mode is None:  # another user must not get a Secret
+class StagedFile:
+    """The successor of a file, beside it: write to `stream`, `finish`, `publish`, and `close`.
+
+    Args:
+        mode: the permissions; None keeps those and the owner of an existing file.
+    """
+
+    def __init__(self, target: Path, mode: int | None) -> None:
+        self._target, self._mode = target, mode
+        tag = zlib.crc32(bytes(target))  # containers on one volume have equal process IDs
+        self._path = target.with_name(f".kactors-{os.getpid()}-{tag}-{next(_STAGED_NUMBERS)}.new")
+        earlier = target.stat() if target.exists() else None
+        self._permissions = mode or (stat.S_IMODE(earlier.st_mode) if earlier else None)
+        self._path.unlink(missing_ok=True)  # left by a killed process with the same number
+        flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL
+        self.stream = os.fdopen(os.open(self._path, flags, self._permissions or 0o666), "wb")
+        if earlier and mode is None:  # another user must not get a Secret
             with suppress(OSError):  # only root may give a file away
-                os.fchown(descriptor, earlier.st_uid, earlier.st_gid)
-        file.write_to(stream)
-        if earlier or file.mode:
-            stream.flush()
-            platforms.sync_file(descriptor)  # or a power failure could lose it, and the earlier
+                os.fchown(self.stream.fileno(), earlier.st_uid, earlier.st_gid)
+
+    def finish(self) -> None:
+        """Complete the new file."""
+        with self.stream as stream:
+            if self._permissions is not None:
+                with suppress(PermissionError):  # some file systems, such as FAT, have none
+                    os.fchmod(stream.fileno(), self._permissions)  # whatever the umask took away
+                stream.flush()
+                platforms.sync_file(stream.fileno())  # or a power failure could lose both files
+
+    def publish(self) -> None:
+        """Replace the target."""
+        try:
+            self._path.replace(self._target)
+        except OSError as problem:
+            # The file is mounted by itself, as in a container, or is another user's in /tmp.
+            if problem.errno not in (errno.EBUSY, errno.EPERM):
+                raise
+            _overwrite(NewFile(self._target, self._path.read_bytes(), self._mode))
+
+    def close(self) -> None:
+        """Remove the new file, unless it has replaced the target."""
+        with suppress(OSError):  # a full disk has already failed the write
+            self.stream.close()
+        self._path.unlink(missing_ok=True)
 
 
 def _overwrite(file: NewFile) -> None:

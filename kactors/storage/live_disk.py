@@ -53,7 +53,7 @@ class LiveDisk:
         missing = [path for path in (Path(root), *Path(root).parents) if not path.exists()]
         Path(root).mkdir(parents=True, exist_ok=True)
         for path in missing:
-            _sync_directory(path.parent)
+            sync_directory(path.parent)
         self._root = Path(root).resolve(strict=True)
         self._lock = _lock(self._root)
         seconds = LOOP_SECONDS if inline_sync is None else math.inf if inline_sync else 0.0
@@ -125,7 +125,7 @@ class LiveDisk:
     async def sync_directory(self, name: str = "") -> None:
         """Wait until creations, renames and deletions in a directory survive a crash."""
         path = self._path(check_directory(name))
-        await _in_thread(lambda: _sync_directory(path))
+        await _in_thread(lambda: sync_directory(path))
 
     def _path(self, name: str) -> Path:
         """Return the real path of ``name``, unless symbolic links lead out of the root.
@@ -298,7 +298,8 @@ def _lock(root: Path) -> int:
     return descriptor
 
 
-def _sync_directory(path: Path) -> None:
+def sync_directory(path: Path) -> None:
+    """Make the names in a directory durable."""
     descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
         platforms.sync_file(descriptor)
