@@ -1,6 +1,8 @@
 """The bank and the chat over HTTP; bank.yaml shows the environment that `uvicorn app:app` needs."""
 
+import asyncio
 import json
+import signal
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from os import environ
@@ -12,7 +14,9 @@ from kactors.entities import (
     BacklogFull,
     ClusterUnavailable,
     EventsMissed,
+    Node,
     OutcomeUnknown,
+    Subscription,
     open_node,
 )
 
@@ -28,7 +32,24 @@ async def lifespan(app: FastAPI) -> AsyncIterator[None]:
     tls, listen = environ["CERTIFICATES"], environ.get("LISTEN")
     async with open_node([Account, Room], name, peers, folder, tls=tls, listen=listen) as node:
         app.state.node = node
+        app.state.stopping = asyncio.create_task(pass_on_signal(node))
         yield
+
+
+async def pass_on_signal(node: Node) -> None:
+    """Hear the signal before uvicorn, which waits for all responses before it ends the lifespan."""
+    signal.raise_signal(await node.wait_for_signal())
+
+
+async def next_event(subscription: Subscription) -> tuple[int, str]:
+    event = asyncio.ensure_future(anext(subscription))
+    try:
+        await asyncio.wait([event, app.state.stopping], return_when=asyncio.FIRST_COMPLETED)
+        if not event.done():
+            raise ClusterUnavailable("the server is stopping")
+        return event.result()
+    finally:
+        event.cancel()
 
 
 async def error_response(_: Request, error: Exception) -> Response:
@@ -58,8 +79,10 @@ async def follow(
     name: str, after: Annotated[int | None, Query(ge=0, lt=10**18)] = None
 ) -> Response:
     async def lines() -> AsyncIterator[str]:
+        subscription = app.state.node.ref(Room, name).subscribe(after)
         try:
-            async for number, text in app.state.node.ref(Room, name).subscribe(after):
+            while True:
+                number, text = await next_event(subscription)
                 yield json.dumps({"number": number, "text": text}) + "\n"
         except (EventsMissed, ClusterUnavailable) as error:
             yield json.dumps({"error": str(error)}) + "\n"

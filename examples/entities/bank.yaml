@@ -18,7 +18,7 @@ spec:
       containers:
         - name: bank
           image: bank:1
-          # Without the timeout, a client that follows a room would keep the server from stopping.
+          # Without the timeout, a client that does not read would keep the server from stopping.
           args: [--host=0.0.0.0, --port=8080, --timeout-graceful-shutdown=5, --no-access-log]
           env:
             - {name: NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}

@@ -5,6 +5,7 @@ import os
 import re
 import shlex
 import shutil
+import signal
 import subprocess
 import sys
 import time  # noqa: TID251 - the programs run in real time
@@ -107,7 +108,8 @@ def test_the_image_has_only_the_libraries_of_a_node_and_the_command_of_the_scena
     assert f"entrypoint=[sys.executable, {arguments}" in Path("scenario.py").read_text()
 
 
-def test_the_application_answers_as_the_page_shows(stack):
+@pytest.mark.parametrize("stop_signal", [signal.SIGTERM, signal.SIGINT])
+def test_the_application_answers_as_the_page_shows(stack, stop_signal):
     node, web = free_endpoints(2, stack)
     commands = START.replace("8080", web.split(":")[1]).replace("127.0.0.1:7004", node)
     certs, export, uvicorn = (shlex.split(line)[1:] for line in commands.splitlines())
@@ -138,7 +140,9 @@ def test_the_application_answers_as_the_page_shows(stack):
     assert http.post("/accounts/ann/transfers?to=bob&amount=971").status_code == 409
     assert http.post("/accounts/ann/transfers?to=bob&amount=-1").status_code == 422
     assert 'message="bank.transfer",outcome="refused"} 1.0' in http.get("/metrics").text
-    server.terminate()
+    with http.stream("GET", "/rooms/lobby?after=2") as room:
+        server.send_signal(stop_signal)
+        assert json.loads(room.read()) == {"error": "the server is stopping"}
     log = server.communicate()[1]
     assert "Application shutdown complete" in log
     assert "Traceback" not in log
