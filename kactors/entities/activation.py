@@ -139,7 +139,8 @@ class Activation(Actor):
         if record.due_ms != record.check_ms:
             await self._remind(min(record.reminders, key=record.reminders.__getitem__))
         elif record.outbox:
-            self._commits.postpone_check()  # whose commit starts the couriers
+            # The commit starts the couriers, unless they run already.
+            self._commits.postpone_check(is_delayed=self._key in self._region.couriers.backlogs)
         else:
             await self._remove_row()
         return self.instance.is_usable
@@ -175,6 +176,9 @@ class Activation(Actor):
         elif removals is None:
             self.logger.warning("is deleted, but its id stays: the store has no method `remove`")
             self._commits.stage(record.blank())
+        elif problem := self._region.view.upgrade_problem():
+            self.logger.warning("is deleted, but its id stays for now, because %s", problem)
+            self._commits.postpone_check(is_delayed=True)
         else:
             self.instance.is_usable = False
             await removals.submit(Row(self._key, self._commits.version, record.blank().encode()))
@@ -202,17 +206,30 @@ class Activation(Actor):
         """Fill the inbox for a sender, and for those whose turns will come soon.
 
         An entry stays right until it is used, because only its use applies posts of that sender.
+        A record that cannot be read fails only the turn of its own sender.
         """
         queued = [message for _, message, _ in islice(self.life.mailbox, _READ_AHEAD)]
         senders = [first, *(one.sender for one in queued if isinstance(one, Collect))]
-        loaded = await self._region.batches.loads.submit_all(senders)
+        waiting = await self._waiting_posts(senders)
+        if isinstance(failure := waiting[first], TryAgain):
+            raise failure
         self._inbox = {}
-        for sender, (_, stored) in zip(senders, loaded, strict=True):
-            posts, mark = stored.outbox.get(self._key, ()), self._commits.record.marks.get(sender)
+        for sender, posts in waiting.items():
+            if isinstance(posts, TryAgain):
+                continue
+            mark = self._commits.record.marks.get(sender)
             if mark is not None and posts_up_to(posts, mark.post):
                 self._inbox[sender] = mark
             else:
                 self._inbox[sender] = list(posts[:_POSTS_AT_ONCE])
+
+    async def _waiting_posts(self, senders: list[str]) -> dict[str, tuple[Post, ...] | TryAgain]:
+        """Return the posts that each sender has stored for this entity, or why they are unknown."""
+        rows = await self._region.batches.loads.submit_all(senders)
+        return {
+            sender: row if isinstance(row, TryAgain) else row[1].outbox.get(self._key, ())
+            for sender, row in zip(senders, rows, strict=True)
+        }
 
     async def _apply(self, post: Post, request: Collect, sender: Address) -> Mark | None:
         """Apply or reject a post, and mark it in the same commit; None if it is to be repeated."""
@@ -248,13 +265,13 @@ class Activation(Actor):
             self._commits.stage(record)
 
     async def _needed_marks(self) -> dict[str, Mark]:
-        """Return the marks whose posts are still in the outboxes of their senders."""
+        """Return the marks whose posts may still be in the outboxes of their senders."""
         marks = self._commits.record.marks
-        loaded = await self._region.batches.loads.submit_all(list(marks))
+        waiting = await self._waiting_posts(list(marks))
         return {
-            sender: mark
-            for (sender, mark), (_, stored) in zip(marks.items(), loaded, strict=True)
-            if posts_up_to(stored.outbox.get(self._key, ()), mark.post)
+            sender: marks[sender]
+            for sender, posts in waiting.items()
+            if isinstance(posts, TryAgain) or posts_up_to(posts, marks[sender].post)
         }
 
     async def _settle(self, request: Settle) -> bool:

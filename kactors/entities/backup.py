@@ -35,6 +35,9 @@ _LENGTH_BYTES: Final = 4
 _BLOCK_BYTES_MAX: Final = 2 << 20
 _KEY: Final = re.compile(r"[^:\x00]+:[!-~]*")
 
+#: The rows of a block, each with its decoded record.
+_Rows = dict[Row, Record]
+
 
 class BackupError(KactorsError):
     """A file is not a complete backup, or the store cannot take it."""
@@ -103,11 +106,12 @@ async def _upload(views: Views, file: IO[bytes], checksums: list[bytes], hosts: 
                 raise BackupError(f"{file.name} has changed while it was being restored")
             if checksum == checksums[0]:
                 # The time is above the versions of any activation, even if the table was emptied.
-                floor = rows[0]._replace(version=now_us)
+                [floor] = [row._replace(version=now_us) for row in rows]
                 continue
-            renewed = [_with_new_series(row, now_us) for row in rows]
-            for page in pages_of(renewed) if rows else [rows]:
-                was_marked = await hosts.request(Restore(checksums[-1].hex(), floor, tuple(page)))
+            renewed = [_with_new_series(row, record, now_us) for row, record in rows.items()]
+            for page in pages_of(renewed) if rows else [renewed]:
+                step = Restore(checksums[-1].hex(), floor, tuple(page))
+                was_marked = await hosts.call(partial(_take_step, views, step))
                 # The last step finds no mark if it is repeated because its answer was lost.
                 if not was_marked and (page or not count):
                     raise BackupError(
@@ -118,16 +122,21 @@ async def _upload(views: Views, file: IO[bytes], checksums: list[bytes], hosts: 
     return count
 
 
-def _with_new_series(row: Row, now_us: int) -> Row:
+async def _take_step(views: Views, step: Restore, access: Ref, seconds: float) -> bool:
+    if problem := views.placement.view.upgrade_problem():
+        raise BackupError(f"the backup cannot be restored, because {problem}")
+    return await access.request(step, timeout=seconds)
+
+
+def _with_new_series(row: Row, record: Record, now_us: int) -> Row:
     """Let subscribers notice that the numbers of the events since the backup are used again."""
-    record = Record.decode(row.data)
     if not record.events.series:
         return row
     events = record.events._replace(series=record.events.series ^ now_us)
     return row._replace(data=record._replace(events=events).encode())
 
 
-async def _blocks(views: Views, file: IO[bytes]) -> AsyncGenerator[tuple[bytes, list[Row]], None]:
+async def _blocks(views: Views, file: IO[bytes]) -> AsyncGenerator[tuple[bytes, _Rows], None]:
     """Check a file from its start, and yield the checksum and the rows of each block."""
     file.seek(0)
     if (header := file.readline(2 * len(_HEADER))) != _HEADER:
@@ -159,13 +168,14 @@ def _read_block(file: IO[bytes], previous: bytes) -> tuple[bytes, bytes]:
     return checksum, body
 
 
-def _rows_in(body: bytes, *, is_first: bool) -> list[Row]:
-    block, rows = msgpack.unpackb(body), []
+def _rows_in(body: bytes, *, is_first: bool) -> _Rows:
+    block, rows = msgpack.unpackb(body), {}
     if not isinstance(block, dict) or (is_first and list(block) != [FLOOR_KEY]):
         raise BackupError("the block has a wrong shape")
     for key, data in block.items():
         is_entity = isinstance(key, str) and _KEY.fullmatch(key) and data
         if not (isinstance(data, bytes) and (is_first or is_entity)):
             raise BackupError(f"{key!r:.100} is not the row of an entity")
-        rows.append(Row(key, 0, data, Record.decode(data).due_ms))
+        record = Record.decode(data)
+        rows[Row(key, 0, data, record.due_ms)] = record
     return rows

@@ -51,24 +51,20 @@ class Batches(Generic[ItemT, ResultT]):
     async def submit(self, item: ItemT) -> ResultT:
         """Return the result for an item; raise `TryAgain` if the store has failed."""
         [result] = await self.submit_all([item])
+        if isinstance(result, TryAgain):
+            raise result
         return result
 
-    async def submit_all(self, items: Sequence[ItemT]) -> list[ResultT]:
-        """Return the results for several items; raise `TryAgain` if the store has failed."""
+    async def submit_all(self, items: Sequence[ItemT]) -> list[ResultT | TryAgain]:
+        """Return the result or the failure for each of several items."""
         waiters: list[Waiter[ResultT | TryAgain]] = [waiter() for _ in items]
         for item, waiting in zip(items, waiters, strict=True):
             self.add(item, waiting.wake)
-        results = []
         try:
-            for waiting in waiters:
-                result = await waiting.wait()
-                if isinstance(result, TryAgain):
-                    raise result
-                results.append(result)
+            return [await waiting.wait() for waiting in waiters]
         finally:
             for waiting in waiters:
                 self._queue.pop(waiting.wake, None)
-        return results
 
     async def run(self) -> None:
         """Call the store whenever items wait, until cancelled."""

@@ -75,9 +75,8 @@ class Commits:
             self.record = record.with_check(self._region.wall_ms)
             self._growth_bytes += growth_bytes
 
-    def postpone_check(self) -> None:
-        """Stage a later time for the check of the record's posts."""
-        is_delayed = self._key in self._region.couriers.backlogs
+    def postpone_check(self, *, is_delayed: bool) -> None:
+        """Stage a later time for the check of the record; see `Record.with_check`."""
         self.record = self.record.with_check(self._region.wall_ms, is_delayed=is_delayed)
 
     def answer(self, answer: object) -> Any:

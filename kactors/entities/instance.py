@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from asyncio import CancelledError
 from collections.abc import Callable
 from contextlib import nullcontext, suppress
@@ -34,6 +35,9 @@ if TYPE_CHECKING:
 FAILURES: Final = (Exception, SystemExit, CancelledError)
 _BASE_ATTRIBUTES: Final = frozenset({"life", "logger", *Entity.__annotations__})
 _NO_CONTEXT: Final = nullcontext()
+#: Python's words for an `await` before one of the methods below, which do not name the method.
+_NEEDLESS_AWAIT: Final = re.compile(r"TypeError: .*\b(NoneType|int)\b.* can't be .*await")
+_AWAIT_REMEDY: Final = "post, send, publish, remind and delete_entity need no `await`"
 
 
 class Instance:
@@ -233,10 +237,14 @@ class Instance:
                 self._commits.record.check_size(outcome)
                 self.is_usable = was_usable and entity is not None and self._undo(entity)
                 return outcome
+        problem = text_of(error)
+        if _NEEDLESS_AWAIT.match(problem):
+            error.add_note(_AWAIT_REMEDY)
+            problem += f" ({_AWAIT_REMEDY})"
         (self._actor if entity is None else entity).logger.error(
             "has failed, and its state is unchanged", exc_info=error
         )
-        return pack(EntityFailed(self._key, text_of(error)), VALUE_LIMITS)
+        return pack(EntityFailed(self._key, problem), VALUE_LIMITS)
 
     def _undo(self, entity: Entity[Any]) -> bool:
         """Give an entity the state of the last turn; return whether it can go on with that."""

@@ -179,14 +179,15 @@ class Record(NamedTuple):
         """Return the record with the time at which a host has to look after it next.
 
         Args:
-            is_delayed: whether its posts have outlasted a check. Frequent checks of all such
-                records would keep an overloaded system from catching up.
+            is_delayed: whether its posts or its removal have outlasted a check. Frequent checks of
+                all such records would keep an overloaded system from catching up.
         """
         check_ms = None
         if self.outbox:
             check_ms = wall_ms() + (10 * _CHECK_MS if is_delayed else _CHECK_MS)
         elif self.is_deleted:
-            check_ms = max(self.deleted_ms + _REMOVAL_MS, wall_ms() + _CHECK_MS)
+            since_ms = wall_ms() if is_delayed else self.deleted_ms
+            check_ms = max(since_ms + _REMOVAL_MS, wall_ms() + _CHECK_MS)
         return self if check_ms == self.check_ms else self._replace(check_ms=check_ms)
 
     def blank(self) -> "Record":

@@ -26,6 +26,7 @@ from kactors.entities.messages import (
     Member,
     Remind,
     TryAgain,
+    View,
 )
 from kactors.entities.metrics import Metrics
 from kactors.entities.placement import kind_of
@@ -136,6 +137,11 @@ class Region(Actor):
         self._reminding: set[str] = set()
 
     @property
+    def view(self) -> View:
+        """The latest view that the host has heard of."""
+        return self._views.placement.view
+
+    @property
     def is_leaving(self) -> bool:
         """True if the host has begun to stop."""
         return self._membership.is_leaving
@@ -156,7 +162,7 @@ class Region(Actor):
                     f"others cannot reach this host at {endpoint}: give its `address` to "
                     "deploy_entities"
                 )
-        life = self.random("life").getrandbits(63)
+        life = -1 - self.random("life").getrandbits(63)
         member = Member(self.host.name, life, tuple(self._kinds), endpoint)
         system, factory = self.life.system, self._factory
         try:
@@ -189,7 +195,7 @@ class Region(Actor):
 
     def check_placement(self, key: str, epoch: int) -> None:
         """Raise `TryAgain` if a client with a view of an epoch has to ask another host."""
-        view = self._views.placement.view
+        view = self.view
         # A network may duplicate a request that an earlier life has executed, or refused.
         if epoch < self._membership.first_epoch:
             raise TryAgain("it has just started", in_doubt=True, view=view)

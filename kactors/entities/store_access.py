@@ -98,7 +98,7 @@ class StoreAccess(Actor):
         with self._using("scan") as store:
             page = await store.scan(request.after, min(request.limit, PAGE_ROWS_MAX))
             rows = [row for row in page if placement.kind_of(row.key) == request.kind]
-            keys = tuple(row.key for row in rows if Record.decode(row.data).exists)
+            keys = tuple(row.key for row in rows if _may_exist(row))
             has_more = page and page[-1].key < f"{request.kind};"  # which follows the colon
             return Keys(keys, page[-1].key if has_more else None)
 
@@ -136,6 +136,14 @@ class StoreAccess(Actor):
             if isinstance(error, CancelledError) and current_effective_deadline() == -inf:
                 raise  # the client has given up, or the host is stopping
             raise TryAgain(f"its store has failed: {text_of(error)}") from error
+
+
+def _may_exist(row: Row) -> bool:
+    """Return False for a deleted entity; a record that cannot be read must not end a listing."""
+    try:
+        return Record.decode(row.data).exists
+    except TryAgain:
+        return True
 
 
 class StoreHosts:

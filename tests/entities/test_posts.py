@@ -13,6 +13,7 @@ from kactors.entities import (
 )
 from kactors.entities.calls import Caller
 from kactors.entities.replicated_store import ReplicatedStore
+from kactors.entities.store import Row
 from kactors.faults import At, For, Isolate, Reboot
 from kactors.runtime import sleep
 from kactors.transport.hooks import Verdict
@@ -175,6 +176,49 @@ def test_a_request_does_not_wait_for_all_senders_which_are_seldom_written(monkey
     site.world.run_for(15)
     assert site.ask(Read(), "sum") == "a" * 30
     assert max(tables(site).versions[f"Scripted:{number}"] for number in range(30)) == 3
+
+
+def damage(site, key, data):
+    saves = site.world.hosts["a"].system.cells["entities"].actor.batches.saves
+    assert site.run(saves.submit, Row(key, tables(site).versions[key] + 1, data))
+
+
+@pytest.mark.parametrize("data", [b"\x02damaged", b"\x63of a later format"])
+@pytest.mark.parametrize("has_waiting_post", [False, True])
+def test_an_unreadable_sender_holds_up_neither_other_senders_nor_listings(data, has_waiting_post):
+    site, request = Site(Scripted), post("sum", Append("a", 0.01))
+    site.ask(post("sum", Note("first")), "bad")
+    site.world.run_for(0.2)
+    if has_waiting_post:
+        site.ask(post("sum", POISON), "bad")
+        site.world.run_for(0.2)
+    damage(site, "Scripted:bad", data)
+    site.world.run_for(1)
+    for group in range(3):
+        together(site, *(call(site, f"{group}-{number}", request) for number in range(30)))
+        site.world.run_for(0.5)
+    assert site.ask(Read(), "sum") == "first" + "a" * 90
+    assert "Scripted:bad" in stored(site, "sum").marks
+    assert site.run(site.client.ids, Scripted) == ["bad", "sum"]
+
+
+@pytest.mark.parametrize(
+    "action",
+    [
+        lambda entity: entity.entity(Scripted, "2").post(Note("a")),
+        lambda entity: entity.publish("a"),
+        lambda entity: entity.remind("a", Note("a"), 0),
+        Scripted.delete_entity,
+    ],
+)
+def test_a_needless_await_is_explained(action, caplog):
+    class Hasty(Scripted):
+        async def read(self, _: Read) -> str:
+            await action(self)
+
+    with pytest.raises(EntityFailed, match="need no `await`"):
+        Site(Hasty).ask(Read())
+    assert "need no `await`" in caplog.text
 
 
 class Clumsy(Careful):

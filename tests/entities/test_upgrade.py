@@ -9,7 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from kactors.entities import open_node
+from kactors.entities import BackupError, open_node
+from kactors.entities.placement import Placement
+from kactors.entities.replicated_store import GetView
 from tests.entities import upgrade_node
 from tests.entities.notebooks import MEMBERS
 from tests.entities.test_processes import Nodes
@@ -114,9 +116,37 @@ async def story(table, release, backup):
                 await nodes.wait_for_count(client, name, count)
 
 
-@pytest.mark.parametrize("store", ["built-in", "PostgreSQL"])
-def test_an_upgrade_loses_nothing_and_old_entities_get_all_features(
-    store, release, request, tmp_path
-):
-    table = None if store == "built-in" else (request.getfixturevalue("server").dsn, "tallies")
+async def mixed_story(table, release, backup):
+    with Releases(table) as nodes:
+        for name in MEMBERS:
+            nodes.launch(name, release if name == "c" else CHECKOUT)
+        async with open_node([], "test", nodes.peers, None, tls=None) as client:
+            for name in MEMBERS:
+                await nodes.wait_for_log(name, JOINED)
+            assert await client.backup(backup) == 0
+            with pytest.raises(BackupError, match=r"0\.3\.0 runs on c:"):
+                await client.restore(backup)
+            hosts = Placement(await client.group.query(GetView()))
+            deleted = next(one for one in IDS if hosts.owner(f"Tally:{one}") == "a")
+            await client.ref(Tally, deleted).delete()
+            await nodes.wait_for_log("a", "its id stays", "0.3.0 runs on c:")
+            assert await client.backup(backup) == 1
+            await nodes.stop("c", release)
+            nodes.launch("c", CHECKOUT)
+            while await client.backup(backup):
+                await nodes.poll()
+
+
+@pytest.fixture(params=["built-in", "PostgreSQL"])
+def table(request):
+    if request.param == "built-in":
+        return None
+    return request.getfixturevalue("server").dsn, request.node.originalname[:40]
+
+
+def test_an_upgrade_loses_nothing_and_old_entities_get_all_features(table, release, tmp_path):
     asyncio.run(asyncio.wait_for(story(table, release, tmp_path / "backup"), 400))
+
+
+def test_removals_and_restores_wait_for_the_upgrade_of_all_hosts(table, release, tmp_path):
+    asyncio.run(asyncio.wait_for(mixed_story(table, release, tmp_path / "backup"), 400))

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import kactors
 from kactors.actors import LiveWorld, Request, handles, message, serves
-from kactors.entities import Entity, EntityClient, PostgresStore, deploy_entities
+from kactors.entities import Entity, EntityClient, PostgresStore, deploy_entities, record
 from kactors.replication import LiveDisk, ReplicaConfig, SnapshotPolicy
 from kactors.transport import TcpTransport
 
@@ -111,6 +111,7 @@ async def run(name, directory):
 
 
 if __name__ == "__main__":
+    record._REMOVAL_MS = 0  # the row of a deleted entity goes with its next check
     logging.basicConfig(level="INFO")
     logging.getLogger(__name__).info("runs %s", kactors.__file__)
     asyncio.run(run(sys.argv[1], Path(sys.argv[2])))
