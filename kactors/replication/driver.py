@@ -32,6 +32,7 @@ from kactors.raft.configuration import ConfChange
 from kactors.raft.core import Raft
 from kactors.raft.errors import DropReason, ProposalDropped
 from kactors.raft.messages import Message
+from kactors.raft.progress import ProgressState
 from kactors.raft.ready import ChunkRequest, Ready
 from kactors.raft.role import Role
 from kactors.replication.applier import Applier, PendingProposal, Proposer, ResultT, StoreT
@@ -53,6 +54,8 @@ _APPLIED_PER_TURN = 2000
 _ALONE_WRITES: Final = 4
 #: An entry that arrives so soon after a turn with a write was waiting before: it was not single.
 _COMPANY_SECONDS: Final = 0.0001
+#: A probe with so many entries is worth a switch of tasks to send it only once.
+_LONG_PROBE_ENTRIES: Final = 16
 #: A proposal that comes so soon after another waits for those that follow it, and goes with them;
 #: one that comes alone goes at once, which spares a switch of tasks.
 BURST_SECONDS: Final = 0.0002
@@ -187,9 +190,21 @@ class Driver(Generic[StoreT, ResultT, ErrorT]):
         Raises:
             LogLost: the disk has lost entries that this member had acknowledged; it must stop.
         """
+        gets_long_probes = self._gets_long_probes(sender)
         for message in messages:
             self.raft.step(message, sender)
-        self._turn()
+        if gets_long_probes:
+            # A member that is back answers all that the transport has kept for it. The answers
+            # share a turn, because each turn would send it another probe of up to 1 MiB.
+            self._pump.set()
+        else:
+            self._turn()
+
+    def _gets_long_probes(self, member: int) -> bool:
+        progress = self.raft.progress.get(member)
+        if progress is None or progress.state is not ProgressState.PROBE:
+            return False
+        return self.raft.log.last_index - progress.next_index >= _LONG_PROBE_ENTRIES
 
     def wake(self) -> None:
         """Process the results of an event that was passed to the core."""

@@ -14,7 +14,6 @@ from kactors.raft.configuration import Action, ConfChange, MemberChange
 from kactors.raft.core import Raft
 from kactors.raft.errors import ConfChangeRefused
 from kactors.raft.messages import Heartbeat, Message
-from kactors.raft.progress import ProgressState
 from kactors.replication.addresses import AddressBook, set_address
 from kactors.replication.comparison import Comparison
 from kactors.replication.config import ELECTION_TICKS, ReplicaConfig, host_names
@@ -69,7 +68,6 @@ _Driver = Driver[ReplicatedState, bytes | SessionExpired, Redirect | LeadershipL
 #: A later member's ID is this plus the index of the entry that adds it, so no ID is used twice.
 _ADDED_IDS: Final = 1000
 _INFLIGHT_BYTES_MAX: Final = 8 << 20
-_LONG_PROBE_ENTRIES: Final = 16
 _CLOSE_SECONDS: Final = 1.0
 _POLL_SECONDS: Final = 0.05
 #: Errors of the disk that need an operator, unlike a lack of space.
@@ -314,14 +312,7 @@ class Replica(Actor, Generic[MachineT]):
                 )
         elif self._peers.setdefault(batch.sender, sender.host) == sender.host:
             try:
-                if _gets_long_probes(self._driver.raft, batch.sender):
-                    # One that is back answers all that the transport has kept for it. The answers
-                    # share a turn, because each turn would send another probe of up to 1 MiB.
-                    for message in batch.messages:
-                        self._driver.raft.step(message, batch.sender)
-                    self._driver.wake()
-                else:
-                    self._driver.step(batch.messages, batch.sender)
+                self._driver.step(batch.messages, batch.sender)
             except Exception as error:
                 _give_up_unless_passing(error)
                 raise
@@ -470,13 +461,6 @@ class Replica(Actor, Generic[MachineT]):
             if step is not None:
                 with suppress(Redirect, LeadershipLost):  # the leader tries again
                     await self._change(ConfChange((step,)))
-
-
-def _gets_long_probes(raft: Raft, member: int) -> bool:
-    progress = raft.progress.get(member)
-    if progress is None or progress.state is not ProgressState.PROBE:
-        return False
-    return raft.log.last_index - progress.next_index >= _LONG_PROBE_ENTRIES
 
 
 def _give_up_unless_passing(error: Exception) -> None:
