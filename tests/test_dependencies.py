@@ -59,7 +59,7 @@ async def main():
             assert "kactors_entity" in node.metrics()
 
 
-assert "kactors.raft.core" not in sys.modules, "only a member needs Raft"
+assert "kactors.raft" not in sys.modules, "only a member needs Raft"
 original(loop).run(main if loop == "trio" else main())
 assert "kactors.actors.world" not in sys.modules
 print(*imported - sys.stdlib_module_names - {"kactors"})

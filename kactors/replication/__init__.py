@@ -3,7 +3,8 @@
 Users need `Replica`, `ReplicaClient` and the errors. The modules, in the order of reading:
 
 * `state`: the user's state machine, with the sessions and members that are replicated beside it;
-* `replica`, `config`, `startup`: the actor on each host, and how it finds its group;
+* `replica`, `config`, `startup`, `peer_messages`: the actor on each host, and how it finds its
+  group and talks to it;
 * `client`, `messages`: finding the leader, and repeating commands so that they are applied once;
 * `values`: the encoding of commands, results and snapshots;
 * `comparison`, `state_checker`: finding a replica that differs, live and in a simulation, by the
@@ -24,6 +25,7 @@ from kactors.exports import export_on_demand
 if TYPE_CHECKING:
     from kactors.replication.client import ReplicaClient as ReplicaClient
     from kactors.replication.config import ReplicaConfig as ReplicaConfig
+    from kactors.replication.config import SnapshotPolicy as SnapshotPolicy
     from kactors.replication.errors import ClusterUnavailable as ClusterUnavailable
     from kactors.replication.errors import CommandFailed as CommandFailed
     from kactors.replication.errors import MemberFailed as MemberFailed
@@ -33,7 +35,6 @@ if TYPE_CHECKING:
     from kactors.replication.errors import ReplicasDiffer as ReplicasDiffer
     from kactors.replication.messages import GroupMember as GroupMember
     from kactors.replication.replica import Replica as Replica
-    from kactors.replication.snapshots import SnapshotPolicy as SnapshotPolicy
     from kactors.replication.state import StateMachine as StateMachine
     from kactors.storage.live_disk import LiveDisk as LiveDisk
     from kactors.storage.segment import Record as Record

@@ -27,7 +27,7 @@ from kactors.replication.canonical import digest
 from kactors.replication.config import ReplicaConfig
 from kactors.replication.errors import SnapshotFailed
 from kactors.replication.fingerprint import fingerprint, version_of
-from kactors.replication.messages import CompareAt, StateHash
+from kactors.replication.peer_messages import CompareAt, StateHash
 from kactors.replication.state import ReplicatedState
 from kactors.runtime import Event
 from kactors.transport.envelope import Address

@@ -1,19 +1,43 @@
-"""The settings of a replica."""
+"""The settings of a replica and of its snapshots."""
 
 from collections.abc import Iterable
 from typing import Any, Final
 
 import attrs
 
+from kactors import classes
 from kactors.actors.supervision import Validator, above, at_least
 from kactors.replication.errors import ReplicaConfigError
-from kactors.replication.snapshots import SnapshotPolicy
 
 ELECTION_TICKS: Final = 10
 _OFF_OR_POSITIVE: Final[Validator] = attrs.validators.optional(above(0))
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
+class SnapshotPolicy:
+    """How often a member takes a snapshot, and how much of the log it keeps afterwards.
+
+    Attributes:
+        entries: the number of applied entries between two snapshots.
+        size_bytes: the size of applied entries between two snapshots, if it is reached first.
+        catch_up_entries: the number of entries kept after a snapshot, so that a member that lags
+            slightly needs no snapshot; half of ``entries`` by default.
+        catch_up_bytes: the maximum size of these entries.
+
+    Raises:
+        PolicyError: a number is out of range.
+    """
+
+    entries: int = attrs.field(default=10_000, validator=at_least(1))
+    size_bytes: int = attrs.field(default=64 << 20, validator=at_least(0))
+    catch_up_entries: int = attrs.field(
+        default=attrs.Factory(lambda policy: policy.entries // 2, takes_self=True),
+        validator=at_least(0),
+    )
+    catch_up_bytes: int = attrs.field(default=32 << 20, validator=at_least(0))
+
+
+@classes.frozen(kw_only=True)
 class ReplicaConfig:
     """The settings of a `Replica`; the defaults suit a group in one data centre.
 

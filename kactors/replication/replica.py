@@ -28,21 +28,23 @@ from kactors.replication.errors import (
 from kactors.replication.membership import due_change, keeps_majority
 from kactors.replication.messages import (
     AddMember,
-    AskFounding,
-    CompareAt,
-    Founding,
     Group,
     GroupMember,
     ListMembers,
     OpenSession,
     Query,
-    RaftMessages,
     RemoveMember,
     Result,
-    StateHash,
     Submit,
 )
 from kactors.replication.peer_batcher import batches
+from kactors.replication.peer_messages import (
+    AskFounding,
+    CompareAt,
+    Founding,
+    RaftMessages,
+    StateHash,
+)
 from kactors.replication.snapshots import Snapshotter
 from kactors.replication.startup import Startup
 from kactors.replication.state import (

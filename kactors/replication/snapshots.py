@@ -1,46 +1,17 @@
 """Taking snapshots of a state machine in the background, and truncating the log behind them."""
 
 from collections.abc import AsyncIterator, Callable, Iterable
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
-import attrs
-
-from kactors import classes
-from kactors.actors.supervision import at_least
 from kactors.raft.messages import entry_bytes
+from kactors.replication.config import SnapshotPolicy
+from kactors.replication.driver import Driver
 from kactors.replication.errors import SnapshotFailed
 from kactors.replication.wakeup import Wakeup
 from kactors.runtime import checkpoint, sleep
 
-if TYPE_CHECKING:  # clients import the policy, and need no Raft
-    from kactors.replication.driver import Driver
-
 #: Minimum entries or bytes between snapshots, as a divisor of the state's size.
 _SHARE: Final = 4
-
-
-@classes.frozen(kw_only=True)
-class SnapshotPolicy:
-    """How often a member takes a snapshot, and how much of the log it keeps afterwards.
-
-    Attributes:
-        entries: the number of applied entries between two snapshots.
-        size_bytes: the size of applied entries between two snapshots, if it is reached first.
-        catch_up_entries: the number of entries kept after a snapshot, so that a member that lags
-            slightly needs no snapshot; half of ``entries`` by default.
-        catch_up_bytes: the maximum size of these entries.
-
-    Raises:
-        PolicyError: a number is out of range.
-    """
-
-    entries: int = attrs.field(default=10_000, validator=at_least(1))
-    size_bytes: int = attrs.field(default=64 << 20, validator=at_least(0))
-    catch_up_entries: int = attrs.field(
-        default=attrs.Factory(lambda policy: policy.entries // 2, takes_self=True),
-        validator=at_least(0),
-    )
-    catch_up_bytes: int = attrs.field(default=32 << 20, validator=at_least(0))
 
 
 class Snapshotter:
@@ -57,7 +28,7 @@ class Snapshotter:
 
     def __init__(
         self,
-        driver: "Driver[Any, Any, Any]",
+        driver: Driver[Any, Any, Any],
         policy: SnapshotPolicy,
         *,
         dump: Callable[[], Iterable[bytes]],

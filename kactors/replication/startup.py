@@ -25,7 +25,8 @@ from kactors.actors.errors import RequestError
 from kactors.raft.storage import BOOTSTRAP_INDEX
 from kactors.replication.addresses import AddressBook, addresses_of
 from kactors.replication.errors import MemberFailed, Redirect
-from kactors.replication.messages import AskFounding, Founding, ListMembers
+from kactors.replication.messages import ListMembers
+from kactors.replication.peer_messages import AskFounding, Founding
 from kactors.replication.state import ReplicatedState, StateStorage
 from kactors.replication.storage import STARTS_MAX, founding_state, joining_state
 from kactors.runtime import current_time, open_nursery, sleep

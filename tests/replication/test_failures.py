@@ -12,7 +12,8 @@ from kactors.faults import At, Cut, DiskFull, For
 from kactors.raft.messages import AppendEntries, AppendEntriesReply, HeartbeatReply
 from kactors.replication import CommandFailed, OutcomeUnknown, ReplicaConfig, state
 from kactors.replication import replica as replica_module
-from kactors.replication.messages import RaftMessages, Submit
+from kactors.replication.messages import Submit
+from kactors.replication.peer_messages import RaftMessages
 from kactors.replication.values import unpack
 from kactors.transport.envelope import Address
 from kactors.wire import Malformed

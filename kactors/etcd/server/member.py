@@ -47,8 +47,8 @@ from kactors.etcd.server.watch_server import WatchServer
 from kactors.raft.config import Config, Rng
 from kactors.raft.core import Raft
 from kactors.raft.messages import Message
+from kactors.replication.config import SnapshotPolicy
 from kactors.replication.peer_batcher import batches
-from kactors.replication.snapshots import SnapshotPolicy
 from kactors.runtime import open_nursery, sleep
 from kactors.transport.envelope import Address
 from kactors.wire import maker

@@ -5,7 +5,8 @@ from typing import Final
 
 from kactors.etcd.driver.driver import Driver
 from kactors.etcd.server.snapshot import dump
-from kactors.replication.snapshots import SnapshotPolicy, Snapshotter
+from kactors.replication.config import SnapshotPolicy
+from kactors.replication.snapshots import Snapshotter
 from kactors.replication.wakeup import Wakeup
 from kactors.runtime import Event, checkpoint, open_nursery
 
