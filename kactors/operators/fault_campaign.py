@@ -358,7 +358,16 @@ class FaultCampaign:
         places = evidence.damage or {(evidence.subject, evidence.field or trial.loop)}
         seen = {Sighting.of(name, perturbed.pattern, signature, *place) for place in places}
         cpu_s = self.ledger.spent_cpu_s
-        finding = Found(perturbed, trial.outcome, 1, evidence, cpu_s, sightings=frozenset(seen))
+        ends_run = bool(perturbed.plan) and trial.outcome.violations[0].by != SameEnd.name
+        finding = Found(
+            perturbed,
+            trial.outcome,
+            1,
+            evidence,
+            cpu_s,
+            sightings=frozenset(seen),
+            ends_run=ends_run,
+        )
         if not evidence.damage <= self._known_damage(trial.outcome.scenario, perturbed.pattern):
             self._damaged.append(finding)
         index = next((n for n, other in enumerate(findings) if other.is_same_bug(finding)), None)

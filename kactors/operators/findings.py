@@ -81,6 +81,7 @@ class Found:
         sightings: those of all its runs.
         known: those of them that the baseline has.
         is_accepted: whether ``--accept`` names all others.
+        ends_run: whether it has ended a run with a fault before its end state was compared.
     """
 
     perturbed: Perturbed
@@ -92,6 +93,7 @@ class Found:
     sightings: frozenset[Sighting] = frozenset()
     known: frozenset[Sighting] = frozenset()
     is_accepted: bool = False
+    ends_run: bool = False
 
     @property
     def notices(self) -> list[Notice]:

@@ -236,6 +236,24 @@ def test_an_id_does_not_hide_other_damage_in_the_same_finding():
     assert (judged.findings, judged.accepted_findings) == ((new,), (known,))
 
 
+@pytest.mark.parametrize(
+    ("ends_run", "value", "warnings"),
+    [
+        (True, "controller-failure:crash:program-exit:db-create", ["check-incomplete:end-state"]),
+        (False, "controller-failure:crash:program-exit:db-create", []),
+        (True, "db-create:crash", []),  # which accepts whatever else these runs would show
+    ],
+)
+def test_an_accepted_finding_that_ends_its_runs_is_no_silent_pass(ends_run, value, warnings):
+    sightings = frozenset([LOST._replace(damage="program: exit")])
+    finding = Found(None, None, 1, sightings=sightings, ends_run=ends_run)
+
+    judged = judgement(Perturbation("db", {"crash": 1}, (finding,)), value)
+
+    assert judged.verdict == "held"
+    assert [warning.id for warning in judged.warnings] == warnings
+
+
 def panics(*places):
     findings = []
     for place in places:
