@@ -30,3 +30,16 @@ def test_only_complete_and_equal_runs_pass(
     )
 
     assert (json.loads(result.stdout)["verdict"], result.exit_code) == (verdict, status)
+
+
+@pytest.mark.slow
+def test_the_time_limit_ends_endless_runs(tmp_path):
+    file = tmp_path / "endless.py"
+    file.write_text("from kactors.scenario import *\nSCENARIO = Scenario(name='a', chaos_s=10**6)")
+
+    result = CliRunner().invoke(main, ["verify", str(file), "--max-time=0", "--json=-"])
+
+    assert result.exit_code == 3, result.output
+    document = json.loads(result.stdout)
+    assert (document["verdict"], document["same"]) == ("inconclusive", None)
+    assert [notice["code"] for notice in document["notices"]] == ["cut-off"]

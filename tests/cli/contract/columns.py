@@ -123,8 +123,8 @@ WITHOUT_COLUMN = {
         "certs",
         "etcd",
         "etcdctl",
-        "play",
     ),
+    "It is a session that its user ends, and has the status of the user's command.": ("play",),
     "They test kactors itself, with the options and the runner of `hunt`.": ("corpus", "mutants"),
     "It prints what is built in.": ("list",),
     "The column of `raft hunt` runs it as a printed command.": ("raft replay",),
@@ -142,7 +142,7 @@ WORDS_OF_CHECK = {"held": "linearizable", "violated": "not linearizable", "incon
 SAY_INTERRUPTED = ("run", "replay")
 #: The bug ends every run, so that evidence is missing even if the finding is accepted.
 INCONCLUSIVE_IF_ACCEPTED = ("bench",)
-#: They repeat one run that has ended before, so they have no ``--max-time``.
-WITHOUT_TIME_LIMIT = ("replay", "verify")
+#: It repeats one run that has ended before, so it has no ``--max-time``.
+WITHOUT_TIME_LIMIT = ("replay",)
 #: It has a single finding, so that nothing would be left to test with ``--accept``.
 WITHOUT_ACCEPT = ("verify",)

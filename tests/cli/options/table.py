@@ -189,6 +189,7 @@ SCENARIOS = (
     ]),
     Mode("verify", "", "probed.py", [
         shows({"--seed=3": "seed 3", "--paranoid": "paranoid=True"}),
+        ShownBy("--max-time", "tests/cli/test_verify.py::test_the_time_limit_ends_endless_runs"),
         Changes("--program='sleep 99' --images=stubs.py --detail=exact --lean"),
         Writes("--json"),
         ShownBy("--replays", "tests/cli/test_run.py::assert_that_it_does_not_repeat"),
