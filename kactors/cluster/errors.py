@@ -10,6 +10,11 @@ class ClusterError(KactorsError):
 class InvalidTopology(ClusterError, ValueError):
     """A topology is contradictory; the message names the necessary change."""
 
+    def __init__(self, *args: object, literal: str = "") -> None:
+        super().__init__(*args)
+        #: The name of an invalid knob, by which a loader finds its line.
+        self.literal = literal
+
 
 class NotReady(ClusterError):
     """A cluster has not reached a state in time; the message names what is missing."""

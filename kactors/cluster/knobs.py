@@ -164,7 +164,8 @@ def configured(
         if name.partition(".")[0] not in free:
             raise InvalidTopology(
                 f"the knob {component}.{name} is unknown: give one of "
-                f"{', '.join(f'{component}.{setting}' for setting in free)}"
+                f"{', '.join(f'{component}.{setting}' for setting in free)}",
+                literal=f"{component}.{name}",
             )
         default = getattr(attrs.fields_dict(config).get(name), "default", None)
         _check_type(f"{component}.{name}", value, default)
@@ -196,16 +197,19 @@ def _check_type(name: str, value: Any, default: object) -> None:
         InvalidTopology: the value has the wrong type.
     """
     if isinstance(value, (int, float)) and not 0 <= value < math.inf:
-        raise InvalidTopology(f"the knob {name} is {value!r}: give a finite number of at least 0")
+        raise InvalidTopology(
+            f"the knob {name} is {value!r}: give a finite number of at least 0", literal=name
+        )
     knob = KNOBS.get(name)
     if knob is None:
         if isinstance(value, str) and isinstance(default, int | float):
             wanted = "true or false" if isinstance(default, bool) else "a number of at least 0"
-            raise InvalidTopology(f"{name} = {value!r} is refused: give {wanted}")
+            raise InvalidTopology(f"{name} = {value!r} is refused: give {wanted}", literal=name)
         return
     kinds = {type(example) for example in (knob.default, *knob.extremes)}
     if type(value) not in kinds and not (type(value) is int and float in kinds):
         raise InvalidTopology(
             f"the knob {name} is {value!r}: give something like {knob.default!r} or "
-            f"{' or '.join(repr(extreme) for extreme in knob.extremes)}"
+            f"{' or '.join(repr(extreme) for extreme in knob.extremes)}",
+            literal=name,
         )

@@ -196,5 +196,6 @@ class Blueprint:
             if "." not in name or name.partition(".")[0] not in COMPONENTS:
                 raise InvalidTopology(
                     f"the knob {name!r} belongs to no component: begin it with one of "
-                    f"{', '.join(COMPONENTS)}, and a dot"
+                    f"{', '.join(COMPONENTS)}, and a dot",
+                    literal=name,
                 )

@@ -290,8 +290,7 @@ def located(path: Path, source: str) -> Iterator[None]:
         if _is_yaml(path, source):
             from kactors.scenario.yaml_format.files import line_of, line_of_step
 
-            knob = re.match(r"the knob (\S+)", str(problem))
-            line = line_of(source, knob[1] if knob else literal) if literal or knob else 0
+            line = line_of(source, literal) if literal else 0
             if step is not None:
                 line = line_of_step(path, source, step) or line
             raise BrokenFile(file, line, _remedy(problem)) from problem

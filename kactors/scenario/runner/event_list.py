@@ -140,9 +140,9 @@ def _gaps(outcome: Outcome) -> Iterator[RunEvent]:
 
 def _goals(outcome: Outcome) -> Iterator[RunEvent]:
     """Yield the results of goals, except for violations."""
-    violated = {violation.signature for violation in outcome.violations}
+    violated = {violation.goal for violation in outcome.violations}
     for goal in outcome.goals:
-        if goal.at_s is not None and f"goal: {goal.name}" not in violated:
+        if goal.at_s is not None and goal.name not in violated:
             verb = "met" if goal.met else "broken"
             at_s = goal.at_s if goal.false_since_s is None else goal.became_true_s
             yield RunEvent(at_s, "goal", f"goal {verb}: {goal.name}")

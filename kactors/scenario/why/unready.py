@@ -147,7 +147,7 @@ def _own_problem(records: Records, pod: Object, at_s: float) -> tuple[str, str] 
     statuses, inits = container_statuses(pod), field(pod, "status", "initContainerStatuses") or ()
     for status in statuses:
         ended, again = termination(records, status), _backs_off(status, events)
-        blocks = status in inits and not status.get("ready") and "exit code 0" not in ended
+        blocks = status in inits and not status.get("ready") and _has_failed(status)
         if ended and (again or blocks):
             # What follows the colon is the container's own message.
             remedy = remedy_for(ended.partition(":")[0]) or "see the last lines of its log"
@@ -287,9 +287,18 @@ def _lacks_pods(records: Records, owner: Object) -> bool:
     return bool(uids.count(uid_of(owner)) < field(owner, "spec", "replicas", default=inf))
 
 
+def _last_end(status: Object) -> Object:
+    ended = field(status, "state", "terminated") or field(status, "lastState", "terminated")
+    return ended or {}
+
+
+def _has_failed(status: Object) -> bool:
+    return bool(_last_end(status).get("exitCode"))
+
+
 def termination(records: Records, status: Object) -> str:
     """Return the last termination of a container as text; empty if there was none."""
-    ended = field(status, "state", "terminated") or field(status, "lastState", "terminated")
+    ended = _last_end(status)
     if not ended:
         return ""
     reason, code = ended.get("reason") or "Error", ended.get("exitCode", 0)

@@ -145,3 +145,12 @@ def test_only_deleted_objects_are_forgotten_in_a_long_run(story, monkeypatch):
         story.status(restartCount=count)
     assert [*story.records.names("services")] == [("default", "kept")]
     assert len(story.records.history("pods", "default", "web")) == 4
+
+
+@pytest.mark.parametrize(("code", "is_named"), [(1, True), (0, False)])
+def test_an_init_container_has_failed_by_its_status_whatever_its_message(story, code, is_named):
+    ended = {"exitCode": code, "message": "expected exit code 0"}
+    pod = story.status()
+    pod["status"]["initContainerStatuses"] = [{"name": "setup", "state": {"terminated": ended}}]
+
+    assert ("container setup ended" in story.reason(pod)) == is_named
