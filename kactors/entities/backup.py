@@ -16,9 +16,10 @@ from typing import IO, Final
 
 import msgpack
 
+from kactors.actors.logs import LOGGER
 from kactors.actors.reference import Ref
 from kactors.entities.messages import TryAgain
-from kactors.entities.record import Record
+from kactors.entities.record import FORMAT, Record
 from kactors.entities.replicated_store import Restore
 from kactors.entities.store import FLOOR_KEY, Row, pages_of
 from kactors.entities.store_access import Export, StoreHosts
@@ -35,8 +36,8 @@ _LENGTH_BYTES: Final = 4
 _BLOCK_BYTES_MAX: Final = 2 << 20
 _KEY: Final = re.compile(r"[^:\x00]+:[!-~]*")
 
-#: The rows of a block, each with its decoded record.
-_Rows = dict[Row, Record]
+#: The rows of a block, each with its decoded record, or None if that is damaged.
+_Rows = dict[Row, Record | None]
 
 
 class BackupError(KactorsError):
@@ -128,9 +129,11 @@ async def _take_step(views: Views, step: Restore, access: Ref, seconds: float) -
     return await access.request(step, timeout=seconds)
 
 
-def _with_new_series(row: Row, record: Record, now_us: int) -> Row:
+def _with_new_series(row: Row, record: Record | None, now_us: int) -> Row:
     """Let subscribers notice that the numbers of the events since the backup are used again."""
-    if not record.events.series:
+    if record is None:
+        LOGGER.warning("the record of %s was damaged before the backup, and stays so", row.key)
+    if record is None or not record.events.series:
         return row
     events = record.events._replace(series=record.events.series ^ now_us)
     return row._replace(data=record._replace(events=events).encode())
@@ -169,13 +172,19 @@ def _read_block(file: IO[bytes], previous: bytes) -> tuple[bytes, bytes]:
 
 
 def _rows_in(body: bytes, *, is_first: bool) -> _Rows:
-    block, rows = msgpack.unpackb(body), {}
+    block = msgpack.unpackb(body)
+    rows: _Rows = {}
     if not isinstance(block, dict) or (is_first and list(block) != [FLOOR_KEY]):
         raise BackupError("the block has a wrong shape")
     for key, data in block.items():
         is_entity = isinstance(key, str) and _KEY.fullmatch(key) and data
         if not (isinstance(data, bytes) and (is_first or is_entity)):
             raise BackupError(f"{key!r:.100} is not the row of an entity")
-        record = Record.decode(data)
-        rows[Row(key, 0, data, record.due_ms)] = record
+        try:
+            record = Record.decode(data)
+            rows[Row(key, 0, data, record.due_ms)] = record
+        except TryAgain:
+            if is_first or data[0] > FORMAT:
+                raise
+            rows[Row(key, 0, data)] = None  # one entity must not spoil all backups of its store
     return rows

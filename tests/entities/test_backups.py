@@ -96,6 +96,19 @@ def test_a_file_in_format_1_is_restored_and_similar_kinds_are_listed_apart(tmp_p
     assert [ids(site, kind) for kind in (*kinds, "B")] == [["0"], ["1"], ["2"], ["3"], ["4"], []]
 
 
+def test_a_damaged_record_is_restored_as_it_is_but_a_later_format_is_refused(tmp_path, caplog):
+    site, path = Site(), tmp_path / "backup"
+    path.write_bytes(file_of({"": b""}, {"A:1": RECORD, "A:2": b"\x63"}, {}))
+    with pytest.raises(BackupError, match="format 99"):
+        site.run(site.client.restore, path)
+    rows = {"A:1": RECORD, "A:2": RECORD[:-1]}
+    path.write_bytes(file_of({"": b""}, rows, {}))
+    assert site.run(site.client.restore, path) == 2
+    assert tables(site).data["A:2"] == RECORD[:-1]
+    assert ids(site, "A") == ["1", "2"]
+    assert caplog.text.count("the record of A:2 was damaged before the backup") == 1
+
+
 def test_a_restore_brings_back_states_and_reminders_and_fences_activations(site, path):
     site.ask(Schedule("!", 10))
     site.run(site.client.backup, path)
