@@ -350,8 +350,8 @@ SAFEGUARDS = {
     "keeping needed marks": (
         "activation",
         "Activation._needed_marks",
-        "if posts_up_to",
-        "if False and posts_up_to",
+        "or posts_up_to",
+        "or False and posts_up_to",
     ),
     "the order of an outbox": (
         "draft",
