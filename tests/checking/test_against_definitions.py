@@ -4,8 +4,14 @@ from itertools import product
 
 import pytest
 
-from kactors.checking.isolation import _strong_components
-from kactors.checking.transactions import Transaction, _in_real_time, add_real_time, dependencies
+from kactors.checking.isolation import _shortest_cycle, _strong_components
+from kactors.checking.transactions import (
+    Graph,
+    Transaction,
+    _in_real_time,
+    add_real_time,
+    dependencies,
+)
 from kactors.runtime import stream
 
 NODES = range(6)
@@ -64,3 +70,29 @@ def test_a_series_of_transactions_has_the_dependencies_of_its_versions(steps, ed
 
     drawn = {f"{a}{edge.kind}{b}" for a, later in graph.edges.items() for b, edge in later.items()}
     assert {edge for edge in drawn if "rt" not in edge} == set(edges.split())
+
+
+def test_the_cycle_that_is_shown_is_a_shortest_one():
+    dice = stream(0, "cycles")
+    for _ in range(100):
+        edges = {a: [b for b in NODES if a != b and dice.chance(0.25)] for a in NODES}
+        walks, lengths = {(node, node) for node in NODES}, []
+        for length in range(1, 7):
+            walks = {(first, other) for first, last in walks for other in edges[last]}
+            lengths += [length for first, last in walks if first == last]
+
+        assert len(_shortest_cycle(edges)) == min(lengths, default=0)
+
+
+def test_a_value_that_two_transactions_have_written_is_an_anomaly():
+    both = [Transaction(number, number, (("w", "x", 1),), "ok", 0, 1) for number in (1, 2)]
+
+    assert [anomaly.name for anomaly in dependencies(both).anomalies] == ["duplicate writes"]
+
+
+def test_of_two_equal_dependencies_the_first_explains():
+    graph, (first, other) = Graph(), (Transaction(n, n, (), "ok", 0, 1) for n in (1, 2))
+    for kind, why in [("rt", "weak"), ("wr", "first"), ("wr", "second"), ("rw", "weak")]:
+        graph.add(first, other, kind, why)
+
+    assert graph.edges[1][2].why == "first"

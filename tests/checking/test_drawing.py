@@ -1,15 +1,18 @@
 """The page of a failed check: complete, well formed, and safe whatever the values hold."""
 
+import re
 from html.parser import HTMLParser
 
 import attrs
 import pytest
 
 from kactors.checking.actions import DeleteKey, Get, Put
-from kactors.checking.drawing import MOST_DRAWN, draw
-from kactors.checking.layout import Layout, lay_out
+from kactors.checking.drawing import MOST_DRAWN, MOST_LISTED, draw, draw_cycles
+from kactors.checking.isolation import Isolation
+from kactors.checking.layout import CHARACTER, LABEL_MAX, Layout, lay_out
 from kactors.checking.linearizability import Failure, check
 from kactors.checking.operation import Operation
+from kactors.checking.transactions import Anomaly
 from kactors.runtime.random import stream
 from tests.checking.histories import hopeless, load, op, small_history
 
@@ -172,3 +175,62 @@ def test_one_client_with_several_operations_under_way_gets_several_rows() -> Non
     (lane,) = layout.lanes
     assert len({bar.top for bar in layout.bars}) == 2
     assert lane.bottom - lane.top > 40
+
+
+def test_a_bar_shows_whether_it_is_placed_pending_or_the_culprit():
+    history = [op(Put("x", 1), 0, 10), op(Get("x"), 5, 50, 1, "b"), op(Get("x"), 20, 30, 2, "c")]
+
+    page = draw(check(history), title="test")
+
+    assert re.findall('<g class="(bar.*?)">', page) == ["bar", "bar unplaced open", "bar blocked"]
+    assert "<span class=bad>" in page
+    assert "<span class=plain>" in draw(check(history[:1]), title="test")
+
+
+@pytest.mark.parametrize(("writes", "first"), [(MOST_LISTED, 1), (MOST_LISTED + 1, 2)])
+def test_the_table_has_the_end_of_the_order_and_then_the_culprit(writes, first):
+    history = [op(Put("x", n), 2 * n, 2 * n + 1) for n in range(writes)]
+
+    page = draw(check([*history, op(Get("x"), 900, 901, 0)]), title="test")
+
+    assert re.findall("<tr.*?><td>(.*?)<", page) == [*map(str, range(first, writes + 1)), "✗"]
+    assert (f"order: the last {MOST_LISTED}" in page) == (first > 1)
+
+
+@pytest.mark.parametrize(("length", "is_cut"), [(1, False), (30, False), (31, True)])
+def test_a_bar_grows_with_its_label_until_that_has_to_be_cut(length, is_cut):
+    (bar,) = lay_out(failure_of([op(Get("x"), 0, 1, "v" * (length + 1))]), MOST_DRAWN).bars
+
+    assert bar.label.endswith("…" if is_cut else "v'")
+    assert len(bar.label) * CHARACTER < bar.right - bar.left <= LABEL_MAX
+    assert not bar.open_ended
+
+
+def test_the_operations_that_end_last_are_drawn_and_a_pending_one_counts_by_its_call():
+    pending, early = op(Get("x"), 0, None, client="b"), op(Put("x", 1), 1, 20)
+    short, wrong = op(Put("x", 2), 2, 3, client="c"), op(Get("x"), 30, 31, 7)
+
+    layout = lay_out(failure_of([pending, early, short, wrong]), 2)
+
+    assert [bar.operation for bar in layout.bars] == [early, wrong]
+
+
+def test_the_culprit_is_drawn_however_early_it_ends():
+    wrong, late = op(Get("x"), 0, 1, 7), op(Put("x", 1), 2, 3)
+    failure = attrs.evolve(failure_of([wrong]), prefix=(wrong, late))
+
+    assert [bar.operation for bar in lay_out(failure, 1).bars] == [wrong]
+
+
+def test_a_dot_lies_halfway_to_the_next_event():
+    put, _ = lay_out(failure_of([op(Put("x", 1), 0, 1), op(Get("x"), 2, 3)]), MOST_DRAWN).bars
+
+    assert put.dot == pytest.approx((put.left + put.right) / 2)
+
+
+def test_the_page_of_an_anomaly_has_its_name_its_level_and_its_text():
+    isolation = Isolation(1, 1, (Anomaly("lost update", "T1 < T2", "snapshot-isolation"),))
+
+    page = draw_cycles(isolation, "test")
+
+    assert "<h2>lost update</h2><p>This breaks snapshot-isolation.</p><pre>T1 &lt; T2</pre>" in page

@@ -354,3 +354,26 @@ def test_both_checkers_take_one_for_true_as_the_result_of_a_cas():
 
     assert breaches([Applied(revision=2, action=swap.action)], [swap]) == []
     assert check([swap])
+
+
+def test_all_may_happen_in_one_instant():
+    log = [attrs.evolve(entry, at_ns=10) for entry in LOG[:2]]
+    read = attrs.evolve(op(Get("x"), 10, 10, 2, client="c"), revision=3)
+    writes = [op(entry.action, 10, None, client=str(entry)) for entry in log]
+
+    assert breaches(log, [*writes, read]) == []
+
+
+def test_the_first_write_cannot_be_read_before_it_is_applied():
+    read = attrs.evolve(op(Get("x"), 0, 9, 1), revision=2)
+
+    assert breaches(LOG, [read], complete=False) == [Breach.LATE]
+
+
+@pytest.mark.parametrize(("revision", "held"), [(1, "no write"), (2, "put 'x' = 1 instead")])
+def test_a_lost_write_is_reported_with_what_the_log_has(revision, held):
+    write = attrs.evolve(op(Put("x", 9), 0, 50), revision=revision)
+
+    (violation,) = check_ground_truth(LOG, [write], complete=False)
+
+    assert violation.text.endswith(f"the log has {held} at revision {revision}")

@@ -202,3 +202,36 @@ def test_a_repeated_value_is_a_mistake_of_the_workload_and_no_anomaly():
 
 def test_the_names_of_steps_may_keep_their_colons():
     assert judged([[":w", "x", 1]], [[":r", "x", 1]]).strongest == "strict-serializable"
+
+
+@pytest.mark.parametrize(
+    ("transactions", "names"),
+    [
+        ([[[A, "x", 1]], [[R, "x", [1, 1]]]], ["duplicate elements"]),
+        ([[[A, "x", 1]], [[R, "x", [1, 7]]]], ["garbage read"]),
+        ([[[R, "x", []], [A, "x", 1], [R, "x", [1]]]], []),
+        ([[[W, "x", 1], [R, "x", 1]], [[R, "x", 1], [W, "x", 2]]], []),
+        # A cycle is not looked for if its level is broken already.
+        ([[[A, "x", 1], [R, "y", [1]]], [[A, "y", 1], [R, "x", [1]]], [[R, "z", [7]]]],
+         ["garbage read"]),
+        ([[[A, "x", 1], [A, "y", 1]], [[R, "x", [1]], [R, "z", []]], [[A, "z", 1], [A, "w", 1]],
+          [[R, "w", [1]], [R, "y", []]]], ["G-nonadjacent"]),
+        ([[[A, "x", 1]], [[R, "x", [1]], [A, "y", 1]], [[R, "y", [1]], [R, "x", []]]],
+         ["G-single (read skew)"]),
+    ],
+)  # fmt: skip
+def test_a_history_has_exactly_its_anomalies(transactions, names):
+    assert [anomaly.name for anomaly in judged(*transactions).anomalies] == names
+
+
+def test_only_acknowledged_transactions_count_as_committed():
+    isolation = judged(*([[A, "x", n]] for n in range(3)), failed=1, unknown=2)
+
+    assert (isolation.transactions, isolation.committed) == (3, 1)
+
+
+def test_a_stale_register_is_explained_by_what_began_or_was_read_later():
+    (anomaly,) = judged([[W, "x", 1]], [[W, "x", 2]], [[R, "x", 1]], at_once=False).anomalies
+
+    assert "which T2 replaced, as T2 began after T1 had ended" in anomaly.text
+    assert "which T1 replaced, as T3 read 1 after T2 had ended" in anomaly.text

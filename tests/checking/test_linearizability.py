@@ -1,6 +1,7 @@
 """The linearizability checker against brute force, against history, and on large inputs."""
 
 from collections.abc import Sequence
+from unittest.mock import Mock
 
 import attrs
 import pytest
@@ -336,3 +337,37 @@ def test_a_result_is_true_only_for_a_linearizable_history_in_which_something_suc
     assert not check([read("never written", 1)])
     assert not check([read(None, None)])
     assert not check([])
+
+
+@pytest.mark.parametrize(("all_parts", "undecided"), [(False, 1), (True, 0)])
+def test_after_a_violation_other_parts_get_few_steps_unless_all_are_wanted(
+    monkeypatch, all_parts, undecided
+):
+    monkeypatch.setattr("kactors.checking.linearizability._LOOK_AROUND", 5)
+    wrong, told = op(Get("y"), 0, 1, 7), []
+    long = [op(Put("x", 1), 2 * n, 2 * n + 1) for n in range(20)]
+
+    result = check([wrong, *long], all_parts=all_parts, on_violation=told.append)
+
+    assert (result.undecided, told) == (undecided, [wrong])
+    assert 0 < result.steps < 30
+
+
+def test_the_search_asks_whether_to_stop_once_in_1024_steps():
+    budget = SearchBudget(2000, stop := Mock(return_value=False))
+    for _ in range(2000):
+        budget.spend()
+
+    stop.assert_called_once()
+
+
+@pytest.mark.parametrize("values", [[1] * 12, [*range(7), 0]])
+def test_no_set_of_concurrent_writes_is_tried_twice(values):
+    """Equal writes are interchangeable, and others lead to a state for each subset and last one."""
+    puts = [op(Put("x", value), 0, 10, client=f"c{n}") for n, value in enumerate(values)]
+    distinct = len(set(values))
+
+    result = check([*puts, op(Get("x"), 20, 21, "never")])
+
+    assert result.verdict is Verdict.NOT_LINEARIZABLE
+    assert result.steps < 20 * distinct * 2**distinct

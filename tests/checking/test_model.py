@@ -1,12 +1,15 @@
 """Models: the store's own, and one that a user brings."""
 
 from collections.abc import Hashable
+from itertools import product
 
 import attrs
+import pytest
 
 from kactors.checking.actions import Get, Key, Put, Value, perform
 from kactors.checking.linearizability import Verdict, check
 from kactors.checking.model import REFUSED, Impossible, KeyValue, Model, Register, action_of
+from kactors.checking.object_models import AppendStore, Call, LeaseModel, SetModel
 from kactors.checking.operation import Operation
 from kactors.runtime.random import stream
 from tests.checking.histories import op, small_history
@@ -127,3 +130,66 @@ def test_a_key_on_its_own_is_a_register_which_may_need_no_search() -> None:
 
     assert [type(part.model) for part in parts] == [Register, Register]
     assert all(part.model.shortcut(part.operations) is not None for part in parts)
+
+
+class Toggle:
+    """Each flip answers the state before it."""
+
+    def initial(self):
+        return False
+
+    def step(self, state, operation):
+        return not state if operation.result == state else REFUSED
+
+    def describe(self, state):
+        return "on" if state else "off"
+
+
+def test_any_object_with_initial_and_step_is_a_model():
+    history = [op("flip", 0, 1, False), op("flip", 2, 3, False)]
+
+    assert check(history, Toggle()).failure.states == ("off", "on")
+    with pytest.raises(TypeError, match="str is not a model"):
+        check(history, "toggle")
+
+
+def test_an_object_refuses_an_operation_that_it_does_not_know():
+    with pytest.raises(TypeError, match=r"SetModel knows add, .*, not pop\(\)"):
+        check([op(Call("pop"), 0, 1)], SetModel())
+
+
+@pytest.mark.parametrize(("element", "answer"), [*product([1, 2], [False, True])])
+def test_a_set_contains_what_was_added(element, answer):
+    history = [op(Call("add", 1), 0, 1), op(Call("contains", element), 2, 3, answer)]
+
+    assert bool(check(history, SetModel())) == (answer == (element == 1))
+
+
+@pytest.mark.parametrize(("size", "start"), [(16, "frozenset({0, 1, "), (17, "the elements of")])
+def test_a_failure_lists_a_set_of_up_to_sixteen_elements(size, start):
+    adds = [op(Call("add", n), 2 * n, 2 * n + 1) for n in range(size)]
+
+    assert check([*adds, op(Call("read"), 90, 91, ())], SetModel()).failure.state.startswith(start)
+
+
+def test_a_text_that_no_read_has_seen_is_not_remembered():
+    append = op(Call("append", "a"), 0, 1)
+
+    assert AppendStore().step("", append) == AppendStore(["ab"]).step("", append) == "a"
+    assert "no read has seen" in AppendStore(["b"]).step("", append)
+
+
+@pytest.mark.parametrize(
+    ("name", "at_s", "answer", "holds"),
+    [
+        ("acquire", 0.9, True, False),
+        ("acquire", 1, True, True),
+        ("read", 1, "a", True),
+        ("read", 1.1, "a", False),
+    ],
+)
+def test_in_its_last_instant_a_lease_may_be_held_or_taken(name, at_s, answer, holds):
+    at_ns = int(at_s * 1e9)
+    history = [op(Call("acquire", 1), 0, 0, True), op(Call(name), at_ns, at_ns, answer, "b")]
+
+    assert bool(check(history, LeaseModel())) == holds

@@ -219,3 +219,47 @@ def test_operations_of_zero_length_are_drawn_side_by_side():
     bars = [bar for bar in lay_out(check(history).failure, 50).bars if bar.operation.client == "x"]
     assert bars[0].top == bars[1].top
     assert bars[0].left < bars[0].right < bars[1].left < bars[1].right
+
+
+def numbered(action, numbers, result=None, client="a"):
+    first, last = numbers
+    return attrs.evolve(op(action, 0, 0, result, client), call_sequence=first, return_sequence=last)
+
+
+@pytest.mark.parametrize(
+    ("numbers", "holds"), [((3, 4), False), ((3, 2), True), ((None, None), True)]
+)
+def test_numbers_order_an_instant_only_if_all_exist_and_differ(numbers, holds):
+    assert (
+        bool(check([numbered(Put("x", 1), (1, 2)), numbered(Get("x"), numbers, client="b")]))
+        == holds
+    )
+
+
+def test_of_the_operations_that_a_client_begins_at_once_one_that_lasts_is_the_last():
+    assert not check([op(Get("x"), 0, 5), op(Put("x", 1), 0, 0)])
+
+
+@pytest.mark.parametrize(("steps", "holds"), [(8, False), (7, True)])
+def test_parts_that_are_too_large_to_check_together_are_checked_apart(monkeypatch, steps, holds):
+    monkeypatch.setattr("kactors.checking.linearizability._JOINED_STEPS", steps)
+    writes = [op(Put("x", 1), 0, 5), op(Put("y", 1), 0, 5, client="b")]
+    reads, told = [op(Get("y"), 5, 9), op(Get("x"), 5, 9, client="b")], []
+
+    result = check([*writes, *reads], on_violation=told.append)
+
+    assert (bool(result), result.only_by_parts, not told) == (holds, holds, holds)
+    assert 0 <= result.steps <= steps
+
+
+def test_the_search_agrees_with_brute_force_where_many_clients_touch():
+    dice = Random(7)
+    for _ in range(150):
+        history = []
+        for client in "abc":
+            for begin in (0, 1):
+                action = dice.choice([Get("x"), Put("x", 1), Put("x", 2), Cas("x", 1, 2)])
+                answers = {Get: [None, 1, 2], Put: [None], Cas: [False, True]}[type(action)]
+                history.append(op(action, begin, begin + 1, dice.choice(answers), client))
+
+        assert bool(check(history)) == has_an_order(history), history

@@ -1,12 +1,13 @@
 """Each property of Raft objects when it is broken, and is silent when it is not."""
 
+from types import SimpleNamespace
 from typing import Any
 
 import attrs
 import pytest
 
 from kactors.checking.raft_invariants import Invariant, RaftObserver
-from kactors.checking.raft_view import Ack, MemberView, Role, Vote
+from kactors.checking.raft_view import Ack, MemberView, Role, Vote, holds
 
 VOTERS = (1, 2, 3)
 
@@ -411,3 +412,196 @@ def test_a_member_that_starts_as_a_leader_counts_as_one() -> None:
     cluster.observer.started(2, view_of(disk, role=Role.LEADER), disk, disk)
 
     assert cluster.broken == Invariant.ELECTION_SAFETY
+
+
+@pytest.mark.parametrize(
+    ("votes", "leader", "text"),
+    [
+        ((1, 2), None, "Member 1 voted for itself and for member 2 in term 1."),
+        ((2, None), None, "Member 1 voted for member 2 in term 1, and then forgot its vote."),
+        ((2, None), 2, "Member 1 voted for member 2 in term 1, and then forgot its vote."),
+        ((2, 1), 3, "Member 1 voted for member 2 and for itself in term 1."),
+        ((2, None), 3, None),
+        ((2, 3), 3, None),
+    ],
+)
+def test_only_a_vote_for_a_loser_may_be_cleared_or_go_to_the_winner(votes, leader, text):
+    cluster = Cluster()
+    if leader:
+        cluster.step(leader, role=Role.LEADER)
+
+    for vote in votes:
+        cluster.disks[0].vote = vote
+        cluster.step(1)
+
+    assert (cluster.observer.broken and cluster.observer.broken.text) == text
+
+
+@pytest.mark.parametrize(
+    ("term", "payload", "is_replaced"),
+    [(1, "x", False), (1, "", False), (1, "y", True), (2, "", True)],
+)
+def test_a_committed_entry_may_lose_its_command_and_nothing_else(term, payload, is_replaced):
+    observer, disk = RaftObserver(), Disk([1, 1], payloads={1: "x"})
+    observer.started(1, view_of(disk, commit=2), disk, disk)
+    disk.terms[0], disk.payloads[1] = term, payload
+
+    observer.recheck_committed(1, disk)
+
+    assert bool(observer.broken) == is_replaced
+
+
+def test_after_the_logs_are_forgotten_members_may_show_empty_ones():
+    cluster = Cluster([1], [1])
+    cluster.step(1, commit=1)
+    cluster.observer.forget_logs()
+    cluster.disks[0].terms.clear()
+
+    cluster.step(1)
+
+    assert (cluster.broken, cluster.observer.decided(1)) == (None, None)
+
+
+@pytest.mark.parametrize(
+    ("is_back", "broken"), [(False, None), (True, Invariant.COMMITTED_ON_QUORUM)]
+)
+def test_an_unseen_member_may_hold_any_entry_until_it_is_seen(is_back, broken):
+    cluster = Cluster([1])
+    cluster.observer.unseen.add(2)
+    if is_back:
+        disk = cluster.disks[1]
+        cluster.observer.started(2, view_of(disk), disk, disk)
+
+    cluster.step(1, role=Role.LEADER, commit=1)
+
+    assert cluster.broken == broken
+
+
+def test_a_wiped_member_need_not_have_the_term_that_it_had_saved():
+    cluster, empty = Cluster(term=3), Disk(term=0)
+    cluster.observer.wrote(1, cluster.disks[0])
+    cluster.observer.wiped(1)
+
+    cluster.observer.started(1, view_of(empty), empty, empty)
+
+    assert cluster.broken is None
+
+
+def test_a_member_is_released_from_its_votes_only_once_for_each_lost_disk():
+    cluster = Cluster()
+    cluster.observer.wiped(1)
+    for vote in (2, 3):
+        disk = Disk(vote=vote)
+        cluster.observer.started(1, view_of(disk)._replace(recovering=True), disk, disk)
+        cluster.observer.stepped(1, view_of(disk), disk)
+        cluster.observer.sent(1, (Vote(1, vote),), disk)
+
+    assert cluster.broken == Invariant.VOTE_ONCE
+
+
+def test_a_leader_that_goes_straight_to_the_next_term_is_its_leader():
+    cluster = Cluster()
+    cluster.step(1, role=Role.LEADER)
+    cluster.disks[0].term = 2
+
+    cluster.step(1, role=Role.LEADER)
+
+    assert cluster.observer.leaders == {1: 1, 2: 1}
+
+
+def test_an_entry_that_comes_back_after_it_was_removed_is_compared_again():
+    cluster = Cluster([1, 1, 1], term=2)
+    disk = cluster.disks[0]
+    del disk.terms[1:]
+    cluster.step(1)
+    assert cluster.observer.rewritten(1) == range(2, 4)
+
+    disk.terms.append(1)
+    disk.payloads[2] = "x" * 100
+    cluster.step(1)
+
+    assert f"is '{'x' * 59}... in the log of member 1, but '' in" in cluster.observer.broken.text
+
+
+def test_the_term_before_an_entry_is_learnt_from_the_first_log_that_has_it():
+    observer = RaftObserver()
+    for member, (terms, first) in enumerate([([1, 3], 2), ([1, 3], 1), ([2, 3], 1)], start=1):
+        assert observer.broken is None
+        disk = Disk(terms, term=3)
+        observer.started(member, view_of(disk)._replace(first_index=first), disk, disk)
+
+    assert observer.broken.invariant == Invariant.LOG_MATCHING
+
+
+def test_a_snapshot_may_replace_the_entry_before_the_first():
+    cluster = Cluster([1], [2, 3], term=3)
+    disk = cluster.disks[0]
+    disk.terms[:] = [2, 3]
+
+    cluster.observer.stepped(1, view_of(disk)._replace(first_index=2), disk)
+
+    assert cluster.broken is None
+
+
+@pytest.mark.parametrize(
+    ("logs", "changes", "ending"),
+    [
+        ([[1]], {}, "only member 1 has stored; a majority of members 1, 2 and 3 is needed."),
+        ([[]], {}, "no member has stored; a majority of members 1, 2 and 3 is needed."),
+        (
+            [[1], [1]],
+            {"voters": (1, 2, 3, 4)},
+            "only members 1 and 2 have stored; a majority of members 1, 2, 3 and 4 is needed.",
+        ),
+        (
+            [[1]],
+            {"outgoing": (4,)},
+            (
+                "only member 1 has stored; a majority of members 1, 2 and 3 and one of member 4 "
+                "are needed."
+            ),
+        ),
+    ],
+)
+def test_an_early_commit_names_who_has_the_entry_and_who_is_needed(logs, changes, ending):
+    observer, memory = Cluster(*logs).observer, Disk([1])
+    view = view_of(memory, role=Role.LEADER)._replace(**changes)
+    observer.stepped(1, view, memory)
+
+    observer.stepped(1, view._replace(commit_index=1), memory)
+
+    assert observer.broken.text.endswith(f"committed entry 1, which {ending}")
+
+
+def test_a_snapshot_that_ends_with_an_entry_holds_it():
+    compacted = SimpleNamespace(entry=lambda _: None, last_index=4)
+
+    assert [holds(compacted, index, 1) for index in (4, 5)] == [True, False]
+
+
+@pytest.mark.parametrize("term", [1, 2])
+def test_a_lost_entry_of_an_earlier_term_than_its_commit_gets_the_hint_of_figure_8(term):
+    cluster = Cluster([term], [term], term=2)
+    cluster.step(1, role=Role.LEADER, commit=1)
+    cluster.disks[2].term = 3
+
+    cluster.step(3, role=Role.LEADER)
+
+    assert ("section 5.4.2" in cluster.observer.broken.text) == (term == 1)
+
+
+@pytest.mark.parametrize(("vote", "text"), [(None, "no vote"), (3, "a vote for member 3")])
+def test_an_unsaved_vote_is_reported_with_the_saved_one(vote, text):
+    observer = RaftObserver()
+
+    observer.sent(1, (Vote(1, 2),), Disk(vote=vote))
+
+    assert f"its disk has {text} in term 1" in observer.broken.text
+
+
+def test_the_last_saved_entry_may_be_acknowledged():
+    observer = RaftObserver()
+
+    observer.sent(1, (Ack(1, 1),), Disk([1]))
+
+    assert observer.broken is None

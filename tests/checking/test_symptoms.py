@@ -3,7 +3,7 @@
 import attrs
 import pytest
 
-from kactors.checking import Cas, DeleteKey, Get, Put, check
+from kactors.checking import Cas, DeleteKey, Get, Put, Txn, TxnResult, check
 from kactors.checking.object_models import OBJECT_MODELS, Call
 from tests.checking.histories import op
 
@@ -70,3 +70,26 @@ def test_many_stale_reads_do_not_hide_a_later_violation_of_their_key():
     history = in_turn((Put("x", 0), None), *lagging, (Get("x"), "garbage"))
     symptoms = [failure.symptom for failure in check(history, more_symptoms=True).failures]
     assert symptoms == ["a stale read", "a read of a value that nobody wrote"]
+
+
+@pytest.mark.parametrize(
+    ("steps", "symptoms"),
+    [
+        ([(Put("x", 2), None), (Get("x"), 1), (Get("x"), None)], ["a stale read", "a lost write"]),
+        ([(Cas("x", 7, 8), True), (Get("x"), None)], ["a cas that wrongly succeeded"]),
+        ([(DeleteKey("x"), 0)], ["delete shows that a write was missed"]),
+        (
+            [
+                (Txn(success=(Put("x", 2),)), TxnResult(succeeded=True)),
+                (Get("x"), 2),
+                (Get("x"), 1),
+            ],
+            ["a stale read"],
+        ),
+    ],
+)
+def test_further_symptoms_are_found_behind_wrong_reads_but_not_behind_wrong_writes(steps, symptoms):
+    history = in_turn((Put("x", 1), None), *steps)
+
+    assert [one.symptom for one in check(history, more_symptoms=True).failures] == symptoms
+    assert [one.symptom for one in check(history).failures] == symptoms[:1]

@@ -316,3 +316,24 @@ def test_progress_includes_its_own_revision_and_no_later_one(
 def test_the_event_directly_after_one_notification_is_due_at_the_next() -> None:
     assert guarantees(watch(progress(1), progress(2), progress(2))) == [Guarantee.BOOKMARKABLE]
     assert guarantees(watch(told(A2, A3, B3), progress(4), progress(5))) == [Guarantee.BOOKMARKABLE]
+
+
+def test_the_true_events_know_what_they_replace():
+    assert true_events([(2, b"a", b"1"), (3, b"a", None), (4, b"a", None)]) == [
+        Event(revision=2, key=b"a", change=ChangeKind.PUT, value=b"1", is_create=True),
+        Event(revision=3, key=b"a", change=ChangeKind.DELETE, previous=b"1"),
+    ]
+
+
+@pytest.mark.parametrize(
+    ("changes", "ending"),
+    [
+        ({"value": b"9"}, "but the truth is put b'a' = b'1' at revision 2"),
+        ({"key": b"b"}, "but nothing like it happened"),
+        ({"is_create": False}, "does not create the key"),
+    ],
+)
+def test_a_falsified_event_is_compared_with_the_truth(changes, ending):
+    first, *_ = check_watches(TRUTH, [watch(told(attrs.evolve(A2, **changes)))])
+
+    assert first.text.endswith(ending)

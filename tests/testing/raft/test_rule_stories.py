@@ -123,6 +123,9 @@ ANSWER = call.replied(0, recovering=False)
         ([*map(append, range(3)), ANSWER, ack(1), append(3), append(4)], Rule.LIMITS),
         ([append(0, size_bytes=50), append(1, size_bytes=19), append(2)], None),
         ([append(0), append(1, size_bytes=20), append(2)], Rule.LIMITS),
+        ([append(1), append(2, size_bytes=20), SNAPSHOT, append(3)], None),
+        ([SNAPSHOT, ack(3), drain()], None),
+        ([*REJECTED, drain(10), ANSWER, drain()], None),
     ],
 )
 def test_a_leader_sends_all_that_is_needed_and_no_more(story, rule):
@@ -184,6 +187,9 @@ STANDS, HEARS, IDLE = change(FOLLOWER, CANDIDATE), call.heard(3), call.drained()
 REFUSES, PRE_REFUSES = (call.replied(2, VoteReply(2, False, term)) for term in (0, 2))
 PRE_GRANTS = call.replied(2, VoteReply(1, True, 2))
 PRE_VOTE = call.answered(2, VoteReply(1, True, 2), PRE_CANDIDATE, PRE_CANDIDATE)
+NEXT = CANDIDATE._replace(term=3)
+AGAIN, ASKS_AGAIN = change(CANDIDATE, NEXT, told=True), call.asked(2, VoteRequest(3, 5, 1), NEXT)
+GRANTS_AGAIN = call.answered(2, VoteReply(3, True), NEXT, NEXT)
 LEASES, PRE_VOTES = {"lease_reads": True}, {"pre_vote": True}
 
 
@@ -228,6 +234,16 @@ LEASES, PRE_VOTES = {"lease_reads": True}, {"pre_vote": True}
         ({}, [request(VOTER, VOTER), REFUSES, IDLE], Rule.GRANTS_VOTES),
         ({}, [request(LOSER, LOSER), REFUSES, IDLE], None),
         ({}, [request(LOSER, LOSER), IDLE], Rule.ANSWERS),
+        ({}, [*ticks(20), request(VOTER), call.replied(2, VoteReply(2, True)), IDLE], None),
+        ({}, [HEARS, request(FOLLOWER._replace(vote=2), term=1)], None),
+        (
+            {},
+            [STANDS, vote(2), AGAIN, change(NEXT, LEADER._replace(term=3))],
+            Rule.ELECTED_BY_QUORUM,
+        ),
+        ({}, [STANDS, vote(2, False), AGAIN, ASKS_AGAIN, GRANTS_AGAIN], Rule.COUNTS_VOTES),
+        ({}, [call.may_have_restarted(), STANDS, *canvass(), vote(2)], Rule.COUNTS_VOTES),
+        (PRE_VOTES, [request(pre_vote=True, last_index=4), PRE_REFUSES, IDLE, PRE_GRANTS], None),
         (PRE_VOTES, [STANDS], Rule.ASKS_FIRST),
         (PRE_VOTES, [PRE_VOTE, STANDS], None),
         (PRE_VOTES, [*canvass(PRE_CANDIDATE, pre_vote=True), PRE_VOTE], Rule.COUNTS_VOTES),
@@ -291,6 +307,43 @@ LEARNER = [*OPENED, commits(6, learners=(4,))]
         ({}, [*OPENED, commits(6, last_index=7), UNWRITTEN], Rule.SENDS),
         ({}, [commits(0, voters=(2, 3))], Rule.VOTERS_LEAD),
         ({}, [ASKED], Rule.TRANSFERS),
+        ({"check_quorum": False}, [*[TICK] * 10, RESIGNS], Rule.STAYS),
+        ({}, [*[TICK] * 10, READ, RESIGNS], None),
+        ({}, [ACKED, gets(ReadRequest(2, 8, recovering=True)), WRITTEN], None),
+        ({}, [ACKED, READ, WRITTEN], Rule.COMMITS),
+        (
+            {},
+            [TICK, call.sent(2, Append(2, 5, 1, 1, 0)), call.sent(3, SnapshotPart(2, 4)), WRITTEN],
+            None,
+        ),
+        ({}, [TRANSFER, commits(0, voters=(1, 3)), commits(0, voters=(1, 3), last_index=7)], None),
+        (
+            {},
+            [TRANSFER, commits(0, learners=(4,)), call.proposed(1, accepted=True)],
+            Rule.TRANSFERS,
+        ),
+        ({}, [commits(6, voters=(1,))], None),
+        (
+            {},
+            [
+                commits(0, last_index=7),
+                ACKED,
+                gets(AppendReply(2, True, 7)),
+                commits(7, last_index=7),
+                call.proposed(9, accepted=False),
+            ],
+            Rule.ACCEPTS,
+        ),
+        (
+            {},
+            [*OPENED, READ, beat(2), gets(HeartbeatReply(2, 2)), commits(6, voters=(1, 3)), SERVES],
+            None,
+        ),
+        (
+            LEASES,
+            [*OPENED, *[TICK] * 10, beat(1), gets(HeartbeatReply(2, 1)), READ, SERVES],
+            Rule.CONFIRMS_READS,
+        ),
         ({}, [*OPENED, TRANSFER, WRITTEN], Rule.TRANSFERS),
         ({}, [*OPENED, TRANSFER, ASKED, TRANSFER, WRITTEN], None),
         ({}, [*OPENED, TRANSFER, gets(TransferRequest(2, 1)), WRITTEN], None),
@@ -372,6 +425,19 @@ READS, NEW_TERM = call.read_requested("read", accepted=True), hears(SnapshotRepl
     ("story", "rule"),
     [
         ([hears(Heartbeat(2, 0))], Rule.TERMS),
+        ([hears(TimeoutNow(1))], Rule.TRANSFERS),
+        ([hears(Heartbeat(1, 0), role=Role.CANDIDATE)], Rule.FOLLOWS),
+        ([call.stepped(FOLLOWER._replace(recovering=True)), hears(Heartbeat(1, 3))], Rule.FOLLOWS),
+        ([hears(Append(1, 0, 0, 5, 0)), outputs(AppendReply(1, True, 0)), rests()], Rule.FOLLOWS),
+        (
+            [call.proposed(1, accepted=False), *FOLLOWS, call.proposed(1, accepted=False)],
+            Rule.ACCEPTS,
+        ),
+        (
+            [*FOLLOWS, READS, *[call.ticked(FOLLOWER._replace(recovering=True))] * 20, rests()],
+            Rule.DROPS_READS,
+        ),
+        ([READS, rests(), NEW_TERM, outputs(reads=[("read", 0)]), rests(), READS, rests()], None),
         ([hears(Heartbeat(0, 3)), rests()], Rule.ANSWERS),
         ([hears(Heartbeat(1, 6)), hears(Heartbeat(1, 5), commit_index=4)], Rule.FOLLOWS),
         ([hears(Append(1, 4, 1, 1, 9), commit_index=4)], Rule.FOLLOWS),
@@ -396,7 +462,7 @@ READS, NEW_TERM = call.read_requested("read", accepted=True), hears(SnapshotRepl
     ],
 )
 def test_a_follower_answers_keeps_and_applies_what_it_gets(story, rule):
-    book = book_with(applying_bytes=2, pending_reads=1)
+    book = book_with(applying_bytes=2, pending_reads=1, forward=True)
     disk = SimpleNamespace(term=1, vote=None, last_index=5, snapshot=None, entry=LOG.entry)
 
     expect(book, MemberRules(book, 1, LOG, disk, FOLLOWER, Mock()), story, rule)
