@@ -275,8 +275,8 @@ def stateful(service_name="web", marks=()):
             "rollout",
             {},
             (
-                "spec.podManagementPolicy of StatefulSet web, which is immutable: the chart renders "
-                "it differently each time"
+                "spec.podManagementPolicy of StatefulSet web, which is immutable: the chart "
+                "renders it differently each time"
             ),
         ),
         (

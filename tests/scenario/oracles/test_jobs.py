@@ -85,3 +85,9 @@ def test_an_indexed_job_may_be_scaled_below_its_count(stage: Stage) -> None:
     stage.write(job(2, completions=4), job(2, completions=1), job(1, completions=1, complete=True))
 
     assert stage.findings == []
+
+
+def test_exactly_the_wanted_completions_get_no_warning(stage: Stage) -> None:
+    stage.write(job(2, complete=True))
+
+    assert stage.scene.limits_met == []
