@@ -5,12 +5,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kactors.evidence.notice import Notice
+from kactors.faults import Clog, Cut, For, Kill, Reset, Stop
 from kactors.faults.names import name_of
 from kactors.faults.points import Operation
 from kactors.faults.when import OPERATIONS
 from kactors.search.pytest_runs import Token
 from kactors.testing import SWEEP_KINDS
-from kactors.testing.sweeps.aims import Aim, Targets
+from kactors.testing.sweeps.aims import Aim, Targets, recovery_of
 from kactors.testing.sweeps.report import Failure, report_of
 from kactors.testing.sweeps.timeline import Event, _subject_of
 
@@ -99,3 +100,89 @@ def test_users_text_stays_text_in_a_report():
 
     assert "<script>" not in report.page()
     assert "\x1b" not in report.page() + report.text()
+
+
+def point(kind, peer="db", channel="tcp", host="api", number=1, **more):
+    return Event(0, host, "", kind, peer, channel, number, **more)
+
+
+CRASHES = "bounce api, kill api"
+WRITE = point("write", "", "disk")
+
+
+@pytest.mark.parametrize(
+    ("at", "others", "faults"),
+    [
+        (WRITE, [], f"{CRASHES}, bounce-partly api"),
+        (point("connect"), [WRITE], f"{CRASHES}, bounce db, kill db, cut api"),
+        (point("delivery"), [], f"{CRASHES}, bounce db, kill db, stop api, reboot api"),
+        (point("send"), [], f"{CRASHES}, stop api, reboot api, cut api, reset api"),
+        (
+            point("send", channel="udp"),
+            [WRITE],
+            f"{CRASHES}, stop api, reboot api, cut api, bounce-partly api",
+        ),
+        (point("send", "api"), [], f"{CRASHES}, stop api, reboot api"),
+    ],
+)
+def test_a_point_gets_the_faults_that_no_other_point_stands_for(at, others, faults):
+    aims = [trial.aims[0] for trial in TARGETS.trials([at, *others]) if trial.point is at]
+
+    assert {f"{aim.fault} {aim.victim}" for aim in aims} == set(faults.split(", "))
+
+
+def test_the_kinds_keep_their_order_and_lines_of_the_user_come_first():
+    library, own = point("send"), point("send", number=2, lines=(("app.py", 1),))
+
+    trials = TARGETS.trials([library, own])
+
+    assert [trial.aims[0].fault for trial in trials[:6]] == [*map(name_of, SWEEP_KINDS)]
+    assert [trial.point for trial in trials] == [own] * 6 + [library] * 6
+
+
+@pytest.mark.parametrize(
+    ("fault", "kind", "plan"),
+    [
+        ("reset", "send", [(Reset, None)]),
+        ("cut", "send", [(Cut, 40)]),
+        ("kill", "send", [(Kill, 1)]),
+        ("stop", "delivery", [(Stop, 40)]),
+        ("stop", "send", [(Stop, 40), (Clog, 40)]),
+    ],
+)
+def test_a_crash_lasts_a_second_and_a_stall_also_holds_what_is_being_sent(fault, kind, plan):
+    faults = Aim(fault, "api", kind, "api", "db", 1).faults(40)
+
+    assert [(type(one), getattr(one, "end", None)) for one in faults] == [
+        (cls, seconds and For(seconds)) for cls, seconds in plan
+    ]
+
+
+def test_a_second_fault_comes_at_the_last_point_of_the_victim_even_if_that_is_usual():
+    events = [point("send", number=n) for n in (1, 2, 3)] + [point("send", "api", host="db")]
+    usual = {event.likeness for event in events}
+
+    assert recovery_of(events, Aim("kill", "api", "send", "api", "db", 1), usual) == [events[2]]
+
+
+@pytest.mark.parametrize(
+    ("channel", "lines", "subjects", "are_alike"),
+    [
+        ("tcp", (), ("PUT key one 1", "PUT key one two"), True),
+        ("tcp", (), ("PUT key one", "PUT key two"), False),
+        ("tcp", (("app.py", 1),), ("PUT one", "PUT two"), True),
+        ("disk", (("app.py", 1),), ("/var/lib/db/log", "/var/lib/db/index"), False),
+    ],
+)
+def test_points_are_alike_by_their_file_or_by_the_first_words_of_their_data(
+    channel, lines, subjects, are_alike
+):
+    first, second = (
+        point("send", channel=channel, lines=lines)._replace(subject=text) for text in subjects
+    )
+
+    assert (first.likeness == second.likeness) == are_alike
+
+
+def test_data_of_the_greatest_length_are_shown_in_full():
+    assert _subject_of(Operation("send", "a", "b", b"x" * 48, "tcp")) == f"`{'x' * 48}`"

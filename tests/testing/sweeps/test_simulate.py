@@ -6,7 +6,9 @@ import re
 import runpy
 import sys
 import warnings
+from contextlib import suppress
 from pathlib import Path
+from unittest.mock import MagicMock
 
 import pytest
 
@@ -267,3 +269,52 @@ def test_a_report_says_how_late_the_event_loop_was():
     report = failure_of(trust_the_clock).value.__notes__[-1]
 
     assert float(re.search(r"the event loop of client was (\S+) ms late", report)[1]) > 0
+
+
+@pytest.mark.parametrize(
+    ("seeds", "failing", "summary"),
+    [
+        (1, None, "1 seed has passed."),
+        (2, None, "2 seeds have passed."),
+        (2, 1, "1 of 2 seeds passed."),
+    ],
+)
+def test_the_summary_counts_the_seeds_that_have_passed(seeds, failing, summary):
+    async def test(world):
+        assert world.seed != failing
+
+    display, found = MagicMock(), []
+    with (
+        called_with(display=display, keep_going=True, on_found=found.append),
+        suppress(AssertionError),
+    ):
+        simulate(seeds=seeds)(test)()
+
+    display.say.assert_called_with(summary)
+    assert display.progress.return_value.__enter__.return_value.call_count >= seeds
+    assert len(found) == (failing is not None)
+
+
+def test_a_report_says_how_each_task_has_ended():
+    async def test():
+        asyncio.create_task(asyncio.sleep(9), name="the loser").cancel()
+        await asyncio.create_task(asyncio.sleep(0), name="the winner")
+        async with asyncio.timeout(1):
+            await asyncio.sleep(9)
+
+    report = failure_of(test, TimeoutError).value.__notes__[-1]
+
+    for step in (
+        "loser up to its cancellation",
+        "winner up to its end",
+        "timeout of the test",
+        "test until it raised TimeoutError",
+    ):
+        assert f"ran the {step}\n" in report
+
+
+def test_a_replay_can_skip_itself():
+    async def test():
+        pytest.skip("not today")
+
+    failure_of(test, pytest.skip.Exception, replay="0:")

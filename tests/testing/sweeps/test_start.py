@@ -231,3 +231,31 @@ def test_closing_is_silent_and_leaves_nothing():
 
     assert os.listdir("/dev/fd") == descriptors  # noqa: PTH208 - only the names
     assert gc.isenabled()
+
+
+def test_a_fork_is_silent_and_stops_at_no_breakpoint(monkeypatch, capfd):
+    monkeypatch.setattr(sys, "breakpointhook", partial(os._exit, 1))
+
+    def new_world():
+        print("setup", flush=True)
+        return World()
+
+    def run(world):
+        with world:
+            print("run", flush=True)
+            sys.breakpointhook()
+            return sys.gettrace()
+
+    with closing(Start(new_world)) as start:
+        assert start.in_copy(run) is None
+
+    assert capfd.readouterr().out == "setup\n"
+
+
+def test_a_warm_up_imports_here_what_its_run_has_imported(monkeypatch):
+    monkeypatch.delitem(sys.modules, "colorsys", raising=False)
+
+    with closing(Start(World)) as start:
+        start.warm_up(lambda _: __import__("colorsys"))
+
+    assert "colorsys" in sys.modules

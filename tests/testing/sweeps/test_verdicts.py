@@ -1,27 +1,33 @@
 """The causes, the evidence and the verdict of a sweep, from outcomes that are given."""
 
+import pickle
 import socket
+import sys
+import traceback
 import unittest
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from functools import partial
+from pathlib import Path
 from types import SimpleNamespace
 from unittest.mock import Mock
 
 import pytest
 
-from kactors.errors import UntestedWarning
+from kactors.errors import KactorsError, UntestedWarning
 from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage
+from kactors.forks.forked_process import Death
+from kactors.search.pytest_runs import Token
 from kactors.search.runner import Runner
 from kactors.testing.sweeps.aims import Aim, Targets
-from kactors.testing.sweeps.caller import Caller, MissingEvidence
+from kactors.testing.sweeps.caller import Caller, MissingEvidence, with_note
 from kactors.testing.sweeps.calls import is_skip
 from kactors.testing.sweeps.report import Failure
 from kactors.testing.sweeps.run import Outcome, Run
 from kactors.testing.sweeps.run import Test as SweptTest
-from kactors.testing.sweeps.search import Sweep
-from kactors.testing.sweeps.sweep import _report
+from kactors.testing.sweeps.search import Runs, Sweep, _load_runs, _run_group
+from kactors.testing.sweeps.sweep import _replay, _report, sweep
 from kactors.testing.sweeps.timeline import Event
 from tests.testing.sweeps import ledger
 
@@ -236,3 +242,143 @@ def test_one_connection_of_the_workload_reaches_a_service_but_none_of_the_check(
     outcome = Run(test, (), test.new_world()).outcome()
 
     assert (outcome.failures, outcome.unreached) == ((), unreached)
+
+
+def point_of(host):
+    return POINTS[0]._replace(host=host)
+
+
+@pytest.mark.parametrize(
+    ("outcomes", "calm", "words"),
+    [
+        ([Outcome()] * 2, CALM, []),
+        (
+            [],
+            CALM,
+            ["2 of 2 faults were not tried; some of them at places that had none (1 of db)"],
+        ),
+        ([Outcome()], CALM, ["1 of 2 faults were not tried; each repeats one"]),
+        ([Outcome(), Outcome(missed=True)], CALM, ["1 runs have not repeated"]),
+        ([GAVE_UP] * 2, CALM, ["the workload gave up (OSError) in 2 of the runs"]),
+        ([Outcome(warnings=(Notice("cut-off", "odd"),))] * 2, CALM, ["odd\n    For example when"]),
+        ([Outcome()], Outcome(events=POINTS[:1], warnings=(Notice("cut-off", "odd"),)), ["odd"]),
+        ([Outcome()], Outcome(events=(POINTS[0], point_of("late"))), ["the points of late got no"]),
+    ],
+)
+def test_a_sweep_warns_of_each_part_that_it_has_not_tested(outcomes, calm, words):
+    warnings = swept(outcomes, calm).warnings
+
+    assert len(warnings) == len(words)
+    assert all(map(str.startswith, warnings, words))
+
+
+def test_second_faults_come_only_at_unusual_points_and_are_counted_apart():
+    outcomes = iter([CALM, Outcome(), Outcome()])
+    runner = Mock(jobs=1, out_of_time=False, searching=nullcontext)
+    runner.make_runs = lambda _, __, add, total, **___: [
+        *map(add, zip(range(total), outcomes, strict=False))
+    ]
+    search = Sweep(runs := Mock(), runner, Caller())
+
+    search.run(Targets(["kill"], ["db", "idle"], ["db", "idle"], []), CALM, second_faults=True)
+
+    assert runs.usual == {POINTS[0].likeness}
+    assert str(search.result()).endswith("in 2 runs, and 1 of 2 second faults")
+    assert [warning.id for warning in search.result().warnings] == ["host-without-fault:idle"]
+
+
+@pytest.mark.parametrize(
+    ("keep_going", "names", "is_said"), [(False, "", True), (False, "a", False), (True, "a", True)]
+)
+def test_the_summary_is_shown_unless_a_failure_has_ended_the_search(keep_going, names, is_said):
+    caller = Caller(keep_going=keep_going, display=Mock(), on_verdict=Mock())
+
+    caller.conclude(Runner(), "done", Coverage(), [Notice("test-failed", name) for name in names])
+
+    assert caller.display.say.called == is_said
+    assert len(caller.on_verdict.call_args.args[0].findings) == len(names)
+
+
+@pytest.mark.parametrize(("keep_going", "pages"), [(False, 1), (True, 2)])
+def test_each_cause_has_files_of_its_own_if_there_may_be_several(keep_going, pages, tmp_path):
+    caller = Caller(test="test_it", keep_going=keep_going, replays=tmp_path)
+
+    for name in "ab":
+        caller.save_cause(Notice("test-failed", "", name=name), 0, "{}", "<p>")
+
+    assert len([*tmp_path.rglob("*.html")]) == pages
+
+
+def test_missing_evidence_reads_as_its_verdict():
+    judgement = Caller().judge(Coverage(runs=0))
+
+    assert str(MissingEvidence(judgement)) == "INCONCLUSIVE: no run finished"
+
+
+def test_the_error_of_a_test_keeps_only_the_frames_outside_of_kactors():
+    def fail(_notice):
+        raise KeyError
+
+    with pytest.raises(KeyError) as caught:
+        Notice("test-failed", "").masked(fail)
+
+    frames = traceback.extract_tb(with_note(caught.value, "").__traceback__)
+    assert [frame.filename for frame in frames] == [__file__] * 2
+
+
+@pytest.mark.parametrize(
+    ("outcome", "error", "words"),
+    [
+        (GAVE_UP, MissingEvidence, r"gave up \(OSError\)"),
+        (failed("new"), KeyError, "pass replay="),
+        (failed("known"), None, None),
+    ],
+)
+def test_a_replay_raises_only_an_error_that_is_not_accepted(outcome, error, words):
+    runs = Mock(test=SweptTest(print, print, None, 0, 1, 0, 1, 1))
+    runs.start.in_place.return_value = outcome, [KeyError() for _ in outcome.failures]
+
+    with pytest.raises(error, match=words) if error else nullcontext():
+        _replay(runs, (), Caller(acceptance=KNOWN))
+
+
+@pytest.mark.parametrize(("number", "replayed"), [(1, [1]), (2, [2]), (3, [])])
+def test_of_the_sweeps_of_a_test_only_that_of_the_replay_is_made(number, replayed, monkeypatch):
+    caller, numbers = Caller(replay=str(Token(0, (), number)), display=Mock()), []
+    monkeypatch.setattr(Caller, "current", lambda: caller)
+    monkeypatch.setattr(Runs, "warm_up", Mock())
+    monkeypatch.setattr(
+        sys.modules[sweep.__module__], "_replay", lambda runs, *_: numbers.append(runs.test.number)
+    )
+
+    awaits = []
+    for _ in range(2):
+        sweep(print, lambda: None, settle=0)
+        awaits.append(caller.awaits_replay)
+
+    assert (numbers, awaits) == (replayed, [number > 1, number > 2])
+    assert caller.display.say.call_count == 2 - len(replayed)
+
+
+def test_the_death_of_a_run_is_an_error_or_is_passed_to_the_runner():
+    runs = Runs(Mock())
+    runs.start = Mock(in_copy=lambda _: Death("was killed"))
+
+    assert [*_run_group(lambda: runs, [((), False)], 0, [0])] == [Death("was killed")]
+    with pytest.raises(KactorsError, match="the process of a run was killed"):
+        runs.in_copy(print)
+
+
+def test_a_worker_loads_a_test_in_the_folder_and_with_the_modules_of_the_project(
+    tmp_path, monkeypatch
+):
+    monkeypatch.setattr(sys, "path", [*sys.path])
+    monkeypatch.setattr(Runs, "warm_up", warm_up := Mock())
+    test, project = pickle.dumps(SweptTest(print, print, None, 0, 1, 0, 1, 1)), tmp_path / "project"
+    with pytest.raises(KactorsError, match="it needs the project in"):
+        _load_runs(project, [], test, frozenset())
+    project.mkdir()
+
+    _load_runs(project, ["modules"], test, frozenset())
+
+    assert (Path.cwd(), sys.path[0], warm_up.called) == (project, "modules", True)
