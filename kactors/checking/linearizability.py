@@ -176,7 +176,10 @@ def check(
         if more_symptoms:
             failures += _later_failures(part, failures[-1], operations)
         if more_symptoms and all_parts:
-            failures += _separate_failures(part, operations)
+            # Only new symptoms, because the whole part explains a failure better.
+            symptoms = {failure.symptom for failure in failures}
+            separate = _separate_failures(part, operations)
+            failures += [failure for failure in separate if failure.symptom not in symptoms]
         if is_first and not all_parts:
             spent = budget - allowance.left
             unspent = max(0, allowance.left - spent - _LOOK_AROUND)
