@@ -2,21 +2,18 @@
 
 import asyncio
 import json
-import signal
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from os import environ
 from typing import Annotated
 
-from fastapi import FastAPI, Query, Request, Response
-from fastapi.responses import PlainTextResponse, StreamingResponse
+from fastapi import FastAPI, Query, Request, Response, WebSocket
+from fastapi.responses import PlainTextResponse
 from kactors.entities import (
     BacklogFull,
     ClusterUnavailable,
     EventsMissed,
-    Node,
     OutcomeUnknown,
-    Subscription,
     open_node,
 )
 
@@ -32,24 +29,7 @@ async def lifespan(app: FastAPI) -> AsyncIterator[None]:
     tls, listen = environ["CERTIFICATES"], environ.get("LISTEN")
     async with open_node([Account, Room], name, peers, folder, tls=tls, listen=listen) as node:
         app.state.node = node
-        app.state.stopping = asyncio.create_task(pass_on_signal(node))
         yield
-
-
-async def pass_on_signal(node: Node) -> None:
-    """Hear the signal before uvicorn, which waits for all responses before it ends the lifespan."""
-    signal.raise_signal(await node.wait_for_signal())
-
-
-async def next_event(subscription: Subscription) -> tuple[int, str]:
-    event = asyncio.ensure_future(anext(subscription))
-    try:
-        await asyncio.wait([event, app.state.stopping], return_when=asyncio.FIRST_COMPLETED)
-        if not event.done():
-            raise ClusterUnavailable("the server is stopping")
-        return event.result()
-    finally:
-        event.cancel()
 
 
 async def error_response(_: Request, error: Exception) -> Response:
@@ -74,20 +54,22 @@ async def say(name: str, text: str) -> int:
     return await app.state.node.ref(Room, name).request(Say(text))
 
 
-@app.get("/rooms/{name}")
+@app.websocket("/rooms/{name}")
 async def follow(
-    name: str, after: Annotated[int | None, Query(ge=0, lt=10**18)] = None
-) -> Response:
-    async def lines() -> AsyncIterator[str]:
-        subscription = app.state.node.ref(Room, name).subscribe(after)
+    socket: WebSocket, name: str, after: Annotated[int | None, Query(ge=0, lt=10**18)] = None
+) -> None:
+    async def send_lines() -> None:
         try:
-            while True:
-                number, text = await next_event(subscription)
-                yield json.dumps({"number": number, "text": text}) + "\n"
+            async for number, text in app.state.node.ref(Room, name).subscribe(after):
+                await socket.send_json({"number": number, "text": text})
         except (EventsMissed, ClusterUnavailable) as error:
-            yield json.dumps({"error": str(error)}) + "\n"
+            await socket.send_json({"error": str(error)})
+            await socket.close()
 
-    return StreamingResponse(lines(), media_type="application/x-ndjson")
+    await socket.accept()
+    sending = asyncio.create_task(send_lines())
+    await socket.receive()  # until the client leaves or the server stops
+    sending.cancel()
 
 
 @app.get("/ready")

@@ -14,6 +14,7 @@ from pathlib import Path
 
 import httpx
 import pytest
+import websocket
 from click.testing import CliRunner
 
 from benchmarks.processes import free_endpoints
@@ -104,7 +105,7 @@ def test_the_image_has_only_the_libraries_of_a_node_and_the_command_of_the_scena
     arguments = re.search(r'ENTRYPOINT \["python", (.*)', dockerfile)[1]
 
     assert set(for_node.replace("-", "_").split()) == ALWAYS | FOR_TLS | FOR_METRICS
-    assert for_web == "fastapi uvicorn"
+    assert for_web == "fastapi uvicorn wsproto"
     assert f"entrypoint=[sys.executable, {arguments}" in Path("scenario.py").read_text()
 
 
@@ -118,14 +119,19 @@ def test_the_application_answers_as_the_page_shows(stack, stop_signal):
     server = start_python(stack, "-m", *uvicorn, env=environment, stderr=subprocess.PIPE, text=True)
     http = stack.enter_context(httpx.Client(base_url=f"http://{web}", timeout=120, trust_env=False))
 
-    def wait_for(path, first_line):
+    def wait_for(path, text):
         deadline = time.monotonic() + 120
         while server.poll() is None and time.monotonic() < deadline:
-            with suppress(httpx.ConnectError), http.stream("GET", path) as response:
-                if response.is_success and next(response.iter_lines(), "") == first_line:
+            with suppress(httpx.ConnectError):
+                if (response := http.get(path)).is_success and response.text == text:
                     return
             time.sleep(0.1)
-        pytest.fail(f"{path} has not answered with {first_line!r}")
+        pytest.fail(f"{path} has not answered with {text!r}")
+
+    def follow(path):
+        room = websocket.create_connection(f"ws://{web}{path}", timeout=120, http_no_proxy=["*"])
+        stack.callback(room.shutdown)
+        return room
 
     wait_for("/ready", "")
     for is_post, path, shown in re.findall(r"curl (-X POST )?'[^/]*(.*)'\n(.*)", CALLS):
@@ -133,16 +139,17 @@ def test_the_application_answers_as_the_page_shows(stack, stop_signal):
             assert http.post(path).text == shown
         else:
             wait_for(path, shown)
-    with http.stream("GET", "/rooms/lobby?after=1") as room:
-        http.post("/rooms/lobby?text=again")
-        assert json.loads(next(room.iter_lines())) == {"number": 2, "text": "again"}
-    assert "error" in http.get("/rooms/lobby?after=99").json()
+    path, shown = re.search(r"'ws://[^/]*(.*)'\n(.*)", CALLS).groups()
+    room = follow(path)
+    assert room.recv() == shown
+    http.post("/rooms/lobby?text=again")
+    assert json.loads(room.recv()) == {"number": 2, "text": "again"}
+    assert "error" in json.loads(follow("/rooms/lobby?after=99").recv())
     assert http.post("/accounts/ann/transfers?to=bob&amount=971").status_code == 409
     assert http.post("/accounts/ann/transfers?to=bob&amount=-1").status_code == 422
     assert 'message="bank.transfer",outcome="refused"} 1.0' in http.get("/metrics").text
-    with http.stream("GET", "/rooms/lobby?after=2") as room:
-        server.send_signal(stop_signal)
-        assert json.loads(room.read()) == {"error": "the server is stopping"}
+    server.send_signal(stop_signal)
+    assert room.recv_data()[0] == websocket.ABNF.OPCODE_CLOSE
     log = server.communicate()[1]
     assert "Application shutdown complete" in log
     assert "Traceback" not in log
