@@ -7,11 +7,9 @@ import re
 import shlex
 import stat
 import sys
-import zlib
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from io import BytesIO, StringIO, TextIOWrapper
-from itertools import count
 from pathlib import Path
 from typing import IO, Any, BinaryIO, Final, NamedTuple, TextIO
 
@@ -25,8 +23,6 @@ _DESCRIPTOR: Final = re.compile(r"/dev/std(out|err)|/(dev|proc/[^/]+)/fd/\d+")
 #: the surrogates that undecodable bytes become.
 _CONTROL: Final = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069\ud800-\udfff]")
 _COLOUR: Final = re.compile("\x1b\\[[0-9;]*m")
-#: Two tasks may stage a successor of the same file.
-_STAGED_NUMBERS: Final = count()
 
 
 def printable(text: str) -> str:
@@ -105,12 +101,12 @@ def replace_files(files: Iterable[NewFile]) -> None:
                 direct.append(file)
             else:
                 staged.append(StagedFile(target, file.mode))
-                file.write_to(staged[-1].stream)
+                file.write_to(staged[-1].open())
                 staged[-1].finish()
         for file in direct:
             _overwrite(file)
         for successor in staged:
-            successor.publish()
+            successor.publish(may_overwrite=True)
     finally:
         for successor in staged:
             successor.close()
@@ -122,7 +118,7 @@ def is_stream(path: Path) -> bool:
 
 
 class StagedFile:
-    """The successor of a file, beside it: write to `stream`, `finish`, `publish`, and `close`.
+    """The successor of a file, beside it: `open` it, write, `finish`, `publish`, and `close`.
 
     Args:
         mode: the permissions; None keeps those and the owner of an existing file.
@@ -130,40 +126,52 @@ class StagedFile:
 
     def __init__(self, target: Path, mode: int | None) -> None:
         self._target, self._mode = target, mode
-        tag = zlib.crc32(bytes(target))  # containers on one volume have equal process IDs
-        self._path = target.with_name(f".kactors-{os.getpid()}-{tag}-{next(_STAGED_NUMBERS)}.new")
-        earlier = target.stat() if target.exists() else None
-        self._permissions = mode or (stat.S_IMODE(earlier.st_mode) if earlier else None)
-        self._path.unlink(missing_ok=True)  # left by a killed process with the same number
-        flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL
-        self.stream = os.fdopen(os.open(self._path, flags, self._permissions or 0o666), "wb")
-        if earlier and mode is None:  # another user must not get a Secret
+        self._earlier = target.stat() if target.exists() else None
+        # Containers on one volume have equal process IDs, and may write the same file.
+        tag = os.urandom(8).hex()  # noqa: TID251 - the name is part of no run
+        self._path = target.with_name(f".kactors-{os.getpid()}-{tag}.new")
+        self._stream: BinaryIO = BytesIO()
+
+    def open(self) -> BinaryIO:
+        """Create the new file."""
+        earlier = self._earlier
+        mode = self._mode or (stat.S_IMODE(earlier.st_mode) if earlier else None)
+        descriptor = os.open(self._path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode or 0o666)
+        self._stream = os.fdopen(descriptor, "wb")
+        if mode is not None:
+            with suppress(PermissionError):  # some file systems, such as FAT, have no permissions
+                os.fchmod(descriptor, mode)  # whatever the umask took away
+        if earlier and self._mode is None:  # another user must not get a Secret
             with suppress(OSError):  # only root may give a file away
-                os.fchown(self.stream.fileno(), earlier.st_uid, earlier.st_gid)
+                os.fchown(descriptor, earlier.st_uid, earlier.st_gid)
+        return self._stream
 
     def finish(self) -> None:
         """Complete the new file."""
-        with self.stream as stream:
-            if self._permissions is not None:
-                with suppress(PermissionError):  # some file systems, such as FAT, have none
-                    os.fchmod(stream.fileno(), self._permissions)  # whatever the umask took away
+        with self._stream as stream:
+            if self._earlier or self._mode:
                 stream.flush()
                 platforms.sync_file(stream.fileno())  # or a power failure could lose both files
 
-    def publish(self) -> None:
-        """Replace the target."""
+    def publish(self, *, may_overwrite: bool = False) -> None:
+        """Replace the target.
+
+        Args:
+            may_overwrite: whether to write to the target itself if it cannot be renamed over,
+                which is neither atomic nor durable.
+        """
         try:
             self._path.replace(self._target)
         except OSError as problem:
             # The file is mounted by itself, as in a container, or is another user's in /tmp.
-            if problem.errno not in (errno.EBUSY, errno.EPERM):
+            if not (may_overwrite and problem.errno in (errno.EBUSY, errno.EPERM)):
                 raise
             _overwrite(NewFile(self._target, self._path.read_bytes(), self._mode))
 
     def close(self) -> None:
         """Remove the new file, unless it has replaced the target."""
         with suppress(OSError):  # a full disk has already failed the write
-            self.stream.close()
+            self._stream.close()
         self._path.unlink(missing_ok=True)
 
 

@@ -24,6 +24,6 @@ async def unblocked(function: Callable[..., ResultT], *args: object, is_simulate
 async def replacing(target: Path, *, is_simulated: bool) -> AsyncIterator[IO[bytes]]:
     """Yield a new private file, which durably replaces the target unless the block fails."""
     with closing(StagedFile(target, PRIVATE)) as staged:
-        yield staged.stream
+        yield staged.open()
         for step in (staged.finish, staged.publish, partial(sync_directory, target.parent)):
             await unblocked(step, is_simulated=is_simulated)
