@@ -72,8 +72,8 @@ class Activation(Actor):
         self._marks_max = _NEW_MARKS_MAX
         #: A request with a higher stamp is new, which spares a search of the receipts.
         self._highest_stamp = 0
-        #: For some senders their next posts, or the mark up to which they have to remove theirs.
-        self._inbox: dict[str, list[Post] | Mark] = {}
+        #: For some senders their next posts, or else the answer that they get.
+        self._inbox: dict[str, list[Post] | Collected] = {}
 
     async def on_start(self) -> None:
         """Keep the bugs of the entity's tasks from ending a live host."""
@@ -172,7 +172,8 @@ class Activation(Actor):
         """Remove the row of a deleted entity, unless a sender could still repeat a post."""
         record, removals = self._commits.record, self._region.batches.removals
         if marks := await self._needed_marks():
-            self._commits.stage(record._replace(marks=marks, check_ms=None))
+            self._commits.stage(record._replace(marks=marks))
+            self._commits.postpone_check(is_delayed=True)
         elif removals is None:
             self.logger.warning("is deleted, but its id stays: the store has no method `remove`")
             self._commits.stage(record.blank())
@@ -190,8 +191,8 @@ class Activation(Actor):
         if request.sender not in self._inbox:
             await self._read_outboxes(request.sender)
         posts = self._inbox.pop(request.sender)
-        if isinstance(posts, Mark):
-            return Collected(*posts)
+        if isinstance(posts, Collected):
+            return posts
         await self._make_room_for_mark()
         collected, deadline = Collected(), current_time() + _POSTS_SECONDS
         for post in posts:
@@ -206,20 +207,17 @@ class Activation(Actor):
         """Fill the inbox for a sender, and for those whose turns will come soon.
 
         An entry stays right until it is used, because only its use applies posts of that sender.
-        A record that cannot be read fails only the turn of its own sender.
         """
         queued = [message for _, message, _ in islice(self.life.mailbox, _READ_AHEAD)]
         senders = [first, *(one.sender for one in queued if isinstance(one, Collect))]
         waiting = await self._waiting_posts(senders)
-        if isinstance(failure := waiting[first], TryAgain):
-            raise failure
         self._inbox = {}
         for sender, posts in waiting.items():
-            if isinstance(posts, TryAgain):
-                continue
             mark = self._commits.record.marks.get(sender)
-            if mark is not None and posts_up_to(posts, mark.post):
-                self._inbox[sender] = mark
+            if isinstance(posts, TryAgain):
+                self._inbox[sender] = Collected(unreadable=posts.reason)
+            elif mark is not None and posts_up_to(posts, mark.post):
+                self._inbox[sender] = Collected(*mark)
             else:
                 self._inbox[sender] = list(posts[:_POSTS_AT_ONCE])
 
@@ -227,8 +225,8 @@ class Activation(Actor):
         """Return the posts that each sender has stored for this entity, or why they are unknown."""
         rows = await self._region.batches.loads.submit_all(senders)
         return {
-            sender: row if isinstance(row, TryAgain) else row[1].outbox.get(self._key, ())
-            for sender, row in zip(senders, rows, strict=True)
+            sender: record if isinstance(record, TryAgain) else record.outbox.get(self._key, ())
+            for sender, (_, record) in zip(senders, rows, strict=True)
         }
 
     async def _apply(self, post: Post, request: Collect, sender: Address) -> Mark | None:

@@ -51,20 +51,24 @@ class Batches(Generic[ItemT, ResultT]):
     async def submit(self, item: ItemT) -> ResultT:
         """Return the result for an item; raise `TryAgain` if the store has failed."""
         [result] = await self.submit_all([item])
-        if isinstance(result, TryAgain):
-            raise result
         return result
 
-    async def submit_all(self, items: Sequence[ItemT]) -> list[ResultT | TryAgain]:
-        """Return the result or the failure for each of several items."""
+    async def submit_all(self, items: Sequence[ItemT]) -> list[ResultT]:
+        """Return the results for several items; raise `TryAgain` if the store has failed."""
         waiters: list[Waiter[ResultT | TryAgain]] = [waiter() for _ in items]
         for item, waiting in zip(items, waiters, strict=True):
             self.add(item, waiting.wake)
+        results = []
         try:
-            return [await waiting.wait() for waiting in waiters]
+            for waiting in waiters:
+                result = await waiting.wait()
+                if isinstance(result, TryAgain):
+                    raise result
+                results.append(result)
         finally:
             for waiting in waiters:
                 self._queue.pop(waiting.wake, None)
+        return results
 
     async def run(self) -> None:
         """Call the store whenever items wait, until cancelled."""
@@ -93,26 +97,33 @@ class BatchedStore:
     """The calls of a store for one entity at a time, each of which joins a batch.
 
     Attributes:
-        loads: gives the version and the record for a key.
+        loads: gives the version and the record for a key, or why that cannot be decoded.
         removals: None if the store cannot remove rows.
     """
 
     def __init__(self, store: EntityStore) -> None:
         self._store = store
-        self.loads: Batches[str, tuple[int, Record]] = Batches(self._load)
+        self.loads: Batches[str, tuple[int, Record | TryAgain]] = Batches(self._load)
         self.versions = Batches(store.versions)
         self.saves = Batches(store.save, writes=True)
         self.removals: Batches[Row, bool] | None = None
         if hasattr(store, "remove"):
             self.removals = Batches(store.remove, writes=True)
 
-    async def _load(self, keys: Sequence[str]) -> list[tuple[int, Record] | TryAgain]:
+    async def load(self, key: str) -> tuple[int, Record]:
+        """Return the version and the record for a key; raise `TryAgain` if they cannot be read."""
+        version, record = await self.loads.submit(key)
+        if isinstance(record, TryAgain):
+            raise record
+        return version, record
+
+    async def _load(self, keys: Sequence[str]) -> list[tuple[int, Record | TryAgain]]:
         # All receivers of an entity's posts ask for its record at the same time.
         distinct = list(dict.fromkeys(keys))
-        loaded: dict[str, tuple[int, Record] | TryAgain] = {}
+        loaded: dict[str, tuple[int, Record | TryAgain]] = {}
         for key, row in zip(distinct, await self._store.load(distinct), strict=False):
             try:
                 loaded[key] = row.version, Record.decode(row.data)
             except TryAgain as failure:
-                loaded[key] = failure
+                loaded[key] = row.version, failure
         return [loaded[key] for key in takewhile(loaded.__contains__, keys)]

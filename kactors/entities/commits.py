@@ -60,7 +60,7 @@ class Commits:
 
     async def load(self) -> None:
         """Read the record from the store."""
-        self.version, self.stored = await self._region.batches.loads.submit(self._key)
+        self.version, self.stored = await self._region.batches.load(self._key)
         self.record, self.is_loaded = self.stored, True
 
     def stage(self, record: Record, growth_bytes: int = 0) -> None:

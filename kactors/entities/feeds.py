@@ -136,4 +136,4 @@ class Feeds(Actor):
     async def _refresh(self, key: str, feed: Feed) -> None:
         batches = self._region.batches
         if await batches.versions.submit(key) > feed.cursor.version:
-            feed.update(*await batches.loads.submit(key))
+            feed.update(*await batches.load(key))

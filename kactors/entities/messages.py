@@ -153,11 +153,13 @@ class Collected:
         post: the id of the last post that the sender can remove, if any.
         error: the packed error if that post was rejected.
         failed_post: the id of the next post, if its handler has failed.
+        unreadable: the reason for which the sender's record cannot be decoded, if it cannot.
     """
 
     post: int | None = None
     error: bytes = b""
     failed_post: int | None = None
+    unreadable: str = ""
 
 
 @message("entities.collect")

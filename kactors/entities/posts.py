@@ -141,6 +141,9 @@ class Couriers:
             collected = await self._collect(sender, receiver, final)
         except RequestError as error:
             return _Failure(first.id, is_receivers=True, crash=str(error))
+        if collected.unreadable:
+            await sleep(HANDLER_SECONDS)  # without a place, which other senders may need
+            raise ClusterUnavailable(collected.unreadable)
         unsettled = _Failure(collected.post, is_receivers=False)
         settle = partial(Settle, receiver, collected.post, collected.error, unsettled == final)
         if not await self._caller.repeat(sender, settle, _CALL_SECONDS):

@@ -4,6 +4,7 @@ import pytest
 
 from kactors.entities import (
     BacklogFull,
+    DeleteEntity,
     EntityConfigError,
     EntityFailed,
     activation,
@@ -31,7 +32,7 @@ from tests.entities.notebooks import (
     tables,
     together,
 )
-from tests.entities.scripts import Careful, Scripted, post, run, stored
+from tests.entities.scripts import Careful, Scripted, pass_five_minutes, post, run, stored
 
 pytestmark = pytest.mark.slow
 
@@ -200,6 +201,39 @@ def test_an_unreadable_sender_holds_up_neither_other_senders_nor_listings(data, 
     assert site.ask(Read(), "sum") == "first" + "a" * 90
     assert "Scripted:bad" in stored(site, "sum").marks
     assert site.run(site.client.ids, Scripted) == ["bad", "sum"]
+
+
+def test_an_unreadable_sender_keeps_no_place_from_other_couriers(monkeypatch, caplog):
+    monkeypatch.setattr(posts, "_COLLECTS_MAX", 1)
+    site = Site(Scripted)
+    good = next(one for one in map(str, range(99)) if site.host_of(one) == site.host_of("bad"))
+    site.ask(post("sum", POISON, Note("b")), "bad")
+    readable = stored(site, "bad").encode()
+    damage(site, "Scripted:bad", b"\x02damaged")
+    site.world.run_for(2)
+    site.ask(post("sum", Note("a")), good)
+    site.world.run_for(0.2)
+    assert site.ask(Read(), "sum") == "a"
+    site.world.run_for(posts.HANDLER_SECONDS)
+    assert "the posts of Scripted:bad have to wait: the stored record is damaged" in caplog.text
+    damage(site, "Scripted:bad", readable)
+    site.world.run_for(posts.HANDLER_SECONDS + 5)
+    assert site.ask(Read(), "sum") == "ab"
+
+
+def test_a_deleted_entity_with_an_unreadable_sender_stays_and_is_seldom_written():
+    site = Site(Scripted)
+    site.ask(post("sum", Note("a")), "bad")
+    readable = stored(site, "bad").encode()
+    damage(site, "Scripted:bad", b"\x02damaged")
+    site.ask(DeleteEntity(), "sum")
+    version = tables(site).versions["Scripted:sum"]
+    pass_five_minutes(site)
+    site.world.run_for(10)
+    assert tables(site).versions["Scripted:sum"] == version + 1
+    damage(site, "Scripted:bad", readable)
+    pass_five_minutes(site)
+    assert stored(site, "sum") is None
 
 
 @pytest.mark.parametrize(
