@@ -147,7 +147,6 @@ class Specification:
 
     def _InitState(self, member: SpecMember, event: Fields) -> None:
         member.role = FOLLOWER
-        member.granted = set()
         member.match, member.pending_change = {}, 0
         member.unsent.clear()
         state, length = event["state"], event["log"]
