@@ -9,7 +9,7 @@ import pytest
 from kactors.checking.actions import DeleteKey, Get, Put
 from kactors.checking.drawing import MOST_DRAWN, MOST_LISTED, draw, draw_cycles
 from kactors.checking.isolation import Isolation
-from kactors.checking.layout import CHARACTER, LABEL_MAX, Layout, lay_out
+from kactors.checking.layout import CHARACTER, GAP, LABEL_MAX, Layout, lay_out
 from kactors.checking.linearizability import Failure, check
 from kactors.checking.operation import Operation
 from kactors.checking.transactions import Anomaly
@@ -234,3 +234,14 @@ def test_the_page_of_an_anomaly_has_its_name_its_level_and_its_text():
     page = draw_cycles(isolation, "test")
 
     assert "<h2>lost update</h2><p>This breaks snapshot-isolation.</p><pre>T1 &lt; T2</pre>" in page
+
+
+def test_the_first_bar_begins_one_gap_from_the_edge():
+    assert lay_out(failure_of([op(Get("x"), 0, 1, 7)]), MOST_DRAWN).bars[0].left == GAP
+
+
+def test_a_placed_operation_that_begins_last_has_its_dot_within_its_bar():
+    wrong, late = op(Get("x"), 0, 1, 7), op(Put("x", 1), 2, None)
+    failure = attrs.evolve(failure_of([wrong]), prefix=(wrong, late), linearization=(late,))
+
+    check_geometry(lay_out(failure, MOST_DRAWN))

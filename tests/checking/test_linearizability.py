@@ -371,3 +371,15 @@ def test_no_set_of_concurrent_writes_is_tried_twice(values):
 
     assert result.verdict is Verdict.NOT_LINEARIZABLE
     assert result.steps < 20 * distinct * 2**distinct
+
+
+def test_of_two_equal_writes_the_one_that_returns_first_is_placed_first():
+    slow, fast = op(Put("x", 1), 0, 100, client="b"), op(Put("x", 1), 1, 10)
+
+    assert check([slow, fast, op(Put("x", 2), 20, 30), op(Get("x"), 40, 50, 1)])
+
+
+def test_a_prefix_ends_with_its_last_answer_even_if_that_is_the_last_of_all():
+    wrong, late = op(Get("x"), 0, 1, 7), op(Get("x"), 2, None)
+
+    assert check([wrong, late]).failure.prefix == (wrong,)

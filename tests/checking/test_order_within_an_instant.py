@@ -19,9 +19,12 @@ from kactors.checking import (
 )
 from kactors.checking.actions import perform
 from kactors.checking.any_history import read_any_history
+from kactors.checking.distinct import decide
 from kactors.checking.ground_truth import Applied, Breach, check_ground_truth
 from kactors.checking.isolation import check_isolation
 from kactors.checking.layout import lay_out
+from kactors.checking.prefix import as_known
+from kactors.checking.timeline import NEVER, timeline
 from kactors.runtime.random import Random
 from tests.checking.histories import explains, load, op
 
@@ -263,3 +266,35 @@ def test_the_search_agrees_with_brute_force_where_many_clients_touch():
                 history.append(op(action, begin, begin + 1, dice.choice(answers), client))
 
         assert bool(check(history)) == has_an_order(history), history
+
+
+@pytest.mark.parametrize("clients", ["ab", "ba"])
+def test_of_two_equal_writes_that_end_at_once_either_may_come_first(clients):
+    writes = [op(Put("x", 1), 0, 5, client=client) for client in clients]
+    later = [op(Put("x", 2), 5, 5, client="b"), op(Get("x"), 5, 6, 1, "b"), op(Get("x"), 5, 9, 1)]
+
+    assert check([*writes, *later])
+
+
+def test_the_order_without_a_search_has_what_was_answered_or_read_before_the_first_wrong_answer():
+    dice, compared = Random(3), 0
+    for _ in range(300):
+        history = without_numbers(coarse_history(dice, honest=False))
+        history = [one for one in history if one.action.key == "x"]
+        if (decision := decide(history)) is None:
+            continue
+        returned = timeline(history).returned
+        end = NEVER if decision.blocked is None else returned[decision.blocked]
+        answered = {index for index, position in enumerate(returned) if position < end}
+        read = {Put("x", history[index].result) for index in answered}
+        known = [as_known(one, known=index in answered) for index, one in enumerate(history)]
+
+        assert {*decision.order} == answered | {
+            n for n, one in enumerate(history) if one.action in read
+        }
+        assert has_an_order(known)
+        if decision.blocked is not None:
+            known[decision.blocked], compared = history[decision.blocked], compared + 1
+            assert not has_an_order(known)
+
+    assert compared > 20

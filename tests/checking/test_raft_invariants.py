@@ -605,3 +605,25 @@ def test_the_last_saved_entry_may_be_acknowledged():
     observer.sent(1, (Ack(1, 1),), Disk([1]))
 
     assert observer.broken is None
+
+
+def test_an_entry_that_is_known_to_be_committed_needs_no_quorum_of_a_later_configuration():
+    cluster = Cluster([1], [1])
+    cluster.step(1, role=Role.LEADER, commit=1)
+    disk = cluster.disks[1]
+    disk.term = 2
+    later = view_of(disk, role=Role.LEADER)._replace(voters=(2, 4, 5))
+
+    for view in (later, later._replace(commit_index=1)):
+        cluster.observer.stepped(2, view, disk)
+
+    assert cluster.broken is None
+
+
+def test_a_command_of_sixty_characters_is_shown_in_full():
+    cluster = Cluster([1])
+    cluster.disks[1].terms, cluster.disks[1].payloads = [1], {1: "x" * 58}
+
+    cluster.step(2)
+
+    assert f"is '{'x' * 58}' in the log" in cluster.observer.broken.text

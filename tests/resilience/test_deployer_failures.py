@@ -13,6 +13,7 @@ from kactors.resilience.diagnosis.upgrades import diagnose_upgrades
 from kactors.resilience.inputs.lifecycle import Lifecycle, Refusal
 from kactors.resilience.runs.impact import Impact, Second
 from kactors.resilience.runs.trial import Trial
+from kactors.resilience.terms import Cause, Diagnosis, Severity
 from kactors.scenario.manifest_rendering import Deployer
 from kactors.scenario.script.hooks import (
     DEPLOYER,
@@ -29,7 +30,7 @@ from kactors.scenario.script.hooks import (
 from kactors.scenario.script.release_client import Failure
 from tests.resilience.releases import Web
 from tests.resilience.test_causes import outage, stuck
-from tests.resilience.test_upgrades import CLAIM, add_job, installation_of, versioned
+from tests.resilience.test_upgrades import CLAIM, add_job, installation_of, versioned, with_data
 from tests.scenario.test_helm import plain
 
 UPGRADE, ROLLBACK = "helm-upgrade", "helm-rollback"
@@ -325,7 +326,11 @@ def relabelled():
 
 
 def test_the_patch_for_a_changed_selector_keeps_those_of_the_service_and_the_budget_too():
-    diagnosis = immutable(relabelled(), Web(), UPGRADE, "Deployment", "spec.selector")
+    new, old = relabelled(), Web()
+    for web in (new, old):
+        web.objects[2]["metadata"] = {"name": "budget"}
+
+    diagnosis = immutable(new, old, UPGRADE, "Deployment", "spec.selector")
 
     labels = {"app": "web"}
     assert [change.document["spec"] for change in diagnosis.fix.changes] == [
@@ -424,6 +429,7 @@ GAP = outage(UPGRADE, seconds=(Second(0, True, 1, 1),))
         (on_port(81), on_port(82), GAP, ["the selector or the port of Service web changes"]),
         (edited(), with_whole_selector(), GAP, ["the selector or the port of Service web changes"]),
         (with_whole_selector(), Web(), GAP, []),
+        (versioned("2", "tier"), with_whole_selector(), GAP, []),
     ],
 )
 def test_a_gap_is_blamed_on_the_difference_between_two_versions(old, new, impact, titles):
@@ -542,3 +548,32 @@ def test_a_merge_on_the_client_confuses_the_ports_of_one_number(
     lost = losses(with_ports("TCP", "UDP"), with_ports(*protocols, marks=marks))
 
     assert [(loss.severity, loss.effect.partition(" cannot tell")[0]) for loss in lost] == found
+
+
+@pytest.mark.parametrize(
+    ("spec", "effect"),
+    [
+        ({}, "its pods start with empty disks"),
+        ({"storageClassName": "local"}, "its pods lack their data, unless"),
+    ],
+)
+def test_a_new_claim_is_surely_empty_unless_a_volume_of_the_release_fits_it(spec, effect):
+    old, new = with_data(), with_data("renamed", **spec)
+    volume = {"capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"]}
+    new.add(
+        "v1",
+        "PersistentVolume",
+        volume | {"storageClassName": "local", "nfs": {"server": "a", "path": "/"}},
+    )
+
+    assert [loss.effect.startswith(effect) for loss in losses(old, new)] == [True]
+
+
+@pytest.mark.parametrize(("kinds", "count"), [(["rollout"], 1), ([], 0)])
+def test_what_is_known_of_an_event_in_advance_is_reported_if_that_is_run(kinds, count):
+    known = Diagnosis(Severity.ADVICE, Cause.REFUSED, "known", Web().workload, event="rollout")
+    installation = attrs.evolve(
+        installation_of(Web().objects), lifecycle=Lifecycle(diagnoses=[known])
+    )
+
+    assert [*diagnose_upgrades(Trial(installation, kinds))] == [known] * count

@@ -15,6 +15,7 @@ from tests.resilience.test_whole_release import (
     installation_of,
     missing_key,
     release_of,
+    worker_behind_the_service,
 )
 
 
@@ -349,3 +350,57 @@ def test_a_resource_that_mentions_just_the_labels_of_a_selector_may_have_its_pod
     web.add("a.example/v1", "Site", {"podLabels": {"tier": "x"}}, "shop")
 
     assert "Site shop" in next(untested_services(release_of(web.objects)))
+
+
+@pytest.mark.parametrize(("port", "causes"), [(8080, []), (9000, ["probe-scheme"])])
+def test_only_the_name_of_the_probed_port_stands_for_https(port, causes):
+    web = Web()
+    web.container["ports"].append({"name": "https", "containerPort": 9000})
+    web.container["readinessProbe"]["httpGet"]["port"] = port
+
+    assert [one.cause for one in diagnosed(web)] == causes
+
+
+@pytest.mark.parametrize(("down", "causes"), [({}, []), (DOWN, ["port-conflict"])])
+def test_the_host_port_of_a_daemon_set_is_blamed_only_for_pods_that_are_down(down, causes):
+    web, agent = Web(), Web("agent")
+    agent.as_kind("DaemonSet")
+    for part in (web, agent):
+        part.container["ports"][0]["hostPort"] = 80
+    web.objects += agent.objects
+
+    assert [one.cause for one in diagnosed(web, down=down)] == causes
+
+
+@pytest.mark.parametrize(
+    ("selector", "count"),
+    [
+        ({"stage": "abcdx"}, 0),
+        ({"stagx": "abcde"}, 0),
+        ({"stage": "abcdex"}, 1),
+        ({"stagex": "abcde"}, 1),
+    ],
+)
+def test_a_label_is_misspelt_if_more_than_four_fifths_of_it_are_right(selector, count):
+    web = Web()
+    web.spec["template"]["metadata"] = {"labels": {"app": "web", "stage": "abcde"}}
+    second_service(web, "ui", selector=selector, ports=[{"port": 9000}])
+
+    assert len(broken(web)) == count
+
+
+@pytest.mark.parametrize(
+    ("name", "titles"), [("web", ["Service web selects the pods of db"]), ("ui", [])]
+)
+def test_a_service_for_other_pods_misses_only_the_workload_with_its_name(name, titles):
+    web, db = Web(), Web("db")
+    web.objects[1]["metadata"], web.service["selector"] = {"name": name}, {"app": "db"}
+    web.objects += db.objects
+
+    assert [one.title.partition(",")[0] for one in broken(web)] == titles
+
+
+def test_the_patch_for_stray_pods_selects_a_label_that_they_lack():
+    worker_behind_the_service(web := Web())
+
+    assert broken(web)[0].fix.changes[0].document["spec"] == {"selector": {"app": "web"}}

@@ -12,7 +12,8 @@ from kactors.resilience.diagnosis.limits import Baseline, Limits
 from kactors.resilience.diagnosis.near_misses import meant_budget, meant_spreading, miss_of
 from kactors.resilience.runs.impact import Impact, Second, WaitReason
 from kactors.resilience.runs.trial import Trial
-from kactors.resilience.terms import Cause
+from kactors.resilience.terms import Cause, Diagnosis, Severity
+from kactors.scenario import Topology
 from kactors.scenario.errors import InvalidScenario
 from tests.resilience.releases import HOSTNAME, ZONE, Web
 from tests.resilience.test_causes import outage, recreated_with_a_disk, single, stuck, unchanged
@@ -371,3 +372,38 @@ def test_a_workload_is_followed_through_its_service_only_if_its_name_is_new():
     both = attrs.evolve(renamed, cells=baseline_with().cells)
 
     assert [one.label_of(installation.release, web) for one in (renamed, both)] == ["site", "web"]
+
+
+def test_the_only_node_of_a_cluster_is_no_choice_of_a_workload():
+    installation, web = installed(single)
+    cluster = attrs.evolve(installation.cluster, topology=Topology.of(1, 1))
+
+    causes = causes_of(
+        attrs.evolve(installation, cluster=cluster), web, outage("drain", 1), Limits()
+    )
+
+    assert [*causes] == [Cause.TOO_FEW_REPLICAS]
+
+
+@pytest.mark.parametrize(
+    ("severity", "is_kept"), [(Severity.OUTAGE, True), (Severity.ADVICE, False)]
+)
+def test_a_measured_cause_replaces_only_a_milder_diagnosis_of_it(severity, is_kept, monkeypatch):
+    told = Diagnosis(severity, Cause.TOO_FEW_REPLICAS, "told", Web().workload, workload="web")
+    monkeypatch.setattr(f"{findings_of.__module__}._diagnoses", lambda _: [told])
+
+    assert [one.title == "told" for one in findings_in([single], outage("drain", 1))] == [is_kept]
+
+
+def test_an_outage_that_just_meets_its_limit_does_not_stand_for_its_dependents():
+    db = Web("db")
+    db.spec["replicas"] = 1
+    down = attrs.evolve(losing("stopping", "drain", down=1), own_outage_s=1)
+    impacts = {"db": down, "web": outage("drain", own_outage_s=0, waited_for=("db",))}
+    trial = Trial(
+        installation_of(release_of([*db.objects, *Web().objects])), runs=[(None, impacts)]
+    )
+
+    findings = findings_of(trial, Limits({("db", ""): 1}))
+
+    assert [key[:2] for key in findings] == [("db", "stops-too-early"), ("web", "dependency")]

@@ -138,6 +138,7 @@ def test_a_hook_waits_in_vain_for_the_secret_of_a_custom_resource_in_a_later_wav
     certificate = web.add("cert-manager.io/v1", "Certificate", {"secretName": "tls"})
     (diagnosis,) = without_a_run(web)
     assert diagnosis.title.endswith("which Certificate web makes only in wave 0")
+    assert diagnosis.workload == ""  # a Job has no row in the table
     argo(certificate, hook="PreSync")
     assert without_a_run(web) == []
 

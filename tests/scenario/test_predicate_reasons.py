@@ -198,6 +198,18 @@ def test_each_restart_counts_once_in_the_period_in_which_it_was_first_seen(
     assert (not Restarts("db", at_most=at_most).missing(view)) == holds
 
 
+def test_the_latest_restart_is_not_ascribed_to_a_pod_that_has_only_changed_later(monkeypatch):
+    monkeypatch.setattr(f"{Restarts.__module__}.termination", lambda *_: "")
+
+    def history(_resource, _namespace, name):
+        status = {"containerStatuses": [{"name": "c", "restartCount": int(name == "db-0")}]}
+        return [Mock(at_ns=1, after=pod(name) | {"status": status})]
+
+    view = view_of(pod("db-0"), pod("db-1"), records=Mock(history=history))
+
+    assert Restarts("db").missing(view).endswith("the latest was in pod db-0")
+
+
 def test_a_pattern_has_to_be_a_regular_expression():
     with pytest.raises(InvalidScenario, match="is not a regular expression"):
         Logged("web", "(")

@@ -8,7 +8,7 @@ from unittest.mock import Mock
 import pytest
 
 from kactors.checking.raft_view import MemberView, Role
-from kactors.testing.raft import OURS, Calm, Change, Kind, Knobs
+from kactors.testing.raft import OURS, Calm, Change, Kind, Knobs, Trait
 from kactors.testing.raft.checks import progress_phase, recovery_phase
 from kactors.testing.raft.checks.configurations import History
 from kactors.testing.raft.checks.progress_phase import Outage, Progress, ProgressPhase
@@ -406,3 +406,41 @@ def test_only_prompt_followers_have_to_forward_a_transfer(implementation, is_for
         phase._transfer()
 
     assert world.processes[3].do.called == is_forwarded
+
+
+def test_a_majority_can_be_healed_without_a_leader():
+    for seed in range(4):
+        show(world := world_of(seed=seed), 1, role=Role.FOLLOWER)
+
+        assert len(RecoveryPhase(world, Calm.MAJORITY)._choose_members_to_stay_down()) == 1
+
+
+def test_pre_vote_and_check_quorum_alone_promise_to_cope_with_a_deaf_member():
+    world = world_of(Undeclared())
+    world.rulebook.traits = {Trait.PRE_VOTE, Trait.CHECK_QUORUM}
+    phase = ProgressPhase(world, world.running[:2])
+    phase._dice = Mock(below=lambda bound: list(Outage).index(Outage.DEAF) % bound)
+
+    phase.begin()
+
+    assert phase.outages == {3: Outage.DEAF}
+
+
+@pytest.mark.parametrize(
+    ("implementation", "goal", "ms"),
+    [
+        (OURS, Progress.READS, 2100),
+        (Undeclared(), Progress.READS, 80_250),
+        (OURS, Goal.READS, 80_000),
+    ],
+)
+def test_a_goal_is_given_up_at_the_first_look_after_its_time(implementation, goal, ms):
+    world = world_of(implementation)
+    recovery, progress = RecoveryPhase(world, Calm.ALL), ProgressPhase(world, world.running)
+    recovery._backlog_ns = progress._backlog_ns = int
+    wait, problem = (recovery.wait, str) if isinstance(goal, Goal) else (progress._wait, "idled")
+
+    with pytest.raises(Broken):
+        wait(goal, bool, problem)
+
+    assert world.now_ns == ms * MS

@@ -16,6 +16,7 @@ from kactors.testing.raft.checks.rules import MemberRules, Rule
 from kactors.testing.raft.checks.rules.disk import DiskRules
 from kactors.testing.raft.checks.rules.elections import ElectionRules
 from kactors.testing.raft.checks.rules.leadership import LeaderRules
+from kactors.testing.raft.checks.rules.replication import Peer
 from tests.testing.raft.test_rule_stories import (
     ACKED,
     ASKED,
@@ -256,6 +257,28 @@ def test_an_acknowledged_entry_is_compared_while_the_leader_has_it(
     follower = MemberRules(book, 2, other_log, disk_of(), view, Mock())
 
     expect(book, follower, [outputs(AppendReply(2, True, 5))], rule)
+
+
+def test_an_old_reply_does_not_count_again_after_its_member_has_said_that_it_recovers():
+    peer = Peer(book_with(), leader=1, member=2, term=2, tick=0)
+    for _ in range(2):
+        peer.replied(0, recovering=True)
+        peer.replied_to_append(AppendReply(2, True, 5))
+        peer.replied_to_heartbeat(1, recovering=False)
+
+    assert (peer.counted, peer.counted_round) == (0, 0)
+
+
+def test_an_accepted_lack_of_a_farewell_is_not_reported_again():
+    book = book_with()
+    book.history, book.excuses = None, Mock(return_value=True)
+    rules = elected(book)
+    rules.received(2, AppendReply(2, True, 6), LEADER._replace(commit_index=6, voters=(1, 3)))
+    for _ in range(2):
+        rules.drained(is_written=False, applied_index=None)
+
+    rules_broken = [asked.args[0].invariant for asked in book.excuses.call_args_list]
+    assert rules_broken.count(Rule.TELLS_REMOVED.text) == 1
 
 
 def test_each_part_of_a_snapshot_is_passed_on():

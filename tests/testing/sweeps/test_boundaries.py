@@ -1,20 +1,27 @@
 """The parts of a sweep at the edges of their counts and times."""
 
 import linecache
-from unittest.mock import Mock
+import socket
+import sys
+from types import SimpleNamespace
+from unittest.mock import MagicMock, Mock
 
 import pytest
 
 from kactors.errors import UntestedWarning
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage
+from kactors.faults.points import Operation
 from kactors.search.runner import Runner
+from kactors.testing.sweeps import start
 from kactors.testing.sweeps.aims import recovery_of
 from kactors.testing.sweeps.caller import Caller
 from kactors.testing.sweeps.run import _FAILED_STARTS_MAX, Run
+from kactors.testing.sweeps.search import Runs
 from kactors.testing.sweeps.start import _abandoned_at_end
-from kactors.testing.sweeps.sweep import _replay
-from tests.testing.sweeps.test_verdicts import POINTS
+from kactors.testing.sweeps.sweep import _replay, sweep
+from kactors.testing.sweeps.timeline import _subject_of
+from tests.testing.sweeps.test_verdicts import CALM, POINTS
 
 
 def test_a_recovery_begins_directly_after_the_point_of_the_fault():
@@ -69,3 +76,101 @@ def test_the_error_of_a_replay_has_no_frame_of_the_sweep():
         _replay(runs, (), Caller())
 
     assert [str(entry.path) for entry in caught.traceback.filter(caught)] == [__file__]
+
+
+def test_a_start_that_succeeds_makes_the_failed_ones_forgotten():
+    program = Mock(ended_at_start=False)
+    run = Mock(_failed_starts={program: [0]})
+
+    Run._count_failed_start(run, program)
+
+    assert run._failed_starts == {}
+
+
+@pytest.mark.parametrize(
+    ("kind", "peer", "unreached"),
+    [("delivery", "client", ()), ("delivery", "api", ("db:80",)), ("send", "client", ("db:80",))],
+)
+def test_a_message_from_the_client_that_arrives_has_reached_a_service(kind, peer, unreached):
+    run = Mock(_attempts=[Mock(opened=False, target="db:80")])
+
+    assert Run._unreached(run, [Mock(kind=kind, peer=peer)]) == unreached
+
+
+@pytest.mark.parametrize(("now_s", "waits"), [(5, False), (5.1, True)])
+def test_a_client_waits_for_the_dead_once_it_is_silent_for_longer_than_a_stall(now_s, waits):
+    run = Mock(_test=Mock(stall=5), _world=Mock(time=now_s))
+    run._timeline.events = [Mock(at_ns=0, host="client", kind="send")]
+    run._world.network.tcp.stack.return_value.endpoints = [
+        Mock(closed=False, peer=Mock(sending=False))
+    ]
+
+    assert Run._waits_for_the_dead(run) == waits
+
+
+@pytest.mark.parametrize(("is_wanted", "events"), [(True, POINTS[1:]), (False, ())])
+def test_a_run_returns_the_points_of_its_recovery_only_if_they_are_wanted(is_wanted, events):
+    runs = Mock(usual=(), outcome=lambda *_: CALM)
+    aim = Mock(is_at=lambda event: event is POINTS[0])
+
+    assert Runs.brief(runs, ((aim,), is_wanted), None).events == events
+
+
+def test_the_warm_up_is_a_run_without_faults():
+    runs = Mock()
+    runs.start.warm_up = lambda run: run("world")
+
+    Runs.warm_up(runs)
+
+    runs.outcome.assert_called_once_with((), "world")
+
+
+@pytest.mark.parametrize(("call", "text"), [("Get", "`Get`"), ("", "control frames of HTTP/2")])
+def test_packets_are_read_as_grpc_only_if_that_is_imported(call, text, monkeypatch):
+    descriptions = SimpleNamespace(describe_packet=lambda *_: call)
+    monkeypatch.setitem(sys.modules, "kactors.programs.grpcio.descriptions", descriptions)
+    operation = Operation("send", "a", "b", b"data", "tcp")
+
+    monkeypatch.setitem(sys.modules, "grpc", Mock())
+    assert _subject_of(operation) == text
+    monkeypatch.delitem(sys.modules, "grpc")
+    assert _subject_of(operation) == "`data`"
+
+
+@pytest.mark.parametrize("has_patched", [False, True])
+def test_what_a_fork_has_loaded_is_loaded_here_and_patched_only_if_it_was_there(
+    has_patched, monkeypatch
+):
+    loads = Mock()
+    for name in ("patches", "console_scripts", "ssl", "import_all", "import_module"):
+        monkeypatch.setattr(start, name, getattr(loads, name))
+
+    start._Loaded(("json",), {start._AUTHORITIES: {"ca": 1}} if has_patched else {}).adopt()
+
+    patching = [loads.patches.install, loads.console_scripts, loads.ssl.SSLContext]
+    patching.append(loads.import_module.return_value.VALID.update)
+    assert [step.called for step in patching] == [has_patched] * 4
+    loads.import_all.assert_called_once_with(("json",))
+
+
+def test_only_regular_files_keep_a_world_from_being_forked(tmp_path):
+    before = start._open_files()
+    with (tmp_path / "file").open("w") as file, socket.socket():
+        assert start._open_files() - before == {file.fileno()}
+
+
+@pytest.mark.parametrize("gave_up", [False, True])
+def test_a_sweep_warms_up_within_its_time_and_repeats_a_skip_in_this_process(gave_up, monkeypatch):
+    steps, module = MagicMock(), sys.modules[sweep.__module__]
+    steps.Runs().calm.return_value = None, Mock(gave_up=gave_up)
+    steps.Caller.current.return_value = Mock(replay=None, faults=(), sweeps=0, max_time_s=None)
+    steps.Caller.current().conclude().findings = ()
+    for name in ("Caller", "Runs", "Runner", "Sweep", "in_time", "_replay"):
+        monkeypatch.setattr(module, name, getattr(steps, name))
+
+    sweep(print, lambda: None, max_time=7)
+    steps.Runner().limit.assert_called_once_with(7)
+    assert (steps._replay.called, steps.Sweep().run.called) == (gave_up, True)
+
+    sweep(print, lambda: None, replay="0:")
+    assert steps.Runs().warm_up.call_count == 2

@@ -4,19 +4,22 @@ import asyncio
 import socket
 import sys
 import time  # noqa: TID251 - a simulated program's
+import warnings
+from contextlib import suppress
 from functools import partial
 from unittest.mock import Mock
 
 import pytest
 
 from kactors.actors import World
-from kactors.errors import KactorsError
+from kactors.errors import KactorsError, UntestedWarning
 from kactors.testing.sweeps.aims import Aim
-from kactors.testing.sweeps.calls import Call, Unfinished
+from kactors.testing.sweeps.calls import Call, Unfinished, run_to_end
 from kactors.testing.sweeps.delays import TICKS, Delays
 from kactors.testing.sweeps.run import Run
 from kactors.testing.sweeps.run import Test as SweptTest
 from kactors.testing.sweeps.sweep import _targets
+from kactors.testing.sweeps.timeline import Timeline
 from tests.testing.sweeps import ledger
 
 pytestmark = pytest.mark.slow
@@ -194,3 +197,105 @@ def test_the_victims_are_the_given_hosts_or_all_but_the_client(hosts, victims):
             world.add_host(name)
 
         assert _targets(hosts, [], world).victims == victims
+
+
+def test_a_reset_during_the_calm_begins_it_anew():
+    times = []
+
+    def knock():
+        time.sleep(2)
+        with suppress(OSError):
+            ledger.ask_once("list")
+
+    def setup(world):
+        ledger.setup("", world)
+        world.add_host("late").run_program(knock, may_exit=True)
+
+    test = SweptTest(setup, lambda: None, lambda world: times.append(world.time), 0, 5, 2, 60, 1)
+    Run(test, (Aim("reset", "late", "send", "late", "ledger", 1),), test.new_world()).outcome()
+
+    assert 4 <= times[0] < 4.6
+
+
+def test_a_fault_whose_point_comes_only_in_the_check_does_not_strike():
+    outcome = outcome_of(
+        at_answer("kill"), workload=lambda: None, check=lambda: ledger.ask_once("list")
+    )
+
+    assert (outcome.missed, outcome.failures) == (True, ())
+
+
+def test_each_fault_gives_the_world_new_random_numbers_but_no_other_seed_in_messages(monkeypatch):
+    seeds, shown, reseed = [], [], World.reseed
+    monkeypatch.setattr(
+        World, "reseed", lambda world, seed: seeds.append(seed) or reseed(world, seed)
+    )
+
+    for number in (1, 2):
+        outcome_of(
+            at_answer("kill", number),
+            check=lambda world: shown.append(world.simulation.kernel.shown_seed),
+        )
+
+    assert (len({*seeds}), shown) == (2, [0, 0])
+
+
+@pytest.mark.parametrize(("fault", "reports"), [("kill", 1), ("bounce", 0)])
+def test_only_a_kill_asks_for_the_writes_that_had_no_point(fault, reports, monkeypatch):
+    reported = Mock()
+
+    def check(world):
+        monkeypatch.setattr(
+            type(world.hosts["ledger"].files), "report_writes_without_points", reported
+        )
+
+    outcome_of(at_answer(fault), check=check)
+
+    assert reported.call_count == reports
+
+
+def test_a_supervisor_that_has_given_up_is_a_warning(monkeypatch):
+    test = SweptTest(print, lambda: None, None, 0, 1, 0, 1, 1)
+    world = test.new_world()
+    monkeypatch.setattr(World, "given_up", [("db", "it broke")], raising=False)
+    vars(world).pop("given_up", None)
+
+    assert [one.id for one in Run(test, (), world).outcome().warnings] == ["supervisor-gave-up:db"]
+
+
+def test_a_warning_about_what_was_not_tested_is_returned_even_where_warnings_are_errors():
+    def test():
+        warnings.warn("idle", UntestedWarning, stacklevel=1)
+
+    assert run_to_end(World(), test) == ([], ("idle",))
+
+
+def test_a_call_whose_host_crashes_has_no_result():
+    with World() as world:
+        host = world.add_host("client")
+        call = Call(world, "test", lambda: time.sleep(5)).wait(1)
+        host.machine.crash()
+        world.run_for(1)
+
+        assert (call.is_done, call.error) == (False, None)
+
+
+def test_a_timeline_has_the_crash_of_a_host_that_is_added_later():
+    with World() as world:
+        timeline = Timeline(world)
+        world.add_host("late").machine.crash()
+
+        assert [(event.host, event.subject) for event in timeline.events] == [("late", "is down")]
+
+
+@pytest.mark.parametrize(
+    ("name", "hosts", "problem"),
+    [("db", "client", "client cannot get faults"), ("db[1]", None, "for a pattern")],
+)
+def test_a_victim_that_no_fault_can_name_is_refused(name, hosts, problem):
+    with World() as world:
+        for host in (name, "client"):
+            world.add_host(host)
+
+        with pytest.raises(KactorsError, match=problem):
+            _targets(hosts, [], world)

@@ -8,13 +8,14 @@ import sys
 import warnings
 from contextlib import suppress
 from pathlib import Path
-from unittest.mock import MagicMock
+from unittest.mock import MagicMock, Mock, call
 
 import pytest
 
 from kactors.errors import KactorsError
 from kactors.evidence.acceptance import Acceptance
 from kactors.faults import UntestedWarning
+from kactors.search.runner import Runner
 from kactors.testing import simulate
 from tests.guides.programs import GUIDES
 from tests.testing.sweeps.test_sweep import called_with, ids_in
@@ -317,4 +318,67 @@ def test_a_replay_can_skip_itself():
     async def test():
         pytest.skip("not today")
 
-    failure_of(test, pytest.skip.Exception, replay="0:")
+    assert not hasattr(failure_of(test, pytest.skip.Exception, replay="0:").value, "__notes__")
+
+
+def generating():
+    yield
+
+
+@pytest.mark.parametrize(
+    ("test", "options"), [(generating, {}), (trust_a_sleep, {"timing": "rough"})]
+)
+def test_a_test_that_cannot_run_is_refused_when_it_is_decorated(test, options):
+    with pytest.raises((KactorsError, ValueError), match=r"is a generator|is unknown"):
+        simulate(**options)(test)
+
+
+def test_pytest_sees_only_the_parameters_that_are_fixtures():
+    assert [*inspect.signature(simulate(lambda tmp_path, world: (tmp_path, world))).parameters] == [
+        "tmp_path"
+    ]
+
+
+@pytest.mark.parametrize(("is_late", "is_interrupted"), [(False, True), (True, False)])
+def test_the_search_and_the_reduction_have_limits_and_only_ctrl_c_is_an_interrupt(
+    is_late, is_interrupted, monkeypatch
+):
+    steps, module = Mock(), sys.modules[simulate.__module__]
+    for name in ("limit", "begin", "end"):
+        monkeypatch.setattr(Runner, name, getattr(steps, name))
+
+    def shrink(runner, _test, failed, _runs):
+        runner.shrinking_cut_short, runner.until = True, 0 if is_late else runner.until
+        return failed.schedule, None
+
+    async def test():
+        raise KeyError
+
+    monkeypatch.setattr(module, "shrink_in_time", shrink)
+    with called_with(max_time_s=7, on_interrupt=steps.interrupt):
+        failure_of(test, KeyError)
+
+    assert steps.mock_calls[:4] == [
+        call.limit(7),
+        call.begin("seed 0"),
+        call.end("seed 0"),
+        call.limit(20),
+    ]
+    assert steps.interrupt.called == is_interrupted
+
+
+@pytest.mark.parametrize(
+    ("count", "words"), [(2, "the threads of client changed"), (3, "the 3 delays")]
+)
+def test_two_delays_are_named_and_more_are_counted(count, words, monkeypatch):
+    def delays(_world, _kept, note):
+        for number in range(count):
+            note("thread", number)
+        return Mock(made=[])
+
+    monkeypatch.setattr(sys.modules[simulate.__module__], "Delays", delays)
+
+    async def test():
+        raise KeyError
+
+    assert words in failure_of(test, KeyError, replay="9:").value.__notes__[-1]
