@@ -251,13 +251,12 @@ def _separate_failures(part: Part, history: Sequence[Operation]) -> Iterator[Fai
     """
     if not isinstance(part.model, KeyValue | Register):
         return
-    writes = [op for op in part.operations if not isinstance(op.action, Get)]
-    reads = [op for op in part.operations if isinstance(op.action, Get)]
-    effects = [effect for write in writes for effect in _without_comparison(write)]
+    # The lists keep their order, which is that of a client's operations within an instant.
+    plain = [effect for op in part.operations for effect in _without_comparison(op)]
     for operations in (
-        writes,
-        [*effects, *(read for read in reads if read.result is None)],
-        [*effects, *(read for read in reads if read.result is not None)],
+        [op for op in part.operations if not isinstance(op.action, Get)],
+        [op for op in plain if not isinstance(op.action, Get) or op.result is None],
+        [op for op in plain if not isinstance(op.action, Get) or op.result is not None],
     ):
         rest = Part(part.model, tuple(operations))
         budget = SearchBudget(_LOOK_AROUND + 2 * len(operations))
@@ -266,13 +265,13 @@ def _separate_failures(part: Part, history: Sequence[Operation]) -> Iterator[Fai
                 yield _failure_of(rest, decision, budget, history)
 
 
-def _without_comparison(write: Operation) -> Iterator[Operation]:
-    """Yield what a write may have done: for a cas, that is a put unless it has failed."""
-    action = write.action
+def _without_comparison(operation: Operation) -> Iterator[Operation]:
+    """Yield what an operation may have done: for a cas, that is a put unless it has failed."""
+    action = operation.action
     if not isinstance(action, Cas):
-        yield write
-    elif write.result is not False:
-        yield attrs.evolve(write, action=Put(action.key, action.new), result=None)
+        yield operation
+    elif operation.result is not False:
+        yield attrs.evolve(operation, action=Put(action.key, action.new), result=None)
 
 
 def _failure_of(

@@ -110,6 +110,14 @@ def test_a_coarse_clock_never_makes_a_correct_store_look_wrong():
         assert is_linearizable(without_numbers(history)), seed
 
 
+def test_a_coarse_clock_adds_no_symptom_behind_a_violation():
+    wrong = [op(Cas("x", "never written", "new"), 100, 101, True)]
+    for seed in range(300):
+        history = without_numbers(coarse_history(Random(seed), honest=True))
+        failures = check(history + wrong, more_symptoms=True, all_parts=True).failures
+        assert [failure.symptom for failure in failures] == ["a cas that wrongly succeeded"], seed
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize(("keys", "tick"), [(1, 100), (1, 10_000), (5, 100)])
 def test_a_long_history_with_a_coarse_clock_needs_few_steps(keys, tick):
