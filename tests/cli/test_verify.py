@@ -1,12 +1,14 @@
 """The verdict of ``kactors verify``."""
 
 import json
+from unittest.mock import Mock
 
 import pytest
 from click.testing import CliRunner
 
 from kactors.cli.main import main
-from kactors.scenario.campaigns.verify import Verification
+from kactors.scenario.campaigns.verify import Fingerprint, Verification
+from kactors.search.limits import TimeUp
 
 
 @pytest.mark.parametrize(
@@ -30,6 +32,18 @@ def test_only_complete_and_equal_runs_pass(
     )
 
     assert (json.loads(result.stdout)["verdict"], result.exit_code) == (verdict, status)
+
+
+def test_a_difference_survives_an_interrupt_while_its_replay_is_saved(monkeypatch):
+    runs = [Fingerprint(9, digest, (), "held", ()) for digest in "ab"]
+    monkeypatch.setattr("kactors.scenario.campaigns.verify.fingerprints", lambda *_, **__: runs)
+    monkeypatch.setattr(
+        "kactors.scenario.run_files.save_unrepeatable", Mock(side_effect=[TimeUp, None])
+    )
+
+    result = CliRunner().invoke(main, ["verify", "master-loss", "--json=-"])
+
+    assert (json.loads(result.stdout)["verdict"], result.exit_code) == ("violated", 1)
 
 
 @pytest.mark.slow

@@ -224,8 +224,8 @@ def verify(
     for way, other in zip(ways[1:], others, strict=True):
         window = differing_window(first, other)
         if window is not None:
-            on_difference(window)
             try:
+                on_difference(window)
                 left, right = fingerprints(
                     path, seed, (ways[0], way), window, program, images, detail
                 )
