@@ -17,18 +17,27 @@ def empty_module(name: str, path: Path) -> types.ModuleType:
     return module
 
 
-def run_file(name: str, path: Path) -> dict[str, Any]:
-    """Run a file and return its variables, like `runpy.run_path`, whose module has no loader."""
-    code = compile(path.read_bytes(), str(path), "exec")
-    before, module = sys.modules.get(name), empty_module(name, path)
-    sys.modules[name] = module  # dataclasses look there
+def run_as_module(name: str, path: Path, source: bytes | types.CodeType) -> types.ModuleType:
+    """Run the code of a file as a new module, and let its exceptions pass."""
+    code = compile(source, str(path), "exec") if isinstance(source, bytes) else source
+    module = sys.modules[name] = empty_module(name, path)  # pickle and dataclasses look there
     try:
         exec(code, vars(module))  # noqa: S102 - the file is the user's own program
+    except BaseException:
+        sys.modules.pop(name, None)
+        raise
+    return module
+
+
+def run_file(name: str, path: Path) -> dict[str, Any]:
+    """Run a file and return its variables, like `runpy.run_path`, whose module has no loader."""
+    before = sys.modules.get(name)
+    try:
+        return vars(run_as_module(name, path, path.read_bytes()))
     finally:
         sys.modules.pop(name, None)
         if before is not None:
             sys.modules[name] = before
-    return vars(module)
 
 
 def resolved(value: Any) -> Any:

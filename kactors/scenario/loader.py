@@ -24,12 +24,13 @@ import attrs
 from kactors import classes
 from kactors.errors import KactorsError
 from kactors.evidence.notice import Notice
+from kactors.runtime.user_modules import run_as_module
 from kactors.scenario.errors import BrokenFile, InvalidScenario
 from kactors.scenario.manifest_files import UnrepeatableChart
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.shipped import find_scenario
 from kactors.search.job_files import YAML_SUFFIXES, split_selector, suffix_for
-from kactors.search.user_code import Reference, run_as_module, users_line
+from kactors.search.user_code import Reference, users_line
 from kactors.wire.documents import MalformedDocument, decoded
 
 _UNEXPECTED = re.compile(r"\b(\w+)\.__init__\(\) got an unexpected keyword argument '(\w+)'")

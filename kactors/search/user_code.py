@@ -13,7 +13,7 @@ from importlib.util import find_spec
 from inspect import isabstract
 from itertools import starmap
 from pathlib import Path
-from types import CodeType, FrameType, ModuleType
+from types import FrameType, ModuleType
 from typing import Any, Final, NamedTuple
 
 from kactors.errors import KactorsError
@@ -138,6 +138,8 @@ def _import_file(path: Path, *, afresh: bool) -> ModuleType:
     known = getattr(sys.modules.get(name), "__file__", None)
     if known and Path(known).resolve() == path and not afresh:
         return sys.modules[name]
+    from kactors.runtime.user_modules import run_as_module  # --help must not load the runtime
+
     return run_as_module(name, path, path.read_bytes())
 
 
@@ -145,20 +147,6 @@ def _hides_library(path: Path) -> bool:
     """Return whether a script is called like a library, such as queue.py or redis.py."""
     installed = [folder for folder in sys.path if folder.endswith("-packages")]
     return path.stem in sys.stdlib_module_names or bool(PathFinder.find_spec(path.stem, installed))
-
-
-def run_as_module(name: str, path: Path, source: bytes | CodeType) -> ModuleType:
-    """Run the code of a file as a new module, and let its exceptions pass."""
-    from kactors.runtime.user_modules import empty_module  # --help must not load the runtime
-
-    code = compile(source, str(path), "exec") if isinstance(source, bytes) else source
-    module = sys.modules[name] = empty_module(name, path)  # pickle and dataclasses look there
-    try:
-        exec(code, vars(module))  # noqa: S102 - the file is the user's own program
-    except BaseException:
-        sys.modules.pop(name, None)
-        raise
-    return module
 
 
 def importable_name(reference: Reference) -> str:
