@@ -88,6 +88,19 @@ def test_an_endless_computation_is_reported_with_its_place(monkeypatch):
     assert (violation.signature, " in computes" in violation.text) == (BUSY_LOOP, True)
 
 
+def takes_steps():
+    while True:
+        time.sleep(0)
+
+
+@pytest.mark.slow
+def test_endless_steps_at_one_instant_are_a_busy_loop(monkeypatch):
+    monkeypatch.setitem(Kernel.__init__.__kwdefaults__, "steps_at_one_instant_max", 500)
+    (violation,) = violations(takes_steps)
+
+    assert (violation.signature, "without letting any time" in violation.text) == (BUSY_LOOP, True)
+
+
 @pytest.mark.slow
 @pytest.mark.skipif(not shutil.which("awk"), reason="needs awk")
 def test_an_executable_that_computes_between_its_system_calls_is_reported(monkeypatch):

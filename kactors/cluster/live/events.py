@@ -3,8 +3,12 @@
 import shlex
 from collections.abc import Callable
 from pathlib import Path
+from typing import Final
 
 import attrs
+
+#: The beginning of the line for `Ready`, which programs that start ``kactors up`` wait for.
+READY_AFTER: Final = "ready after"
 
 
 @attrs.frozen
@@ -119,6 +123,6 @@ def in_words(event: ClusterEvent) -> str:
                 f"to use kubectl: export KUBECONFIG={shlex.quote(str(Path(kubeconfig).resolve()))}"
             )
         case Ready(seconds):
-            return f"ready after {seconds:.1f} s"
+            return f"{READY_AFTER} {seconds:.1f} s"
         case Stopping(why):
             return f"{why}: stopping"

@@ -41,9 +41,11 @@ class LivelockError(SimulationError):
 
     Attributes:
         task, predicate: the last task, and the rest of a sentence about it.
+        host: the name of that task's host; empty if it is unknown.
     """
 
-    def __init__(self, at_ns: int, steps: int, task: str) -> None:
+    def __init__(self, at_ns: int, steps: int, task: str, host: str = "") -> None:
+        self.host = host
         self.task, self.predicate = task, f"has taken {steps} steps without letting any time pass"
         super().__init__(
             f"{steps} steps were taken at {at_ns / 1e9:.9f} s and time does not move; the last was "
@@ -54,8 +56,8 @@ class LivelockError(SimulationError):
 class NeverAwaitsError(SimulationError):
     """A task runs for too long without awaiting anything; see `LivelockError` for attributes."""
 
-    def __init__(self, task: str, cpu_seconds: float, where: str) -> None:
-        self.task = task
+    def __init__(self, task: str, cpu_seconds: float, where: str, host: str = "") -> None:
+        self.task, self.host = task, host
         self.predicate = f"has computed for {cpu_seconds:g} CPU seconds, last seen at {where}"
         super().__init__(
             f"{task} has run for {cpu_seconds:g} s of processor time without awaiting, last seen "

@@ -371,7 +371,7 @@ class Kernel(EventQueue):
         tasks = [task for task in (*self.ready, due, *due_now) if isinstance(task, Task)]
         tasks.sort(key=lambda task: not any(map(is_users, awaiting(task.coroutine))))
         name = f"{tasks[0]!r} at {tasks[0].where()}" if tasks else "a task"
-        raise LivelockError(self.now_ns, repeated, name)
+        raise LivelockError(self.now_ns, repeated, name, tasks[0].host.name if tasks else "")
 
     # -- the interface ------------------------------------------------------------------
 

@@ -87,7 +87,8 @@ def watchdog(kernel: Kernel, step_seconds_max: float) -> Generator[None]:
         ticks = seen[1] if kernel.task is not None and step == seen[0] else 0
         seen = (step, ticks + 1)
         if ticks >= 4:
-            report = NeverAwaitsError(repr(kernel.task), step_seconds_max, place(calling(frame)))
+            task, where = kernel.running(), place(calling(frame))
+            report = NeverAwaitsError(repr(task), step_seconds_max, where, task.host.name)
             interrupter.interrupt(StepTooLong(), frame)
 
     try:

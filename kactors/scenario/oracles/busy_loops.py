@@ -220,11 +220,10 @@ class BusyLoops(Oracle):
         try:
             yield
         except (LivelockError, NeverAwaitsError) as problem:
-            host = next((one for one in self._lines if problem.task.endswith(f" on {one}>")), None)
-            if host is None:
+            if problem.host not in self._lines:
                 raise
             activity = "computed" if isinstance(problem, NeverAwaitsError) else "took steps"
-            self._accuse(host, activity, problem.predicate)
+            self._accuse(problem.host, activity, problem.predicate)
 
 
 def _identity_of(request: ApiRequest | ApiWatch) -> tuple[str, object]:

@@ -141,7 +141,7 @@ def test_the_run_waits_for_a_suspect_until_it_pauses(silence_ns, waits):
 
 def stall(kind, host):
     problem = kind.__new__(kind)
-    problem.__dict__.update(task=f"<task on {host}>", predicate="never waits")
+    problem.__dict__.update(host=host, predicate="never waits")
     return problem
 
 

@@ -20,6 +20,7 @@ from kactors.bench.meters.external import (
     environment_for,
     last_lines,
 )
+from kactors.cluster.live.events import READY_AFTER
 from kactors.signals import uninterrupted
 
 _START_SECONDS: Final = 120.0
@@ -83,7 +84,7 @@ def own_control_plane(data: Path, masters: int, *, with_scheduler: bool) -> Iter
     ]  # fmt: skip
     with _running(command, data.with_suffix(".log")) as child:
         deadline = time.monotonic() + _START_SECONDS
-        while "\nready after" not in child.output:
+        while f"\n{READY_AFTER}" not in child.output:
             if child.process.poll() is not None or time.monotonic() > deadline:
                 raise BenchError(f"the control plane has not started{last_lines(child.output)}")
             time.sleep(0.1)
