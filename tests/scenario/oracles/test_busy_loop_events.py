@@ -100,11 +100,12 @@ def test_of_requests_with_new_bodies_only_the_creation_of_an_object_is_progress(
 )
 def test_fifty_thousand_lines_without_a_pause_are_a_loop(lines, gap_ns, objects, monkeypatch):
     watched = Watched()
-    monkeypatch.setattr(current, "thread", thread := Mock())
     (listener,) = watched.logs.on_lines
-    for _ in range(2):
-        listener("op", ["again"] * lines)
-        watched.scene.now_ns += gap_ns
+    with monkeypatch.context() as patch:  # pytest's own calls must not pass for a program's
+        patch.setattr(current, "thread", thread := Mock())
+        for _ in range(2):
+            listener("op", ["again"] * lines)
+            watched.scene.now_ns += gap_ns
 
     assert watched.text.endswith("50000 lines without a pause, the last: again") == objects
     assert thread.sleep.called == objects
