@@ -74,10 +74,10 @@ class Subscription:
         page = await self._caller.repeat(self._key, request, timeout, FEEDS)
         has_other_series = self._series not in (0, page.cursor.series)
         if has_other_series or (before is not None and page.cursor.follows_deletion(before)):
-            raise EntityDeleted(
-                f"{self._key} was deleted, or replaced from a backup: read its state, and "
-                "subscribe again"
-            )
+            cause = "was deleted, or replaced from a backup"
+            if before is None:
+                cause += ", or the position is that of another entity"
+            raise EntityDeleted(f"{self._key} {cause}: read its state, and subscribe again")
         first = page.cursor.last - len(page.bodies) + 1
         if after is not None and first != after + 1:
             raise EventsMissed(self._key, after, first)

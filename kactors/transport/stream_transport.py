@@ -18,7 +18,7 @@ from kactors.runtime.live.backend import Flag, ParkingLot, current_backend
 from kactors.runtime.random import stream
 from kactors.transport.channel import Channel, Handshake, Hello, ended_by, introduce, welcome
 from kactors.transport.connection import Connection, Ending, SendQueue, Statistics, StreamOptions
-from kactors.transport.envelope import Deliver, Envelope, LifeOver
+from kactors.transport.envelope import Deliver, Envelope, Kind, LifeOver
 from kactors.transport.errors import (
     ConnectionEnded,
     InvalidEnvelopeError,
@@ -152,7 +152,10 @@ class StreamTransport(ABC):
         target = envelope.target.host
         send_queue = self._routes.send_queues.get(target)
         if send_queue is None:
-            self._statistics.dropped("closed" if self._routes.closed else "no such host", target)
+            # A client that has left is no mistake in the addresses, and deserves no warning.
+            is_answer = envelope.kind in (Kind.REPLY, Kind.FAILURE)
+            reason = "the requester has left" if is_answer else "no such host"
+            self._statistics.dropped("closed" if self._routes.closed else reason, target)
             return
         frame = self._encode(envelope)
         if len(frame) > self._frame_bytes_max:

@@ -163,6 +163,16 @@ def test_a_feed_forgets_the_events_that_a_restore_has_undone():
     assert feed.page(0).bodies == (b"a",)
 
 
+def test_the_position_of_another_entity_is_refused():
+    site = Site(Scripted)
+    site.ask(publish("a"), "other")
+    site.ask(publish("b", "c"))
+    subscription = site.client.ref(Scripted, "other").subscribe(0)
+    site.run(subscription.__anext__)
+    with pytest.raises(EntityDeleted, match="or the position is that of another entity"):
+        site.run(events_within, subscribe(site, subscription.position))
+
+
 @pytest.mark.parametrize("is_restored", [False, True])
 def test_a_position_resumes_only_the_same_events(is_restored, tmp_path):
     site = Site(Scripted)

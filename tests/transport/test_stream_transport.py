@@ -8,7 +8,7 @@ import attrs
 import pytest
 
 from kactors.runtime import fail_after, move_on_after, open_nursery, sleep_forever
-from kactors.transport.envelope import Transport
+from kactors.transport.envelope import Kind, Transport
 from kactors.transport.errors import EndpointError, InvalidEnvelopeError
 from tests.transport.envelopes import envelope
 from tests.transport.stations import (
@@ -331,8 +331,10 @@ async def test_a_guest_that_left_is_unknown(kind: str, tmp_path: Path) -> None:
         await client.transport.aclose(drain_seconds=5)
         await server.wait_counted("closed: goodbye")
         server.transport.send(envelope("server", "client"))
+        server.transport.send(envelope("server", "client")._replace(kind=Kind.REPLY))
 
         assert server.count("dropped: no such host") == 1
+        assert server.count("dropped: the requester has left") == 1
 
 
 @on_both_loops
