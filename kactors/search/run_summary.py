@@ -145,8 +145,18 @@ def run_schedules(
             problem.add_note(f"This happened in schedule {number} of --seed {seed}.")
             raise
         run = run_of(subject, number, outcome, injectors)
+        # An outcome with its own coverage knows whether faults were wanted.
+        if injectors and not (run.faults or run.signature or hasattr(outcome, "coverage")):
+            run = _with_empty_plan(run)
         sums = {**run.sums, "cpu_s": cpu_s() - began_cpu_s}
         yield attrs.evolve(run, wall_s=perf_counter() - began_s, sums=sums)
+
+
+def _with_empty_plan(run: Run) -> Run:
+    """Add a warning, which `Coverage.combined` keeps only if every passing run has it."""
+    text = "no run that passed had a fault, because each injected an empty plan"
+    untested = {"plan": Notice("scenario-empty", text, scenario=run.scenario)}
+    return attrs.evolve(run, coverage=attrs.evolve(run.coverage, untested=untested))
 
 
 def cpu_s() -> float:

@@ -9,10 +9,12 @@ import click
 import pytest
 from click.testing import CliRunner
 
+from kactors.actors import World
 from kactors.cli.main import main
 from kactors.cli.searching import search_options
 from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.notice import Notice
+from kactors.faults import At, FaultPlan, For, Pause
 from kactors.faults.injector import Counts
 from kactors.search.campaign import Campaign
 from kactors.search.cpu_limit import EndlessLoop
@@ -22,7 +24,7 @@ from kactors.search.junit import as_junit
 from kactors.search.limits import TimeUp
 from kactors.search.overruns import in_time
 from kactors.search.python_source import PythonSource
-from kactors.search.run_summary import Run, fault_evidence, run_of
+from kactors.search.run_summary import Run, fault_evidence, run_of, run_schedules
 from kactors.search.runner import Group, Runner
 from kactors.search.subject import Subject
 from kactors.search.subject_hunt import SubjectHunt, failures_text, untested_faults
@@ -190,6 +192,34 @@ def test_a_search_that_plans_faults_needs_one_with_an_effect(crashes, verdict):
     evidence = fault_evidence({"Crash": crashes, "Pause": Counts(0, 0, 0)})
 
     assert Runner().judge(campaign_of(()), evidence=evidence).verdict == verdict
+
+
+class Injecting(Subject):
+    """Injects a fault in the schedule with the number 3, and an empty plan in the others."""
+
+    name = "injecting"
+
+    def draw(self, _seed, number):
+        return FaultPlan([Pause("a", start=At(0), end=For(1))] if number == 3 else [])
+
+    def run(self, schedule):
+        with World(0) as world:
+            world.add_host("a")
+            world.inject(schedule)
+            world.run_for(2)
+        return Outcome(schedule, None)
+
+
+@pytest.mark.reports("scenario-empty")
+def test_a_hunt_warns_if_all_its_plans_are_empty():
+    def warnings_after(runs):
+        campaign = Campaign()
+        for run in run_schedules(Injecting, (), 0, range(runs)):
+            campaign.add(run)
+        return [warning.id for warning in Runner().judge(campaign).warnings]
+
+    assert warnings_after(3) == ["scenario-empty:injecting"]
+    assert warnings_after(5) == []
 
 
 @pytest.mark.reports("fault-without-effect")
