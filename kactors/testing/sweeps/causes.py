@@ -1,11 +1,12 @@
 """The findings of a test's exceptions, and the campaign of a search under pytest."""
 
 from collections.abc import Iterator
+from itertools import takewhile
 from typing import Any
 
 from kactors import classes
 from kactors.evidence.notice import Notice
-from kactors.plain_text import counted
+from kactors.plain_text import counted, listed
 from kactors.runtime.sim.unhandled import assertion_in
 from kactors.runtime.statements import exception_fields
 from kactors.search.campaign import Campaign
@@ -58,3 +59,17 @@ class Causes(Campaign):
         for number, cause in enumerate(causes, 1):
             heading = f"Cause {number} of {len(causes)}, in {counted(cause.count, 'run')}:\n"
             yield heading if self.keep_going else "", cause.run.outcome
+
+    def summaries(self) -> Iterator[str]:
+        """Yield a paragraph for each statement of a sweep that has failed for several causes."""
+        numbers: dict[str, list[str]] = {}
+        for number, cause in enumerate(self.new_failures, 1):
+            finding = cause.run.finding
+            statement = dict(takewhile(lambda field: field[0] != "fault", finding.fields.items()))
+            numbers.setdefault(Notice(finding.code, "", **statement).id, []).append(str(number))
+        for statement_id, causes in numbers.items():
+            if len(causes) > 1:
+                yield (
+                    f"The causes {listed(causes, len(causes))} fail in the same way, so they may "
+                    f"be one bug. This id accepts whatever fails so:\n    {statement_id}:*"
+                )

@@ -20,6 +20,7 @@ from kactors.runtime.sim.unhandled import assertion_in
 from kactors.runtime.statements import exception_fields
 from kactors.search.pytest_runs import Token
 from kactors.storage.sim_disk import SimDisk
+from kactors.testing.sweeps.attempts import Attempts
 from kactors.testing.sweeps.calls import (
     CLIENT,
     Call,
@@ -38,7 +39,6 @@ if TYPE_CHECKING:
     from kactors.programs.lives import Lives
     from kactors.testing.sweeps.aims import Aim
     from kactors.testing.sweeps.report import Failure
-    from kactors.transport.streams.sim.endpoint import Endpoint
 
 _START_S: Final = 1.0
 """The time that services get to start after the setup."""
@@ -132,7 +132,7 @@ class Run:
         self._errors: dict[str, BaseException | None] = {}
         self._gave_up: Notice | None = None
         self._checked_from: int | None = None
-        self._attempts: dict[Endpoint, None] = {}
+        self._attempts = None if aims else Attempts(world)
 
     def outcome(self) -> Outcome:
         """Make the run, and return its result.
@@ -140,8 +140,6 @@ class Run:
         Raises:
             KactorsError: the world cannot have these faults.
         """
-        if not self._aims:
-            Points.of(self._world).listeners.append(self._note_attempt)
         self._inject()
         self.errors, untested = run_to_end(self._world, self._run)
         events, failures = tuple(self._timeline.events), []
@@ -157,23 +155,10 @@ class Run:
         missed = len(self._struck) < len(self._aims)
         events = events[: self._checked_from]
         is_checked = not self._gave_up and (self._test.check is None or "check" in self._errors)
-        unreached = self._unreached(events)
+        unreached = () if self._attempts is None else self._attempts.unreached()
         return Outcome(
             tuple(failures), self._gave_up, missed, untested, events, is_checked, unreached
         )
-
-    def _note_attempt(self, operation: Operation) -> None:
-        if operation.kind == "connect" and operation.host == CLIENT and self._checked_from is None:
-            endpoints = self._world.network.tcp.stack(CLIENT).endpoints
-            self._attempts.update((end, None) for end in endpoints if not end.opened)
-
-    def _unreached(self, events: tuple[Event, ...]) -> tuple[str, ...]:
-        """Return where the workload has tried to connect, unless it has reached a service."""
-        # Actors and datagrams need no connection.
-        has_delivered = any(event.kind == "delivery" and event.peer == CLIENT for event in events)
-        if has_delivered or any(end.opened for end in self._attempts):
-            return ()
-        return tuple(sorted({end.target for end in self._attempts}))
 
     def _with_cause(self, failure: Failure) -> Failure:
         """Add the last fault to a failure's finding; the run without that fault has passed."""
@@ -213,6 +198,8 @@ class Run:
             workload.require_success()
         self._settle()
         self._checked_from = len(self._timeline.events)
+        if self._attempts is not None:
+            self._attempts.stop()
         if self._injector is not None:
             self._injector.heal()
         if test.check is not None and not self._gave_up:

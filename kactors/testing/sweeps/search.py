@@ -279,10 +279,10 @@ class Sweep:
             f"it could not connect to {listed(self._unreached)}"
         )
         evidence = (
+            Evidence("operation-acknowledged", unreached, not self._unreached, can_be_waived=True),
             # Each fault that strikes prevents or delays the operation at its point.
             Evidence("fault-took-effect", lack, bool(self._tried)),
             check_evidence(was_made=result.unchecked < len(self._tried)),
-            Evidence("operation-acknowledged", unreached, not self._unreached, can_be_waived=True),
         )
         return Coverage(limits=result.warnings, evidence=evidence)
 

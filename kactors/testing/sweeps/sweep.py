@@ -115,6 +115,8 @@ def sweep(
             heading + _report(runs, runner, faults, failure, caller)
             for heading, (faults, failure) in search.causes.with_headings()
         ]
+    if caller.test:  # a script has no option for ids
+        reports += search.causes.summaries()
     result = search.result()
     summary = f"The sweep {result}."
     if caller.conclude(runner, summary, search.coverage(), search.causes.findings).findings:

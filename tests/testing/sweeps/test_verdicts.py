@@ -13,6 +13,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from kactors.actors import Actor, handles, message
 from kactors.errors import KactorsError, UntestedWarning
 from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.notice import Notice
@@ -23,6 +24,7 @@ from kactors.search.runner import Runner
 from kactors.testing.sweeps.aims import Aim, Targets
 from kactors.testing.sweeps.caller import Caller, MissingEvidence, with_note
 from kactors.testing.sweeps.calls import is_skip
+from kactors.testing.sweeps.causes import Causes
 from kactors.testing.sweeps.report import Failure
 from kactors.testing.sweeps.run import Outcome, Run
 from kactors.testing.sweeps.run import Test as SweptTest
@@ -242,6 +244,78 @@ def test_one_connection_of_the_workload_reaches_a_service_but_none_of_the_check(
     outcome = Run(test, (), test.new_world()).outcome()
 
     assert (outcome.failures, outcome.unreached) == ((), unreached)
+
+
+@message("tests.sweeps.knock")
+class Knock:
+    """A message that needs no answer."""
+
+
+class Door(Actor):
+    """Takes a `Knock`."""
+
+    @handles
+    def knock(self, _: Knock) -> None:
+        pass
+
+
+def connect(host, kind=socket.SOCK_STREAM):
+    def workload():
+        with suppress(OSError), socket.socket(type=kind) as client:
+            client.connect((host, 7000))
+            client.send(b"list\n")
+
+    return workload
+
+
+def knock(*targets):
+    async def workload(system):
+        for target in targets:
+            system.ref(target).send(Knock())
+
+    return workload
+
+
+@pytest.mark.parametrize(
+    ("workload", "unreached"),
+    [
+        (connect("lgeder"), ("the unknown host lgeder",)),
+        (connect("localhost"), ("client:7000",)),
+        (connect("10.9.9.9", socket.SOCK_DGRAM), ("10.9.9.9 over UDP",)),
+        (connect("ledger", socket.SOCK_DGRAM), ()),
+        (knock("lgeder/door"), ("the actor lgeder/door",)),
+        (knock("ledger/odor"), ("the actor ledger/odor",)),
+        (knock("ledger/odor", "ledger/door"), ()),
+    ],
+)
+def test_a_wrong_address_of_any_kind_reaches_no_service(workload, unreached):
+    def setup(world):
+        ledger.setup("", world)
+        world.hosts["ledger"].deploy(Door, "door")
+
+    test = SweptTest(setup, workload, None, 0, 5, 1, 60, 1)
+    outcome = Run(test, (), test.new_world()).outcome()
+
+    assert (outcome.failures, outcome.unreached) == ((), unreached)
+
+
+def test_a_wrong_address_is_the_reason_although_no_fault_fits():
+    assert "could not connect to db:80" in swept([], Outcome(unreached=("db:80",))).reason
+
+
+def test_the_causes_that_fail_in_one_statement_are_summed_up_with_an_id_for_all():
+    causes = Causes(keep_going=True)
+    findings = [
+        Notice("test-failed", "", statement=statement, fault="kill", target=host, place="add")
+        for statement, host in [("one", "a"), ("two", "a"), ("one", "b")]
+    ]
+    for finding in findings:
+        causes.add_failure(finding, None, 1)
+
+    [summary] = causes.summaries()
+
+    assert summary.startswith("The causes 1 and 3 fail in the same way")
+    assert list(map(Acceptance.of([summary.split()[-1]]).accepts, findings)) == [True, False, True]
 
 
 def point_of(host):

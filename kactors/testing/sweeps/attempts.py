@@ -1,0 +1,64 @@
+"""The attempts of a sweep's workload to reach a service, and whether any has succeeded."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from kactors.faults.points import Operation, Points
+from kactors.testing.sweeps.calls import CLIENT
+from kactors.transport.envelope import Address, Envelope
+
+if TYPE_CHECKING:
+    from kactors.actors import World
+    from kactors.transport.streams.sim.endpoint import Endpoint
+
+
+class Attempts:
+    """Notes the names, connections, datagrams and actors that the client tries, until `stop`.
+
+    A workload catches the errors that faults cause, and so also those of a wrong address. The
+    services' own activity then gives the sweep its points, and every check passes.
+    """
+
+    def __init__(self, world: World) -> None:
+        self._world = world
+        self._connections: dict[Endpoint, None] = {}
+        self._targets: set[str] = set()
+        self._has_delivered = self._is_stopped = False
+        Points.of(world).listeners.append(self._note_operation)
+        world.network.tcp.on_unknown_name.append(self._note_unknown_name)
+
+    def stop(self) -> None:
+        """Ignore what follows, because the check may have other addresses than the workload."""
+        self._is_stopped = True
+
+    def unreached(self) -> tuple[str, ...]:
+        """Return all that the workload has tried, unless it has reached something."""
+        if self._has_delivered or any(end.opened for end in self._connections):
+            return ()
+        return tuple(sorted(self._targets | {end.target for end in self._connections}))
+
+    def _note_unknown_name(self, host: str, name: str) -> None:
+        if host == CLIENT and not self._is_stopped:
+            self._targets.add(f"the unknown host {name}")
+
+    def _note_operation(self, operation: Operation) -> None:
+        kind, host, peer, subject, channel = operation
+        if self._is_stopped:
+            return
+        if kind == "delivery" and peer == CLIENT:
+            self._has_delivered |= not isinstance(subject, Envelope) or self._exists(subject.target)
+        elif kind == "connect" and host == CLIENT:
+            endpoints = self._world.network.tcp.stack(CLIENT).endpoints
+            self._connections.update((end, None) for end in endpoints if not end.opened)
+        elif kind == "send" and host == CLIENT and peer != CLIENT:
+            if isinstance(subject, Envelope):
+                self._targets.add(f"the actor {subject.target}")
+            elif channel == "udp":
+                self._targets.add(f"{peer} over UDP")
+
+    def _exists(self, actor: Address) -> bool:
+        """Return whether a host has an actor, or the parent that starts it on demand."""
+        system = self._world.hosts[actor.host].system
+        parent = actor.name.rpartition("/")[0]
+        return actor.name in system.cells or parent in system.receiver.on_demand
