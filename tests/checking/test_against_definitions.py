@@ -96,3 +96,7 @@ def test_of_two_equal_dependencies_the_first_explains():
         graph.add(first, other, kind, why)
 
     assert graph.edges[1][2].why == "first"
+
+
+def test_of_equally_short_cycles_the_first_is_shown():
+    assert _shortest_cycle({0: [1], 1: [2], 2: [0]}) == [0, 1, 2]

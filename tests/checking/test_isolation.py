@@ -17,7 +17,11 @@ A, R, W = "append", "r", "w"
 
 
 def judged(
-    *transactions: list[list[Any]], at_once: bool = True, failed: int = -1, unknown: int = -1
+    *transactions: list[list[Any]],
+    at_once: bool = True,
+    failed: int = -1,
+    unknown: int = -1,
+    **options: bool,
 ) -> Isolation:
     """Check some transactions, all at once or one after the other."""
     begins, ends = [], []
@@ -30,7 +34,7 @@ def judged(
     if not at_once:
         events = [event for pair in zip(begins, ends, strict=True) for event in pair]
     lines = [json.dumps(event).encode() for event in events]
-    return check_isolation(read_any_history(lines).transactions)
+    return check_isolation(read_any_history(lines).transactions, **options)
 
 
 @pytest.mark.parametrize(
@@ -235,3 +239,12 @@ def test_a_stale_register_is_explained_by_what_began_or_was_read_later():
 
     assert "which T2 replaced, as T2 began after T1 had ended" in anomaly.text
     assert "which T1 replaced, as T3 read 1 after T2 had ended" in anomaly.text
+
+
+def test_with_all_levels_a_cycle_is_reported_only_at_the_weakest_that_forbids_it():
+    circular = [[A, "x", 1], [R, "y", [1]]], [[A, "y", 1], [R, "x", [1]]]
+    skewed = [[R, "v", []], [A, "w", 1]], [[R, "w", []], [A, "v", 1]]
+
+    anomalies = judged(*circular, *skewed, all_levels=True).anomalies
+
+    assert [anomaly.name.split()[0] for anomaly in anomalies] == ["G1c", "G2"]

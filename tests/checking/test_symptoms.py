@@ -93,3 +93,34 @@ def test_further_symptoms_are_found_behind_wrong_reads_but_not_behind_wrong_writ
 
     assert [one.symptom for one in check(history, more_symptoms=True).failures] == symptoms
     assert [one.symptom for one in check(history).failures] == symptoms[:1]
+
+
+STALE = [(Put("x", 1), None), (Put("x", 2), None), (Get("x"), 1)]
+
+
+@pytest.mark.parametrize(
+    ("steps", "further"),
+    [
+        ([(Cas("x", 7, 8), True)], ["a cas that wrongly succeeded"]),
+        ([(Get("x"), None)], ["a lost write"]),
+        ([(Cas("x", 2, 3), True), (Get("x"), 3)], []),
+        ([(Cas("x", 7, 3), False), (Get("x"), 2)], []),
+    ],
+)
+def test_each_kind_of_answer_is_checked_alone_if_all_parts_are_wanted(steps, further, monkeypatch):
+    monkeypatch.setattr("kactors.checking.linearizability._RECHECKED", 0)
+
+    failures = check(in_turn(*STALE, *steps), more_symptoms=True, all_parts=True).failures
+
+    assert [failure.symptom for failure in failures] == ["a stale read", *further]
+
+
+def test_a_read_is_checked_against_what_a_wrong_cas_has_written():
+    history = in_turn((Put("x", 1), None), (Cas("x", 7, 8), True), (Get("x"), 1))
+
+    failures = check(history, more_symptoms=True, all_parts=True).failures
+
+    assert [failure.symptom for failure in failures] == [
+        "a cas that wrongly succeeded",
+        "a stale read",
+    ]

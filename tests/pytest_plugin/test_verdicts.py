@@ -196,6 +196,19 @@ def test_open_worlds_are_reported_after_each_phase_and_faults_after_one_that_pas
     ]
 
 
+@pytest.fixture
+def passed_on(verdicts):
+    """Check in the setup of a test, because a hook that hid errors would hide those of its call."""
+    next(hook := verdicts.pytest_runtest_call())
+    with pytest.raises(KeyError) as caught:
+        hook.throw(KeyError("own"))
+    return caught.value
+
+
+def test_the_error_of_a_test_passes_through_the_plugin(passed_on):
+    assert passed_on.args == ("own",)
+
+
 @pytest.mark.parametrize(("is_strict", "status", "headlines"), [(False, 0, 0), (True, 3, 1)])
 def test_an_unused_id_is_shown_at_the_end_and_fails_a_strict_session(
     is_strict, status, headlines, monkeypatch

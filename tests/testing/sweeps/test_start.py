@@ -9,10 +9,13 @@ import sqlite3
 import sys
 import sysconfig
 import tempfile
+import threading  # noqa: TID251 - no thread is started
 import time  # noqa: TID251 - within simulated programs
 from contextlib import closing
 from functools import partial
+from itertools import count
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -234,6 +237,8 @@ def test_closing_is_silent_and_leaves_nothing():
 
 
 def test_a_fork_is_silent_and_stops_at_no_breakpoint(monkeypatch, capfd):
+    tracers = []
+    monkeypatch.setattr(sys, "settrace", tracers.append)
     monkeypatch.setattr(sys, "breakpointhook", partial(os._exit, 1))
 
     def new_world():
@@ -244,10 +249,10 @@ def test_a_fork_is_silent_and_stops_at_no_breakpoint(monkeypatch, capfd):
         with world:
             print("run", flush=True)
             sys.breakpointhook()
-            return sys.gettrace()
+            return tracers
 
     with closing(Start(new_world)) as start:
-        assert start.in_copy(run) is None
+        assert start.in_copy(run) == [None]
 
     assert capfd.readouterr().out == "setup\n"
 
@@ -259,3 +264,50 @@ def test_a_warm_up_imports_here_what_its_run_has_imported(monkeypatch):
         start.warm_up(lambda _: __import__("colorsys"))
 
     assert "colorsys" in sys.modules
+
+
+def test_what_the_setup_imports_is_loaded_here_even_if_each_run_repeats_the_setup(monkeypatch):
+    monkeypatch.delitem(sys.modules, "colorsys", raising=False)
+    monkeypatch.setattr(threading, "active_count", partial(next, count(step=2)))
+    calls = []
+
+    with closing(Start(lambda: calls.append(__import__("colorsys")) or World())) as start:
+        start.in_copy(id)
+
+    assert ("colorsys" in sys.modules, calls) == (True, [])
+
+
+def test_a_world_with_one_further_thread_is_built_only_once(monkeypatch):
+    monkeypatch.setattr(threading, "active_count", partial(next, count()))
+    calls = []
+
+    with closing(Start(lambda: calls.append("setup") or World())) as start:
+        start.in_copy(id)
+
+    assert calls == ["setup"]
+
+
+def test_a_setup_that_fails_in_its_trial_is_repeated_in_this_process():
+    calls = []
+
+    with (
+        closing(Start(lambda: calls.append("setup") or 1 / 0)) as start,
+        pytest.raises(ZeroDivisionError),
+    ):
+        start.in_copy(print)
+
+    assert calls == ["setup"]
+
+
+def test_older_objects_are_spared_collections_only_until_the_end_of_a_run(monkeypatch):
+    collector = Mock(isenabled=lambda: False)
+    monkeypatch.setattr(sys.modules[Start.__module__], "gc", collector)
+
+    def run(world):
+        with world:
+            return [step[0] for step in collector.mock_calls]
+
+    with closing(Start(World)) as start:
+        assert start.in_place(run) == ["collect", "freeze"]
+
+    collector.unfreeze.assert_called_once()
