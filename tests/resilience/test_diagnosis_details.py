@@ -1,4 +1,4 @@
-"""What a contradiction in the manifests is said to cause, and where the doubt about it begins."""
+"""The effects and patches of contradictions in manifests, and the limits of their certainty."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Which seconds and which calls belong to a goal, and what is said of one that saw none."""
+"""The seconds and the calls that belong to a goal, and the warnings about one that saw none."""
 
 from unittest.mock import Mock
 

@@ -1,4 +1,4 @@
-"""How long oracles wait for the end, how recent a write may be, and what they say of the rest."""
+"""The waits of oracles for the end, their tolerance of recent writes, and their reports."""
 
 from types import SimpleNamespace
 from unittest.mock import Mock

@@ -1,4 +1,4 @@
-"""What the phases after the faults heal, break and ask for, before any member has answered."""
+"""The repairs, outages and goals of the phases after the faults, in a cluster that is not run."""
 
 from contextlib import nullcontext
 from itertools import count

@@ -1,4 +1,4 @@
-"""What the rules of single steps say, and the rules that need a disk, a history or a leader."""
+"""The messages of Raft's rules, and the rules that need a disk, a history or a leader."""
 
 from types import SimpleNamespace
 from unittest.mock import Mock, call
