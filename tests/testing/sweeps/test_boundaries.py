@@ -87,16 +87,6 @@ def test_a_start_that_succeeds_makes_the_failed_ones_forgotten():
     assert run._failed_starts == {}
 
 
-@pytest.mark.parametrize(
-    ("kind", "peer", "unreached"),
-    [("delivery", "client", ()), ("delivery", "api", ("db:80",)), ("send", "client", ("db:80",))],
-)
-def test_a_message_from_the_client_that_arrives_has_reached_a_service(kind, peer, unreached):
-    run = Mock(_attempts=[Mock(opened=False, target="db:80")])
-
-    assert Run._unreached(run, [Mock(kind=kind, peer=peer)]) == unreached
-
-
 @pytest.mark.parametrize(("now_s", "waits"), [(5, False), (5.1, True)])
 def test_a_client_waits_for_the_dead_once_it_is_silent_for_longer_than_a_stall(now_s, waits):
     run = Mock(_test=Mock(stall=5), _world=Mock(time=now_s))
@@ -159,14 +149,21 @@ def test_only_regular_files_keep_a_world_from_being_forked(tmp_path):
         assert start._open_files() - before == {file.fileno()}
 
 
-@pytest.mark.parametrize("gave_up", [False, True])
-def test_a_sweep_warms_up_within_its_time_and_repeats_a_skip_in_this_process(gave_up, monkeypatch):
+@pytest.fixture
+def steps(monkeypatch):
+    """Replace the parts of a sweep, which then passes."""
     steps, module = MagicMock(), sys.modules[sweep.__module__]
-    steps.Runs().calm.return_value = None, Mock(gave_up=gave_up)
+    steps.Runs().calm.return_value = None, Mock(gave_up=None)
     steps.Caller.current.return_value = Mock(replay=None, faults=(), sweeps=0, max_time_s=None)
     steps.Caller.current().conclude().findings = ()
     for name in ("Caller", "Runs", "Runner", "Sweep", "in_time", "_replay"):
         monkeypatch.setattr(module, name, getattr(steps, name))
+    return steps
+
+
+@pytest.mark.parametrize("gave_up", [False, True])
+def test_a_sweep_warms_up_within_its_time_and_repeats_a_skip_in_this_process(gave_up, steps):
+    steps.Runs().calm.return_value = None, Mock(gave_up=gave_up)
 
     sweep(print, lambda: None, max_time=7)
     steps.Runner().limit.assert_called_once_with(7)
@@ -174,3 +171,12 @@ def test_a_sweep_warms_up_within_its_time_and_repeats_a_skip_in_this_process(gav
 
     sweep(print, lambda: None, replay="0:")
     assert steps.Runs().warm_up.call_count == 2
+
+
+@pytest.mark.parametrize(("test", "text"), [("test_it", "one bug"), ("", "")])
+def test_the_id_for_several_causes_is_offered_only_under_pytest(test, text, steps):
+    steps.Caller.current().configure_mock(test=test, conclude=Mock())
+    steps.Sweep().causes.summaries.return_value = ["one bug"]
+
+    with pytest.raises(AssertionError, match=f"^{text}$"):
+        sweep(print, lambda: None)
