@@ -381,4 +381,6 @@ def test_two_delays_are_named_and_more_are_counted(count, words, monkeypatch):
     async def test():
         raise KeyError
 
-    assert words in failure_of(test, KeyError, replay="9:").value.__notes__[-1]
+    report = failure_of(test, KeyError, replay="9:").value.__notes__[-1]
+
+    assert words in report.partition("Then the test failed")[0]
