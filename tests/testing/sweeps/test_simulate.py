@@ -368,12 +368,13 @@ def test_the_search_and_the_reduction_have_limits_and_only_ctrl_c_is_an_interrup
 
 
 @pytest.mark.parametrize(
-    ("count", "words"), [(2, "changed their order and the threads of client"), (3, "the 3 delays")]
+    ("count", "words"),
+    [(2, "client changed their order and TCP split a write"), (3, "the 3 delays")],
 )
 def test_two_delays_are_named_and_more_are_counted(count, words, monkeypatch):
     def delays(_world, _kept, note):
-        for number in range(count):
-            note("thread", number)
+        for purpose in ("thread", "split", "event")[:count]:
+            note(purpose, 0.5)
         return Mock(made=[])
 
     monkeypatch.setattr(sys.modules[simulate.__module__], "Delays", delays)
