@@ -11,6 +11,7 @@ from kactors.transport.envelope import Address, Envelope
 if TYPE_CHECKING:
     from kactors.actors import World
     from kactors.transport.streams.sim.endpoint import Endpoint
+    from kactors.transport.streams.sim.tcp_stack import TcpStack
 
 
 class Attempts:
@@ -25,15 +26,19 @@ class Attempts:
         self._connections: dict[Endpoint, None] = {}
         self._targets: set[str] = set()
         self._has_delivered = self._is_stopped = False
+        #: Where the client's last datagram has just arrived, and how many were received before.
+        self._arrival: tuple[TcpStack, int] | None = None
         Points.of(world).listeners.append(self._note_operation)
         world.network.tcp.on_unknown_name.append(self._note_unknown_name)
 
     def stop(self) -> None:
         """Ignore what follows, because the check may have other addresses than the workload."""
+        self._note_reception()
         self._is_stopped = True
 
     def unreached(self) -> tuple[str, ...]:
         """Return all that the workload has tried, unless it has reached something."""
+        self._note_reception()
         if self._has_delivered or any(end.opened for end in self._connections):
             return ()
         return tuple(sorted(self._targets | {end.target for end in self._connections}))
@@ -46,7 +51,11 @@ class Attempts:
         kind, host, peer, subject, channel = operation
         if self._is_stopped:
             return
-        if kind == "delivery" and peer == CLIENT:
+        self._note_reception()
+        if kind == "delivery" and peer == CLIENT and channel == "udp":
+            stack = self._world.network.tcp.stack(host)
+            self._arrival = stack, stack.datagrams
+        elif kind == "delivery" and peer == CLIENT:
             self._has_delivered |= not isinstance(subject, Envelope) or self._exists(subject.target)
         elif kind == "connect" and host == CLIENT:
             endpoints = self._world.network.tcp.stack(CLIENT).endpoints
@@ -56,6 +65,12 @@ class Attempts:
                 self._targets.add(f"the actor {subject.target}")
             elif channel == "udp":
                 self._targets.add(f"{peer} over UDP")
+
+    def _note_reception(self) -> None:
+        """Find out whether a socket has taken the datagram, which is known only after its point."""
+        if self._arrival is not None:
+            (stack, received), self._arrival = self._arrival, None
+            self._has_delivered |= stack.datagrams > received
 
     def _exists(self, actor: Address) -> bool:
         """Return whether a host has an actor, or the parent that starts it on demand."""

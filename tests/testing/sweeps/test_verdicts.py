@@ -268,6 +268,13 @@ def connect(host, kind=socket.SOCK_STREAM):
     return workload
 
 
+def take_datagrams():
+    with socket.socket(type=socket.SOCK_DGRAM) as server:
+        server.bind(("", 7000))
+        while True:
+            server.recv(100)
+
+
 def knock(*targets):
     async def workload(system):
         for target in targets:
@@ -282,7 +289,8 @@ def knock(*targets):
         (connect("lgeder"), ("the unknown host lgeder",)),
         (connect("localhost"), ("client:7000",)),
         (connect("10.9.9.9", socket.SOCK_DGRAM), ("10.9.9.9 over UDP",)),
-        (connect("ledger", socket.SOCK_DGRAM), ()),
+        (connect("ledger", socket.SOCK_DGRAM), ("ledger over UDP",)),
+        (connect("metrics", socket.SOCK_DGRAM), ()),
         (knock("lgeder/door"), ("the actor lgeder/door",)),
         (knock("ledger/odor"), ("the actor ledger/odor",)),
         (knock("ledger/odor", "ledger/door"), ()),
@@ -292,6 +300,7 @@ def test_a_wrong_address_of_any_kind_reaches_no_service(workload, unreached):
     def setup(world):
         ledger.setup("", world)
         world.hosts["ledger"].deploy(Door, "door")
+        world.add_host("metrics").run_program(take_datagrams)
 
     test = SweptTest(setup, workload, None, 0, 5, 1, 60, 1)
     outcome = Run(test, (), test.new_world()).outcome()
