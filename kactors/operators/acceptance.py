@@ -8,14 +8,14 @@ import attrs
 
 from kactors.evidence.acceptance import Acceptance, Kind, Rule
 from kactors.evidence.notice import Notice
-from kactors.operators.findings import Found, Perturbation, Sighting
+from kactors.operators.findings import Perturbation, Sighting
 from kactors.operators.plans import PATTERNS
 from kactors.resilience.accept_rules import named_causes
 from kactors.scenario.errors import InvalidScenario
 
-_NOT_COMPARED: Final = (
-    "an accepted finding has ended some runs before their end states were compared, so it may hide "
-    "other damage"
+_NOT_CHECKED: Final = (
+    "some runs could not be checked beyond an accepted finding, or a limit came first, so it may "
+    "hide other damage"
 )
 
 
@@ -49,17 +49,9 @@ def marked(
         is_accepted = bool(new) and all(map(acceptance.accepts, new))
         findings.append(attrs.evolve(finding, known=known, is_accepted=is_accepted))
     warnings = result.warnings
-    if any(_may_hide_another(finding, acceptance) for finding in findings):
-        warnings += (Notice("check-incomplete", _NOT_COMPARED, check="end state"),)
+    if any(one.is_accepted and one.may_hide_failure(one.ended, acceptance) for one in findings):
+        warnings += (Notice("check-incomplete", _NOT_CHECKED, check="end state"),)
     return attrs.evolve(result, found=tuple(findings), warnings=warnings)
-
-
-def _may_hide_another(finding: Found, acceptance: Acceptance) -> bool:
-    """Return whether an accepted finding has ended runs in which other damage would fail."""
-    if not (finding.is_accepted and finding.ends_run):
-        return False
-    others = (finding.notice_of(one._replace(damage="other")) for one in finding.sightings)
-    return not all(map(acceptance.accepts, others))
 
 
 def _is_among(sighting: Sighting, baseline: frozenset[Sighting]) -> bool:

@@ -13,7 +13,7 @@ from kactors.evidence.verdict import Coverage, Evidence, fault_took_effect
 from kactors.forks.forked_process import Death
 from kactors.operators.diagnosis import stand_in_source
 from kactors.operators.fault_campaign import FaultCampaign, comparable
-from kactors.operators.findings import Found, Perturbation, Tried, with_numbered_panics
+from kactors.operators.findings import Found, Perturbation, Tried
 from kactors.operators.ledger import Checkpoint, Ledger
 from kactors.operators.plans import PATTERNS, Perturbed
 from kactors.operators.spec_campaign import SpecCampaign
@@ -141,6 +141,8 @@ class _Campaign:
         while not (ledger.runner.is_late() and (self.faults.prepared or self.specs.samples)):
             if confirmation := self.specs.next_confirmation():
                 return self._counted(1, confirmation)
+            if continuation := self.faults.next_continuation():
+                return self._counted(0, continuation)
             if len(ledger.tried) + self._running >= self.runs_max:
                 return None
             for part in sorted((0, 1), key=self._spent_s.__getitem__):
@@ -182,11 +184,10 @@ class _Campaign:
         if unreached:
             text = f"no time was left for these workloads: {', '.join(unreached)}"
             skipped.append(Notice("runs-left", text))
-        findings = with_numbered_panics(ledger.findings)
         return Perturbation(
             faults.stages.name,
             {pattern: ledger.planned[pattern] for pattern in faults.patterns},
-            tuple(sorted(findings, key=lambda finding: (-finding.count, finding.kind))),
+            tuple(sorted(faults.findings(), key=lambda finding: (-finding.count, finding.kind))),
             (*ledger.lost, *ledger.runner.cut_off),
             not ledger.runner.interrupted,
             ledger.planned.total() - len(ledger.tried),

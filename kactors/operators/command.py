@@ -256,6 +256,8 @@ class _Saver:
         name = self.names.setdefault((scenario, signature, subject), words)
         loaded = self.files[scenario]
         why = f"{finding.perturbed.text}\n{outcome.violations[0].text}"
+        if options := finding.replay_options:
+            why += f"\nAn accepted violation comes first, so replay this with {' '.join(options)}"
         has_reference = finding.perturbed.pattern != "spec"
         source = replay_source(loaded, outcome.scenario, outcome.seed, why, reference=has_reference)
         page = draw(of_file(outcome, loaded))

@@ -20,10 +20,16 @@ from kactors.operators.diagnosis import (
     may_still_come,
     waits_at_end,
 )
-from kactors.operators.findings import Found, Sighting, Tried, evidence_of
+from kactors.operators.findings import Found, Sighting, Tried, evidence_of, with_numbered_panics
 from kactors.operators.ledger import Ledger
 from kactors.operators.moments import Rank
 from kactors.operators.observation import Observed
+from kactors.operators.passed_violations import (
+    NOTHING_PASSED,
+    PassedViolations,
+    ends_before_its_checks,
+    has_made_its_checks,
+)
 from kactors.operators.plans import Perturbed, Planner
 from kactors.operators.references import best_reference, run_reference
 from kactors.operators.stage import Shortcuts, Stages, Trial, second_replica
@@ -69,6 +75,24 @@ class _Planned(NamedTuple):
     plan: Perturbed
 
 
+@attrs.define(eq=False)
+class _EndedRun:
+    """A run with faults that a violation has ended before its last checks.
+
+    Attributes:
+        index: that of its finding.
+        passed: the violations that another run of its plan has to go past.
+        may_go_on: whether such a run is possible, and has not begun.
+    """
+
+    index: int
+    sightings: frozenset[Sighting]
+    prepared: Prepared
+    perturbed: Perturbed
+    passed: PassedViolations
+    may_go_on: bool
+
+
 @attrs.define
 class FaultCampaign:
     """Yields the runs with faults, the likeliest first.
@@ -94,12 +118,19 @@ class FaultCampaign:
     _doubles: deque[Workload] = attrs.Factory(deque)  # those that wait, with a second replica
     _origins: dict[int, Prepared] = attrs.Factory(dict)  # of each finding, by its index
     _damaged: list[Found] = attrs.Factory(list)  # the first run with each damage
+    _ended: list[_EndedRun] = attrs.Factory(list)  # until another run has made their checks
 
     @property
     def unreached(self) -> tuple[str, ...]:
         """The names of the workloads whose plans are not known yet."""
         doubles = (f"{double.scenario.name} with two replicas" for double in self._doubles)
         return (*(workload.scenario.name for workload in self.waiting), *doubles)
+
+    def findings(self) -> Iterator[Found]:
+        """Yield the findings of both parts of the campaign, with the ids that they have now."""
+        for index, finding in enumerate(with_numbered_panics(self.ledger.findings)):
+            ended = (one for run in self._ended if run.index == index for one in run.sightings)
+            yield attrs.evolve(finding, ended=frozenset(ended))
 
     def jobs(self) -> Iterator[Job | float | None]:
         """Yield all plans by rank; a workload runs without faults when its first plan is due.
@@ -311,6 +342,44 @@ class FaultCampaign:
         run = partial(self._run_trial, prepared, perturbed, shortcuts)
         return Job(f"{scenario.name} ({perturbed.text})", run, finish)
 
+    def next_continuation(self) -> Job | None:
+        """Return a further run of a plan that goes past its accepted finding, if one is due."""
+        acceptance = self.ledger.runner.acceptance
+        if not acceptance.rules:
+            return None
+        findings = list(with_numbered_panics(self.ledger.findings))  # a later panic may renumber
+        for ended in (run for run in self._ended if run.may_go_on):
+            finding, scenario = findings[ended.index], ended.prepared.workload.scenario
+            is_accepted = all(map(acceptance.accepts, map(finding.notice_of, ended.sightings)))
+            if is_accepted and finding.may_hide_failure(ended.sightings, acceptance):
+                ended.may_go_on = False
+                self.stages.of(scenario)  # here, and not in the copy
+                title = f"{scenario.name} ({ended.perturbed.text}, past an accepted finding)"
+                run = partial(self._run_trial, ended.prepared, ended.perturbed, passed=ended.passed)
+                return Job(title, run, partial(self._finish_continuation, title, ended))
+        return None
+
+    def _finish_continuation(self, title: str, ended: _EndedRun, trial: Trial | Death) -> float:
+        """Note what an accepted finding has hidden; return 0, to keep the order of the plans."""
+        ledger, prepared, perturbed = self.ledger, ended.prepared, ended.perturbed
+        if isinstance(trial, Death):
+            ledger.lose(title, trial)
+            return 0.0
+        outcome = trial.outcome
+        prepared.ends = max(prepared.ends, trial.ends, key=len)
+        # The warning about the end state is given once, for the runs that remain in `_ended`.
+        limits = outcome.coverage.limits
+        self.limits += (one for one in limits if one.fields.get("check") != SameEnd.name)
+        if outcome.new_violations or has_made_its_checks(trial):
+            self._ended.remove(ended)
+        if not outcome.new_violations:
+            ledger.on_note(f"{title}: no other violation")
+        elif not self._warn_if_held_up(prepared, perturbed, trial):
+            ledger.on_note(f"{title}: {outcome.signature}")
+            self._note_failure(prepared, perturbed, trial, ended.passed)
+            ledger.is_stopped |= ledger.until(outcome)
+        return 0.0
+
     def _known_damage(self, scenario: Scenario, pattern: str) -> frozenset[tuple[str, str]]:
         similar = (one for one in self._damaged if one.shares_setting(scenario, pattern))
         return frozenset(place for finding in similar for place in finding.evidence.damage)
@@ -337,7 +406,11 @@ class FaultCampaign:
         return True
 
     def _run_trial(
-        self, prepared: Prepared, perturbed: Perturbed, shortcuts: Shortcuts | None = None
+        self,
+        prepared: Prepared,
+        perturbed: Perturbed,
+        shortcuts: Shortcuts | None = None,
+        passed: PassedViolations = NOTHING_PASSED,
     ) -> Trial:
         faultless = prepared.workload.scenario
         stage = self.stages.of(faultless)
@@ -349,30 +422,33 @@ class FaultCampaign:
             prepared.ends,
             related=tuple(filter(None, learned)),
         )
-        return stage.run(scenario, references, shortcuts)
+        return passed.remainder_of(stage.run(scenario, references, shortcuts, passed.acceptance))
 
-    def _note_failure(self, prepared: Prepared, perturbed: Perturbed, trial: Trial) -> None:
+    def _note_failure(
+        self,
+        prepared: Prepared,
+        perturbed: Perturbed,
+        trial: Trial,
+        passed: PassedViolations = NOTHING_PASSED,
+    ) -> None:
         findings = self.ledger.findings
         evidence = evidence_of(perturbed, trial, prepared.trial.observed)
         name, signature = prepared.workload.scenario.name, f"{trial.outcome.signature}:"
         places = evidence.damage or {(evidence.subject, evidence.field or trial.loop)}
-        seen = {Sighting.of(name, perturbed.pattern, signature, *place) for place in places}
+        seen = frozenset(Sighting.of(name, perturbed.pattern, signature, *one) for one in places)
         cpu_s = self.ledger.spent_cpu_s
-        ends_run = bool(perturbed.plan) and trial.outcome.violations[0].by != SameEnd.name
-        finding = Found(
-            perturbed,
-            trial.outcome,
-            1,
-            evidence,
-            cpu_s,
-            sightings=frozenset(seen),
-            ends_run=ends_run,
-        )
+        finding = Found(perturbed, trial.outcome, 1, evidence, cpu_s, sightings=seen, passed=passed)
         if not evidence.damage <= self._known_damage(trial.outcome.scenario, perturbed.pattern):
             self._damaged.append(finding)
-        index = next((n for n, other in enumerate(findings) if other.is_same_bug(finding)), None)
-        if index is None:
-            self._origins[len(findings)] = prepared
+        same = (n for n, other in enumerate(findings) if other.is_same_bug(finding))
+        index = next(same, len(findings))
+        if perturbed.plan and ends_before_its_checks(trial):
+            # A program in a busy loop is paused for good, so all later damage would be ours.
+            may_go_on = not trial.loop
+            ended = _EndedRun(index, seen, prepared, perturbed, passed.plus(trial), may_go_on)
+            self._ended.append(ended)
+        if index == len(findings):
+            self._origins[index] = prepared
             findings.append(finding)
             self.ledger.on_found(finding)
             return
@@ -413,8 +489,10 @@ class FaultCampaign:
         if not faults or self.ledger.runner.is_late():
             return False
         perturbed = attrs.evolve(finding.perturbed, plan=FaultPlan(faults))
-        trial = in_copy(partial(self._run_trial, prepared, perturbed))
-        if isinstance(trial, Death) or trial.outcome.signature != finding.outcome.signature:
+        trial = in_copy(partial(self._run_trial, prepared, perturbed, passed=finding.passed))
+        if isinstance(trial, Death) or not trial.outcome.new_violations:
+            return False
+        if trial.outcome.signature != finding.outcome.signature:
             return False
         evidence = evidence_of(perturbed, trial, prepared.trial.observed)
         smaller = attrs.evolve(finding, outcome=trial.outcome, evidence=evidence)

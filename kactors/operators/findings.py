@@ -2,7 +2,7 @@
 
 import json
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from fnmatch import fnmatchcase
 from typing import Final, NamedTuple
 
@@ -14,6 +14,7 @@ from kactors.evidence.verdict import Coverage, Judgement, judge
 from kactors.operators.field_values import shown_json
 from kactors.operators.logs import Line, last_panic, lines_around, panic_place
 from kactors.operators.observation import Observed
+from kactors.operators.passed_violations import NOTHING_PASSED, PassedViolations
 from kactors.operators.plans import Perturbed
 from kactors.operators.stage import Trial, field_of
 from kactors.scenario.runner.outcome import Outcome
@@ -81,7 +82,8 @@ class Found:
         sightings: those of all its runs.
         known: those of them that the baseline has.
         is_accepted: whether ``--accept`` names all others.
-        ends_run: whether it has ended a run with a fault before its end state was compared.
+        ended: the sightings of its runs with faults whose later checks were never made.
+        passed: the violations that the run of ``outcome`` had to go past.
     """
 
     perturbed: Perturbed
@@ -93,7 +95,8 @@ class Found:
     sightings: frozenset[Sighting] = frozenset()
     known: frozenset[Sighting] = frozenset()
     is_accepted: bool = False
-    ends_run: bool = False
+    ended: frozenset[Sighting] = frozenset()
+    passed: PassedViolations = NOTHING_PASSED
 
     @property
     def notices(self) -> list[Notice]:
@@ -111,6 +114,17 @@ class Found:
         if self.evidence.earlier_panics:
             damage = f"{damage} {self.evidence.earlier_panics + 1}"
         return Notice("controller-failure", text, fault=pattern, damage=damage, workload=workload)
+
+    def may_hide_failure(self, sightings: Iterable[Sighting], acceptance: Acceptance) -> bool:
+        """Return whether other damage in the runs of some sightings would not be accepted."""
+        others = (self.notice_of(one._replace(damage="other")) for one in sightings)
+        return not all(map(acceptance.accepts, others))
+
+    @property
+    def replay_options(self) -> list[str]:
+        """The options without which a replay would end at an earlier, accepted violation."""
+        findings = map(self.outcome.finding_of, self.outcome.violations)
+        return [f"--accept={one.id}" for one in findings if self.passed.acceptance.accepts(one)]
 
     @property
     def is_known(self) -> bool:

@@ -3,8 +3,9 @@
 import json
 import re
 from bisect import bisect_left
-from collections.abc import Sequence
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
+from itertools import pairwise
 from math import inf
 from typing import Final
 
@@ -120,3 +121,24 @@ def panic_place(log: Sequence[Line]) -> str:
     for function, place in own or calls:
         return f"at {'/'.join(place.split('/')[-2:])} in {function}"
     return "with a panic"
+
+
+def panic_places(log: Sequence[Line]) -> set[str]:
+    """Return the `panic_place` of each panic in a log."""
+    return set(filter(None, map(panic_place, _split_at_panics(log))))
+
+
+def without_panics(log: Sequence[Line], places: Collection[str]) -> tuple[Line, ...]:
+    """Return a log without the first lines and the frames of the panics in some places."""
+    lines: list[Line] = []
+    for part in _split_at_panics(log):
+        if panic_place(part) in places:
+            lines += (line for line in part[1:] if not _GO_FRAME.match(line[1]))
+        else:
+            lines += part
+    return tuple(lines)
+
+
+def _split_at_panics(log: Sequence[Line]) -> Iterator[Sequence[Line]]:
+    starts = (number for number, (_, text) in enumerate(log) if PANIC.search(text))
+    return (log[start:end] for start, end in pairwise((0, *starts, len(log))))

@@ -78,7 +78,7 @@ def _finding_json(finding: Found, file: Path | None) -> dict[str, Any]:
         "faults": len(outcome.scenario.plan),
         "cpu_s": round(finding.cpu_s, 1),
         "file": None if file is None else str(file),
-        "command": None if file is None else _replay_command(file),
+        "command": None if file is None else _replay_command(finding, file),
         **{
             name: [{"at_s": at_s, "text": text} for at_s, text in lines]
             for name, lines in parts.items()
@@ -92,8 +92,8 @@ def _between(finding: Found) -> list[Line]:
     return [(round(event.at_s, 3), str(event)) for event in events]
 
 
-def _replay_command(file: Path) -> str:
-    return shell_command("kactors", "replay", file)
+def _replay_command(finding: Found, file: Path) -> str:
+    return shell_command("kactors", "replay", file, *finding.replay_options)
 
 
 def _headline(result: Perturbation) -> str:
@@ -170,7 +170,7 @@ def _details(finding: Found, file: Path | None) -> Iterator[str]:
         yield from (accept_line(finding.notice_of(one)) for one in _new_parts(finding))
     else:
         yield from (f"Accepted: {notice.id}" for notice in finding.notices)
-    yield repr(outcome.scenario.plan) if file is None else _replay_command(file)
+    yield repr(outcome.scenario.plan) if file is None else _replay_command(finding, file)
 
 
 def _section(title: str, lines: Sequence[Line]) -> Iterator[str]:

@@ -10,6 +10,7 @@ import attrs
 
 from kactors.api.meta import annotations_of, name_of
 from kactors.api.objects import Object
+from kactors.evidence.acceptance import NOTHING_ACCEPTED, Acceptance
 from kactors.garbage import rare_collections
 from kactors.operators.component import component_of
 from kactors.operators.observation import Observation, Observed
@@ -114,6 +115,7 @@ class Trial:
         failed: the steps that were not carried out.
         was_cut_short: whether it has ended early, because all of its damage was known.
         loop: what the component has done in a busy loop; empty if there was none.
+        was_compared: whether it has settled, and there is an end without faults to compare with.
     """
 
     outcome: Outcome
@@ -124,6 +126,7 @@ class Trial:
     waypoints: Waypoints = attrs.Factory(dict)
     was_cut_short: bool = False
     loop: str = ""
+    was_compared: bool = False
 
 
 def second_replica(name: str) -> str:
@@ -157,13 +160,16 @@ class Stage:
         scenario: Scenario,
         references: References | None = None,
         shortcuts: Shortcuts | None = None,
+        acceptance: Acceptance = NOTHING_ACCEPTED,
     ) -> Trial:
         """Run a scenario; this uses up the cluster, so call it in a copy of the process.
 
         Args:
             references: the ends without faults; None if this run is the first of them.
+            acceptance: the violations after which the run goes on.
         """
         environment, oracle = self.environment, self.oracle
+        environment.acceptance = acceptance
         oracle.references = references
         oracle.known = shortcuts.known if shortcuts else frozenset()
         # Other runs than those of programs have goals and clients, which see more than the state.
@@ -193,6 +199,7 @@ class Stage:
             route.waypoints(),
             oracle.has_given_up,
             environment.busy_loops.activity if environment.busy_loops else "",
+            oracle.state is not None and any(end is not None for end in ends[:1]),
         )
 
     def end_without_faults(

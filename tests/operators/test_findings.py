@@ -102,7 +102,9 @@ def test_panics_in_two_lines_of_one_function_get_a_replay_file_each(tmp_path, mo
     for name in ("replay_source", "of_file", "draw"):
         monkeypatch.setattr(command, name, lambda *_, **__: "")
     scenario, plan = Scenario(name="db"), SimpleNamespace(pattern="crash", text="")
-    outcome = SimpleNamespace(scenario=scenario, signature="panics", seed=0, violations=[plan])
+    outcome = SimpleNamespace(
+        scenario=scenario, signature="panics", seed=0, violations=[plan], finding_of=str
+    )
     places = ("at main.go:10 in Reconcile", "at main.go:20 in Reconcile", "")
     findings = [
         Found(plan, outcome, 1, Circumstances(field=place, is_panic=True)) for place in places

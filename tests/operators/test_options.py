@@ -246,7 +246,8 @@ def test_an_id_does_not_hide_other_damage_in_the_same_finding():
 )
 def test_an_accepted_finding_that_ends_its_runs_is_no_silent_pass(ends_run, value, warnings):
     sightings = frozenset([LOST._replace(damage="program: exit")])
-    finding = Found(None, None, 1, sightings=sightings, ends_run=ends_run)
+    ended = sightings if ends_run else frozenset()
+    finding = Found(None, None, 1, sightings=sightings, ended=ended)
 
     judged = judgement(Perturbation("db", {"crash": 1}, (finding,)), value)
 

@@ -6,6 +6,8 @@
 * ``crashes``: it needs ``spec.service``, which is optional.
 * ``remembers``: it does not create a Service a second time.
 * ``expects``: it does not start if a Service that it has created is missing.
+* ``panic=MESSAGE@FUNCTION``: in that case, it ends once as a Go program does; may be repeated.
+* ``spins``: in that case, it prints without a pause.
 * ``expires``: it no longer runs 50 seconds after it has created the Service.
 * ``forces``: it keeps a StatefulSet, and deletes its pod by force when the port changes.
 * ``declines``: no bug; it refuses to change the port, and says so.
@@ -108,6 +110,19 @@ def reconcile(widget):
         call("POST", f"{CORE}/services", service)
 
 
+def stumble():
+    """Meet the bugs of a start between the creation of the ConfigMap and that of the Service."""
+    if not call("GET", f"{CORE}/configmaps/w") or call("GET", f"{CORE}/services/w"):
+        return
+    while "spins" in sys.argv:
+        print("no Service")
+    leases = "/apis/coordination.k8s.io/v1/namespaces/default/leases"  # no part of the end state
+    for panic in (word for word in sys.argv if word.startswith("panic=")):
+        message, function = panic.removeprefix("panic=").split("@")
+        if call("POST", leases, {"metadata": {"name": function}}):
+            sys.exit(f"panic: runtime error: {message}\n\nmain.{function}()\n\t/app/main.go:7")
+
+
 if __name__ == "__main__":
     while "installs" in sys.argv and not call("GET", "/apis/example.test/v1/widgets"):
         definition = json.loads(Path("crd.json").read_text())
@@ -117,6 +132,8 @@ if __name__ == "__main__":
         sys.exit('no matches for kind "ServiceMonitor" in version "monitoring.coreos.com/v1"')
     if "expects" in sys.argv and call("GET", f"{CORE}/configmaps/w"):
         assert call("GET", f"{CORE}/services/w"), "no Service"
+    if any(word.startswith(("panic=", "spins")) for word in sys.argv):
+        stumble()
     while True:
         for item in (call("GET", "/apis/example.test/v1/widgets") or {}).get("items", ()):
             reconcile(item)
