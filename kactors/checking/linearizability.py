@@ -270,7 +270,7 @@ def _without_comparison(operation: Operation) -> Iterator[Operation]:
     action = operation.action
     if not isinstance(action, Cas):
         yield operation
-    elif operation.result is not False:
+    elif operation.result or operation.result is None:
         yield attrs.evolve(operation, action=Put(action.key, action.new), result=None)
 
 

@@ -105,6 +105,7 @@ STALE = [(Put("x", 1), None), (Put("x", 2), None), (Get("x"), 1)]
         ([(Get("x"), None)], ["a lost write"]),
         ([(Cas("x", 2, 3), True), (Get("x"), 3)], []),
         ([(Cas("x", 7, 3), False), (Get("x"), 2)], []),
+        ([(DeleteKey("x"), 1), (Cas("x", 7, 3), 0), (Get("x"), None)], []),
     ],
 )
 def test_each_kind_of_answer_is_checked_alone_if_all_parts_are_wanted(steps, further, monkeypatch):
