@@ -27,6 +27,7 @@ from kactors.checking.prefix import as_known
 from kactors.checking.timeline import NEVER, timeline
 from kactors.runtime.random import Random
 from tests.checking.histories import explains, load, op
+from tests.seeds import usually
 
 
 def precedes(history, first, second):
@@ -112,7 +113,7 @@ def test_a_coarse_clock_never_makes_a_correct_store_look_wrong():
 
 def test_a_coarse_clock_adds_no_symptom_behind_a_violation():
     wrong = [op(Cas("x", "never written", "new"), 100, 101, True)]
-    for seed in range(300):
+    for seed in range(usually(100, nightly=300)):
         history = without_numbers(coarse_history(Random(seed), honest=True))
         failures = check(history + wrong, more_symptoms=True, all_parts=True).failures
         assert [failure.symptom for failure in failures] == ["a cas that wrongly succeeded"], seed

@@ -145,7 +145,8 @@ def test_an_acknowledgement_of_an_earlier_term_does_not_count(led):
     led.receive(late)
     led.step("1", "Commit")
 
-    assert led.send("1", "MsgHeartbeat", "2", commit=0)
+    with deviates("the commit index is 1 in the message, and should be 0"):
+        led.send("1", "MsgHeartbeat", "2", commit=1)
 
 
 def test_an_acknowledgement_is_for_the_index_that_was_appended(led):

@@ -8,6 +8,7 @@ import pytest
 from kactors import wire
 from kactors.api.requests import ApiRequest, ApiWatch
 from kactors.programs.current import current
+from kactors.runtime.sim import LivelockError, NeverAwaitsError
 from kactors.scenario.oracles import busy_loops
 from kactors.scenario.oracles.busy_loops import BusyLoops, Streak
 
@@ -140,22 +141,19 @@ def test_the_run_waits_for_a_suspect_until_it_pauses(silence_ns, waits):
     assert watched.oracle.waits() == waits
 
 
-def stall(kind, host):
-    problem = kind.__new__(kind)
-    problem.__dict__.update(host=host, predicate="never waits")
-    return problem
-
-
 @pytest.mark.parametrize(
-    ("kind", "activity"),
-    [(busy_loops.NeverAwaitsError, "computed"), (busy_loops.LivelockError, "took steps")],
+    ("kind", "arguments", "activity"),
+    [
+        (NeverAwaitsError, ("a task", 1, "a line"), "computed"),
+        (LivelockError, (0, 500, "a task"), "took steps"),
+    ],
 )
-def test_a_stalled_simulation_is_a_finding_only_on_a_watched_host(kind, activity):
+def test_a_stalled_simulation_is_a_finding_only_on_a_watched_host(kind, arguments, activity):
     oracle = Watched().oracle
     with oracle.guarding():
-        raise stall(kind, "op")
+        raise kind(*arguments, host="op")
     with pytest.raises(kind), oracle.guarding():
-        raise stall(kind, "m1")
+        raise kind(*arguments, host="m1")
 
     assert oracle.activity == activity
 
