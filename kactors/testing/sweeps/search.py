@@ -324,8 +324,8 @@ class Sweep:
         if self._missed:
             yield Notice(
                 "run-not-repeated",
-                f"{len(self._missed):,} runs have not repeated the run without faults, so their "
-                "fault never came: `check_repeatable` finds the reason",
+                f"{counted(len(self._missed), 'run')} did not repeat the run without faults, so "
+                "the fault never came: `check_repeatable` finds the reason",
             )
         for error, trials in self._gave_up.items():
             yield error.reworded(

@@ -466,7 +466,7 @@ def test_a_run_that_does_not_repeat_is_reported(tmp_path):
     with pytest.raises(KactorsError, match=r"^INCONCLUSIVE: .* tried 0 of the 2 faults") as raised:
         sweep_ledger(workload=workload, check=None, kinds=[Reset])
 
-    assert raised.match("2 runs have not repeated .*\n.*workload on client changes a real file")
+    assert raised.match("2 runs did not repeat .*\n.*workload on client changes a real file")
 
 
 @message("sweeps.add")

@@ -341,7 +341,7 @@ def point_of(host):
             ["2 of 2 faults were not tried; some of them at places that had none (1 of db)"],
         ),
         ([Outcome()], CALM, ["1 of 2 faults were not tried; each repeats one"]),
-        ([Outcome(), Outcome(missed=True)], CALM, ["1 runs have not repeated"]),
+        ([Outcome(), Outcome(missed=True)], CALM, ["1 run did not repeat"]),
         ([GAVE_UP] * 2, CALM, ["the workload gave up (OSError) in 2 of the runs"]),
         ([Outcome(warnings=(Notice("cut-off", "odd"),))] * 2, CALM, ["odd\n    For example when"]),
         ([Outcome()], Outcome(events=POINTS[:1], warnings=(Notice("cut-off", "odd"),)), ["odd"]),
