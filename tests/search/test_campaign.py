@@ -93,4 +93,5 @@ def test_a_cause_does_not_hide_another_with_its_signature_or_in_its_group(names,
     for name in names:
         add_by_signature(findings, "lost", Notice("violation", "", name=name))
 
-    assert len(findings) == len(joint_fields({"name": name} for name in names)) == causes
+    assert len(findings) == causes
+    assert (joint_fields({"name": name} for name in names) == {"name": "a"}) == (causes == 1)

@@ -78,9 +78,9 @@ def test_the_error_of_a_replay_has_no_frame_of_the_sweep():
     assert [str(entry.path) for entry in caught.traceback.filter(caught)] == [__file__]
 
 
-def test_a_start_that_succeeds_makes_the_failed_ones_forgotten():
-    program = Mock(ended_at_start=False)
-    run = Mock(_failed_starts={program: [0]})
+def test_the_failed_starts_are_forgotten_after_one_that_succeeds():
+    program = Mock(ended_at_start=False, may_fail=False)
+    run = Mock(_failed_starts={program: [0]}, _has_faults=lambda: False)
 
     Run._count_failed_start(run, program)
 

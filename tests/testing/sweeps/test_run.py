@@ -254,11 +254,10 @@ def test_only_a_kill_asks_for_the_writes_that_had_no_point(fault, reports, monke
     assert reported.call_count == reports
 
 
-def test_a_supervisor_that_has_given_up_is_a_warning(monkeypatch):
+def test_a_supervisor_that_has_given_up_is_a_warning():
     test = SweptTest(print, lambda: None, None, 0, 1, 0, 1, 1)
     world = test.new_world()
-    monkeypatch.setattr(World, "given_up", [("db", "it broke")], raising=False)
-    vars(world).pop("given_up", None)
+    world.given_up.append(("db", "it broke"))
 
     assert [one.id for one in Run(test, (), world).outcome().warnings] == ["supervisor-gave-up:db"]
 
