@@ -36,6 +36,11 @@ class Attempts:
         self._note_reception()
         self._is_stopped = True
 
+    @property
+    def is_idle(self) -> bool:
+        """True if the workload has tried nothing, for example because its library refused a URL."""
+        return not (self._targets or self._connections or self._has_delivered)
+
     def unreached(self) -> tuple[str, ...]:
         """Return all that the workload has tried, unless it has reached something."""
         self._note_reception()

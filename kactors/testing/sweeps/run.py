@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
+from inspect import signature
 from typing import TYPE_CHECKING, Any, Final
 
 import attrs
@@ -45,6 +46,10 @@ _START_S: Final = 1.0
 _LOOK_S: Final = 0.5
 _FAILED_STARTS_MAX: Final = 10
 """A program that fails at its start so often, and for longer than a stall, will never run again."""
+_IDLE: Final = (
+    "the workload has not tried to reach any service, so the faults struck only what the hosts do "
+    "by themselves: check its addresses, and the errors that it catches"
+)
 
 
 @attrs.frozen
@@ -155,7 +160,12 @@ class Run:
         missed = len(self._struck) < len(self._aims)
         events = events[: self._checked_from]
         is_checked = not self._gave_up and (self._test.check is None or "check" in self._errors)
-        unreached = () if self._attempts is None else self._attempts.unreached()
+        unreached: tuple[str, ...] = ()
+        if self._attempts is not None:
+            unreached = self._attempts.unreached()
+            # With the world, a workload can start programs on other hosts instead of calling them.
+            if self._attempts.is_idle and "world" not in signature(self._test.workload).parameters:
+                untested += (Notice("workload-idle", _IDLE),)
         return Outcome(
             tuple(failures), self._gave_up, missed, untested, events, is_checked, unreached
         )

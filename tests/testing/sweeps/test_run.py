@@ -255,7 +255,7 @@ def test_only_a_kill_asks_for_the_writes_that_had_no_point(fault, reports, monke
 
 
 def test_a_supervisor_that_has_given_up_is_a_warning():
-    test = SweptTest(print, lambda: None, None, 0, 1, 0, 1, 1)
+    test = SweptTest(print, lambda world: world.time, None, 0, 1, 0, 1, 1)
     world = test.new_world()
     world.given_up.append(("db", "it broke"))
 

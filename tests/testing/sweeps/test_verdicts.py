@@ -308,6 +308,16 @@ def test_a_wrong_address_of_any_kind_reaches_no_service(workload, unreached):
     assert (outcome.failures, outcome.unreached) == ((), unreached)
 
 
+@pytest.mark.reports("workload-idle")
+def test_a_workload_that_tries_nothing_is_a_warning_unless_it_gets_the_world():
+    def warnings_of(workload):
+        test = SweptTest(partial(ledger.setup, ""), workload, None, 0, 5, 1, 60, 1)
+        return [warning.id for warning in Run(test, (), test.new_world()).outcome().warnings]
+
+    assert warnings_of(lambda: None) == warnings_of(knock("client/door")) == ["workload-idle"]
+    assert warnings_of(lambda world: world.time) == warnings_of(connect("ledger")) == []
+
+
 def test_a_wrong_address_is_the_reason_although_no_fault_fits():
     assert "could not connect to db:80" in swept([], Outcome(unreached=("db:80",))).reason
 
