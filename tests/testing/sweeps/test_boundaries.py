@@ -15,7 +15,9 @@ from kactors.faults.points import Operation
 from kactors.search.runner import Runner
 from kactors.testing.sweeps import start
 from kactors.testing.sweeps.aims import recovery_of
+from kactors.testing.sweeps.attempts import Attempts
 from kactors.testing.sweeps.caller import Caller
+from kactors.testing.sweeps.calls import CLIENT
 from kactors.testing.sweeps.run import _FAILED_STARTS_MAX, Run
 from kactors.testing.sweeps.search import Runs
 from kactors.testing.sweeps.start import _abandoned_at_end
@@ -180,3 +182,26 @@ def test_the_id_for_several_causes_is_offered_only_under_pytest(test, text, step
 
     with pytest.raises(AssertionError, match=f"^{text}$"):
         sweep(print, lambda: None)
+
+
+@pytest.mark.parametrize("then", ["nothing", "stop", "another datagram"])
+@pytest.mark.parametrize(("received", "unreached"), [(1, ()), (0, ("db over UDP",))])
+def test_a_datagram_reaches_its_service_only_if_a_socket_takes_it(
+    then, received, unreached, monkeypatch
+):
+    points, stack = Mock(listeners=[]), Mock(datagrams=0)
+    monkeypatch.setattr(f"{Attempts.__module__}.Points.of", lambda _: points)
+    attempts = Attempts(Mock(**{"network.tcp.stack.return_value": stack}))
+    (note,) = points.listeners
+    delivery = Operation("delivery", "db", CLIENT, b"", "udp")
+
+    note(Operation("send", CLIENT, "db", b"", "udp"))
+    note(delivery)
+    stack.datagrams += received
+    if then == "stop":
+        attempts.stop()
+        stack.datagrams += 1  # The check's datagram does not count for the workload.
+    elif then == "another datagram":
+        note(delivery)
+
+    assert attempts.unreached() == unreached
