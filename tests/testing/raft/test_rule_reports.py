@@ -259,6 +259,17 @@ def test_an_acknowledged_entry_is_compared_while_the_leader_has_it(
     expect(book, follower, [outputs(AppendReply(2, True, 5))], rule)
 
 
+def test_an_acknowledgement_is_compared_with_the_leaders_log_only_when_it_is_new():
+    book = book_with()
+    book.leaders[VOTER.term] = leader_may_have = Mock(return_value=True)
+    log = SimpleNamespace(entry=lambda _: (2, b""))
+    follower = MemberRules(book, 2, log, disk_of(), VOTER._replace(commit_index=0), Mock())
+
+    expect(book, follower, [outputs(AppendReply(2, True, index)) for index in (4, 4, 5, 4)], None)
+
+    assert leader_may_have.call_args_list == [call(4, 2), call(5, 2)]
+
+
 def test_an_old_reply_does_not_count_again_after_its_member_has_said_that_it_recovers():
     peer = Peer(book_with(), leader=1, member=2, term=2, tick=0)
     for _ in range(2):
