@@ -215,6 +215,7 @@ def simulate(
 
     Raises:
         KactorsError: an argument is invalid.
+        ValueError: the timing is unknown.
     """
     if test is None:
         return partial(simulate, seeds=seeds, timing=timing, timeout=timeout, replay=replay)
