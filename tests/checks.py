@@ -3,9 +3,13 @@
 `tests/test_violation_sentences.py` demands such a test for each check that is in no table there.
 """
 
+import sys
+from contextlib import ExitStack
 from unittest.mock import patch
 
 import pytest
+
+HARNESSES = ("kactors.checking.raft_invariants", "kactors.testing.etcd.violation")
 
 
 def pytest_configure(config):
@@ -18,9 +22,6 @@ def pytest_runtest_call(item):
     silent = {check for marker in item.iter_markers("objects") for check in marker.args}
     if not silent:
         return (yield)
-    # Only now, because most tests need neither harness.
-    from kactors.checking.raft_invariants import Violation as RaftViolation
-    from kactors.testing.etcd.violation import Violation as EtcdViolation
 
     def watched(cls):
         create = cls.__init__
@@ -31,7 +32,10 @@ def pytest_runtest_call(item):
 
         return patch.object(cls, "__init__", create_and_note)
 
-    with watched(RaftViolation), watched(EtcdViolation):
+    with ExitStack() as patches:
+        # A test has imported its own harness, and that of etcd needs the Kubernetes model.
+        for module in filter(None, map(sys.modules.get, HARNESSES)):
+            patches.enter_context(watched(module.Violation))
         result = yield
     assert not silent, f"these checks of the marker `objects` did not object: {sorted(silent)}"
     return result
