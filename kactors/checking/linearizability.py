@@ -154,7 +154,11 @@ def check(
     Raises:
         TypeError: the model does not support an operation's action.
     """
-    happened = with_usable_numbers([op for op in operations if op.error is None])
+    carried_out = [op for op in operations if op.error is None]
+    happened = with_usable_numbers(carried_out)
+    if happened is not carried_out:  # a symptom finds its operation in the history by identity
+        unnumbered = iter(happened)
+        operations = [next(unnumbered) if op.error is None else op for op in operations]
     parts = (KeyValue() if model is None else as_model(model)).split(happened)
     allowance = SearchBudget(budget) if stop is None else SearchBudget(budget, stop)
     unspent = 0  # what a violation that was found has left of the budget to no avail

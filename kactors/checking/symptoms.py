@@ -16,6 +16,7 @@ from kactors.checking.model import REFUSED, KeyValue, Model, Register
 from kactors.checking.object_models import Call
 from kactors.checking.operation import Operation
 from kactors.checking.prefix import as_known
+from kactors.checking.timeline import split_at_return
 
 #: The number of writes before an answer that are tried as its explanation.
 _RECENT_WRITES: Final = 30
@@ -32,7 +33,7 @@ def symptom_of(
 
     Args:
         states: the initial state, and that after each operation of ``linearization``.
-        history: all operations, with the later and the refused ones.
+        history: all operations, with ``blocked`` itself, the later and the refused ones.
     """
     if isinstance(model, KeyValue | Register) and isinstance(blocked.action, Get):
         return _symptom_of_read(blocked, blocked.action.key, history)
@@ -63,11 +64,9 @@ def symptom_of(
     if any(fits(states[n + 1], linearization[n:]) for n in places):
         return f"{name} shows a duplicate effect"
     key = getattr(blocked.action, "key", None)
+    earlier, _ = split_at_return(history, blocked)
     refused = [
-        op
-        for op in history
-        if op.error is not None and getattr(op.action, "key", None) == key
-        if not _begins_after(op, blocked)
+        op for op in earlier if op.error is not None and getattr(op.action, "key", None) == key
     ]
     if any(
         fits(states[n], (op, *linearization[n:]))
@@ -97,29 +96,25 @@ def _writes(operation: Operation) -> Iterator[tuple[Key, object]]:
 
 
 def _symptom_of_read(read: Operation, key: Key, history: Sequence[Operation]) -> str:
+    earlier, later = split_at_return(history, read)
     if read.result is None:
-        earlier = {write for op in history if not _begins_after(op, read) for write in _writes(op)}
-        later_reads = (op for op in history if op.action == read.action and _begins_after(op, read))
-        comes_back = any((key, op.result) in earlier for op in later_reads)
+        written = {write for op in earlier for write in _writes(op)}
+        comes_back = any((key, op.result) in written for op in later if op.action == read.action)
         return "a stale read" if comes_back else "a lost write"
     writers = [op for op in history if (key, read.result) in _writes(op)]
     if not writers:
         return "a read of a value that nobody wrote"
-    writers = [op for op in writers if op.error is None and op.result is not False]
-    if not writers:
+    if not any(map(_may_have_written, writers)):
         return "a read of a refused write"
-    if all(_begins_after(writer, read) for writer in writers):
+    if not any(_may_have_written(op) and (key, read.result) in _writes(op) for op in earlier):
         return "a read of a value before it was written"
     # The newer value may be lost, too. But whether anybody reads it later is a matter of chance,
     # which would split the runs of one bug.
     return "a stale read"
 
 
-def _begins_after(later: Operation, earlier: Operation) -> bool:
-    return earlier.return_ns is not None and (
-        (later.call_ns, later.call_sequence or 0)
-        > (earlier.return_ns, earlier.return_sequence or 0)
-    )
+def _may_have_written(operation: Operation) -> bool:
+    return operation.error is None and operation.result is not False
 
 
 def _name_of(action: object) -> str:

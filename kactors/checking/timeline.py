@@ -117,6 +117,29 @@ def timeline(operations: Sequence[Operation], *, in_rows: bool = False) -> Timel
     return Timeline(tuple(call), tuple(returned), tuple(events), follows)
 
 
+def split_at_return(
+    operations: Sequence[Operation], returned: Operation
+) -> tuple[list[Operation], list[Operation]]:
+    """Return the operations that may begin before one of them has returned, and the later ones."""
+    at_ns, sequence = returned.return_ns, returned.return_sequence
+    if at_ns is None:
+        return list(operations), []
+    earlier: list[Operation] = []
+    later: list[Operation] = []
+    has_begun = returned.call_ns < at_ns
+    for operation in operations:
+        if operation.call_ns != at_ns:
+            is_later = operation.call_ns > at_ns
+        elif sequence is not None:
+            is_later = (operation.call_sequence or 0) > sequence
+        else:  # in the order of `handovers`
+            is_last = operation.return_ns not in {None, at_ns}
+            is_later = operation.client == returned.client and (has_begun or is_last)
+        (later if is_later else earlier).append(operation)
+        has_begun |= operation is returned
+    return earlier, later
+
+
 def is_numbered(operations: Sequence[Operation]) -> bool:
     """Return whether every call and every return has a sequence number."""
     return all(

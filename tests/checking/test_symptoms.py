@@ -43,6 +43,32 @@ def test_a_register_has_a_symptom_for_each_way_to_fail(symptom, steps):
     assert check(in_turn(*steps)).failure.symptom == symptom
 
 
+@pytest.mark.parametrize("length", [0, 1])
+@pytest.mark.parametrize(("symptom", "steps"), register_histories("x", 1, 2))
+def test_a_symptom_stays_if_a_client_begins_each_operation_as_the_last_ends(symptom, steps, length):
+    history = [
+        attrs.evolve(one, call_ns=n * length, return_ns=(n + 1) * length)
+        for n, one in enumerate(in_turn(*steps))
+    ]
+    assert check(history).failure.symptom == symptom
+
+
+@pytest.mark.parametrize(
+    ("numbered", "symptom"), [(0, "a lost write"), (1, "a lost write"), (3, "a stale read")]
+)
+def test_only_complete_sequence_numbers_order_the_reads_of_two_clients(numbered, symptom):
+    history = [op(Put("x", 1), 0, 1), op(Get("x"), 2, 3), op(Get("x"), 3, 4, 1, client="b")]
+    for n in range(3 - numbered, 3):
+        history[n] = attrs.evolve(history[n], call_sequence=2 * n + 1, return_sequence=2 * n + 2)
+    assert check(history).failure.symptom == symptom
+
+
+def test_a_write_that_its_client_begins_after_an_answer_does_not_explain_it():
+    read, add = op(Call("read"), 0, 1, 5), attrs.evolve(op(Call("add", 5), 1, 2), error="no")
+    failure = check([read, add], OBJECT_MODELS["counter"]()).failure
+    assert failure.symptom == "read has an impossible answer"
+
+
 @pytest.mark.parametrize(
     ("total", "symptom"),
     [
