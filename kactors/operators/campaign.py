@@ -120,7 +120,7 @@ class _Campaign:
         # A round also ends when clusters have to be closed, or when results bring further jobs.
         while self._run_round():
             self.faults.stages.trim()
-        self.faults.shrink()
+        self.faults.runs.shrink()
 
     def _run_round(self) -> bool:
         """Run jobs concurrently; return whether there may be more."""
@@ -141,7 +141,7 @@ class _Campaign:
         while not (ledger.runner.is_late() and (self.faults.prepared or self.specs.samples)):
             if confirmation := self.specs.next_confirmation():
                 return self._counted(1, confirmation)
-            if continuation := self.faults.next_continuation():
+            if continuation := self.faults.runs.next_continuation():
                 return self._counted(0, continuation)
             if len(ledger.tried) + self._running >= self.runs_max:
                 return None
@@ -187,7 +187,7 @@ class _Campaign:
         return Perturbation(
             faults.stages.name,
             {pattern: ledger.planned[pattern] for pattern in faults.patterns},
-            tuple(sorted(faults.findings(), key=lambda finding: (-finding.count, finding.kind))),
+            tuple(sorted(faults.runs.findings(), key=lambda one: (-one.count, one.kind))),
             (*ledger.lost, *ledger.runner.cut_off),
             not ledger.runner.interrupted,
             ledger.planned.total() - len(ledger.tried),
@@ -227,7 +227,7 @@ class _Campaign:
         if not changes:  # one that has had an effect shows that the program works
             # A run is judged without its end once it has rejoined the run without faults.
             evidence += (one for one in coverage.evidence if one.code != "end-reached")
-        limits = (*faults.limits, *coverage.limits)
+        limits = (*faults.limits, *faults.runs.limits, *coverage.limits)
         coverage = attrs.evolve(coverage, runs=runs, untested=untested, limits=limits, evidence=())
         return coverage.requiring(*evidence)
 

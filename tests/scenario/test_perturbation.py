@@ -102,7 +102,7 @@ def test_a_kubelet_needs_a_node() -> None:
 @pytest.mark.usefixtures("one_reference")
 @pytest.mark.reports("run-not-judged")
 def test_a_run_that_was_not_judged_is_no_pass_even_when_resumed(tmp_path, monkeypatch) -> None:
-    monkeypatch.setattr("kactors.operators.fault_campaign.may_still_come", lambda *_: True)
+    monkeypatch.setattr("kactors.operators.fault_runs.may_still_come", lambda *_: True)
     scenario = attrs.evolve(SCENARIO, converge_s=25)
     for _ in range(2):
         checkpoint = Checkpoint(tmp_path / "journal")
