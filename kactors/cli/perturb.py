@@ -148,7 +148,7 @@ def perturb(
 
     with broken_files_end(context):
         acceptance = with_causes(search.acceptance).plus(map(WarningText, accept_warning))
-        known = sightings_in(baseline) if baseline else frozenset()
+        known = sightings_in(baseline) if baseline else ()
         try:
             saved = run_campaign(
                 Target(**subject),
@@ -160,6 +160,7 @@ def perturb(
                 patterns=choose_faults(search.faults, PATTERNS, "perturb") or PATTERNS,
                 processes=search.jobs,
                 runs_max=search.runs,
+                baseline=known,
             )
         except UnknownWorkload as problem:
             raise click.UsageError(str(problem)) from None

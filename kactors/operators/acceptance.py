@@ -8,14 +8,14 @@ import attrs
 
 from kactors.evidence.acceptance import Acceptance, Kind, Rule
 from kactors.evidence.notice import Notice
-from kactors.operators.findings import Perturbation, Sighting
+from kactors.operators.findings import KnownFindings, Perturbation, Sighting
 from kactors.operators.plans import PATTERNS
 from kactors.resilience.accept_rules import named_causes
 from kactors.scenario.errors import InvalidScenario
 
 _NOT_CHECKED: Final = (
-    "some runs could not be checked beyond an accepted finding, or a limit came first, so it may "
-    "hide other damage"
+    "some runs could not be checked beyond a known or accepted finding, or a limit came first, so "
+    "it may hide other damage"
 )
 
 
@@ -37,38 +37,27 @@ def with_causes(acceptance: Acceptance) -> Acceptance:
     return Acceptance(tuple(_CauseRule(rule.value, rule.origin) for rule in acceptance.rules))
 
 
-def marked(
-    result: Perturbation, acceptance: Acceptance, baseline: frozenset[Sighting]
-) -> Perturbation:
+def marked(result: Perturbation, acceptance: Acceptance, baseline: KnownFindings) -> Perturbation:
     """Return a result in which the known and the accepted findings are marked."""
     findings = []
     for finding in result.found:
         # Runs with similar damage are merged, so a new bug may be a part of an old finding.
-        known = frozenset(one for one in finding.sightings if _is_among(one, baseline))
+        known = finding.known_in(baseline)
         new = [finding.notice_of(one) for one in finding.sightings - known]
         is_accepted = bool(new) and all(map(acceptance.accepts, new))
         findings.append(attrs.evolve(finding, known=known, is_accepted=is_accepted))
     warnings = result.warnings
-    if any(one.is_accepted and one.may_hide_failure(one.ended, acceptance) for one in findings):
+    if any(not one.fails and one.may_hide_failure(one.ended, acceptance) for one in findings):
         warnings += (Notice("check-incomplete", _NOT_CHECKED, check="end state"),)
     return attrs.evolve(result, found=tuple(findings), warnings=warnings)
 
 
-def _is_among(sighting: Sighting, baseline: frozenset[Sighting]) -> bool:
-    # As in `Found.shares_setting`: another pattern in another workload is another bug.
-    return any(
-        known.damage == sighting.damage
-        and (known.workload == sighting.workload or known.pattern == sighting.pattern)
-        for known in baseline
-    )
-
-
-def sightings_in(file: Path) -> frozenset[Sighting]:
+def sightings_in(file: Path) -> KnownFindings:
     """Read a baseline; raise `InvalidScenario` if it is another file."""
     try:
         document = json.loads(file.read_bytes())
         failures, _ = document["failures"], document["patterns"]  # other commands have no patterns
-        return frozenset(Sighting(**one) for entry in failures for one in entry["sightings"])
+        return [frozenset(Sighting(**one) for one in entry["sightings"]) for entry in failures]
     except (ValueError, TypeError, KeyError, RecursionError):
         raise InvalidScenario(
             f"{file} is not a result of `kactors perturb --json FILE` of this version: write it "

@@ -94,7 +94,7 @@ class FaultRuns:
         """Yield the findings of both parts of the campaign, with the ids that they have now."""
         for index, finding in enumerate(with_numbered_panics(self.ledger.findings)):
             ended = (one for run in self._ended if run.index == index for one in run.sightings)
-            yield attrs.evolve(finding, ended=frozenset(ended))
+            yield attrs.evolve(finding, ended=finding.ended.union(ended))
 
     def job(self, prepared: Prepared, perturbed: Perturbed) -> Job | float:
         """Return the run of a plan; 0 if the checkpoint has its result."""
@@ -134,18 +134,19 @@ class FaultRuns:
         return Job(f"{scenario.name} ({perturbed.text})", run, finish)
 
     def next_continuation(self) -> Job | None:
-        """Return a further run of a plan that goes past its accepted finding, if one is due."""
-        acceptance = self.ledger.runner.acceptance
-        if not acceptance.rules:
+        """Return a further run of a plan that goes past a known or accepted finding, if due."""
+        acceptance, baseline = self.ledger.runner.acceptance, self.ledger.baseline
+        if not (acceptance.rules or baseline):
             return None
         findings = list(with_numbered_panics(self.ledger.findings))  # a later panic may renumber
         for ended in (run for run in self._ended if run.may_go_on):
             finding, scenario = findings[ended.index], ended.prepared.workload.scenario
-            is_accepted = all(map(acceptance.accepts, map(finding.notice_of, ended.sightings)))
+            new = ended.sightings - finding.known_in(baseline)
+            is_accepted = all(map(acceptance.accepts, map(finding.notice_of, new)))
             if is_accepted and finding.may_hide_failure(ended.sightings, acceptance):
                 ended.may_go_on = False
                 self.stages.of(scenario)  # here, and not in the copy
-                title = f"{scenario.name} ({ended.perturbed.text}, past an accepted finding)"
+                title = f"{scenario.name} ({ended.perturbed.text}, past a known finding)"
                 run = partial(self._run_trial, ended.prepared, ended.perturbed, passed=ended.passed)
                 return Job(title, run, partial(self._finish_continuation, title, ended))
         return None

@@ -4,6 +4,7 @@ import json
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from fnmatch import fnmatchcase
+from itertools import chain
 from typing import Final, NamedTuple
 
 import attrs
@@ -69,6 +70,10 @@ class Sighting(NamedTuple):
         return cls(workload, pattern, re.sub(r"\d+", "0", " ".join(filter(None, damage))))
 
 
+#: The sightings of each finding in the file of ``--baseline``.
+KnownFindings = Sequence[frozenset[Sighting]]
+
+
 @attrs.frozen
 class Found:
     """A violation, with the plans that cause it.
@@ -82,7 +87,7 @@ class Found:
         sightings: those of all its runs.
         known: those of them that the baseline has.
         is_accepted: whether ``--accept`` names all others.
-        ended: the sightings of its runs with faults whose later checks were never made.
+        ended: the sightings of its runs whose later checks were never made.
         passed: the violations that the run of ``outcome`` had to go past.
     """
 
@@ -114,6 +119,21 @@ class Found:
         if self.evidence.earlier_panics:
             damage = f"{damage} {self.evidence.earlier_panics + 1}"
         return Notice("controller-failure", text, fault=pattern, damage=damage, workload=workload)
+
+    def known_in(self, baseline: KnownFindings) -> frozenset[Sighting]:
+        """Return those of its sightings that a baseline has."""
+
+        def is_known(own: Sighting) -> bool:
+            alike = [[one for one in known if one.damage == own.damage] for known in baseline]
+            # The panics of one function have one damage, so each needs its own known finding.
+            if sum(map(bool, alike)) <= self.evidence.earlier_panics:
+                return False
+            # As in `shares_setting`: another pattern in another workload is another bug.
+            return any(
+                one.workload == own.workload or one.pattern == own.pattern for one in chain(*alike)
+            )
+
+        return frozenset(filter(is_known, self.sightings))
 
     def may_hide_failure(self, sightings: Iterable[Sighting], acceptance: Acceptance) -> bool:
         """Return whether other damage in the runs of some sightings would not be accepted."""

@@ -32,6 +32,8 @@ PATTERN: Final = "spec"
 #: The time that an operator gets in the run that confirms a suspicion, besides that for its pods.
 _CONFIRM_S: Final = 100
 _ALSO_MAX: Final = 40
+#: These end an experiment, so that the other effects of its change are not judged.
+_FATAL_RULES: Final = frozenset({"crashes", "busy loop", "violation"})
 _HEADLINES: Final = {
     "crashes": "the operator crashes",
     "busy loop": "the operator enters a busy loop",
@@ -86,8 +88,9 @@ class Confirmations:
         if suspicion.rule == "crashes" or not any(suspicion.text in line for line in known):
             also = (*also, f"{suspicion.description}: {suspicion.text}")[:_ALSO_MAX]
         sightings = first.sightings | _sightings(sample, suspicion)
+        ended = sightings if suspicion.rule in _FATAL_RULES else first.ended
         self.ledger.findings[index] = attrs.evolve(
-            first, count=first.count + 1, also=also, sightings=sightings
+            first, count=first.count + 1, also=also, sightings=sightings, ended=ended
         )
 
     def _confirmation(self, sample: Sample, suspicion: Suspicion) -> Job:
@@ -169,7 +172,8 @@ class Confirmations:
         violation = attrs.evolve(violation, signature=signature, text=text)
         outcome = attrs.evolve(trial.outcome, violations=(violation,))
         cpu_s, sightings = self.ledger.spent_cpu_s, _sightings(sample, suspicion)
-        finding = Found(perturbed, outcome, 1, evidence, cpu_s, sightings=sightings)
+        ended = sightings if suspicion.rule in _FATAL_RULES else frozenset()
+        finding = Found(perturbed, outcome, 1, evidence, cpu_s, sightings=sightings, ended=ended)
         self._findings[suspicion.cause] = len(self.ledger.findings)
         self.ledger.findings.append(finding)
         self.ledger.on_found(finding)

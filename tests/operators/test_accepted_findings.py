@@ -1,4 +1,4 @@
-"""An accepted finding of `kactors perturb` hides no other cause in the runs that it ends."""
+"""A known or accepted finding of `kactors perturb` hides no other cause in the runs it ends."""
 
 import json
 import shlex
@@ -78,6 +78,36 @@ def test_each_accepted_finding_of_a_run_uncovers_the_next():
 
     result = perturbed(bugs, PANIC, SECOND_PANIC, *third["ids"])
     assert (result["verdict"], result["warnings"], len(result["failures"])) == ("held", [], 3)
+
+
+def test_damage_behind_a_panic_of_the_baseline_fails_until_the_baseline_has_it_too():
+    baseline, option = Path("known.json"), ["--baseline=known.json"]
+    baseline.write_text(json.dumps(perturbed("panic=nil@load")))
+
+    result = perturbed("panic=nil@load remembers", options=option)
+    (failure,) = (one for one in result["failures"] if not one["known"])
+    assert (result["verdict"], failure["object"]) == ("violated", "Service w")
+
+    baseline.write_text(json.dumps(result))
+    result = perturbed("panic=nil@load remembers", options=option)
+    assert (result["verdict"], result["warnings"]) == ("held", [])
+
+
+@pytest.mark.usefixtures("prompt_operator")
+@pytest.mark.parametrize(
+    ("bugs", "accepted", "warnings"),
+    [
+        ("remembers expects", "controller-failure:spec:crashes-*", ["check-incomplete:end-state"]),
+        ("remembers", "controller-failure:spec:not-recreated-*", []),
+    ],
+)
+def test_an_accepted_finding_that_ends_a_change_of_the_spec_is_a_warning(bugs, accepted, warnings):
+    words = ("--samples=widgets.yaml", "--fault=spec", "--workload=deleted", "-j1", "--json=-")
+    done = kactors("perturb", f"--program=python widget.py {bugs}", *words, f"--accept={accepted}")
+    notices = json.loads(done.stdout)["notices"]
+
+    assert done.exit_code == 0
+    assert [one["id"] for one in notices if one["kind"] == "warning"] == warnings
 
 
 def test_a_limit_before_the_further_run_is_a_warning(monkeypatch):

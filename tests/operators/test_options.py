@@ -179,7 +179,7 @@ def result_with(*sightings, warnings=()):
 
 def judgement(result, *values, texts=(), known=(), strict=False):
     acceptance = with_causes(Acceptance.of(values)).plus(map(WarningText, texts))
-    result = marked(result, acceptance, frozenset(known))
+    result = marked(result, acceptance, [frozenset([one]) for one in known])
     judged = result.judgement(strict=strict, acceptance=acceptance)
     assert any(found.fails for found in result.found) == (judged.verdict == "violated")
     return judged
@@ -255,6 +255,15 @@ def test_an_accepted_finding_that_ends_its_runs_is_no_silent_pass(ends_run, valu
     assert [warning.id for warning in judged.warnings] == warnings
 
 
+def test_a_known_finding_that_ends_its_runs_is_no_silent_pass():
+    finding = Found(None, None, 1, sightings=frozenset([LOST]), ended=frozenset([LOST]))
+
+    judged = judgement(Perturbation("db", {"crash": 1}, (finding,)), known=[LOST])
+
+    assert judged.verdict == "held"
+    assert [warning.id for warning in judged.warnings] == ["check-incomplete:end-state"]
+
+
 def panics(*places):
     findings = []
     for place in places:
@@ -269,6 +278,15 @@ def test_the_id_of_a_panic_survives_a_moved_line_and_hides_no_second_panic():
     assert verdict(panics("at db.go:99 in scale"), known.id) == "held"
     result = panics("at db.go:100 in scale", "at db.go:99 in scale", "at db.go:1 in add")
     assert [found.notices[0].id == known.id for found in result.found] == [False, True, False]
+
+
+def test_a_known_panic_hides_no_second_one_in_its_function():
+    (known,) = panics("at db.go:42 in scale").found[0].sightings
+    both = panics("at db.go:50 in scale", "at db.go:99 in scale")
+
+    assert verdict(panics("at db.go:99 in scale"), known=[known]) == "held"
+    assert verdict(both, known=[known]) == "violated"
+    assert verdict(both, known=[known, known]) == "held"
 
 
 def test_only_a_whole_campaign_with_evidence_may_become_a_baseline():
