@@ -86,7 +86,7 @@ def compare(
 
     Exit status:
       0  the final states are the same
-      1  they differ, or the command was interrupted
+      1  they differ, or Ctrl-C or --max-time ended the command
       2  usage error, an invalid file, or a program that cannot replace the component
     """
     from kactors.cluster.errors import ClusterError
@@ -129,7 +129,8 @@ def compare(
                     comparison = str(problem)
     if isinstance(comparison, str):
         raise click.UsageError(comparison, context)
-    if not comparison.complete:
+    out_of_time = not comparison.complete and limits.is_late()
+    if not (comparison.complete or out_of_time):
         say_interrupted()
     findings = [
         Notice("states-differ", str(difference), what=difference.what, field=difference.field)
@@ -140,10 +141,11 @@ def compare(
         findings=findings,
         acceptance=acceptance,
         interrupted=not comparison.complete,
+        out_of_time=out_of_time,
     )
     write_json(comparison.as_json() | judgement.as_json(), json_file)
     if not is_stdout(json_file):
-        echo("\n".join(comparison_lines(comparison)))
+        echo("\n".join(comparison_lines(comparison, out_of_time=out_of_time)))
     echo_notices(judgement)
     context.exit(0 if judgement.verdict == "held" else VIOLATED)
 

@@ -152,7 +152,7 @@ def run(
       0  the run passed
       1  the run failed
       2  usage error, or an invalid file; or the faults of --fault-plan hit nothing
-      3  inconclusive: nothing was tested, or the run was interrupted
+      3  inconclusive: nothing was tested, or Ctrl-C or --max-time ended the run
     """
     run_if_release(context, scenario, acceptance=acceptance)
 
@@ -203,6 +203,7 @@ def run(
             outcome, recorder = run_with_progress(loaded, chosen, options, files)
     context.with_resource(interrupts())  # a first Ctrl-C would now only lose the result
     if outcome.interrupted and runner.is_late():
+        outcome = attrs.evolve(outcome, out_of_time=True)
         left_out.append(Notice("cut-off", "the time limit cut off the run"))
     outcome = attrs.evolve(of_file(outcome, loaded), strict=strict).with_warnings(left_out)
     if faults is not None:

@@ -306,7 +306,7 @@ def _run_release(context: click.Context, path: Path, acceptance: Acceptance) -> 
     assert result is not None, "every other end has returned"
     if result.interrupted and limits.is_late():
         warning = Notice("cut-off", "the time limit ended the check")
-        result = attrs.evolve(result, untested=(warning, *result.untested))
+        result = attrs.evolve(result, out_of_time=True, untested=(warning, *result.untested))
     with interrupts():  # the verdict stands, so its reports are finished
         write_files(result, options)
         if not is_quiet:

@@ -232,6 +232,7 @@ def judge(
     warnings: Iterable[Notice] = (),
     acceptance: Acceptance = NOTHING_ACCEPTED,
     interrupted: bool = False,
+    out_of_time: bool = False,
     lost: int = 0,
     strict: bool = False,
     reports_unused: bool = True,
@@ -246,6 +247,7 @@ def judge(
         findings: the violations of all runs; the first with each id stands for its cause.
         warnings: further warnings, about the command as a whole.
         interrupted: whether the command was ended before its work was done.
+        out_of_time: whether the time limit has ended it, and not Ctrl-C.
         lost: the number of runs whose process died, so that their result is unknown.
         strict: whether any warning that is not accepted makes the command inconclusive.
         reports_unused: whether to warn of what is accepted but did not occur. That means nothing
@@ -276,7 +278,7 @@ def judge(
     if new_findings:
         verdict, reason = "violated", ""
     elif interrupted:
-        reason = "it was interrupted"
+        reason = "the time limit ended it" if out_of_time else "it was interrupted"
     elif lacks:
         reason = "; ".join(lacks)
     elif lost:

@@ -48,7 +48,6 @@ WRITERS: Final[Mapping[str, Callable[[Result], str]]] = {
     "report": page.draw, "junit": text.junit, "markdown": text.markdown, "sarif": sarif,
 }  # fmt: skip
 #: Reports show what was found until an interruption, but inputs of later commands must be whole.
-_INCOMPLETE: Final = "the check was interrupted, so the earlier result is kept"
 
 
 class BadOptions(KactorsError):
@@ -215,7 +214,7 @@ def write_files(result: Result, options: Mapping[str, Any]) -> None:
 def _write_manifests(result: Result, option: Path, files: Mapping[Path, str]) -> None:
     """Write the files of one option, which contain the objects of the release."""
     if result.interrupted and any(map(Path.exists, files)):
-        warn_unwritten(option, _INCOMPLETE)
+        warn_unwritten(option, f"{result.why_incomplete}, so the earlier result is kept")
         return
     folder = next(iter(files)).parent
     with warns_unwritten(option):

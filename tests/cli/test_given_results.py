@@ -116,7 +116,10 @@ def test_a_comparison_ends_at_its_next_second_when_the_time_is_over(given, monke
 
     given("scenario.comparison.compare", side_effect=compare)
 
-    assert json.loads(kactors(f"{COMPARE} --json=-").stdout)["inconclusive"] == "it was interrupted"
+    result = kactors(f"{COMPARE} --json=-")
+
+    assert json.loads(result.stdout)["inconclusive"] == "the time limit ended it"
+    assert (result.exit_code, "Interrupted" in result.stderr) == (1, False)
 
 
 @pytest.mark.parametrize(("option", "length"), [("", 3), ("--log-stderr", 10)])

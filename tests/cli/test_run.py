@@ -114,6 +114,17 @@ def test_ctrl_c_ends_a_run_with_a_result(folder: Path) -> None:
     assert not Path("replays").exists()
 
 
+@pytest.mark.slow
+def test_only_the_json_verdict_calls_a_run_at_its_time_limit_interrupted(folder, monkeypatch):
+    monkeypatch.setattr("kactors.search.limits.Limits.is_late", lambda _: True)
+
+    done = call("run", folder / "tiny.py", "--json=out.json", "--report=out.html")
+
+    assert (done.exit_code, read(Path("out.json"))["verdict"]) == (3, "interrupted")
+    assert "tiny, seed 0: INCONCLUSIVE: the time limit ended it" in done.stdout
+    assert "interrupted" not in done.output.lower() + Path("out.html").read_text(encoding="utf-8")
+
+
 def test_a_broken_file_ends_with_2(folder: Path) -> None:
     path = folder / "tiny.py"
     path.write_text(QUICK_LINES.replace("goals=(", "gaols=("))

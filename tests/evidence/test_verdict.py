@@ -40,6 +40,7 @@ COVERAGES = st.builds(
             Coverage(idle="it hung"), {}, "it hung", marks=pytest.mark.reports("program-worked")
         ),
         (Coverage(), {"interrupted": True}, "it was interrupted"),
+        (Coverage(), {"interrupted": True, "out_of_time": True}, "the time limit ended it"),
         (Coverage(), {"lost": 2}, "2 runs are missing"),
         (NO_FAULT, {"strict": True}, "there are warnings, and strict mode allows none"),
     ],

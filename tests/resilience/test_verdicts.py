@@ -65,6 +65,9 @@ def test_a_whole_check_passes_and_may_become_a_baseline():
     interrupted = attrs.evolve(result, interrupted=True)
     assert interrupted.judgement.verdict == "inconclusive"
     assert interrupted.why_incomplete == "the check was interrupted"
+    late = attrs.evolve(interrupted, out_of_time=True)
+    assert late.judgement.reason == "the time limit ended it"
+    assert late.why_incomplete == "the time limit ended the check"
 
 
 @pytest.mark.reports("events-ran", "workload-checked", "workloads-came-up")

@@ -53,6 +53,7 @@ class Result:
         redactor: knows the values that no report may show.
         fail_on: the mildest severity that violates, or `MISTAKE`.
         strict: whether warnings make the result inconclusive.
+        out_of_time: whether it was the time limit that has ended an ``interrupted`` check.
     """
 
     name: str
@@ -70,6 +71,7 @@ class Result:
     fail_on: str
     interrupted: bool = False
     strict: bool = False
+    out_of_time: bool = False
 
     @property
     def workloads(self) -> tuple[Workload, ...]:
@@ -96,6 +98,7 @@ class Result:
             warnings=(*self.untested, *lost),
             acceptance=self.acceptance.plus(implied),
             interrupted=self.interrupted,
+            out_of_time=self.out_of_time,
             lost=len(lost),
             strict=self.strict,
         )
@@ -144,7 +147,11 @@ class Result:
     def why_incomplete(self) -> str:
         """Why it must not replace a baseline; empty if it may."""
         if self.interrupted:
-            return "the check was interrupted"
+            return (
+                "the time limit ended the check"
+                if self.out_of_time
+                else "the check was interrupted"
+            )
         if not (self.trial.runs and self.trial.is_complete):
             return "not all events were run"
         gaps = (one for one in self._evidence() if not one.observed)

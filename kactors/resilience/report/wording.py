@@ -189,7 +189,7 @@ def fix_text(result: Result, group: Sequence[Finding]) -> str:
     if not failed:
         return f"Fix, verified by running the events again: {text}."
     reasons = (result.fix_search.failures.get(finding) for finding in group if finding.fix)
-    unrun = "the command was interrupted" if result.interrupted else "not all events were run again"
+    unrun = result.why_incomplete if result.interrupted else "not all events were run again"
     reason = next(filter(None, reasons), unrun)
     if brought := [finding.brings for finding in group if finding.brings]:
         reason = f"it causes finding {result.number_of(brought[0])}"

@@ -12,16 +12,21 @@ _NAMED: Final = 3
 _LONG: Final = 200
 
 
-def comparison_lines(comparison: Comparison) -> Iterator[str]:
-    """Yield a comparison; equal differences of several objects are grouped."""
-    verdict = (
-        "INTERRUPTED" if not comparison.complete else "alike" if comparison.alike else "DIFFERENT"
-    )
+def comparison_lines(comparison: Comparison, *, out_of_time: bool = False) -> Iterator[str]:
+    """Yield a comparison; equal differences of several objects are grouped.
+
+    Args:
+        out_of_time: whether it was the time limit that has ended an incomplete one.
+    """
+    verdict = "alike" if comparison.alike else "DIFFERENT"
+    if not comparison.complete:
+        verdict = "INCONCLUSIVE: the time limit ended it" if out_of_time else "INTERRUPTED"
     yield (f"{comparison.scenario}, seed {comparison.seed}: {verdict}")
     for name, outcome in (("built-in", comparison.ours), ("programs", comparison.theirs)):
         if outcome is not None:
             times = f"{outcome.virtual_s:.0f} virtual s in {outcome.wall_s:.1f} s"
-            yield (f"  {name}: {outcome.verdict}, {times}; {outcome.detail_text}")
+            word = outcome.judgement.verdict if out_of_time else outcome.verdict
+            yield (f"  {name}: {word}, {times}; {outcome.detail_text}")
     objects: dict[tuple[str, str, str], list[str]] = {}
     for difference in comparison.differences:
         key = (difference.field, _value_text(difference.ours), _value_text(difference.theirs))

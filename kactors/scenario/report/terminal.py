@@ -19,7 +19,7 @@ _PROBES_SHOWN = 5
 def outcome_lines(outcome: Outcome) -> Iterator[str]:
     """Yield the outcome of a run: the answer, the tables, the findings, and how to repeat it."""
     judgement = outcome.judgement
-    verdict = "INTERRUPTED" if outcome.verdict == "interrupted" else judgement.headline
+    verdict = "INTERRUPTED" if outcome.verdict_text == "interrupted" else judgement.headline
     yield (f"{outcome.scenario.name}, seed {outcome.seed}: {verdict}")
     yield from judgement.warning_lines()
     yield (f"  {answer_of(outcome)}")

@@ -87,6 +87,7 @@ class Outcome:
         strict: whether warnings make the run inconclusive.
         acceptance: the findings and warnings that are known, and do not fail the run.
         logs: the logs of all containers and programs.
+        out_of_time: whether it was the time limit that has ended an ``interrupted`` run.
     """
 
     scenario: Scenario
@@ -113,6 +114,7 @@ class Outcome:
     strict: bool = False
     acceptance: Acceptance = NOTHING_ACCEPTED
     logs: tuple[SourceLog, ...] = attrs.field(default=(), repr=False, eq=False)
+    out_of_time: bool = False
 
     @property
     def summary(self) -> str:
@@ -158,6 +160,11 @@ class Outcome:
         verdict = self.judgement.verdict
         return "interrupted" if self.interrupted and verdict != "violated" else verdict
 
+    @property
+    def verdict_text(self) -> str:
+        """The verdict for people, for whom only Ctrl-C interrupts a run."""
+        return self.judgement.verdict if self.out_of_time else self.verdict
+
     def finding_of(self, violation: Violation) -> Notice:
         """Return a violation of this run with the id by which it can be accepted."""
         return violation.finding.within(scenario=self.scenario.name)
@@ -185,6 +192,7 @@ class Outcome:
             findings=map(self.finding_of, self.violations),
             acceptance=self.acceptance,
             interrupted=self.interrupted,
+            out_of_time=self.out_of_time,
             strict=self.strict,
         )
 
