@@ -160,7 +160,6 @@ def perturb(
                 patterns=choose_faults(search.faults, PATTERNS, "perturb") or PATTERNS,
                 processes=search.jobs,
                 runs_max=search.runs,
-                baseline=known,
             )
         except UnknownWorkload as problem:
             raise click.UsageError(str(problem)) from None

@@ -15,7 +15,7 @@ from kactors.scenario.errors import InvalidScenario
 
 _NOT_CHECKED: Final = (
     "some runs could not be checked beyond a known or accepted finding, or a limit came first, so "
-    "it may hide other damage"
+    "it may hide other damage; to go past a finding of the baseline, also accept its id"
 )
 
 

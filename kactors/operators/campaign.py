@@ -13,7 +13,7 @@ from kactors.evidence.verdict import Coverage, Evidence, fault_took_effect
 from kactors.forks.forked_process import Death
 from kactors.operators.diagnosis import stand_in_source
 from kactors.operators.fault_campaign import FaultCampaign, comparable
-from kactors.operators.findings import Found, KnownFindings, Perturbation, Tried
+from kactors.operators.findings import Found, Perturbation, Tried
 from kactors.operators.ledger import Checkpoint, Ledger
 from kactors.operators.plans import PATTERNS, Perturbed
 from kactors.operators.spec_campaign import SpecCampaign
@@ -56,7 +56,6 @@ def perturb(
     checkpoint: Checkpoint | None = None,
     runs_max: int | None = None,
     runner: Runner | None = None,
-    baseline: KnownFindings = (),
 ) -> Perturbation:
     """Test one controller with stale caches, missed events and crashes, the likeliest first.
 
@@ -78,8 +77,6 @@ def perturb(
         checkpoint: has the results of an earlier invocation, and gets the new ones.
         runs_max: no run begins after this many plans; a run may try several changes of a spec.
         runner: that of a command, with its limits and its display.
-        baseline: the findings of an earlier campaign; a run that one of them ends is made again,
-            and goes past it.
 
     Raises:
         UnknownComponent: the component is unknown.
@@ -93,7 +90,7 @@ def perturb(
     for workload in workloads:
         check_importable(workload.scenario)
     callbacks = (progress or (lambda *_: None), until, on_found, on_note, on_tried)
-    ledger = Ledger(*callbacks, checkpoint or Checkpoint(), runner, baseline)
+    ledger = Ledger(*callbacks, checkpoint or Checkpoint(), runner)
     stages = Stages(name, seed)
     specs = SpecCampaign(stages, ledger, patterns, workloads.extend)
     faults = FaultCampaign(stages, ledger, workloads, patterns, processes, specs.add)

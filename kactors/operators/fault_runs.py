@@ -134,19 +134,20 @@ class FaultRuns:
         return Job(f"{scenario.name} ({perturbed.text})", run, finish)
 
     def next_continuation(self) -> Job | None:
-        """Return a further run of a plan that goes past a known or accepted finding, if due."""
-        acceptance, baseline = self.ledger.runner.acceptance, self.ledger.baseline
-        if not (acceptance.rules or baseline):
+        """Return a further run of a plan that goes past its accepted finding, if one is due."""
+        # A baseline starts no such run: the campaign that wrote it has made none, so an unchanged
+        # operator would fail against it.
+        acceptance = self.ledger.runner.acceptance
+        if not acceptance.rules:
             return None
         findings = list(with_numbered_panics(self.ledger.findings))  # a later panic may renumber
         for ended in (run for run in self._ended if run.may_go_on):
             finding, scenario = findings[ended.index], ended.prepared.workload.scenario
-            new = ended.sightings - finding.known_in(baseline)
-            is_accepted = all(map(acceptance.accepts, map(finding.notice_of, new)))
+            is_accepted = all(map(acceptance.accepts, map(finding.notice_of, ended.sightings)))
             if is_accepted and finding.may_hide_failure(ended.sightings, acceptance):
                 ended.may_go_on = False
                 self.stages.of(scenario)  # here, and not in the copy
-                title = f"{scenario.name} ({ended.perturbed.text}, past a known finding)"
+                title = f"{scenario.name} ({ended.perturbed.text}, past an accepted finding)"
                 run = partial(self._run_trial, ended.prepared, ended.perturbed, passed=ended.passed)
                 return Job(title, run, partial(self._finish_continuation, title, ended))
         return None

@@ -13,7 +13,7 @@ from kactors.evidence.verdict import Coverage
 from kactors.forks.forked_process import Death
 from kactors.node.runtime.access import SimulatedCall
 from kactors.operators.diagnosis import calls_text
-from kactors.operators.findings import Found, KnownFindings, Tried
+from kactors.operators.findings import Found, Tried
 from kactors.operators.plans import Perturbed
 from kactors.safe_output import say
 from kactors.scenario.runner.outcome import Outcome
@@ -74,7 +74,6 @@ class Ledger:
 
     Attributes:
         runner: has the limits, and knows how the campaign has ended.
-        baseline: the findings of an earlier campaign, which count as accepted.
         planned: the number of plans by pattern.
         skipped, lost, warnings: as in `Perturbation`.
         calls: the calls that simulated containers could not answer.
@@ -89,7 +88,6 @@ class Ledger:
     on_tried: Callable[[int, Tried], None]
     checkpoint: Checkpoint
     runner: Runner
-    baseline: KnownFindings = ()
     began_cpu_s: float = attrs.Factory(family_cpu_s)
     planned: Counter[str] = attrs.Factory(Counter)
     tried: list[Tried] = attrs.Factory(list)

@@ -47,7 +47,6 @@ from kactors.scenario.path_kinds import STDIN
 WRITERS: Final[Mapping[str, Callable[[Result], str]]] = {
     "report": page.draw, "junit": text.junit, "markdown": text.markdown, "sarif": sarif,
 }  # fmt: skip
-#: Reports show what was found until an interruption, but inputs of later commands must be whole.
 
 
 class BadOptions(KactorsError):
@@ -213,6 +212,7 @@ def write_files(result: Result, options: Mapping[str, Any]) -> None:
 
 def _write_manifests(result: Result, option: Path, files: Mapping[Path, str]) -> None:
     """Write the files of one option, which contain the objects of the release."""
+    # Reports show what was found until an interruption, but inputs of later commands must be whole.
     if result.interrupted and any(map(Path.exists, files)):
         warn_unwritten(option, f"{result.why_incomplete}, so the earlier result is kept")
         return

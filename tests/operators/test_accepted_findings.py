@@ -80,17 +80,22 @@ def test_each_accepted_finding_of_a_run_uncovers_the_next():
     assert (result["verdict"], result["warnings"], len(result["failures"])) == ("held", [], 3)
 
 
-def test_damage_behind_a_panic_of_the_baseline_fails_until_the_baseline_has_it_too():
-    baseline, option = Path("known.json"), ["--baseline=known.json"]
-    baseline.write_text(json.dumps(perturbed("panic=nil@load")))
+def test_an_unchanged_operator_passes_its_baseline_with_a_warning_about_what_a_panic_hides():
+    Path("known.json").write_text(json.dumps(perturbed("panic=nil@load remembers")))
 
-    result = perturbed("panic=nil@load remembers", options=option)
+    result = perturbed("panic=nil@load remembers", options=["--baseline=known.json"])
+
+    warnings = [one["id"] for one in result["notices"] if one["kind"] == "warning"]
+    assert (result["verdict"], warnings) == ("held", ["check-incomplete:end-state"])
+
+
+def test_new_damage_behind_a_panic_of_the_baseline_fails_if_the_panic_is_also_accepted():
+    Path("known.json").write_text(json.dumps(perturbed("panic=nil@load", PANIC)))
+
+    result = perturbed("panic=nil@load remembers", PANIC, options=["--baseline=known.json"])
+
     (failure,) = (one for one in result["failures"] if not one["known"])
     assert (result["verdict"], failure["object"]) == ("violated", "Service w")
-
-    baseline.write_text(json.dumps(result))
-    result = perturbed("panic=nil@load remembers", options=option)
-    assert (result["verdict"], result["warnings"]) == ("held", [])
 
 
 @pytest.mark.usefixtures("prompt_operator")

@@ -203,9 +203,9 @@ def _digits(value: float) -> str:
 
 
 def column_names(comparison: Comparison) -> list[str]:
-    """Return the names of the policies; that of a replay that was ended early says so."""
+    """Return the names of the policies; that of an interrupted replay says so."""
     return [
-        outcome.name + ("" if outcome.results[0]["complete"] else " (incomplete)")
+        outcome.name + ("" if outcome.results[0]["complete"] else " (interrupted)")
         for outcome in comparison.outcomes
     ]
 
@@ -241,7 +241,7 @@ def _on_window(comparison: Comparison, results: Sequence[Result]) -> Iterator[st
 
 def _end_of_window(result: Result, until_ns: int | None) -> str:
     if not result["complete"]:
-        return "the early end of the replay"
+        return "the interrupt"
     if until_ns is not None and result["window_s"] == until_ns / SECOND:
         return "--until"
     if result["pods"]["running"] or result["pods"]["pending"]:
