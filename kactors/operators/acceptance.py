@@ -1,6 +1,8 @@
 """The further ways to accept the findings of a campaign: ``[NAME:]CAUSE``, and a baseline."""
 
 import json
+from collections.abc import Sequence
+from itertools import chain, takewhile
 from pathlib import Path
 from typing import Final
 
@@ -8,7 +10,7 @@ import attrs
 
 from kactors.evidence.acceptance import Acceptance, Kind, Rule
 from kactors.evidence.notice import Notice
-from kactors.operators.findings import KnownFindings, Perturbation, Sighting
+from kactors.operators.findings import Found, Perturbation, Sighting
 from kactors.operators.plans import PATTERNS
 from kactors.resilience.accept_rules import named_causes
 from kactors.scenario.errors import InvalidScenario
@@ -17,6 +19,9 @@ _NOT_CHECKED: Final = (
     "some runs could not be checked beyond a known or accepted finding, or a limit came first, so "
     "it may hide other damage; to go past a finding of the baseline, also accept its id"
 )
+
+#: The sightings of each finding in the file of ``--baseline``.
+KnownFindings = Sequence[frozenset[Sighting]]
 
 
 @attrs.frozen
@@ -42,7 +47,7 @@ def marked(result: Perturbation, acceptance: Acceptance, baseline: KnownFindings
     findings = []
     for finding in result.found:
         # Runs with similar damage are merged, so a new bug may be a part of an old finding.
-        known = finding.known_in(baseline)
+        known = _known_part(finding, result.found, baseline)
         new = [finding.notice_of(one) for one in finding.sightings - known]
         is_accepted = bool(new) and all(map(acceptance.accepts, new))
         findings.append(attrs.evolve(finding, known=known, is_accepted=is_accepted))
@@ -50,6 +55,33 @@ def marked(result: Perturbation, acceptance: Acceptance, baseline: KnownFindings
     if any(not one.fails and one.may_hide_failure(one.ended, acceptance) for one in findings):
         warnings += (Notice("check-incomplete", _NOT_CHECKED, check="end state"),)
     return attrs.evolve(result, found=tuple(findings), warnings=warnings)
+
+
+def _known_part(
+    finding: Found, findings: Sequence[Found], baseline: KnownFindings
+) -> frozenset[Sighting]:
+    """Return those sightings of one of a campaign's findings that the baseline has."""
+    everything = frozenset(chain(*baseline))
+    # The panics of one function have one damage, so each needs its own known finding. These go
+    # first to the panics that show where the baseline has seen one, and then to the lower lines.
+    panics = sorted(
+        (one for one in findings if one.evidence.is_panic and finding.evidence.is_panic),
+        key=lambda one: (one.sightings.isdisjoint(everything), one.evidence.line_order),
+    )
+    served = [one.sightings for one in takewhile(lambda one: one is not finding, panics)]
+
+    def count(groups: KnownFindings, damage: str) -> int:
+        return sum(any(one.damage == damage for one in group) for group in groups)
+
+    def is_known(own: Sighting) -> bool:
+        # As in `Found.shares_setting`: another pattern in another workload is another bug.
+        return count(served, own.damage) < count(baseline, own.damage) and any(
+            one.damage == own.damage
+            and (one.workload == own.workload or one.pattern == own.pattern)
+            for one in everything
+        )
+
+    return frozenset(filter(is_known, finding.sightings))
 
 
 def sightings_in(file: Path) -> KnownFindings:

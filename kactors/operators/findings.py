@@ -4,7 +4,6 @@ import json
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from fnmatch import fnmatchcase
-from itertools import chain
 from typing import Final, NamedTuple
 
 import attrs
@@ -52,6 +51,11 @@ class Circumstances:
     is_panic: bool = False
     earlier_panics: int = 0
 
+    @property
+    def line_order(self) -> tuple[int, str]:
+        """The key that sorts the panics of one function by their lines."""
+        return len(self.field), self.field  # of two numbers, the shorter one is lower
+
 
 class Sighting(NamedTuple):
     """A place where a finding has shown, by which another campaign can recognize it.
@@ -68,10 +72,6 @@ class Sighting(NamedTuple):
     def of(cls, workload: str, pattern: str, *damage: str) -> "Sighting":
         """Return a sighting from the parts of its damage."""
         return cls(workload, pattern, re.sub(r"\d+", "0", " ".join(filter(None, damage))))
-
-
-#: The sightings of each finding in the file of ``--baseline``.
-KnownFindings = Sequence[frozenset[Sighting]]
 
 
 @attrs.frozen
@@ -119,21 +119,6 @@ class Found:
         if self.evidence.earlier_panics:
             damage = f"{damage} {self.evidence.earlier_panics + 1}"
         return Notice("controller-failure", text, fault=pattern, damage=damage, workload=workload)
-
-    def known_in(self, baseline: KnownFindings) -> frozenset[Sighting]:
-        """Return those of its sightings that a baseline has."""
-
-        def is_known(own: Sighting) -> bool:
-            alike = [[one for one in known if one.damage == own.damage] for known in baseline]
-            # The panics of one function have one damage, so each needs its own known finding.
-            if sum(map(bool, alike)) <= self.evidence.earlier_panics:
-                return False
-            # As in `shares_setting`: another pattern in another workload is another bug.
-            return any(
-                one.workload == own.workload or one.pattern == own.pattern for one in chain(*alike)
-            )
-
-        return frozenset(filter(is_known, self.sightings))
 
     def may_hide_failure(self, sightings: Iterable[Sighting], acceptance: Acceptance) -> bool:
         """Return whether other damage in the runs of some sightings would not be accepted."""
@@ -297,9 +282,8 @@ def with_numbered_panics(findings: Sequence[Found]) -> Iterator[Found]:
     for finding in findings:
         own = finding.evidence
         twins = [one.evidence for one in findings if one.sightings & finding.sightings]
-        places = {twin.field for twin in twins if twin.is_panic and own.is_panic}
-        # The places differ only in a number, of which the shorter one is lower.
-        earlier = sum((len(place), place) < (len(own.field), own.field) for place in places)
+        places = {twin.line_order for twin in twins if twin.is_panic and own.is_panic}
+        earlier = sum(place < own.line_order for place in places)
         yield attrs.evolve(finding, evidence=attrs.evolve(own, earlier_panics=earlier))
 
 

@@ -289,6 +289,36 @@ def test_a_known_panic_hides_no_second_one_in_its_function():
     assert verdict(both, known=[known, known]) == "held"
 
 
+def panics_by_line(lines):
+    """Return panics in one function; each line has words of the form ``WORKLOAD:MESSAGE``."""
+    findings = []
+    for line, words in lines.items():
+        place = f"at db.go:{line} in scale"
+        pairs = (word.split(":") for word in words.split())
+        seen = frozenset(Sighting.of(name, "crash", message, place) for name, message in pairs)
+        evidence = Circumstances(field=place, is_panic=True)
+        findings.append(Found(None, None, 1, evidence, sightings=seen))
+    return Perturbation("db", {"crash": 1}, tuple(with_numbered_panics(findings)))
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [
+        ({10: "a:nil", 20: "a:nil a:index"}, {}),
+        ({10: "a:nil", 20: "b:nil"}, {}),
+        ({20: "a:nil"}, {10: "b:nil"}),
+        ({20: "a:nil"}, {30: "b:nil"}),
+    ],
+)
+def test_only_the_new_panics_of_a_function_fail_against_a_baseline(old, new):
+    baseline = [found.sightings for found in panics_by_line(old).found]
+
+    result = marked(panics_by_line(old | new), Acceptance(), baseline)
+
+    assert [found.fails for found in result.found] == [line in new for line in old | new]
+    assert result.judgement().verdict == ("violated" if new else "held")
+
+
 def test_only_a_whole_campaign_with_evidence_may_become_a_baseline():
     result = result_with(LOST)
     assert result.why_incomplete == ""
