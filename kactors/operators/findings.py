@@ -4,6 +4,7 @@ import json
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from fnmatch import fnmatchcase
+from functools import cache
 from typing import Final, NamedTuple
 
 import attrs
@@ -38,7 +39,7 @@ class Circumstances:
         field: the path in the object that differs, or the place of a panic.
         damage: all objects and paths that differ.
         is_panic: whether ``field`` is the place of a panic.
-        earlier_panics: the number of panics that differ from it only by a lower line.
+        earlier_panics: the number that sets it apart from like panics at lower lines; 0 if none.
     """
 
     subject: str = ""
@@ -279,12 +280,22 @@ class Perturbation:
 
 def with_numbered_panics(findings: Sequence[Found]) -> Iterator[Found]:
     """Yield findings in which two panics of one function have two ids, which lack their lines."""
-    for finding in findings:
-        own = finding.evidence
-        twins = [one.evidence for one in findings if one.sightings & finding.sightings]
-        places = {twin.line_order for twin in twins if twin.is_panic and own.is_panic}
-        earlier = sum(place < own.line_order for place in places)
-        yield attrs.evolve(finding, evidence=attrs.evolve(own, earlier_panics=earlier))
+
+    @cache
+    def number_of(index: int) -> int:
+        own, sightings = findings[index].evidence, findings[index].sightings
+        twins = (
+            other
+            for other, one in enumerate(findings)
+            if own.is_panic and one.evidence.is_panic and one.sightings & sightings
+            if one.evidence.line_order < own.line_order
+        )
+        # Not their count: the number of a twin may come from a panic in another workload.
+        return max(map(number_of, twins), default=-1) + 1
+
+    for index, finding in enumerate(findings):
+        evidence = attrs.evolve(finding.evidence, earlier_panics=number_of(index))
+        yield attrs.evolve(finding, evidence=evidence)
 
 
 def evidence_of(

@@ -308,6 +308,7 @@ def panics_by_line(lines):
         ({10: "a:nil", 20: "b:nil"}, {}),
         ({20: "a:nil"}, {10: "b:nil"}),
         ({20: "a:nil"}, {30: "b:nil"}),
+        ({10: "a:nil", 20: "a:nil b:nil"}, {30: "b:nil"}),
     ],
 )
 def test_only_the_new_panics_of_a_function_fail_against_a_baseline(old, new):
