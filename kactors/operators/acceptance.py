@@ -17,7 +17,8 @@ from kactors.scenario.errors import InvalidScenario
 
 _NOT_CHECKED: Final = (
     "some runs could not be checked beyond a known or accepted finding, or a limit came first, so "
-    "it may hide other damage; to go past a finding of the baseline, also accept its id"
+    "it may hide other damage; to go past a finding of the baseline, accept its id both when you "
+    "write the baseline and when you use it"
 )
 
 #: The sightings of each finding in the file of ``--baseline``.

@@ -87,6 +87,7 @@ def test_an_unchanged_operator_passes_its_baseline_with_a_warning_about_what_a_p
 
     warnings = [one["id"] for one in result["notices"] if one["kind"] == "warning"]
     assert (result["verdict"], warnings) == ("held", ["check-incomplete:end-state"])
+    assert "both when you write the baseline and when you use it" in result["warnings"][0]
 
 
 def test_new_damage_behind_a_panic_of_the_baseline_fails_if_the_panic_is_also_accepted():
