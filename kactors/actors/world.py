@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Collection
 from contextlib import AbstractContextManager, nullcontext
 from functools import partial
-from typing import TYPE_CHECKING, Any, Self, TypeVar, TypeVarTuple
+from typing import TYPE_CHECKING, Any, Final, Self, TypeVar, TypeVarTuple
 
 from kactors.actors.cell import LifecycleListeners
 from kactors.actors.observation import Observer
@@ -16,6 +16,7 @@ from kactors.actors.system import System
 from kactors.actors.world_host import Injectable, WorldHost, zones_of
 from kactors.evidence.digest import Digest
 from kactors.evidence.trace import Level, Recorder
+from kactors.plain_text import listed
 from kactors.runtime.probes import Probes, probing
 from kactors.runtime.sim import Simulation
 from kactors.runtime.sim.hardware import SimHardware
@@ -33,6 +34,8 @@ if TYPE_CHECKING:
 InjectorT = TypeVar("InjectorT")
 ResultT = TypeVar("ResultT")
 ArgsT = TypeVarTuple("ArgsT")
+
+_LINES_SHOWN: Final = 20
 
 
 class World:
@@ -330,6 +333,26 @@ class World:
         """Run until ``condition()`` holds; return whether it does."""
         with probing(self.probes), self._waiting(timeout):
             return self.simulation.run_until(condition, timeout=timeout)
+
+    def wait_for_port(self, host: str, port: int, *, timeout: float = 30.0) -> None:
+        """Run until a program of a host listens on a TCP port.
+
+        Raises:
+            ProgramError: none does so within the timeout; the text has the programs' output.
+        """
+        from kactors.programs.errors import ProgramError
+
+        server = self._host(host)
+        ports = self.network.tcp.stack(server.name).ports
+        if self.run_until(lambda: any(one.receiver for one in ports.at(port)), timeout=timeout):
+            return
+        lines = [f"nothing on {host} listens on port {port} after {timeout:g} s of virtual time"]
+        if others := sorted({binding.port for binding in ports if binding.receiver}):
+            lines[0] += f"; it listens on {listed(others)}"
+        for program in server.programs:
+            if output := program.output.strip().splitlines()[-_LINES_SHOWN:]:
+                lines += (f"The output of {program.name}:", *(f"    {line}" for line in output))
+        raise ProgramError("\n".join(lines))
 
     def call(
         self, host: str, async_fn: Callable[[System, *ArgsT], Awaitable[ResultT]], *args: *ArgsT

@@ -19,6 +19,7 @@ from kactors.transport.hooks import Verdict
 if TYPE_CHECKING:
     from kactors.actors.world import World
     from kactors.actors.world_host import WorldHost
+    from kactors.transport.streams.sim.endpoint import Endpoint
     from kactors.transport.streams.sim.tcp_stack import TcpStack
 
 _OF_DISKS: Final = {
@@ -41,6 +42,7 @@ class Operation(NamedTuple):
         peer: the host at the other end; empty for an operation of the disk.
         subject: the data, the message of an actor, or the path.
         channel: ``tcp``, ``udp``, ``actor`` or ``disk``.
+        endpoint: the host's side of a TCP connection.
     """
 
     kind: str
@@ -48,6 +50,7 @@ class Operation(NamedTuple):
     peer: str
     subject: bytes | Envelope | str
     channel: str
+    endpoint: Endpoint | None = None
 
 
 class Points:
@@ -83,9 +86,10 @@ class Points:
             disk.observers.append(partial(self._on_disk, host.name))
 
     def _on_socket(
-        self, kind: str, stack: TcpStack, peer: TcpStack, data: bytes, channel: str
+        self, kind: str, stack: TcpStack, peer: TcpStack, data: bytes, endpoint: Endpoint | None
     ) -> None:
-        self._announce(Operation(kind, stack.host_name, peer.host_name, data, channel))
+        channel = "udp" if endpoint is None else "tcp"
+        self._announce(Operation(kind, stack.host_name, peer.host_name, data, channel, endpoint))
 
     def _on_disk(self, name: str, operation: DiskOperation, path: str) -> None:
         if kind := _OF_DISKS.get(operation):

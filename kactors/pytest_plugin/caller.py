@@ -12,7 +12,7 @@ from kactors.pytest_plugin.interrupts import INTERRUPTS
 from kactors.pytest_plugin.progress import Progress
 from kactors.pytest_plugin.search_settings import SearchSettings
 from kactors.pytest_plugin.verdicts import COVERAGE, VERDICTS, scope_of
-from kactors.search.display import Advance, Display
+from kactors.search.display import Advance, Display, Tally
 from kactors.testing.sweeps.caller import Caller
 
 
@@ -34,12 +34,11 @@ class _TestDisplay(Display):
 
     @contextmanager
     def progress(self, label: str, total: int | None = None) -> Iterator[Advance]:
-        line, done = Progress(self._item), 0
+        line, tally = Progress(self._item), Tally(label, total)
 
         def advance(count: int, _note: str | None) -> None:
-            nonlocal done
-            done += count
-            line(f"{label}: {done:,}" + (f" of {total:,}" if total else ""))
+            tally.done += count
+            line(str(tally))
 
         try:
             yield advance

@@ -3,12 +3,35 @@
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext
-from typing import TypeAlias
+from time import monotonic  # noqa: TID251 - how long a search takes, which no run sees
+from typing import Final, TypeAlias
 
 from kactors.safe_output import printable
 
 #: Takes the number of steps that were completed, and a detail to show or None.
 Advance: TypeAlias = Callable[[int, str | None], None]
+
+_LINE_S: Final = 30.0
+_IN_SECONDS_MAX: Final = 90
+
+
+class Tally:
+    """Counts the steps of an activity; ``str`` gives them, with an estimate of the time left."""
+
+    def __init__(self, label: str, total: int | None) -> None:
+        self.done = 0
+        self._label, self._total, self._began = label, total, monotonic()
+
+    def __str__(self) -> str:
+        text = f"{self._label}: {self.done:,}"
+        if not self._total:
+            return text
+        text += f" of {self._total:,}"
+        if not 0 < self.done < self._total:
+            return text
+        left_s = (monotonic() - self._began) / self.done * (self._total - self.done)
+        left = f"{left_s:.0f} s" if left_s < _IN_SECONDS_MAX else f"{left_s / 60:.0f} min"
+        return f"{text}, about {left} left"
 
 
 class Display:
@@ -39,3 +62,21 @@ class Display:
 
         with self.progress(label, total) as advance:
             yield reach
+
+
+class ScriptDisplay(Display):
+    """Also prints a line of progress every half minute, for a search that a script has started."""
+
+    @contextmanager
+    def progress(self, label: str, total: int | None = None) -> Iterator[Advance]:
+        """Show the progress of an activity while the context lasts."""
+        tally, shown = Tally(label, total), monotonic()
+
+        def advance(count: int, _note: str | None) -> None:
+            nonlocal shown
+            tally.done += count
+            if monotonic() - shown >= _LINE_S:
+                shown = monotonic()
+                self.say(str(tally))
+
+        yield advance

@@ -41,6 +41,8 @@ if TYPE_CHECKING:
     from kactors.testing.actors.strategies import KINDS as KINDS
     from kactors.testing.repeatability import NotRepeatable as NotRepeatable
     from kactors.testing.repeatability import check_repeatable as check_repeatable
+    from kactors.testing.servers import add_postgres as add_postgres
+    from kactors.testing.servers import add_redis as add_redis
     from kactors.testing.stores import BrokenPromise as BrokenPromise
     from kactors.testing.stores import Refused as Refused
     from kactors.testing.stores import Store as Store

@@ -175,7 +175,7 @@ class Datagrams:
     ) -> None:
         was_up = source.node.host is None or source.node.host.up
         for hook in self._network.on_operation:
-            hook("send", source, target, sent.data, "udp")
+            hook("send", source, target, sent.data, None)
         if was_up and source.node.host is not None and not source.node.host.up:
             return
         arrival = target, arriving, (source, sent)
@@ -212,7 +212,7 @@ class Datagrams:
         target, datagram, origin = arrival
         if origin is not None and not target.paused:
             for hook in self._network.on_operation:
-                hook("delivery", target, origin[0], datagram.data, "udp")
+                hook("delivery", target, origin[0], datagram.data, None)
         if not target.answers or target.paused:
             return
         receiver = target.datagram_ports.find(*datagram.target, datagram.sender)

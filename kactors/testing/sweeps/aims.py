@@ -13,7 +13,7 @@ import attrs
 from kactors.errors import KactorsError
 from kactors.faults import Bounce, Clog, Cut, Fault, For, Kill, Point, Reboot, Reset, Stop, When
 from kactors.faults.names import name_of
-from kactors.testing.sweeps.timeline import Event
+from kactors.testing.sweeps.timeline import Event, Origin, command_of
 
 T = TypeVar("T")
 
@@ -64,17 +64,23 @@ class Aim(NamedTuple):
         """The name by which options choose the fault."""
         return name_of(_BY_NAME[self.fault])
 
+    @property
+    def target(self) -> str:
+        """The host or the link that the fault strikes."""
+        return f"{self.host}-to-{self.peer}" if self.fault in OF_LINKS else self.victim
+
     def is_at(self, event: Event) -> bool:
         """Return whether an event is the point."""
         return self[2:] == (event.kind, event.host, event.peer, event.number)
 
     def cause_at(self, point: Event) -> dict[str, str]:
         """Return the fields that tell two causes of one failed assertion apart."""
-        target = f"{self.host}-to-{self.peer}" if self.fault in OF_LINKS else self.victim
-        # In executables and libraries, all that is known is with whom the victim was working.
+        request = point.request or Origin(command=command_of(point.subject))
+        # In executables and libraries, all that is known is what the victim was doing with whom.
         partner = self.peer if self.victim == self.host else self.host
-        place = point.functions or f"with-{partner or 'disk'}"
-        return {"fault": self.class_name, "target": target, "place": place}
+        exchange = "-".join(filter(None, ("with", partner or "disk", request.command)))
+        place = point.functions or request.functions or exchange
+        return {"fault": self.class_name, "target": self.target, "place": place}
 
     def faults(self, stall: float) -> Iterator[Fault]:
         """Yield the faults of a plan that make it up."""
@@ -136,12 +142,12 @@ class Targets:
         fitting.sort(
             key=lambda trial: ([*_BY_NAME].index(trial.aims[-1].fault), not trial.point.lines)
         )
-        alike = _groups(fitting, lambda trial: (trial.aims[-1][:2], trial.point.likeness))
-        rounds = zip_longest(*map(_typical_first, alike))
+        alike = grouped(fitting, lambda trial: (trial.aims[-1][:2], trial.point.likeness))
+        rounds = zip_longest(*map(typical_first, alike))
         return [
             trial._replace(round=number)
             for number, trials in enumerate(rounds)
-            for trial in in_turns(_groups(filter(None, trials), lambda trial: trial.aims[-1][:2]))
+            for trial in in_turns(grouped(filter(None, trials), lambda trial: trial.aims[-1][:2]))
         ]
 
     def _aims_at(self, point: Event) -> Iterator[Aim]:
@@ -185,7 +191,7 @@ def recovery_of(events: Sequence[Event], aim: Aim, usual: Collection[Hashable]) 
     struck = next((index for index, event in enumerate(events) if aim.is_at(event)), len(events))
     later = [event for event in events[struck + 1 :] if event.kind]
     unusual = (event for event in later if event.likeness not in usual)
-    sorts = _groups(unusual, attrgetter("likeness"))
+    sorts = grouped(unusual, attrgetter("likeness"))
     points = [event for alike in sorts for event in alike[:_ALIKE_IN_RECOVERY]]
     last = [event for event in later if event.host == aim.victim][-1:]
     return list(dict.fromkeys((*points, *last)))
@@ -196,13 +202,14 @@ def in_turns(groups: Iterable[Sequence[T]]) -> Iterator[T]:
     return filter(None, chain.from_iterable(zip_longest(*groups)))
 
 
-def _groups(items: Iterable[T], key: Callable[[T], Hashable]) -> list[list[T]]:
+def grouped(items: Iterable[T], key: Callable[[T], Hashable]) -> list[list[T]]:
+    """Return the items with each key, in the order of their first ones."""
     groups: dict[Hashable, list[T]] = {}
     for item in items:
         groups.setdefault(key(item), []).append(item)
     return list(groups.values())
 
 
-def _typical_first(trials: list[Trial]) -> list[Trial]:
+def typical_first(items: list[T]) -> list[T]:
     """Begin in the middle, where there is both earlier work to lose and later work to disturb."""
-    return list(dict.fromkeys((trials[len(trials) // 2], trials[-1], *trials)))
+    return list(dict.fromkeys((items[len(items) // 2], items[-1], *items)))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kactors.faults.points import Operation, Points
-from kactors.testing.sweeps.calls import CLIENT
+from kactors.testing.sweeps.timeline import CLIENT
 from kactors.transport.envelope import Address, Envelope
 
 if TYPE_CHECKING:
@@ -53,7 +53,7 @@ class Attempts:
             self._targets.add(f"the unknown host {name}")
 
     def _note_operation(self, operation: Operation) -> None:
-        kind, host, peer, subject, channel = operation
+        kind, host, peer, subject, channel, _ = operation
         if self._is_stopped:
             return
         self._note_reception()

@@ -15,7 +15,7 @@ from kactors.evidence.notice import Notice, short_digest
 from kactors.evidence.verdict import Coverage, Evidence, Judgement, accept_line, judge
 from kactors.runtime.frames import is_users
 from kactors.safe_output import shell_command
-from kactors.search.display import Display
+from kactors.search.display import Display, ScriptDisplay
 from kactors.search.pytest_runs import Token, TokenSource, save_files
 from kactors.search.replay_file import source_text
 from kactors.search_options import RUNNING_TEST
@@ -87,7 +87,7 @@ class Caller:
     jobs: int | None = None
     replays: Path = Path(".kactors")
     replay: str | None = None
-    display: Display = attrs.field(factory=Display)
+    display: Display = attrs.field(factory=ScriptDisplay)
     acceptance: Acceptance = attrs.field(factory=Acceptance)
     keep_going: bool = False
     sweeps: int = 0

@@ -24,15 +24,13 @@ from kactors.runtime.sim.unhandled import Unhandled, assertion_in, is_outcome_of
 from kactors.search.user_code import users_line
 from kactors.testing.sweeps.causes import finding_of, parts_of
 from kactors.testing.sweeps.report import Failure
-from kactors.testing.sweeps.timeline import functions_of
+from kactors.testing.sweeps.timeline import CLIENT, functions_of
 
 if TYPE_CHECKING:
     from kactors.actors import System, World
     from kactors.programs.lives import Lives
     from kactors.testing.sweeps.timeline import Event
 
-#: The host on which the functions of a test run.
-CLIENT: Final = "client"
 #: The parameters that they get by name.
 GIVEN: Final = ("world", "system")
 _WAITS_SHOWN: Final = 8

@@ -13,7 +13,7 @@ import attrs
 from kactors.html_page import BASE_STYLE, html_page
 from kactors.runtime.clock import NANOSECONDS
 from kactors.safe_output import printable
-from kactors.testing.sweeps.timeline import Event
+from kactors.testing.sweeps.timeline import CLIENT, Event
 
 if TYPE_CHECKING:
     from kactors.evidence.notice import Notice
@@ -147,8 +147,26 @@ def report_of(failure: Failure, aims: Sequence[Aim], stall: float) -> Report:
         for index in (index for index, event in enumerate(events) if aim.is_at(event)):
             causes[index] = strike_of(aim, events[index], stall)
             earlier = [event for event in events[:index] if event.host == aim.victim and event.kind]
-            sentences.append(f"{strike_of(aim, events[index], stall, *earlier[-1:])}. Then")
+            sentence = strike_of(aim, events[index], stall, *earlier[-1:])
+            if not any(map(_has_line_of_service, (events[index], *earlier[-1:]))):
+                sentence += _last_line(events[:index])
+            sentences.append(f"{sentence}. Then")
     return Report(failure, " ".join(sentences) or "Without any fault,", causes)
+
+
+def _has_line_of_service(event: Event) -> bool:
+    """Return whether the `Event.place` of a point is in a service, and not in the workload."""
+    is_own = bool(event.lines) and event.kind != "delivery"
+    asker = event.host if is_own or event.kind == "delivery" else event.peer
+    return bool(event.place) and asker != CLIENT
+
+
+def _last_line(events: Sequence[Event]) -> str:
+    """Return a clause with the latest line of a service, for a point in a library or a server."""
+    for event in reversed(events):
+        if event.lines and event.kind != "delivery" and event.host != CLIENT:
+            return f"; your code had last run on {event.host}, which {event.action} ({event.place})"
+    return ""
 
 
 def strike_of(aim: Aim, point: Event, stall: float, previous: Event | None = None) -> str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 from inspect import signature
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 import attrs
 
@@ -23,7 +23,6 @@ from kactors.search.pytest_runs import Token
 from kactors.storage.sim_disk import SimDisk
 from kactors.testing.sweeps.attempts import Attempts
 from kactors.testing.sweeps.calls import (
-    CLIENT,
     Call,
     failure_of,
     is_skip,
@@ -33,7 +32,7 @@ from kactors.testing.sweeps.calls import (
     wanted_parameters,
 )
 from kactors.testing.sweeps.report import report_of
-from kactors.testing.sweeps.timeline import Event, Timeline
+from kactors.testing.sweeps.timeline import CLIENT, Event, Timeline
 
 if TYPE_CHECKING:
     from kactors.faults.injector import Injector
@@ -96,6 +95,14 @@ class Test:
         return world
 
 
+class Times(NamedTuple):
+    """The virtual times at which the parts of a run have begun and ended."""
+
+    workload_end_ns: int = 0
+    check_begin_ns: int = 0
+    check_end_ns: int = 0
+
+
 @attrs.frozen
 class Outcome:
     """The result of a run.
@@ -106,6 +113,7 @@ class Outcome:
         events: those before the check, if they were asked for.
         gave_up: the error with which the workload has ended, or a skip; nothing was checked.
         missed: whether the point of a fault never came.
+        check_events: those of the check, under the same condition.
         unreached: the targets of a workload without faults, if it has reached none of them.
     """
 
@@ -116,18 +124,23 @@ class Outcome:
     events: tuple[Event, ...] = ()
     is_checked: bool = True
     unreached: tuple[str, ...] = ()
+    check_events: tuple[Event, ...] = ()
+    times: Times = attrs.field(factory=Times)
 
 
 class Run:
     """A run of a test with some faults, in a world that it ends.
 
+    Args:
+        delay: the virtual seconds by which the check is put off, to see the work that comes later.
+
     Attributes:
         errors: the exceptions of its failures, or that of a skip.
     """
 
-    def __init__(self, test: Test, aims: tuple[Aim, ...], world: World) -> None:
+    def __init__(self, test: Test, aims: tuple[Aim, ...], world: World, delay: float = 0.0) -> None:
         self.errors: list[BaseException] = []
-        self._test, self._aims, self._world = test, aims, world
+        self._test, self._aims, self._world, self._delay = test, aims, world, delay
         self._timeline = Timeline(world)
         self._injector: Injector | None = None
         self._struck: list[Aim] = []
@@ -137,6 +150,7 @@ class Run:
         self._errors: dict[str, BaseException | None] = {}
         self._gave_up: Notice | None = None
         self._checked_from: int | None = None
+        self._times: list[int] = []
         self._attempts = None if aims else Attempts(world)
 
     def outcome(self) -> Outcome:
@@ -158,7 +172,7 @@ class Run:
             text = f"{host} went down, because its supervisor has given up:\n    {reason}"
             untested += (Notice("supervisor-gave-up", text, host=host),)
         missed = len(self._struck) < len(self._aims)
-        events = events[: self._checked_from]
+        before = events[: self._checked_from]
         is_checked = not self._gave_up and (self._test.check is None or "check" in self._errors)
         unreached: tuple[str, ...] = ()
         if self._attempts is not None:
@@ -167,7 +181,15 @@ class Run:
             if self._attempts.is_idle and "world" not in signature(self._test.workload).parameters:
                 untested += (Notice("workload-idle", _IDLE),)
         return Outcome(
-            tuple(failures), self._gave_up, missed, untested, events, is_checked, unreached
+            failures=tuple(failures),
+            gave_up=self._gave_up,
+            missed=missed,
+            warnings=untested,
+            events=before,
+            is_checked=is_checked,
+            unreached=unreached,
+            check_events=events[len(before) :],
+            times=Times(*self._times),
         )
 
     def _with_cause(self, failure: Failure) -> Failure:
@@ -206,7 +228,9 @@ class Run:
             self._gave_up = _giving_up(workload.error)
         else:
             workload.require_success()
+        self._note_time()
         self._settle()
+        self._note_time()
         self._checked_from = len(self._timeline.events)
         if self._attempts is not None:
             self._attempts.stop()
@@ -218,9 +242,13 @@ class Run:
             check.require_success()
             if _is_false(check.result):
                 raise AssertionError(f"the check has returned {check.result!r}")
+        self._note_time()
         for aim in self._struck:
             if aim.fault == "kill" and (host := self._world.hosts[aim.victim]).programs:
                 host.files.report_writes_without_points()
+
+    def _note_time(self) -> None:
+        self._times.append(self._world.simulation.kernel.now_ns)
 
     def _call(self, part: str, function: Callable[..., Any], extension: float = 0.0) -> Call:
         self._timeline.remark(CLIENT, f"begins the {part}")
@@ -273,14 +301,19 @@ class Run:
         return is_silent and any(not (end.peer.sending or end.closed) for end in endpoints)
 
     def _settle(self) -> None:
-        """Run until the hosts have been left in peace for `Test.settle` seconds."""
+        """Run until all faults have come, and the hosts were left in peace for `Test.settle`."""
         world, test = self._world, self._test
-        calm_since, latest = world.time, world.time + test.timeout
-        while world.time < min(calm_since, latest) + test.settle or self._has_faults():
+        calm_since, latest = world.time + self._delay, world.time + test.timeout
+        while self._is_unsettled(calm_since, latest):
             world.run_for(_LOOK_S)
             if self._has_faults() or (self._struck and self._is_recovering()):
                 calm_since = world.time
             calm_since = max(calm_since, self._struck_at)  # a reset is over before any look
+
+    def _is_unsettled(self, calm_since: float, latest: float) -> bool:
+        if len(self._struck) < len(self._aims):  # its point may lie in late work
+            calm_since = latest
+        return self._world.time < min(calm_since, latest) + self._test.settle or self._has_faults()
 
 
 def _giving_up(error: BaseException) -> Notice:

@@ -1,4 +1,4 @@
-"""The search of a sweep: each single fault, and then second faults."""
+"""The search of a sweep: the core, the other single faults, and then second faults."""
 
 from __future__ import annotations
 
@@ -20,12 +20,14 @@ from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage, Evidence
 from kactors.forks.forked_process import Death
 from kactors.plain_text import counted, listed
+from kactors.runtime.clock import NANOSECONDS
 from kactors.search.runner import Group, Runner
 from kactors.testing.sweeps.aims import OF_LINKS, Aim, Targets, Trial, in_turns, recovery_of
-from kactors.testing.sweeps.calls import CLIENT
+from kactors.testing.sweeps.order import Order, order_of
 from kactors.testing.sweeps.report import Failure, strike_of
 from kactors.testing.sweeps.run import Outcome, Run, Test
 from kactors.testing.sweeps.start import Start
+from kactors.testing.sweeps.timeline import CLIENT
 
 if TYPE_CHECKING:
     from kactors.actors import World
@@ -37,6 +39,8 @@ T = TypeVar("T")
 _TOGETHER: Final = 8
 _TOGETHER_ON_DASK: Final = 100
 """More runs for each job, because a worker of Dask repeats the setup for it."""
+_LATE_WORK_S: Final = 60.0
+"""The virtual time in which work that comes after `Test.settle` is looked for."""
 
 #: The faults of a run, and whether the points of its recovery are wanted.
 _Task = tuple[tuple[Aim, ...], bool]
@@ -50,6 +54,7 @@ class SweepResult:
         points: the number of points in the run without faults that any fault fits.
         kinds: the names of the kinds of faults that fit any of them.
         faults, faults_tried: the number of single faults that fit, and of those that were run.
+        core, core_tried: the same for those among them that make up the core.
         second_faults, second_faults_tried: the same for faults during a recovery.
         unchecked: the number of runs in which the workload gave up, so that no check was made.
         warnings: sentences about what was not tested.
@@ -63,6 +68,8 @@ class SweepResult:
     second_faults_tried: int
     unchecked: int
     warnings: tuple[Notice, ...]
+    core: int = 0
+    core_tried: int = 0
 
     def __str__(self) -> str:
         if not self.faults:
@@ -72,7 +79,8 @@ class SweepResult:
         text = f"tried {'all ' * (self.points > 1)}{points} with {kinds} in {runs}"
         if self.faults_tried < self.faults:
             share = f"{self.faults_tried:,} of the {self.faults:,} faults"
-            text = f"tried {share} that fit {points}"
+            core = "all" if self.core_tried == self.core else f"only {self.core_tried:,} of the"
+            text = f"tried {share} that fit {points}, with {core} {self.core:,} of its core"
         if self.second_faults:
             text += f", and {self.second_faults_tried:,} of {self.second_faults:,} second faults"
         unchecked = "1 run was" if self.unchecked == 1 else f"{self.unchecked:,} runs were"
@@ -97,28 +105,34 @@ class Runs:
 
     def warm_up(self) -> None:
         """Load what all runs need."""
-        self.start.warm_up(partial(self.outcome, ()))
+        self.start.warm_up(partial(self.brief, ((), False)))
 
     def calm(self, look: Callable[[World], Targets]) -> tuple[Targets, Outcome]:
-        """Return the targets that a function finds in the world, and the run without faults."""
-        return self.in_copy(lambda world: (look(world), self.outcome((), world)))
+        """Warm up; return the targets that a function finds, and the run without faults."""
+        return _alive(self.start.warm_up(lambda world: (look(world), self.outcome((), world))))
 
-    def in_copy(self, function: Callable[[World], T]) -> T:
-        """Do the same as `Start.in_copy`, but raise `KactorsError` if the fork dies."""
-        if isinstance(result := self.start.in_copy(function), Death):
-            raise KactorsError(f"the process of a run {result.why}")
-        return result
+    def ahead(self, calm: Outcome) -> Outcome:
+        """Return the run without faults with a later check, to see the work that goes on."""
+        check_s = (calm.times.check_end_ns - calm.times.check_begin_ns) / NANOSECONDS
+        delay = max(_LATE_WORK_S, check_s)
+        return _alive(self.start.in_copy(lambda world: Run(self.test, (), world, delay).outcome()))
 
     def brief(self, task: _Task, world: World) -> Outcome:
         """Make a run; leave in its outcome only the events that the search needs."""
         aims, wants_recovery = task
         outcome = self.outcome(aims, world)
         recovery = recovery_of(outcome.events, aims[0], self.usual) if wants_recovery else ()
-        return attrs.evolve(outcome, events=tuple(recovery))
+        return attrs.evolve(outcome, events=tuple(recovery), check_events=())
 
     def outcome(self, aims: tuple[Aim, ...], world: World) -> Outcome:
         """Make a run, and return its outcome with all events."""
         return Run(self.test, aims, world).outcome()
+
+
+def _alive(result: T | Death) -> T:
+    if isinstance(result, Death):
+        raise KactorsError(f"the process of a run {result.why}")
+    return result
 
 
 def _load_runs(directory: Path, path: list[str], test: bytes, usual: frozenset[Hashable]) -> Runs:
@@ -157,15 +171,20 @@ class _Group(Group):
 class Sweep:
     """The trials of a test, and what is known of them.
 
+    Args:
+        wants_all: whether faults outside of the core that are left untried give a warning.
+
     Attributes:
         causes: those of its failures, each with the faults and the failure of one run.
     """
 
-    def __init__(self, runs: Runs, runner: Runner, caller: Caller) -> None:
+    def __init__(self, runs: Runs, runner: Runner, caller: Caller, *, wants_all: bool) -> None:
         self.causes = caller.causes()
+        self._wants_all = wants_all
         self._runs, self._runner, self._caller, self._most = runs, runner, caller, caller.runs
         self._targets = Targets((), (), (), ())
         self._points: list[Event] = []
+        self._order = Order([], [])
         self._singles: list[Trial] = []
         self._seconds: list[Trial] = []
         self._recoveries: list[tuple[Trial, Sequence[Event]]] = []
@@ -177,26 +196,37 @@ class Sweep:
         self._unreached: tuple[str, ...] = ()
         self._has_begun = False
 
-    def run(self, targets: Targets, calm: Outcome, *, second_faults: bool) -> None:
-        """Run trials until a failure ends the search, all are done, or a limit is met.
-
-        Args:
-            calm: the outcome of the run without faults.
-        """
+    def begin(self, targets: Targets, calm: Outcome) -> None:
+        """Find the faults that fit the run without faults, unless that has failed."""
         if calm.failures:
             self._add_failures((), calm.failures)
             return
+        ahead = self._runs.ahead(calm)
+        self._warnings = {warning.id: warning for warning in calm.warnings}
+        if problem := ahead.gave_up or next((one.finding for one in ahead.failures), None):
+            self._warnings["late-work"] = _late_work_untested(problem, self._runs.test)
+            ahead = calm
         self._has_begun, self._targets = True, targets
         self._unreached = calm.unreached
-        self._points = [event for event in calm.events if event.kind]
+        self._order = order_of(targets, calm, ahead)
+        self._singles = [*self._order.core, *self._order.rest]
+        self._points = [event for event in ahead.events if event.kind]
         self._runs.usual = frozenset(point.likeness for point in self._points)
-        self._singles = targets.trials(self._points)
-        self._warnings = {warning.id: warning for warning in calm.warnings}
-        self._try(self._singles, "single faults", wants_recovery=second_faults)
+
+    def try_core(self, *, second_faults: bool) -> None:
+        """Run the trials of the core, until a failure ends the search or a limit is met."""
+        self._try(self._order.core, "faults of the core", wants_recovery=second_faults)
+
+    def try_rest(self, *, second_faults: bool) -> None:
+        """Do the same with the other single faults, and then with second faults."""
+        if not self.causes.ends_search:
+            self._try(self._order.rest, "further faults", wants_recovery=second_faults)
         if self.causes.ends_search or not self._runner.complete or self._runner.out_of_time:
             return
         with self._runner.searching():  # there may be so many that Ctrl-C comes here
-            trials = (targets.trials(points, first.aims) for first, points in self._recoveries)
+            trials = (
+                self._targets.trials(points, first.aims) for first, points in self._recoveries
+            )
             self._seconds = list(in_turns(trials))
         self._try(self._seconds, "second faults", wants_recovery=False)
 
@@ -205,7 +235,7 @@ class Sweep:
         trials = trials[: None if self._most is None else self._most - len(self._tried)]
         tasks = [(trial.aims, wants_recovery and not trial.round) for trial in trials]
         is_local = isinstance(runner.jobs, int)
-        size = _TOGETHER if is_local else runner.group_size(len(tasks), _TOGETHER_ON_DASK)
+        size = runner.group_size(len(tasks), _TOGETHER if is_local else _TOGETHER_ON_DASK)
         make_runs = (lambda: runs) if is_local else runs.for_worker()
         groups = (
             _Group(
@@ -294,6 +324,8 @@ class Sweep:
             kinds=tuple(dict.fromkeys(trial.aims[0].class_name for trial in self._singles)),
             faults=len(self._singles),
             faults_tried=len(self._singles) - len(left),
+            core=len(self._order.core),
+            core_tried=sum(trial.aims in self._tried for trial in self._order.core),
             second_faults=len(self._seconds),
             second_faults_tried=sum(len(aims) > 1 for aims in self._tried),
             unchecked=self._unchecked,
@@ -311,16 +343,7 @@ class Sweep:
             text = f"the points of {host} got no fault: add all hosts in the setup"
             yield Notice("host-without-fault", text, host=host)
         missed = set(self._missed)
-        if left := [trial for trial in left if trial not in missed]:
-            new = Counter(trial.aims[0].victim for trial in left if not trial.round)
-            hosts = listed(f"{count} of {host}" for host, count in new.most_common())
-            which = "each repeats one that was tried at the same place in the code"
-            which = f"some of them at places that had none ({hosts})" if new else which
-            yield Notice(
-                "runs-left",
-                f"{len(left):,} of {len(self._singles):,} faults were not tried; {which}. "
-                "Raise max_time, or shorten the workload",
-            )
+        yield from self._runs_left([trial for trial in left if trial not in missed])
         if self._missed:
             yield Notice(
                 "run-not-repeated",
@@ -333,9 +356,40 @@ class Sweep:
                 f"not made: let it retry, or catch the error\n    {self._example(trials[0])}"
             )
 
+    def _runs_left(self, left: list[Trial]) -> Iterator[Notice]:
+        """Yield a warning if the user's limit has left faults untried.
+
+        The default limit gives none, or the machine's speed would decide a strict verdict.
+        """
+        if of_core := len(set(left).intersection(self._order.core)):
+            yield Notice(
+                "runs-left",
+                f"the core was cut short: {of_core:,} of its {len(self._order.core):,} faults were "
+                "not tried, so the result depends on the limit. Without one, the core is completed",
+                part="core",
+            )
+        elif left and self._wants_all:
+            new = Counter(trial.aims[0].victim for trial in left if not trial.round)
+            hosts = listed(f"{count} of {host}" for host, count in new.most_common())
+            which = "each repeats one that was tried at the same place in the code"
+            which = f"some of them at places that had none ({hosts})" if new else which
+            yield Notice(
+                "runs-left",
+                f"{len(left):,} of {len(self._singles):,} faults were not tried; {which}. "
+                "Raise max_time, or shorten the workload",
+            )
+
     def _example(self, trial: Trial) -> str:
         strike = strike_of(trial.aims[-1], trial.point, self._runs.test.stall)
         return f"For example when {strike}; to replay it: {self._runs.test.token(trial.aims)}"
+
+
+def _late_work_untested(problem: Notice, test: Test) -> Notice:
+    text = (
+        f"work that begins more than {test.settle:g} s after the workload got no faults, because "
+        f"the test does not pass with a later check: raise `settle` to see why\n    {problem}"
+    )
+    return Notice("late-work-untested", text)
 
 
 def check_evidence(*, was_made: bool) -> Evidence:

@@ -29,7 +29,6 @@ from kactors.search.runner import Runner
 from kactors.search.subject_hunt import shrink_in_time
 from kactors.testing.sweeps.caller import Caller, replay_evidence, with_note
 from kactors.testing.sweeps.calls import (
-    CLIENT,
     GIVEN,
     Call,
     failure_of,
@@ -40,7 +39,7 @@ from kactors.testing.sweeps.calls import (
 from kactors.testing.sweeps.causes import finding_of
 from kactors.testing.sweeps.delays import TICKS, Delays
 from kactors.testing.sweeps.report import Report
-from kactors.testing.sweeps.timeline import Timeline
+from kactors.testing.sweeps.timeline import CLIENT, Timeline
 
 _SHRINKING_RUNS: Final = 1000
 _SHRINKING_S: Final = 20.0

@@ -45,6 +45,10 @@ T = TypeVar("T")
 
 _RESTARTS: Final = 2
 """The restarts of each program in a run that find their modules imported."""
+_CALLED_AGAIN: Final = (
+    "The setup has passed when it was first called. A sweep calls it several times, so it has to "
+    "leave the machine as it finds it: create files with `host.files`, or before the sweep."
+)
 _ABANDONED: Final[list[object]] = []
 """Keeps tasks from being finalized."""
 _AUTHORITIES: Final = ("kactors.programs.patches.authorities", "VALID")
@@ -99,17 +103,18 @@ class Start:
         self._spares: Spares = {}
         self._is_prepared = self._is_used_up = False
 
-    def warm_up(self, function: Callable[[World], object]) -> None:
-        """Make a run in a fork, and load the shared modules and the like that it has needed."""
+    def warm_up(self, function: Callable[[World], T]) -> T | Death:
+        """Do the same as `in_copy`, and load the shared modules that the function has needed."""
 
-        def run(world: World) -> _Loaded:
+        def run(world: World) -> tuple[T, _Loaded]:
             before = tuple(sys.modules)
-            with suppress(BaseException):  # the runs that count will report it
-                function(world)
-            return _Loaded.since(before)
+            return function(world), _Loaded.since(before)
 
-        if not isinstance(loaded := self.in_copy(run), Death):
-            loaded.adopt()
+        if isinstance(end := self.in_copy(run), Death):
+            return end
+        result, loaded = end
+        loaded.adopt()
+        return result
 
     def in_copy(self, function: Callable[[World], T]) -> T | Death:
         """Call a function in a silent fork, with a world that it has to end; return its result."""
@@ -129,7 +134,7 @@ class Start:
     def _run(self, function: Callable[[World], T]) -> T:
         world, self._world, self._is_used_up = self._world, None, True
         with offering(self._spares):
-            world = world or self._new_world()
+            world = world or self._further_world()
             world.on_end.append(partial(_warn_of_shared_files, world))
             if not gc.isenabled():  # programs are running, and the end of each one collects
                 gc.freeze()
@@ -153,10 +158,17 @@ class Start:
             gc.collect()
             if trial.is_forkable:
                 with offering(self._spares):
-                    self._world = self._new_world()
+                    self._world = self._further_world()
         elif trial is None:
             _discard(self._new_world())  # raises with a traceback that a debugger can enter
         self._is_prepared = True
+
+    def _further_world(self) -> World:
+        try:
+            return self._new_world()
+        except Exception as error:
+            error.add_note(_CALLED_AGAIN)
+            raise
 
     def _try_setup(self) -> _Trial | None:
         """Build a world in a fork, and look at it; None if that fails."""
@@ -173,7 +185,7 @@ class Start:
         trial = _Trial(
             programs == everything
             and _open_files() <= files
-            and threading.active_count() <= threads + 1,
+            and threading.active_count() <= threads,
             list(imports_of(programs)),
             _Loaded.since(modules),
         )

@@ -6,7 +6,7 @@ import inspect
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import closing
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
 from kactors import platforms
 from kactors.errors import KactorsError
@@ -22,13 +22,17 @@ from kactors.search.runner import Runner
 from kactors.signals import no_lost_ctrl_c
 from kactors.testing.sweeps.aims import SWEEP_KINDS, Aim, Targets
 from kactors.testing.sweeps.caller import Caller, replay_evidence
-from kactors.testing.sweeps.calls import CLIENT, is_skip, refuse_generator, wanted_parameters
+from kactors.testing.sweeps.calls import is_skip, refuse_generator, wanted_parameters
 from kactors.testing.sweeps.report import Failure, report_of
 from kactors.testing.sweeps.run import Outcome, Run, Test
 from kactors.testing.sweeps.search import Runs, Sweep, SweepResult, check_evidence
+from kactors.testing.sweeps.timeline import CLIENT
 
 if TYPE_CHECKING:
     from kactors.actors import World
+
+_REST_S: Final = 60.0
+"""The real time for the faults after the core, if no limit is given."""
 
 
 def sweep(
@@ -42,7 +46,8 @@ def sweep(
     settle: float = 5.0,
     timeout: float = 600.0,
     second_faults: bool = True,
-    max_time: float = 60.0,
+    core_only: bool = False,
+    max_time: float | None = None,
     engine: str = "",
     replay: str | None = None,
 ) -> SweepResult | None:
@@ -53,7 +58,7 @@ def sweep(
     parameters with these names.
 
     Args:
-        setup: adds the hosts, and starts their programs and actors.
+        setup: adds the hosts, and starts their programs and actors. It is called several times.
         workload: uses the services. If it raises an exception other than a failed assertion, the
             run is reported as not checked.
         check: asserts what must hold after the faults; it may take the workload's result.
@@ -64,7 +69,9 @@ def sweep(
         settle: the virtual seconds between the end of the workload and all faults, and the check.
         timeout: the virtual seconds after which the workload or the check has failed.
         second_faults: whether the remaining time goes to faults during the recovery from another.
+        core_only: whether to end after the core, so that each machine makes the same runs.
         max_time: the real seconds after which no further run begins; ``--kactors-max-time`` wins.
+            By default the core is completed however long it takes, and the rest gets a minute.
         engine: ``dask://HOST:PORT`` to run on the workers of a Dask cluster.
         replay: makes only the run that a failure has named, in this process.
 
@@ -78,7 +85,8 @@ def sweep(
     __tracebackhide__ = True
     caller = Caller.current()
     token = Token.parse(text) if (text := replay or caller.replay) else None
-    for name, seconds in {"stall": stall, "timeout": timeout, "max_time": max_time}.items():
+    limits = {} if max_time is None else {"max_time": max_time}
+    for name, seconds in {"stall": stall, "timeout": timeout, **limits}.items():
         if not is_number(seconds) or seconds <= 0:
             raise KactorsError(f"{name} is {seconds!r}: give a positive number of seconds")
     if not is_number(settle) or settle < 0:
@@ -96,21 +104,25 @@ def sweep(
     names = _names_of(kinds, caller.faults)
     jobs = DaskWorkers.at(engine) if engine else caller.jobs or platforms.usable_cores()
     runner = Runner(jobs=jobs, display=caller.display, forks=True, names_uncounted=False)
-    runner.limit(caller.max_time_s or max_time)
+    runner.limit(limit := caller.max_time_s or max_time)
     runs = Runs(test)
-    search, calm = Sweep(runs, runner, caller), None
+    has_limit = limit is not None or caller.runs is not None
+    search = Sweep(runs, runner, caller, wants_all=has_limit and not core_only)
     with closing(runs.start), no_lost_ctrl_c():
         if token is not None:
             runs.warm_up()
             _replay(runs, aims, caller)
             return None
         with in_time(runner, "the run without faults"):
-            runs.warm_up()
             targets, calm = runs.calm(partial(_targets, hosts, names))
-        if calm is not None:
             if calm.gave_up:
                 _replay(runs, (), caller)  # which raises the test's own skip
-            search.run(targets, calm, second_faults=second_faults)
+            search.begin(targets, calm)
+        search.try_core(second_faults=second_faults and not core_only)
+        if not core_only:
+            if limit is None:
+                runner.limit(_REST_S)
+            search.try_rest(second_faults=second_faults)
         reports = [
             heading + _report(runs, runner, faults, failure, caller)
             for heading, (faults, failure) in search.causes.with_headings()

@@ -21,14 +21,24 @@ from kactors.transport.envelope import Envelope, Kind
 if TYPE_CHECKING:
     from kactors.actors import World, WorldHost
 
+#: The host on which the functions of a test run.
+CLIENT: Final = "client"
 _SUBJECT_LENGTH: Final = 48
 _TLS_RECORD: Final = re.compile(rb"[\x14-\x17]\x03[\x01-\x04]")
 #: The headers of HTTP say little, and may have credentials.
 _HTTP_LINE: Final = re.compile(rb"HTTP/1\.\d [^\r]*|[A-Z]+ \S+(?= HTTP/1)")
 #: A header, perhaps after the rest of a line, but not in the values of Redis.
 _HEADER: Final = re.compile(rb"(?![*$]\d+\r)(?:[^\r]*\r\n)?[\w-]+: [^\r\n]*\r\n")
+#: PostgreSQL's statement, or the tag with which an answer ends; their lengths may look like text.
+_SQL: Final = re.compile(
+    rb"(?:Q\0\0..|P\0\0..[^\0]*\0)([^\0]+)"
+    rb"|[12nTDC]\0\0.*?(?<=C\0\0\0.)([A-Z][A-Z \d]*)\0Z\0\0\0\x05",
+    re.DOTALL,
+)
 _BINARY: Final = re.compile(rb"(?:[^!-~]|(?<=\n)\$\d+(?=\r)|^\*\d+(?=\r))+")  # and Redis' lengths
 _WORD: Final = re.compile(r"\b[A-Za-z_]{2,}\b")
+#: The first word of a request of Redis, SQL or HTTP.
+_COMMAND: Final = re.compile(r"`([A-Z]{3,})\b")
 #: For each kind of operation, the verb in the past tense, and the preposition of the peer.
 _VERBS: Final = {
     "connect": ("connected", "to"),
@@ -48,6 +58,20 @@ _CHANGES: Final = {
 }
 
 
+class Origin(NamedTuple):
+    """The place in a program at which it has made an operation.
+
+    Attributes:
+        lines: the lines of the user's code that were running, the innermost last.
+        functions: the names of the two innermost functions of these lines, for the ids of findings.
+        command: the first word of a request, such as ``BRPOP``, if it has one.
+    """
+
+    lines: tuple[Line, ...] = ()
+    functions: str = ""
+    command: str = ""
+
+
 class Event(NamedTuple):
     """A point of a run, a step of a task, or a remark.
 
@@ -55,9 +79,9 @@ class Event(NamedTuple):
         kind, host, peer, channel: those of the `Operation`; a remark has only a host.
         subject: the beginning of the data, the class of a message, a path, or the remark.
         number: its place among the points with the same kind, host and peer, from 1.
-        lines: the lines of the user's code that are running, the innermost last; for a delivery,
-            those of the sender.
-        functions: the names of the two innermost functions of these lines, for the ids of findings.
+        lines, functions: those of its `Origin`; for a delivery, those of the sender.
+        connection: the number of its TCP connection, or 0.
+        request: for a server's answer and its delivery, the origin of the last request.
     """
 
     at_ns: int
@@ -69,6 +93,8 @@ class Event(NamedTuple):
     number: int = 0
     lines: tuple[Line, ...] = ()
     functions: str = ""
+    connection: int = 0
+    request: Origin | None = None
 
     @property
     def likeness(self) -> Hashable:
@@ -76,7 +102,7 @@ class Event(NamedTuple):
         # Libraries and executables have no line of the user, so their first words stand for it.
         words = _WORD.findall(self.subject)
         shape = words if self.channel == "disk" else words[: 1 if self.lines else 3]
-        return self.kind, self.host, self.peer, self.lines, tuple(shape)
+        return self.kind, self.host, self.peer, self.lines, tuple(shape), self.request
 
     @property
     def action(self) -> str:
@@ -88,8 +114,12 @@ class Event(NamedTuple):
 
     @property
     def place(self) -> str:
-        """The innermost lines of the user's code; empty if there are none."""
-        return "" if self.kind == "delivery" else lines_text(self.lines)
+        """The innermost lines of the user's code, or else those of the request; empty if none."""
+        if self.lines and self.kind != "delivery":
+            return lines_text(self.lines)
+        if self.request and self.request.lines:
+            return f"for {lines_text(self.request.lines)}"
+        return ""
 
 
 class Timeline:
@@ -103,7 +133,8 @@ class Timeline:
         self.events: list[Event] = []
         self._kernel = world.simulation.kernel
         self._numbers: Counter[tuple[str, str, str]] = Counter()
-        self._senders: dict[tuple[str, str, str], tuple[tuple[Line, ...], str]] = {}
+        self._sends: dict[tuple[str, str, int, str], tuple[Origin, Origin | None]] = {}
+        self._requests: dict[tuple[str, str, int], Origin] = {}
         Points.of(world).listeners.append(self._add)
         world.on_host.append(self._observe)
         for host in world.hosts.values():
@@ -123,16 +154,50 @@ class Timeline:
         host.machine.on_change.append(lambda change: self.remark(host.name, _CHANGES[change]))
 
     def _add(self, operation: Operation) -> None:
-        kind, host, peer, _, channel = operation
-        subject = _subject_of(operation)
+        kind, host, peer, _, channel, endpoint = operation
+        subject, connection = _subject_of(operation), endpoint.connection if endpoint else 0
         if kind == "delivery":
-            code = self._senders.get((peer, host, subject), ((), ""))
+            origin, request = self._sends.get((peer, host, connection, subject), (Origin(), None))
+            self._requests[host, peer, connection] = origin
         else:
-            frames = list(filter(is_users, calling(sys._getframe(1))))
-            code = self._senders[host, peer, subject] = lines_of(frames), functions_of(frames)
+            origin, request = _origin_of(subject), None
+            if _is_answer(operation):
+                request = self._requests.get((host, peer, connection), Origin())
+            self._sends[host, peer, connection, subject] = origin, request
         self._numbers[kind, host, peer] = number = self._numbers[kind, host, peer] + 1
-        now_ns = self._kernel.now_ns
-        self.events.append(Event(now_ns, host, subject, kind, peer, channel, number, *code))
+        point = Event(self._kernel.now_ns, host, subject, kind, peer, channel, number)
+        self.events.append(
+            point._replace(
+                lines=origin.lines,
+                functions=origin.functions,
+                connection=connection,
+                request=request,
+            )
+        )
+
+
+def command_of(subject: str) -> str:
+    """Return the command in the subject of a request; empty if it has none.
+
+    Example:
+        >>> command_of("`BRPOP celery 1`"), command_of("`COMMIT`"), command_of("binary data")
+        ('BRPOP', 'COMMIT', '')
+    """
+    match = _COMMAND.match(subject)
+    return match[1] if match else ""
+
+
+def _origin_of(subject: str) -> Origin:
+    """Return the origin of the operation that is being announced."""
+    frames = list(filter(is_users, calling(sys._getframe(2))))
+    return Origin(lines_of(frames), functions_of(frames), command_of(subject))
+
+
+def _is_answer(operation: Operation) -> bool:
+    """Return whether a host sends on a connection that it has accepted, or an actor replies."""
+    if isinstance(operation.subject, Envelope):
+        return operation.subject.kind == Kind.REPLY
+    return operation.endpoint is not None and operation.endpoint.dialed is None
 
 
 def functions_of(frames: Iterable[FrameType]) -> str:
@@ -156,6 +221,8 @@ def _subject_of(operation: Operation) -> str:
         return "encrypted data"
     if (call := _grpc_text(subject)) is not None:
         return _quoted(call) if call else "control frames of HTTP/2"
+    if sql := _SQL.match(subject):
+        return _quoted(_printable(sql[1] or sql[2]))
     line = _HTTP_LINE.match(subject)
     if line is None and _HEADER.match(subject, 0, 4096):
         return "headers"

@@ -73,7 +73,7 @@ def test_a_token_gives_back_hosts_of_any_name(host, peer):
         (b"today\r\nSet-Cookie: secret\r\n\r\n", "headers"),
         (b"*2\r\n$4\r\nECHO\r\n$5\r\nto: a\r\n", "`ECHO to: a`"),
         (b"a\r\ndata: 12\n\n\r\n", "`a data: 12`"),
-        (b"Q\0\0\0\x0cCOMMIT;\0", "`Q COMMIT;`"),
+        (b"Q\0\0\0\x0cCOMMIT;\0", "`COMMIT;`"),
         (b"\x17\x03\x03\0\x20abc", "encrypted data"),
         (b"\0\xff", "binary data"),
         (b"\r\n", "whitespace"),

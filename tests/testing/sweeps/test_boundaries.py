@@ -114,7 +114,7 @@ def test_the_warm_up_is_a_run_without_faults():
 
     Runs.warm_up(runs)
 
-    runs.outcome.assert_called_once_with((), "world")
+    runs.brief.assert_called_once_with(((), False), "world")
 
 
 @pytest.mark.parametrize(("call", "text"), [("Get", "`Get`"), ("", "control frames of HTTP/2")])
@@ -169,10 +169,10 @@ def test_a_sweep_warms_up_within_its_time_and_repeats_a_skip_in_this_process(gav
 
     sweep(print, lambda: None, max_time=7)
     steps.Runner().limit.assert_called_once_with(7)
-    assert (steps._replay.called, steps.Sweep().run.called) == (gave_up, True)
+    assert (steps._replay.called, steps.Sweep().begin.called) == (gave_up, True)
 
     sweep(print, lambda: None, replay="0:")
-    assert steps.Runs().warm_up.call_count == 2
+    assert steps.Runs().warm_up.call_count == 1
 
 
 @pytest.mark.parametrize(("test", "text"), [("test_it", "one bug"), ("", "")])

@@ -261,14 +261,14 @@ def test_a_warm_up_imports_here_what_its_run_has_imported(monkeypatch):
     monkeypatch.delitem(sys.modules, "colorsys", raising=False)
 
     with closing(Start(World)) as start:
-        start.warm_up(lambda _: __import__("colorsys"))
+        start.warm_up(lambda _: __import__("colorsys").__name__)
 
     assert "colorsys" in sys.modules
 
 
 def test_what_the_setup_imports_is_loaded_here_even_if_each_run_repeats_the_setup(monkeypatch):
     monkeypatch.delitem(sys.modules, "colorsys", raising=False)
-    monkeypatch.setattr(threading, "active_count", partial(next, count(step=2)))
+    monkeypatch.setattr(threading, "active_count", partial(next, count()))
     calls = []
 
     with closing(Start(lambda: calls.append(__import__("colorsys")) or World())) as start:
@@ -277,8 +277,7 @@ def test_what_the_setup_imports_is_loaded_here_even_if_each_run_repeats_the_setu
     assert ("colorsys" in sys.modules, calls) == (True, [])
 
 
-def test_a_world_with_one_further_thread_is_built_only_once(monkeypatch):
-    monkeypatch.setattr(threading, "active_count", partial(next, count()))
+def test_a_world_without_further_threads_is_built_only_once():
     calls = []
 
     with closing(Start(lambda: calls.append("setup") or World())) as start:
@@ -297,6 +296,14 @@ def test_a_setup_that_fails_in_its_trial_is_repeated_in_this_process():
         start.in_copy(print)
 
     assert calls == ["setup"]
+
+
+def test_a_setup_that_fails_when_it_is_called_again_is_told_why(tmp_path):
+    with (
+        closing(Start(lambda: (tmp_path / "config").mkdir() or World())) as start,
+        pytest.raises(FileExistsError, match="calls it several times"),
+    ):
+        start.in_copy(print)
 
 
 def test_older_objects_are_spared_collections_only_until_the_end_of_a_run(monkeypatch):

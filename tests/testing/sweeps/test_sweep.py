@@ -413,14 +413,90 @@ def test_a_workload_that_never_ends_is_a_failure():
 
 @slow
 @pytest.mark.parametrize(
-    ("runs", "words"),
-    [(3, r"some of them at places that had none \(\d+ of ledger\)"), (7, "each repeats one")],
+    ("runs", "words", "core"),
+    [
+        (1, "the core was cut short: 3 of its 4 faults were not tried", "only 1 of the 4"),
+        (4, r"not tried; some of them at places that had none \(\d+ of ledger\)", "all 4"),
+        (9, "not tried; each repeats one", "all 4"),
+    ],
 )
-def test_a_limit_is_reported_with_what_it_has_left(runs, words):
-    with called_with(runs=runs), pytest.warns(UntestedWarning, match=f"not tried; {words}"):
+def test_a_limit_is_reported_with_what_it_has_left(runs, words, core):
+    with called_with(runs=runs), pytest.warns(UntestedWarning, match=words):
         result = sweep_ledger(kinds=[Kill])
 
-    assert str(result) == f"tried {runs} of the 12 faults that fit 12 points"
+    assert str(result) == (
+        f"tried {runs} of the 12 faults that fit 12 points, with {core} of its core"
+    )
+
+
+@slow
+def test_without_a_limit_the_core_is_completed_however_slow_the_machine_is(monkeypatch):
+    monkeypatch.setattr(sys.modules[sweep.__module__], "_REST_S", 1e-9)
+
+    result = sweep_ledger(max_time=None)
+
+    assert result.core_tried == result.core == sweep_ledger(core_only=True).faults_tried
+    assert result.faults_tried < result.faults
+    assert not result.warnings
+
+
+@slow
+@pytest.mark.parametrize("bug", ["early answer", "no sync", "no key", "wipes at exit"])
+def test_the_core_finds_each_bug_that_one_fault_reveals(bug):
+    assert "Then the check failed" in failure_of(bug, core_only=True)
+
+
+def sweep_job(seconds, check):
+    """Sweep a service that pays some time after a request, and only then deletes the job."""
+    job, paid = Path("/var/lib/job"), Path("/var/lib/paid")
+
+    def serve():
+        with socket.create_server(("0.0.0.0", 7000)) as listener:
+            while True:
+                if job.exists():
+                    time.sleep(seconds)
+                    with paid.open("a") as file:
+                        file.write("x")
+                    job.unlink()
+                with listener.accept()[0] as client:
+                    client.recv(9)
+                    job.touch()
+                    client.send(b"ok")
+
+    def workload():
+        with contextlib.suppress(OSError):
+            ledger.ask_once("pay")
+
+    def setup(world):
+        world.add_host("ledger").files.write(str(paid), "")
+        world.hosts["ledger"].run_program(serve)
+
+    return sweep(setup, workload, check, kinds=[Kill], core_only=True)
+
+
+@slow
+@pytest.mark.parametrize("seconds", [1, 8, 100])
+def test_work_that_goes_on_after_the_workload_gets_faults(seconds):
+    def check(world):
+        time.sleep(seconds + 2)
+        assert world.hosts["ledger"].files.read("/var/lib/paid") in {b"", b"x"}
+
+    with pytest.raises(AssertionError, match="before it deleted /var/lib/job") as raised:
+        sweep_job(seconds, check)
+
+    token = re.search("replay=(.*)", str(raised.value))[1]
+    with called_with(replay=token), pytest.raises(AssertionError, match="xx"):
+        sweep_job(seconds, check)
+
+
+@slow
+@pytest.mark.reports("late-work-untested")
+def test_late_work_gets_no_faults_if_the_check_cannot_be_put_off():
+    def check(world):
+        assert world.time < 30
+
+    with pytest.warns(UntestedWarning, match="more than 5 s after the workload got no faults"):
+        sweep_job(40, check)
 
 
 @slow

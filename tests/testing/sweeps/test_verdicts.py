@@ -55,8 +55,11 @@ def swept(outcomes, calm=CALM, acceptance=KNOWN, **options):
             any(map(add, zip(range(total), left, strict=False)))
 
     caller = Caller(acceptance=acceptance, **options)
-    search = Sweep(SimpleNamespace(test=SimpleNamespace(stall=1, token=str)), Given(), caller)
-    search.run(Targets(["kill"], ["db"], ["db"], []), calm, second_faults=True)
+    runs = SimpleNamespace(test=SimpleNamespace(stall=1, token=str), ahead=lambda calm: calm)
+    search = Sweep(runs, Given(), caller, wants_all=True)
+    search.begin(Targets(["kill"], ["db"], ["db"], []), calm)
+    search.try_core(second_faults=True)
+    search.try_rest(second_faults=True)
     return caller.judge(search.coverage(), search.causes.findings)
 
 
@@ -348,7 +351,7 @@ def point_of(host):
         (
             [],
             CALM,
-            ["2 of 2 faults were not tried; some of them at places that had none (1 of db)"],
+            ["the core was cut short: 1 of its 1 faults were not tried"],
         ),
         ([Outcome()], CALM, ["1 of 2 faults were not tried; each repeats one"]),
         ([Outcome(), Outcome(missed=True)], CALM, ["1 run did not repeat"]),
@@ -367,13 +370,15 @@ def test_a_sweep_warns_of_each_part_that_it_has_not_tested(outcomes, calm, words
 
 def test_second_faults_come_only_at_unusual_points_and_are_counted_apart():
     outcomes = iter([CALM, Outcome(), Outcome()])
-    runner = Mock(jobs=1, out_of_time=False, searching=nullcontext)
+    runner = Mock(jobs=1, group_size=min, out_of_time=False, searching=nullcontext)
     runner.make_runs = lambda _, __, add, total, **___: [
         *map(add, zip(range(total), outcomes, strict=False))
     ]
-    search = Sweep(runs := Mock(), runner, Caller())
+    search = Sweep(runs := Mock(ahead=lambda calm: calm), runner, Caller(), wants_all=False)
 
-    search.run(Targets(["kill"], ["db", "idle"], ["db", "idle"], []), CALM, second_faults=True)
+    search.begin(Targets(["kill"], ["db", "idle"], ["db", "idle"], []), CALM)
+    search.try_core(second_faults=True)
+    search.try_rest(second_faults=True)
 
     assert runs.usual == {POINTS[0].likeness}
     assert str(search.result()).endswith("in 2 runs, and 1 of 2 second faults")
@@ -459,7 +464,7 @@ def test_the_death_of_a_run_is_an_error_or_is_passed_to_the_runner():
 
     assert [*_run_group(lambda: runs, [((), False)], 0, [0])] == [Death("was killed")]
     with pytest.raises(KactorsError, match="the process of a run was killed"):
-        runs.in_copy(print)
+        runs.ahead(CALM)
 
 
 def test_a_worker_loads_a_test_in_the_folder_and_with_the_modules_of_the_project(

@@ -149,7 +149,7 @@ class Endpoint:
         """Call the hooks before an operation; return False if they have ended this side."""
         before = self.sending, self.closed
         for hook in self.stack.network.on_operation:
-            hook(operation, self.stack, self.peer.stack, data, "tcp")
+            hook(operation, self.stack, self.peer.stack, data, self)
         return before == (self.sending, self.closed)
 
     def push(self, data: bytes | bytearray | memoryview) -> int:

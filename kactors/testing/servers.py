@@ -1,0 +1,137 @@
+"""PostgreSQL and Redis on simulated hosts, from the servers that are installed on the machine."""
+
+from __future__ import annotations
+
+import os
+import shlex
+import shutil
+import sys
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+from urllib.parse import quote
+
+from kactors.programs.errors import ProgramError
+
+if TYPE_CHECKING:
+    from kactors.actors import World
+
+_POSTGRES_DATA: Final = "/var/lib/postgresql/data"
+#: PostgreSQL refuses to run as root, and only some machines have a user for it. Unlike `runuser`,
+#: `setpriv` does not stay in between, so signals reach the server itself.
+_AS_NOBODY: Final = ("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups")
+_POSTGRES_SETTINGS: Final = {"listen_addresses": "*", "unix_socket_directories": "/tmp"}  # noqa: S108 - the host's
+#: By default, a power failure loses what Redis has acknowledged.
+_REDIS_SETTINGS: Final = {
+    "protected-mode": "no",
+    "appendonly": "yes",
+    "appendfsync": "always",
+    "dir": "/var/lib",
+}
+_RESTART_S: Final = 1.0
+_START_S: Final = 60.0
+_LOOK_S: Final = 0.05
+
+
+def add_postgres(
+    world: World,
+    name: str = "db",
+    *,
+    user: str = "postgres",
+    database: str = "postgres",
+    settings: Mapping[str, object] | None = None,
+    migrate: str | Sequence[str] = (),
+    environment: Mapping[str, str] | None = None,
+    directory: str | os.PathLike[str] = ".",
+) -> str:
+    """Add a host with PostgreSQL, and run until that is ready; return the database's URL.
+
+    Args:
+        name: the name of the host.
+        user: the superuser, for whom any password is right.
+        database: created if it is not ``postgres``.
+        settings: those of ``postgresql.conf``, such as ``{"synchronous_commit": "off"}``.
+        migrate: a command that fills the database, once for all worlds of a process. It runs on
+            the database's host, and cannot reach others.
+        environment: its variables, besides ``DATABASE_URL``, ``PGHOST``, ``PGUSER`` and
+            ``PGDATABASE``.
+        directory: its working directory.
+
+    Raises:
+        ProgramError: PostgreSQL is not installed or does not start, or the migration has failed.
+    """
+    programs = _postgres_programs()
+    url = f"postgresql://{quote(user, safe='')}@{name}/{quote(database, safe='')}"
+    server = {**_POSTGRES_SETTINGS, **(settings or {})}
+    options = [f"--{setting}={value}" for setting, value in server.items()]
+    initdb = (*_AS_NOBODY, f"{programs}/initdb", "--auth=trust", "--no-sync", f"--username={user}")
+    steps = [
+        f"install -d -o 65534 -g 65534 -m 700 {_POSTGRES_DATA}",
+        shlex.join((*initdb, _POSTGRES_DATA)),
+        f"echo host all all all trust >> {_POSTGRES_DATA}/pg_hba.conf",
+    ]
+    host = world.add_host(name)
+    host.prepare_disk(shlex.join(("sh", "-ec", "\n".join(steps))))
+    steps = []
+    if database != "postgres":
+        steps.append(shlex.join((f"{programs}/createdb", "--", database)))
+    if migrate:
+        command = migrate if isinstance(migrate, str) else shlex.join(migrate)
+        steps += (shlex.join(("cd", os.fspath(directory))), command)
+    if steps:
+        pg_ctl = shlex.join((*_AS_NOBODY, f"{programs}/pg_ctl", "-s", "-D", _POSTGRES_DATA))
+        start = f"{pg_ctl} start -o {shlex.quote(shlex.join(options))}"
+        variables = {"DATABASE_URL": url, "PGHOST": name, "PGUSER": user, "PGDATABASE": database}
+        # The commands of the test's Python come first, even if its environment is not activated.
+        variables["PATH"] = os.pathsep.join((str(Path(sys.executable).parent), *os.get_exec_path()))
+        script = "\n".join((start, *steps, "cd /", f"{pg_ctl} stop"))
+        host.prepare_disk(
+            shlex.join(("sh", "-ec", script)), environment={**variables, **(environment or {})}
+        )
+    postgres = (*_AS_NOBODY, f"{programs}/postgres", "-D", _POSTGRES_DATA, *options)
+    _start(world, name, "postgres", postgres)
+    return url
+
+
+def add_redis(
+    world: World, name: str = "redis", *, settings: Mapping[str, object] | None = None
+) -> str:
+    """Add a host with Redis, which syncs each write, and run until that is ready; return its URL.
+
+    Args:
+        name: the name of the host.
+        settings: those of ``redis.conf``, such as ``{"appendonly": "no"}`` for a cache.
+
+    Raises:
+        ProgramError: Redis is not installed or does not start.
+    """
+    server = shutil.which("redis-server") or shutil.which("valkey-server")
+    if server is None:
+        raise ProgramError("redis-server is not in the PATH: `apt-get install redis-server`")
+    words = [server]
+    for setting, value in {**_REDIS_SETTINGS, **(settings or {})}.items():
+        words += (f"--{setting}", *(str(value).split() or [""]))
+    world.add_host(name)
+    _start(world, name, "redis-server", words)
+    return f"redis://{name}"
+
+
+def _postgres_programs() -> Path:
+    """Return the folder of the PostgreSQL in the PATH, or else of Debian's latest."""
+    if postgres := shutil.which("postgres"):
+        return Path(postgres).resolve().parent
+    installed = Path("/usr/lib/postgresql").glob("[0-9]*/bin/postgres")
+    latest = max(installed, key=lambda file: float(file.parts[-3]), default=None)
+    if latest is None:
+        raise ProgramError("postgres is not in the PATH: `apt-get install postgresql`")
+    return latest.parent
+
+
+def _start(world: World, host: str, name: str, words: Sequence[str]) -> None:
+    """Run a server until it has logged that it is ready; it listens before that."""
+    server = world.hosts[host].run_program(shlex.join(words), name=name, restart_after=_RESTART_S)
+    deadline = world.time + _START_S
+    while "ready to accept connections" not in server.output.lower():
+        if server.exits or world.time > deadline:
+            raise ProgramError(f"{name} on {host} has not started:\n{server.output}")
+        world.run_for(_LOOK_S)

@@ -1,0 +1,97 @@
+"""The single faults of a sweep in their order: the core, which is always run, and the rest.
+
+The core has the faults around `effects`, and each kind of fault on each host and link. It depends
+only on the run without faults, so it is the same on every machine. See ADR 57.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterable, Iterator
+from itertools import pairwise, zip_longest
+from operator import attrgetter
+from typing import Final, NamedTuple
+
+from kactors.testing.sweeps.aims import Targets, Trial, grouped, in_turns, typical_first
+from kactors.testing.sweeps.effects import Effect, effects_in
+from kactors.testing.sweeps.run import Outcome
+from kactors.testing.sweeps.timeline import Event
+
+_ALIKE_IN_CORE: Final = 3
+"""The most effects of one sort in the core, so that it does not grow with a long workload."""
+_PAUSE_NS: Final = 50_000_000
+"""The shortest time between two polls."""
+_POLLS_MIN: Final = 3
+
+
+class Order(NamedTuple):
+    """The trials of all single faults."""
+
+    core: list[Trial]
+    rest: list[Trial]
+
+
+def order_of(targets: Targets, calm: Outcome, ahead: Outcome) -> Order:
+    """Return the trials for a run without faults.
+
+    Args:
+        ahead: the same run with a later check, which shows the work that goes on after the wait.
+    """
+    points = [event for event in ahead.events if event.kind]
+    quiet = _Quiet(ahead.times.workload_end_ns, ahead.times.check_begin_ns)
+    effects = effects_in(points, ahead.check_events)
+    # A poll that finds work may look like the others, but only that one changes the disk.
+    heartbeats = set(quiet.polls(effect.point for effect in effects))
+    effects = [effect for effect in effects if effect.point not in heartbeats]
+    in_effects = {point for effect in effects for point in effect}
+    polls = set(quiet.polls(points)) - in_effects
+    late_polls = {point for point in polls if point.at_ns > calm.times.check_begin_ns}
+    trials = targets.trials([point for point in points if point not in late_polls])
+    trials.sort(key=lambda trial: trial.point in polls)
+    first_tier = _around(effects, trials)
+    struck = {_kind_and_target(trial) for trial in first_tier}
+    others = [trial for trial in trials if _kind_and_target(trial) not in struck]
+    each_kind = [alike[0] for alike in grouped(others, _kind_and_target)]
+    # They take turns, because a bug in a reconnection needs no effect, and would come late.
+    core = list(in_turns((first_tier, each_kind)))
+    in_core = {trial.aims for trial in core}
+    return Order(core, [trial for trial in trials if trial.aims not in in_core])
+
+
+class _Quiet(NamedTuple):
+    """The time from the end of the workload to the check."""
+
+    begin_ns: int
+    end_ns: int
+
+    def polls(self, points: Iterable[Event]) -> Iterator[Event]:
+        """Yield the points whose sort keeps coming until the end, except for its first burst."""
+        later = (point for point in points if point.at_ns > self.begin_ns)
+        for alike in grouped(later, attrgetter("likeness")):
+            pauses = [
+                (after.at_ns - before.at_ns, after.at_ns)
+                for before, after in pairwise(alike)
+                if after.at_ns - before.at_ns >= _PAUSE_NS
+            ]
+            if len(pauses) + 1 < _POLLS_MIN:
+                continue
+            # Unlike polling, a series of jobs comes to an end.
+            if self.end_ns - alike[-1].at_ns <= 2 * max(pause_ns for pause_ns, _ in pauses):
+                yield from (point for point in alike if point.at_ns >= pauses[0][1])
+
+
+def _kind_and_target(trial: Trial) -> Hashable:
+    return trial.aims[0].class_name, trial.aims[0].target
+
+
+def _around(effects: Iterable[Effect], trials: Iterable[Trial]) -> list[Trial]:
+    """Return the trials around effects; each sort has all of its faults before any is repeated."""
+    left = {(trial.aims[0].fault, trial.aims[0].victim, trial.point): trial for trial in trials}
+    sorts = grouped(effects, lambda effect: effect.point.likeness)
+    chosen: list[Trial] = []
+    for one_of_each in zip_longest(*(typical_first(alike)[:_ALIKE_IN_CORE] for alike in sorts)):
+        chosen += in_turns(
+            [left.pop(strike) for strike in effect.strikes() if strike in left]
+            for effect in one_of_each
+            if effect is not None
+        )
+    return chosen
