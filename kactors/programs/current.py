@@ -6,12 +6,24 @@ from _thread import _local
 from collections.abc import Callable
 from contextvars import Context
 from types import FrameType
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from kactors.runtime.frames import calling
 
 if TYPE_CHECKING:
     from kactors.programs.processes.thread import ProgramThread
+
+
+class TracedFrame(NamedTuple):
+    """A running line of the user's code in a Python that runs as an executable.
+
+    Attributes:
+        file: its path on the real machine.
+    """
+
+    file: str
+    line: int
+    function: str
 
 
 class _Current(_local):
@@ -23,11 +35,14 @@ class _Current(_local):
     Attributes:
         turn: counts how often a thread has begun to run, or has stopped to wait.
         preparing: whether modules are being imported for programs that start later.
+        traced_frames: the user's frames, from the outermost, at the system call of an executable
+            that is being carried out; empty at other times, and while no one listens to points.
     """
 
     thread: ProgramThread | None = None
     turn = 0
     preparing = False
+    traced_frames: tuple[TracedFrame, ...] = ()
 
 
 current = _Current()

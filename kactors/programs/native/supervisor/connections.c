@@ -179,7 +179,7 @@ void continue_connect(struct thread *t, struct sock *s) {
   answer(t, error ? -error : -ECONNABORTED);
 }
 
-static void begin_connect(struct sock *s) {
+static void begin_connect(struct thread *t, struct sock *s) {
   int64_t result = 0; /* the id of a listener of this program, and our port in the lowest 16 bits */
   s->own = source_for(s, &s->peer);
   s->stage = CONNECTING;
@@ -198,6 +198,7 @@ static void begin_connect(struct sock *s) {
   } else {
     struct address both[] = {s->own, s->peer};
     s->remote = true;
+    ask_for_frames(t, CONNECT, s->id);
     tell(CONNECT, s->id, 0, both, sizeof both);
     tell_settings(s);
   }
@@ -222,7 +223,7 @@ void on_connect(struct thread *t, struct sock *s) {
     if (!error && is_multicast(&s->peer)) error = -ENETUNREACH;
     if (error) { answer(t, error); return; }
     if (!waits) set_writable(s, false); /* even if it opens at once: edge-triggered epoll needs a change */
-    begin_connect(s);
+    begin_connect(t, s);
     if (s->stage == CONNECTING) set_writable(s, false);
     if (waits) continue_connect(t, s);
     else answer(t, -EINPROGRESS);

@@ -126,6 +126,7 @@ static long send_one(struct thread *t, struct sock *s, const struct transfer *tr
   if (s->shut_write) return -EPIPE;
   if (!s->out.size) append(&s->out, &header, sizeof header);
   append(&s->out, data, transfer->size);
+  ask_for_frames(t, SEND_TO, s->id);
   if (!(transfer->flags & MSG_MORE) && !s->settings.values[CORK]) send_corked(s);
   return (long)transfer->size;
 }

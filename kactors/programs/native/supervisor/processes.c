@@ -121,6 +121,7 @@ void on_exec(struct thread *t) {
   set_ready(t);
   forget_files(p, 0, ~0u);
   forget_timers(process, false);
+  p->image = 0;
   release_lender(p);
   if (!finish_call(t)) return; /* the vDSO may be changed at any time, but the registers only after the call */
   t->changed = false;

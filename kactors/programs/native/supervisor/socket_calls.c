@@ -86,6 +86,8 @@ void on_socket_io(struct thread *t, int fd) {
   struct sock *s = sock_at(&processes[t->process], fd);
   uint64_t call = t->regs.orig_rax;
   if (!s) return;
+  /* Sends that follow each other become one message, which has the frames of the first. */
+  if (is_send(call) && s->remote && !s->out.size) ask_for_frames(t, SENT, s->id);
   if (call == SYS_accept || call == SYS_accept4) on_accept(t, s);
   else if (call == SYS_preadv || call == SYS_pwritev || call == SYS_pwrite64) answer(t, -ESPIPE);
   else transfer(t, s);
