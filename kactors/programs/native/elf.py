@@ -112,7 +112,7 @@ def _symbols_with_hash_of(
         wanted = (wanted * 33 + byte) & 0xFFFF_FFFF
     bucket_count, first_index, filter_words = _HASH_TABLE.unpack(read(table, _HASH_TABLE.size))
     buckets = table + _HASH_TABLE.size + 8 * filter_words
-    index = word_at(buckets + 4 * (wanted % bucket_count))
+    index = word_at(buckets + 4 * (wanted % bucket_count)) if bucket_count else 0
     while index:
         found = word_at(buckets + 4 * (bucket_count + index - first_index))
         if found | 1 == wanted | 1:

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import os
 import re
+import struct
 import sys
 from functools import lru_cache
 from pathlib import Path
-from struct import Struct
 from typing import TYPE_CHECKING, Final
 
 from kactors.programs.current import TracedFrame
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from kactors.programs.native.supervisor import Message
     from kactors.runtime.sim import SimHost
 
-_CALLER: Final = Struct("<iii")
+_CALLER: Final = struct.Struct("<iii")
 """The real process, its image, and the thread's number on the host; see ``frames.c``."""
 #: Code without a file, installed packages, Python's library, and a checkout of kactors.
 _NOT_USERS: Final = re.compile(
@@ -55,7 +55,7 @@ class FrameReader:
                     self._pythons[pid, image] = CPython.find(pid, memory)
                 if (python := self._pythons[pid, image]) is not None:
                     self._kept[kind, number] = self._users_frames(python, memory, thread)
-        except (OSError, ValueError, UnreadableError) as problem:
+        except (UnreadableError, OSError, LookupError, ValueError, struct.error) as problem:
             self._tell_once(problem)
         return self._pythons.get((pid, image)) is not None
 

@@ -15,12 +15,14 @@ from kactors.faults.points import Operation, Points
 from kactors.forks.forked_process import in_copy
 from kactors.programs.current import TracedFrame, current
 from kactors.programs.native import cpython, frames
+from tests.programs.native.accounts import Account, every_account, run_as
 from tests.programs.native.pythons import program_with_stacks, python
 from tests.seeds import for_seeds, usually
 
 pytestmark = pytest.mark.slow
 
 VERSIONS = [f"{major}.{minor}" for major, minor in cpython.LAYOUTS]
+SYSTEM_PYTHON = Path("/usr/bin/python3")
 WRITES = "open('/var/lib/file', 'w').close()\n"
 Heard = list[tuple[Operation, tuple[TracedFrame, ...]]]
 
@@ -180,6 +182,25 @@ migrate()
     }
 
 
+def test_uvloop_connects_and_sends_at_the_lines_of_a_coroutine(world: World) -> None:
+    pytest.importorskip("uvloop", minversion="0.24")
+    serve(world)
+    heard = listen(world)
+
+    run(
+        world,
+        """import asyncio, uvloop
+async def main():
+    reader, writer = await asyncio.open_connection("b", 80)
+    writer.write(b"1")
+    await reader.read(1)
+uvloop.run(main())
+""",
+    )
+
+    assert lines(heard) == [("connect", [6, 3]), ("send", [6, 4])]
+
+
 def test_a_thread_has_its_own_frames_while_others_wait(world: World) -> None:
     heard = listen(world)
 
@@ -309,3 +330,21 @@ def test_a_copy_of_a_run_reads_the_frames_of_its_own_processes(world: World) -> 
         return lines(heard)
 
     assert in_copy(rest) == rest() == [("write", [2]), ("write", [4])]
+
+
+def _lines_after_giving_up_root(_: Path) -> list[tuple[str, list[int]]]:
+    with World(seed=1) as world:
+        heard = listen(world)
+        code = "import os\nos.mkdir('/var/tmp/a')\nos.setuid(65534)\nos.mkdir('/var/tmp/b')"
+        run(world, code, f"{SYSTEM_PYTHON} main.py")
+        return lines(heard)
+
+
+@every_account
+def test_every_account_may_read_the_frames_of_a_worker_that_gives_up_root(account: Account) -> None:
+    """The system's Python is readable for all, and often linked statically at a fixed address."""
+    if SYSTEM_PYTHON.resolve().name.removeprefix("python") not in VERSIONS:
+        pytest.skip(f"{SYSTEM_PYTHON} is missing or too old")
+    own = _lines_after_giving_up_root(Path.cwd())
+
+    assert run_as(account, _lines_after_giving_up_root) == own == [("write", [2]), ("write", [4])]
