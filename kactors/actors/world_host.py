@@ -20,6 +20,9 @@ from kactors.runtime.interface import name_of
 
 # Functions import what runs programs: it loads asyncio, which most runs do without.
 if TYPE_CHECKING:
+    from os import PathLike
+
+    from kactors.programs.command import CommandText
     from kactors.programs.files.host_files import HostFiles
     from kactors.programs.lives import Lives
     from kactors.programs.native.program import NativeProgram
@@ -214,26 +217,34 @@ class WorldHost:
         run = with_loop_if_needed(self.machine, async_fn, async_fn, *args)
         return self.machine.spawn(run, self.system, *args, name=name_of(async_fn))
 
-    def run_program(self, program: str | Callable[[], Any], **options: Any) -> Any:
-        """Run an asyncio program, or a command line, on this simulated host.
+    def run_program(self, program: CommandText | Callable[[], Any], **options: Any) -> Any:
+        """Run an asyncio program, or a command, on this simulated host.
 
-        The options are ``name``, ``environment``, ``restart_after``, ``files`` and ``may_fail``.
-        For them and for the `Program` that it returns, see `kactors.programs.run_program`.
+        The options are ``name``, ``environment``, ``directory``, ``restart_after``, ``files`` and
+        ``may_fail``. For them and for the `Program` that it returns, see
+        `kactors.programs.run_program`.
         """
         return run_program(self, program, **options)
 
-    def prepare_disk(self, command: str, *, environment: Mapping[str, str] | None = None) -> None:
-        """Let the executables of this host begin with the files that a command leaves.
+    def prepare_disk(
+        self,
+        command: CommandText,
+        *,
+        environment: Mapping[str, str] | None = None,
+        directory: str | PathLike[str] = "",
+    ) -> None:
+        """Let this host begin with the files that a command leaves.
 
-        The command, such as ``initdb``, runs only once in a process, takes none of the world's
-        time, and cannot reach other hosts. Call this before the host's first executable runs.
+        The command, such as ``initdb`` or ``python manage.py migrate``, runs as an executable and
+        only once in a process. It takes none of the world's time, and cannot reach other hosts.
+        Call this before the host's first executable runs.
 
         Raises:
             ProgramError: the command has failed, or it is too late.
         """
         from kactors.programs.native.prepared_disks import prepare_disk
 
-        prepare_disk(self, command, environment or {})
+        prepare_disk(self, command, environment or {}, directory)
 
     def _silence_system(self) -> None:
         self.system.silence()
@@ -291,10 +302,11 @@ class ProgramActor(Actor):
 
 def run_program(
     host: WorldHost,
-    program: str | Main,
+    program: CommandText | Main,
     *,
     name: str = "",
     environment: Mapping[str, str] | None = None,
+    directory: str | PathLike[str] = "",
     restart_after: float | None = None,
     files: Mapping[str, str] | None = None,
     may_fail: bool = False,
@@ -318,6 +330,7 @@ def run_program(
         environment=environment or {},
         restart_after=restart_after,
         files=files or {},
+        directory=directory,
     )
     installed.may_fail = may_fail
     host.deploy(lambda: ProgramActor(installed), installed.name, policy=PROGRAM_POLICY)

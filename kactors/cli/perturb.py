@@ -207,11 +207,11 @@ def _check_usage(context: click.Context, jobs: Workers, subject: dict[str, Any])
 def _check_programs(context: click.Context, subject: dict[str, Any]) -> None:
     """Refuse a command line that names no program, before a cluster starts."""
     from kactors.programs import ProgramError
-    from kactors.programs.command import is_python, parse
+    from kactors.programs.command import begins_in_interpreter, parse
 
     for line in filter(None, (subject["program"], subject["upgrade_from"])):
         try:
-            if is_python(line):
+            if begins_in_interpreter(line):
                 parse(line)
         except ProgramError as problem:
             raise click.UsageError(str(problem), context) from None

@@ -6,13 +6,16 @@ import math
 import signal
 from abc import ABC, abstractmethod
 from collections.abc import Callable
-from typing import Any, Final, Protocol
+from typing import TYPE_CHECKING, Any, Final, Protocol
 
 import attrs
 
 from kactors.evidence.notice import Notice
 from kactors.runtime import sleep
 from kactors.runtime.clock import NANOSECONDS
+
+if TYPE_CHECKING:
+    from kactors.programs.command import CommandText
 
 _START_SECONDS: Final = 0.000_123
 """The time that a program takes to start.
@@ -40,7 +43,7 @@ class ProgramHost(Protocol):
     def machine(self) -> Any:
         """The simulated machine."""
 
-    def run_program(self, program: str | Callable[[], Any], **options: Any) -> Any:
+    def run_program(self, program: CommandText | Callable[[], Any], **options: Any) -> Any:
         """Run a program now and after each restart of the host."""
 
 

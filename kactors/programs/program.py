@@ -15,12 +15,14 @@ from typing import TYPE_CHECKING, Any, Final
 from kactors.evidence.notice import Notice
 from kactors.programs import patches
 from kactors.programs.command import (
+    CommandText,
     apply_variables,
-    is_python,
+    begins_in_interpreter,
     parse,
-    shell_operators,
+    read_command,
     split_env,
-    words_of,
+    strings_of,
+    working_directory,
 )
 from kactors.programs.current import current
 from kactors.programs.errors import ProgramError
@@ -82,6 +84,7 @@ class Program(Lives):
         *,
         script: bool,
         files: Mapping[str, str] | None = None,
+        directory: str = "",
     ) -> None:
         super().__init__(host, name, restart_after)
         self.process: Process | None = None
@@ -90,6 +93,7 @@ class Program(Lives):
         self._arguments = arguments
         self._environment = environment
         self._files = dict(files or {})
+        self._directory = directory
         self._script = script
         self._output = Output.new_store()
 
@@ -175,6 +179,9 @@ class Program(Lives):
         process.files.elsewhere = self._files
         process.files.host = files
         files.refresh()
+        if self._directory:
+            files.make_directory(self._directory)
+            process.files.directory = process.files.first_directory = self._directory
         with own_garbage():
             try:
                 thread = await process.run(lambda: self._run(process))
@@ -222,10 +229,11 @@ class Program(Lives):
 
 def run_program(
     host: ProgramHost,
-    program: str | Main,
+    program: CommandText | Main,
     *,
     name: str = "",
     environment: Mapping[str, str] | None = None,
+    directory: str | os.PathLike[str] = "",
     restart_after: float | None = None,
     files: Mapping[str, str] | None = None,
     may_fail: bool = False,
@@ -235,12 +243,13 @@ def run_program(
     Args:
         host: a host of a `kactors.actors.World`.
         program: a function that returns the main coroutine of an asyncio program, a function that
-            blocks (and may call `asyncio.run`), or a command line such as
-            ``kopf run -A operator.py`` or ``./manager --leader-elect``. Commands that are not
-            written in Python run as they are, see `kactors.programs.native`; ``env`` before one
-            that is, as in ``env python3 operator.py``, has the same effect.
+            blocks (and may call `asyncio.run`), or a command: a list of words, or a line as in a
+            Procfile, such as ``DEBUG=1 gunicorn shop.wsgi --bind 0.0.0.0:$PORT``. A Python command
+            runs in the simulator's interpreter unless it needs a real process, or has ``env``
+            before it. Others always get one, see `kactors.programs.native`.
         name: the name of the program's actor; derived from ``program`` unless given.
         environment: additional environment variables; those of this machine are not inherited.
+        directory: the working directory, relative to that of the test.
         restart_after: the seconds until a restart after the program has ended by itself.
         files: files of this machine by the path at which the program finds them.
         may_fail: whether to ignore its failures. Otherwise the world raises `ProgramError` at its
@@ -254,6 +263,7 @@ def run_program(
         program,
         name=name,
         environment=environment,
+        directory=directory,
         restart_after=restart_after,
         files=files,
         may_fail=may_fail,
@@ -263,12 +273,13 @@ def run_program(
 
 def make_program(
     host: ProgramHost,
-    program: str | Main,
+    program: CommandText | Main,
     *,
     name: str,
     environment: Mapping[str, str],
     restart_after: float | None,
     files: Mapping[str, str],
+    directory: str | os.PathLike[str] = "",
     own_modules: bool = False,
 ) -> Program | NativeProgram:
     """Return a program for a host, without starting it; for the arguments see `run_program`.
@@ -282,34 +293,28 @@ def make_program(
     if not isinstance(host.machine, SimHost):
         raise ProgramError(f"{host.name} is a live host: start the program as a process of its own")
     name = name or name_of(program)
-    for variable, value in dict[str, object](environment).items():
-        if not isinstance(value, str | bytes | os.PathLike):
-            raise ProgramError(f"the variable {variable} of {name} is {value!r}: give a string")
-    environment = {variable: os.fsdecode(value) for variable, value in environment.items()}
-    if isinstance(program, str) and (operators := shell_operators(program)):
-        text = (
-            f"{name} gets {operators[0]} as an argument, because no shell reads its command: "
-            "use `sh -c '...'`, or quote the argument."
-        )
-        files_of(host).report(Notice("ignored-input", text, input="shell-operator", of=name))
-    if isinstance(program, str) and not is_python(program):
-        from kactors.programs.native import NativeProgram
+    environment = strings_of(environment, name)
+    if isinstance(program, str | list | tuple):
+        line = read_command(program, environment, directory)
+        for warning in line.warnings(name):
+            files_of(host).report(warning)
+        if not begins_in_interpreter(line):
+            from kactors.programs.native import NativeProgram
 
-        return NativeProgram(host, name, program, environment, restart_after, files)
-    arguments = [name]
-    if isinstance(program, str):
-        command = parse(program)
-        main, arguments = command.run, list(command.arguments)
+            return NativeProgram(host, name, line, environment, restart_after, files)
+        command = parse(line)
+        main, arguments, script = command.run, list(command.arguments), True
+        environment = {**environment, **line.assigned}
     elif not inspect.isgeneratorfunction(program) and callable(program):
-        main = program
+        main, arguments, script = program, [name], own_modules
     else:
         raise ProgramError(f"{program!r} is no program: give a string, or a function without yield")
     patches.install()
     file_patches.install()
-    script = own_modules or isinstance(program, str)
     return Program(
-        host, name, main, arguments, environment, restart_after, script=script, files=files
-    )
+        host, name, main, arguments, environment, restart_after,
+        script=script, files=files, directory=working_directory(directory),
+    )  # fmt: skip
 
 
 def files_of(host: ProgramHost) -> HostFiles:
@@ -319,7 +324,7 @@ def files_of(host: ProgramHost) -> HostFiles:
     return HostFiles.of(host.machine)
 
 
-def name_of(program: str | Main) -> str:
+def name_of(program: CommandText | Main) -> str:
     """Return the default name of a program.
 
     Example:
@@ -328,8 +333,8 @@ def name_of(program: str | Main) -> str:
         >>> name_of("env LOG=debug ./manager")
         'manager'
     """
-    if isinstance(program, str):
-        words = split_env(words_of(program))[1]
+    if isinstance(program, str | list | tuple):
+        words = split_env(read_command(program).words)[1]
         words = [word for word in words if word not in {"python", "python3", "-m"}]
         if words and words[0].startswith("-"):  # as in "env python3 -c ..."
             return "python"

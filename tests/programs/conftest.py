@@ -5,6 +5,15 @@ from collections.abc import Iterator
 import pytest
 
 from kactors.actors import World
+from kactors.programs.native import NativeUnavailable, check_available
+
+
+@pytest.fixture(scope="session")
+def _executables() -> None:
+    try:
+        check_available(images=True)
+    except NativeUnavailable as reason:
+        pytest.skip(str(reason))
 
 
 @pytest.fixture

@@ -3,7 +3,11 @@
 from collections.abc import Callable
 from typing import Any
 
+import pytest
+
 from kactors.actors import World
+
+needs_executables = pytest.mark.usefixtures("_executables")
 
 
 def run(world: World, main: Callable[[], Any], *, host: str = "a", seconds: float = 100.0) -> Any:

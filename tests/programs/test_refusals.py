@@ -159,7 +159,7 @@ def test_outside_of_programs_all_is_as_before(world: World) -> None:
         ("", "names no program"),
         ("nowhere.py", "there is no file"),
         ("nowhere -l", "nor an executable"),
-        ("python -c pass", "as in `env python -c pass`"),
+        ("A=1", "names no program"),
     ],
 )
 def test_what_is_no_program_is_refused(world: World, line: str, advice: str) -> None:

@@ -42,7 +42,8 @@ class OpenFiles:
 
     Attributes:
         host: the files of its host; None for actors, which use those of the machine.
-        directory: the working directory, once the process has changed it.
+        directory: the working directory, unless it is that of the test.
+        first_directory: the one with which it has begun, likewise.
         descriptors: the paths and statuses of what it has opened with `os.open`.
         databases: its connections to SQLite.
         databases_opened: the number of those that it has ever made.
@@ -54,7 +55,7 @@ class OpenFiles:
 
     def __init__(self) -> None:
         self.host: HostFiles | None = None
-        self.directory = ""
+        self.directory = self.first_directory = ""
         self.descriptors: dict[int, tuple[str, os.stat_result]] = {}
         self.databases: WeakSet[Any] = WeakSet()
         self.databases_opened = 0

@@ -59,7 +59,8 @@ class MachineDisk:
             before the first program starts.
         prepared: the files that it begins with, also after a wipe; see `prepared_disks`.
         prepared_by: identifies the commands that have made these.
-        directory: the working directory of programs.
+        directory: the working directory of programs that name none.
+        other_folders: the working directories that are folders of the machine outside of `start`.
         folders: the present one last, after those that were wiped.
     """
 
@@ -69,6 +70,7 @@ class MachineDisk:
         self.prepared: DiskCopy | None = None
         self.prepared_by: object = None
         self.directory = HOME
+        self.other_folders: dict[Path, None] = {}
         self.folders: list[HostFolder] = []
         self._wipes = self._incarnation = -1
         self._tracers: dict[NativeProcess, int | None] = {}
@@ -83,6 +85,22 @@ class MachineDisk:
             host.on_close.insert(0, disk.end_tracers)  # before the files are deleted
         return _disks[host]
 
+    def path_on_host(self, path: str) -> str:
+        """Return the path at which executables find what has a path in the interpreter."""
+        if self.start != self.start.parent and Path(path).is_relative_to(self.start):
+            return str(HOME / Path(path).relative_to(self.start))
+        return path
+
+    def directory_for(self, directory: str) -> str:
+        """Return the path on the host of a working directory, which the host shows from now on."""
+        if not directory or self.image:
+            return directory
+        path = Path(self.path_on_host(directory))
+        is_own = str(path)[1:] in ("", *OWN_FOLDERS) or path.parts[1] in ("run", "var")
+        if not is_own and path.is_dir() and not any(map(path.is_relative_to, (HOME, *SYSTEM))):
+            self.other_folders[path] = None
+        return str(path)
+
     def boot(self, host: SimHost, address: str, wipes: int) -> HostFolder:
         """Return the folder for a program that starts now."""
         if wipes != self._wipes:
@@ -96,6 +114,11 @@ class MachineDisk:
                 if self.image
                 else machine_folder(host, sandbox, address, self.start, self.prepared)
             )
+            for other in sorted(self.other_folders):
+                # In place, so that a prepared disk keeps what is written there.
+                if not any(parent in self.other_folders for parent in other.parents):
+                    self.folders[-1].make_directory(str(other))
+                    self.folders[-1].mount(Mount(str(other), other), in_place=True)
         elif host.incarnation != self._incarnation:
             self.folders[-1].sandbox.reboot()
         self._wipes, self._incarnation = wipes, host.incarnation

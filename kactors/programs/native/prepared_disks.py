@@ -6,7 +6,9 @@ is the same whether or not it was the first to ask.
 
 from __future__ import annotations
 
+import os
 import re
+import shlex
 from collections.abc import Iterator, Mapping
 from contextlib import closing, suppress
 from pathlib import Path
@@ -15,8 +17,16 @@ from types import SimpleNamespace
 from typing import Any, Final
 
 from kactors.evidence.notice import Notice
-from kactors.programs.command import is_python
+from kactors.programs.command import (
+    CommandLine,
+    CommandText,
+    begins_in_interpreter,
+    parse,
+    read_command,
+    strings_of,
+)
 from kactors.programs.errors import ProgramError
+from kactors.programs.files.host_files import HostFiles
 from kactors.programs.lives import ProgramHost
 from kactors.programs.native.disk_copy import DiskCopy
 from kactors.programs.native.machine_disk import HOME, MachineDisk
@@ -32,27 +42,37 @@ _SECONDS_MAX: Final = 600
 _WORD: Final = re.compile(r"[\w./+@-]+")
 
 
-def prepare_disk(host: ProgramHost, line: str, environment: Mapping[str, str]) -> None:
+def prepare_disk(
+    host: ProgramHost,
+    command: CommandText,
+    environment: Mapping[str, str],
+    directory: str | os.PathLike[str] = "",
+) -> None:
     """Let a host begin with the files that a command leaves; see `WorldHost.prepare_disk`."""
     if not isinstance(host.machine, SimHost):
         raise ProgramError(f"{host.name} is a live host: run the command yourself")
-    if is_python(line):
-        raise ProgramError(
-            f"{line!r} names no executable: give its path, or begin with `env python3` for Python. "
-            "Programs within the interpreter have other files, which `host.files` prepares"
-        )
+    environment = strings_of(environment, "prepare_disk")
+    line = read_command(command, environment, directory)
+    if begins_in_interpreter(line):
+        parse(line)  # raises if there is no such program
+    for warning in line.warnings("prepare_disk"):
+        HostFiles.of(host.machine).report(warning)
     disk = MachineDisk.of(host.machine)
     if disk.folders or disk.image:
         raise ProgramError(
             f"{host.name} has its files already: call prepare_disk before its first executable runs"
         )
-    versions = tuple(_versions(" ".join((line, *environment.values())), disk.start))
-    key = (disk.prepared_by, host.name, disk.start, line, *environment.items(), versions)
+    disk.directory_for(line.directory)
+    variables = {**environment, **line.assigned}
+    text = " ".join((*line.words, *variables.values()))
+    versions = tuple(_versions(text, disk.start / line.directory))
+    place = host.name, disk.start, line.directory
+    key = (disk.prepared_by, place, line.words, *variables.items(), versions)
     if key not in PREPARED:
         PREPARED[key] = _run_alone(host.name, disk, line, environment)
     disk.prepared_by, (disk.prepared, limits) = key, PREPARED[key]
-    for text in limits:
-        host.machine.report_limit(text)
+    for limit in limits:
+        host.machine.report_limit(limit)
 
 
 def _versions(text: str, start: Path) -> Iterator[tuple[int, int]]:
@@ -64,7 +84,7 @@ def _versions(text: str, start: Path) -> Iterator[tuple[int, int]]:
 
 
 def _run_alone(
-    name: str, before: MachineDisk, line: str, environment: Mapping[str, str]
+    name: str, before: MachineDisk, line: CommandLine, environment: Mapping[str, str]
 ) -> tuple[DiskCopy, list[Notice]]:
     """Run a command on a host without neighbors; return its disk and the limits that it has met."""
     with closing(Simulation(0, timing="ideal")) as simulation:
@@ -73,12 +93,13 @@ def _run_alone(
         machine.network = network.streams(machine)
         disk = MachineDisk.of(machine)
         disk.start, disk.prepared = before.start, before.prepared
+        disk.other_folders = before.other_folders
         host: Any = SimpleNamespace(name=name, machine=machine)
         program = NativeProgram(host, "prepare_disk", line, environment, None, {})
         program.on_output = lambda _: None  # or only the first world would show it
         machine.start()
         machine.spawn(program.live)
-        subject = f"{line!r}, which prepares the disk of {name},"
+        subject = f"{shlex.join(line.words)!r}, which prepares the disk of {name},"
         if not simulation.run_until(lambda: bool(program.exits), timeout=_SECONDS_MAX):
             raise ProgramError(
                 f"{subject} has not ended within {_SECONDS_MAX} virtual seconds: it has to stop "

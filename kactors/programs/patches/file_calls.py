@@ -71,7 +71,7 @@ class Call(NamedTuple):
         """Return the absolute path on the host; empty if the real file is to be changed."""
         name, host = self.locate(path, dir_fd, follow=follow), self.host
         if name and not host.owns(name):
-            if self.spelled(path, dir_fd).startswith("/") and host.shares(name):
+            if self._is_absolute(path, dir_fd) and host.shares(name):
                 if not only_reads:
                     self.files.changed_shared = name
                 return ""
@@ -79,6 +79,12 @@ class Call(NamedTuple):
                 if stat.S_ISFIFO(os.stat(name).st_mode):
                     return ""
         return name
+
+    def _is_absolute(self, path: Any, dir_fd: int | None) -> bool:
+        """Return whether the program has chosen the place of a file, and not left it to chance."""
+        if self.files.directory != self.files.first_directory or dir_fd is not None:
+            return self.spelled(path, dir_fd).startswith("/")
+        return (self.spelled(path) if isinstance(path, int) else os.fsdecode(path)).startswith("/")
 
     def claim_descriptor(self, number: int) -> None:
         """If a descriptor reads a file of the machine, make that file the host's own."""

@@ -77,7 +77,7 @@ def test_a_changed_script_runs_again(tmp_path, script):
     [
         (shell("echo no space; exit 3"), "status 3:\nno space"),
         (shell("sleep 9999 &"), "has to stop the servers"),
-        ("python -m init", "names no executable"),
+        ("python init.py", "there is no file"),
     ],
 )
 def test_a_command_that_cannot_prepare_a_disk_is_an_error(command, message):
