@@ -2,20 +2,23 @@
 
 from __future__ import annotations
 
+import asyncio
 import linecache
 import re
 import sys
 from collections import Counter
-from collections.abc import Hashable, Iterable, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Sequence
+from functools import partial
 from types import FrameType
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kactors.faults.points import Operation, Points
 from kactors.faults.watcher import tag_of
-from kactors.programs.current import outside_of_programs
-from kactors.runtime.frames import calling, is_users
+from kactors.programs.current import current, outside_of_programs
+from kactors.runtime.frames import awaiting, calling, is_users
 from kactors.runtime.statements import is_own
 from kactors.search.user_code import Line, lines_of, lines_text
+from kactors.source_files import is_installed
 from kactors.transport.envelope import Envelope, Kind
 
 if TYPE_CHECKING:
@@ -189,8 +192,26 @@ def command_of(subject: str) -> str:
 
 def _origin_of(subject: str) -> Origin:
     """Return the origin of the operation that is being announced."""
+    if traced := current.traced_frames:
+        lines = tuple((frame.file, frame.line) for frame in traced)
+        names = (frame.function for frame in traced if not is_installed(frame.file))
+        return Origin(lines, _innermost(names), command_of(subject))
     frames = list(filter(is_users, calling(sys._getframe(2))))
+    frames = frames or list(filter(is_users, _waiting_for_this_task()))
     return Origin(lines_of(frames), functions_of(frames), command_of(subject))
+
+
+def _waiting_for_this_task() -> Iterator[FrameType]:
+    """Yield the frames of the task that waits for the running one in `asyncio.wait_for`.
+
+    Before Python 3.12, that makes a task for its argument, such as a send of redis-py.
+    """
+    loop = asyncio._get_running_loop()
+    for release, _ in getattr(loop and asyncio.current_task(loop), "_callbacks", None) or ():
+        if isinstance(release, partial) and release.args:
+            for wake, _ in getattr(release.args[0], "_callbacks", None) or ():
+                if isinstance(task := getattr(wake, "__self__", None), asyncio.Task):
+                    yield from awaiting(task.get_coro())
 
 
 def _is_answer(operation: Operation) -> bool:
@@ -202,7 +223,10 @@ def _is_answer(operation: Operation) -> bool:
 
 def functions_of(frames: Iterable[FrameType]) -> str:
     """Return the names of the two innermost functions, since one alone is often a shared helper."""
-    names = [frame.f_code.co_name for frame in frames if is_own(frame)]
+    return _innermost(frame.f_code.co_name for frame in frames if is_own(frame))
+
+
+def _innermost(names: Iterable[str]) -> str:
     # Whether a comprehension has a frame depends on the version of Python.
     return ".".join([name for name in names if name.isidentifier()][-2:])
 

@@ -39,7 +39,7 @@ def report(*aims):
             [AT_SEND],
             (
                 "the link from api to db failed for 5 s after api wrote /log, and before api sent "
-                "`GET` to db"
+                "`GET` to db; your code had last run on db, which wrote /data (app.py:7)"
             ),
         ),
     ],

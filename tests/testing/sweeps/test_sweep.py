@@ -17,7 +17,7 @@ from pathlib import Path
 import numpy as np
 import pytest
 
-from kactors.actors import Actor, Request, message, serves
+from kactors.actors import Actor, Request, World, message, serves
 from kactors.actors.errors import RequestError
 from kactors.actors.system_messages import SYSTEM, Inspect
 from kactors.errors import KactorsError
@@ -30,6 +30,7 @@ from kactors.testing import sweep
 from kactors.testing.maelstrom.process import why_no_tracer
 from kactors.testing.sweeps.caller import Caller
 from kactors.testing.sweeps.search import SweepResult
+from kactors.testing.sweeps.timeline import Timeline
 from tests.search.test_dask_workers import dask_cluster
 from tests.seeds import usually
 from tests.testing.sweeps import ledger
@@ -112,6 +113,38 @@ def test_a_single_write_without_a_sync_is_lost_with_every_seed(seed, prefix):
 
     with called_with(seed=seed), pytest.raises(AssertionError, match=r"^ledger lost power after"):
         sweep(setup, partial(ledger.ask, "put"), check, kinds=[Bounce], second_faults=False)
+
+
+@slow
+@pytest.mark.parametrize("prefix", ["", pytest.param("env ", marks=needs_tracer)])
+def test_a_report_has_the_lines_of_a_service_in_both_ways_of_running(prefix):
+    Path("once.py").write_text(ONCE)
+
+    def setup(world):
+        world.add_host("ledger").run_program(f"{prefix}python3 once.py")
+
+    with pytest.raises(AssertionError, match=r"after it sent `put` to client \(once.py:9\)"):
+        sweep(setup, partial(ledger.ask, "put"), lambda: ledger.ask("get") == "put", kinds=[Bounce])
+
+
+@slow
+def test_a_send_within_wait_for_has_the_line_that_waits():
+    async def send(writer):
+        await asyncio.wait_for(library["send"](writer), 1)
+
+    async def workload():
+        await send((await asyncio.open_connection("ledger", 7000))[1])
+
+    library = {"__name__": "json"}
+    exec("async def send(writer): writer.write(b'1'); writer.close()", library)
+    with World() as world:
+        ledger.setup("", world)
+        world.run_for(1)
+        timeline = Timeline(world)
+        world.add_host("client").run_program(workload)
+        world.run_for(1)
+
+    assert next(one for one in timeline.events if one.kind == "send").functions == "workload.send"
 
 
 @slow
