@@ -21,6 +21,7 @@ from kactors.actors.stream_writer import StreamTiming
 from kactors.actors.system import System
 from kactors.actors.world_host import Injectable, WorldHost
 from kactors.evidence.trace import Level, Recorder
+from kactors.programs.errors import report_refusal
 from kactors.runtime import cancelled_class, current_effective_deadline, live
 from kactors.runtime import probes as running
 from kactors.runtime.aio.task import absorb_cancellation
@@ -93,6 +94,7 @@ class LiveWorld:
     ) -> None:
         if not shutdown_seconds >= 0:
             raise PolicyError(f"shutdown_seconds is {shutdown_seconds!r}: give at least 0")
+        report_refusal("a LiveWorld within a simulation would share its runtime with the simulator")
         self.shutdown_seconds = shutdown_seconds
         self._on_give_up = on_give_up
         self._observer = observer

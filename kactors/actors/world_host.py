@@ -332,7 +332,7 @@ def run_program(
         files=files or {},
         directory=directory,
     )
-    installed.may_fail = may_fail
+    installed.may_fail, installed.may_exit = may_fail, may_exit
     host.deploy(lambda: ProgramActor(installed), installed.name, policy=PROGRAM_POLICY)
     host.programs.append(installed)
     if not (may_fail or may_exit):

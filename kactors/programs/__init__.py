@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 from kactors.exports import export_on_demand
 
 if TYPE_CHECKING:
+    from kactors.programs.errors import NeedsProcess as NeedsProcess
     from kactors.programs.errors import NotSimulated as NotSimulated
     from kactors.programs.errors import ProgramError as ProgramError
     from kactors.programs.lives import Exit as Exit

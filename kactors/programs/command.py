@@ -221,6 +221,17 @@ def option_of_python(line: CommandLine) -> str:
     return first if first.startswith("-") and first != "-m" else ""
 
 
+def python_command_in(line: CommandLine) -> CommandLine | None:
+    """Return a command if it is for the test's Python; ``env`` prefers what the PATH has."""
+    assigned, words = split_env(line.words)
+    if len(words) == len(line.words):
+        return line if is_python(line) else None
+    is_known = words[0] in console_scripts() or _INTERPRETER.fullmatch(words[0])
+    if not is_known or "/" in words[0] or shutil.which(words[0], path=assigned.get("PATH")):
+        return None
+    return attrs.evolve(line, words=tuple(words), assigned={**line.assigned, **assigned})
+
+
 def in_new_interpreter(line: CommandLine) -> CommandLine:
     """Return a Python command with the executables of the test's environment, whatever the PATH."""
     first, *rest = line.words

@@ -1,7 +1,15 @@
 """The errors of programs on simulated hosts."""
 
+import sys
+from typing import Final
+
 from kactors.errors import KactorsError
+from kactors.evidence.notice import Notice
 from kactors.programs.current import current
+from kactors.runtime.frames import calling
+
+_PROBING: Final = ("ctypes.util", "platform", "uuid", "kactors.programs.patches.sqlite")
+"""Modules that merely try a call, such as the start of ``uname``, and do well without it."""
 
 
 class ProgramError(KactorsError):
@@ -17,6 +25,37 @@ class NotSimulated(ProgramError, NotImplementedError, OSError):
         process = current.thread.process if current.thread is not None else None
         if process is not None and process.observer is not None:
             process.errors.add(self)
+        elif process is not None:
+            report_refusal(str(self))
+
+
+class NeedsProcess(ProgramError):
+    """Python commands need real processes, but have run too far to begin again in this world.
+
+    Attributes:
+        programs: the name of the host and of the program, for each of them.
+    """
+
+    def __init__(self, text: str, programs: tuple[tuple[str, str], ...] = ()) -> None:
+        super().__init__(text)
+        self.programs = programs
+
+
+def report_refusal(reason: str) -> None:
+    """Tell the running program, if there is one, that the interpreter cannot do what it needs.
+
+    For a command this usually does not return, see `kactors.programs.placement`.
+    """
+    if current.thread is None or current.thread.process.dead:
+        return
+    if not any(frame.f_globals.get("__name__") in _PROBING for frame in calling(sys._getframe())):
+        current.thread.process.on_refusal(reason)
+
+
+def refusal_warning(name: str, reason: str) -> Notice:
+    """Return the warning about a refusal that a program may catch."""
+    text = f"A call was refused that works on a real machine: {reason}."
+    return Notice("not-simulated", text, feature="refusal", of=name)
 
 
 def or_as_executable(process: object) -> str:
@@ -24,5 +63,5 @@ def or_as_executable(process: object) -> str:
     if getattr(process, "observer", None) is not None:  # a Raft's harness, which has no `env`
         return ", or test the server as an executable, with `kactors store`"
     if getattr(process, "is_command", False):
-        return ", or run the program as an executable, as in `env python3 service.py`"
-    return ', or run this code as an executable, as in `run_program("env python3 service.py")`'
+        return ""  # it gets a real process by itself
+    return ', or run this code as a command, as in `run_program("python service.py")`'

@@ -77,6 +77,7 @@ class Lives(ABC):
         ended_at_start: whether its last exit came right after its start.
         on_exit: called after each exit.
         may_fail: whether the errors that it does not handle are expected.
+        may_exit: whether a harness judges its exits, and not the world.
         has_process: True from a start until the end of that process, whatever has caused it.
     """
 
@@ -85,6 +86,7 @@ class Lives(ABC):
         self.name = name
         self.unnoticed: Exit | None = None
         self.ended_at_start = self.may_fail = False
+        self.may_exit = True
         self.on_exit: list[Callable[[], None]] = []
         self._exits: list[Exit] = []
         self.assertions: list[object] = []

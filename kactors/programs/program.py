@@ -7,17 +7,21 @@ import inspect
 import os
 import signal
 import sys
+from collections import deque
 from collections.abc import Callable, Mapping
 from contextlib import suppress
+from functools import partial
 from traceback import clear_frames
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, NoReturn
 
 from kactors.evidence.notice import Notice
 from kactors.programs import patches
 from kactors.programs.command import (
+    CommandLine,
     CommandText,
     apply_variables,
     begins_in_interpreter,
+    option_of_python,
     parse,
     read_command,
     split_env,
@@ -25,18 +29,20 @@ from kactors.programs.command import (
     working_directory,
 )
 from kactors.programs.current import current
-from kactors.programs.errors import ProgramError
+from kactors.programs.errors import NeedsProcess, NotSimulated, ProgramError
 from kactors.programs.files.host_files import HostFiles
-from kactors.programs.imports.module_space import ModuleSpace, Spare
+from kactors.programs.imports.module_space import ModuleSpace, Spare, leave
 from kactors.programs.imports.modules import ModuleGlobals
 from kactors.programs.lives import Exit, Lives, ProgramHost
 from kactors.programs.loops.loop import ProgramPolicy
 from kactors.programs.patches import files as file_patches
 from kactors.programs.patches.locks import deadlocked
+from kactors.programs.placement import ADD_ENV, Attempt, real_processes_around
 from kactors.programs.processes.garbage import own_garbage
 from kactors.programs.processes.interpreter import own_variables
 from kactors.programs.processes.output import Output
 from kactors.programs.processes.process import Process, ProcessGlobals
+from kactors.runtime import sleep_forever
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.frames import calling, place
 from kactors.runtime.interface import name_of as name_of_function
@@ -48,6 +54,9 @@ if TYPE_CHECKING:
 
 Main = Callable[[], Any]
 """Returns the main coroutine of an asyncio program, or is itself a program that blocks."""
+
+MakeExecutable = Callable[[Mapping[str, str]], "NativeProgram"]
+"""Returns a command as an executable, given the files of `run_program`."""
 
 ENVIRONMENT: Final = {
     "HOME": "/home/program",
@@ -68,8 +77,13 @@ _UTC: Final = (b"", b"UTC", b"UTC0", b"Etc/UTC", b"GMT")
 class Program(Lives):
     """A Python program with its host; created by `run_program`.
 
+    Args:
+        as_executable: makes the executable for a command that turns out to need a real process.
+
     Attributes:
         name: the name of the actor that runs it.
+        process: its latest life in the interpreter; None once it is an executable.
+        executable: what runs in its place, if it has needed a real process.
         spares: modules with snapshots, which a life takes at its start and returns at its end.
     """
 
@@ -85,10 +99,16 @@ class Program(Lives):
         script: bool,
         files: Mapping[str, str] | None = None,
         directory: str = "",
+        as_executable: MakeExecutable | None = None,
     ) -> None:
         super().__init__(host, name, restart_after)
         self.process: Process | None = None
+        self.executable: NativeProgram | None = None
         self.spares: list[Spare] = []
+        self._as_executable = as_executable
+        self._has_executables = True  # until they are needed, nobody has to know
+        self._has_ended_run = False
+        self._refusals: list[dict[str, Notice]] = []
         self._main = main
         self._arguments = arguments
         self._environment = environment
@@ -103,12 +123,14 @@ class Program(Lives):
         return self.host.name, self.name, *self._arguments, *self._environment.items()
 
     def _is_running(self) -> bool:
+        if self.executable is not None:
+            return self.has_process and bool(self.host.machine.up)
         return self.process is not None and not self.process.dead
 
     @property
     def output(self) -> str:
         """The end of what the program has written to standard output and standard error."""
-        return "".join(self._output)
+        return "".join(self._output) + (self.executable.output if self.executable else "")
 
     def hints(self) -> list[str]:
         """Return a sentence for each port that other hosts cannot reach."""
@@ -123,6 +145,9 @@ class Program(Lives):
         if self.process:
             self.process.globals.space.review()
         limits = [*files_of(self.host).limits]
+        limits += (warning for of_life in self._refusals for warning in of_life.values())
+        if self.executable is not None:
+            return [*limits, *self.executable.limits()]
         if self.process and self.process.globals.environ.get(b"TZ", b"").lstrip(b":") not in _UTC:
             text = (
                 f"{self.name} has the variable TZ, but the local time of a simulated host is UTC: "
@@ -146,20 +171,36 @@ class Program(Lives):
 
     def signal(self, number: int = signal.SIGTERM) -> None:
         """Send a signal to the program, if it runs."""
-        if self.process is not None:
+        if self.executable is not None and self._is_running():
+            self._expect_exit(number)
+            self.executable.signal(number)
+        elif self.process is not None:
             self._expect_exit(number)
             self.process.signal(number)
 
     def sync(self) -> None:
         """Make the files of the host's Python programs durable."""
         files_of(self.host).mirror.write_back(everything=True)
+        if self.executable is not None:
+            self.executable.sync()
 
     def mount(self, path: str, file: str) -> None:
         """Make a real file visible to the program at a path."""
         self._files[path] = file
+        if self.executable is not None:
+            self.executable.mount(path, file)
 
     async def _live_once(self) -> Exit:
         """Run the program once, and return how it ended."""
+        while self.executable is None:
+            if self._has_ended_run:
+                await sleep_forever()
+            if (end := await self._live_in_interpreter()) is not None:
+                return end
+        return await self.executable.live_as_part()
+
+    async def _live_in_interpreter(self) -> Exit | None:
+        """Run the program once; return how it ended, or None if it has needed a real process."""
         machine: Any = self.host.machine
         self._lives += 1
         environment = {**ENVIRONMENT, "HOSTNAME": machine.name, **self._environment}
@@ -182,6 +223,15 @@ class Program(Lives):
         if self._directory:
             files.make_directory(self._directory)
             process.files.directory = process.files.first_directory = self._directory
+        is_command = self._as_executable is not None
+        attempt = Attempt(
+            process,
+            files,
+            may_move=is_command and self._has_executables,
+            ends_run=is_command and not self.may_exit,
+        )
+        files.attempts[attempt], earlier_output = None, self._output.copy()
+        self._refusals = [*filter(None, self._refusals), attempt.refusals]
         with own_garbage():
             try:
                 thread = await process.run(lambda: self._run(process))
@@ -189,11 +239,55 @@ class Program(Lives):
                 process.kill()
                 if spare and spare.snapshot and not spare.snapshot.is_spoiled:
                     self.spares.append(spare)
+                del files.attempts[attempt]
+                if attempt.reason:
+                    self._leave_interpreter(attempt, earlier_output)
+        if attempt.reason:
+            return None
         status, error = _ending(process, thread.error)
+        if isinstance(error, NotSimulated):  # the exit shows it
+            attempt.refusals.pop(str(error), None)
         message = thread.error.code if isinstance(thread.error, SystemExit) else None
         now = machine.clock.monotonic_ns() / NANOSECONDS
         unprompted = status - 128 not in process.received
         return Exit(status, error, now, message if isinstance(message, str) else "", unprompted)
+
+    def _leave_interpreter(self, attempt: Attempt, earlier_output: deque[str]) -> None:
+        """Prepare the next start after a life that has needed a real process, or end the run."""
+        assert self._as_executable is not None, "only the life of a command is ended"
+        leave()  # the modules of another process may be installed
+        place = self.host.name, self.name
+        subject = f"{self.name} on {self.host.name}"
+        if not attempt.has_effects:
+            attempt.undo()
+            self._output = earlier_output
+        try:
+            executable = self._as_executable(self._files)
+        except ProgramError as problem:
+            self._has_executables = False
+            if attempt.is_refused:
+                self._end_run(_without_process(subject, attempt.reason, problem))
+            return
+        real_processes_around(self.host.machine).add(place)
+        if attempt.has_effects:
+            text = (
+                f"{subject} needs a real process, and cannot begin again with one, because others "
+                f"may have noticed it already: {ADD_ENV}.\n{attempt.reason}"
+            )
+            self._end_run(NeedsProcess(text, (place,)))
+        else:
+            cause = attempt.reason.removeprefix(f"{self.process!r} ").partition("\n")[0]
+            sys.stderr.write(f"{subject} gets a real process: {cause.partition(': ')[0]}\n")
+            self.executable, self.process = executable, None
+
+    def _end_run(self, error: ProgramError) -> None:
+        """Raise an error in the test; from here it would only reach the actor's supervisor."""
+
+        def fail(_: None) -> NoReturn:
+            raise error
+
+        self._has_ended_run, kernel = True, self.host.machine.kernel
+        kernel.call_at(kernel.now_ns, fail, None)
 
     def _run(self, process: Process) -> None:
         """Run the program in its main thread, and end it as Python does unless it is killed."""
@@ -298,15 +392,16 @@ def make_program(
         line = read_command(program, environment, directory)
         for warning in line.warnings(name):
             files_of(host).report(warning)
+        as_executable = partial(_make_executable, host, name, line, environment, restart_after)
         if not begins_in_interpreter(line):
-            from kactors.programs.native import NativeProgram
-
-            return NativeProgram(host, name, line, environment, restart_after, files)
+            return as_executable(files)
         command = parse(line)
+        if (host.name, name) in real_processes_around(host.machine):
+            return as_executable(files)
         main, arguments, script = command.run, list(command.arguments), True
         environment = {**environment, **line.assigned}
     elif not inspect.isgeneratorfunction(program) and callable(program):
-        main, arguments, script = program, [name], own_modules
+        main, arguments, script, as_executable = program, [name], own_modules, None
     else:
         raise ProgramError(f"{program!r} is no program: give a string, or a function without yield")
     patches.install()
@@ -314,7 +409,32 @@ def make_program(
     return Program(
         host, name, main, arguments, environment, restart_after,
         script=script, files=files, directory=working_directory(directory),
+        as_executable=as_executable,
     )  # fmt: skip
+
+
+def _make_executable(
+    host: ProgramHost,
+    name: str,
+    line: CommandLine,
+    environment: Mapping[str, str],
+    restart_after: float | None,
+    files: Mapping[str, str],
+) -> NativeProgram:
+    from kactors.programs.native import NativeProgram, NativeUnavailable
+
+    try:
+        return NativeProgram(host, name, line, environment, restart_after, files)
+    except NativeUnavailable as problem:
+        if option := option_of_python(line):
+            reason = f"Only a new interpreter follows Python's option {option}."
+            raise _without_process(f"{name} on {host.name}", reason, problem) from None
+        raise
+
+
+def _without_process(subject: str, reason: str, problem: ProgramError) -> ProgramError:
+    text = f"{subject} has to run as an executable, which is not possible here: {problem}\n{reason}"
+    return type(problem)(text)
 
 
 def files_of(host: ProgramHost) -> HostFiles:

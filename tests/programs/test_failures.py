@@ -171,7 +171,7 @@ def test_only_a_debugger_may_wait_in_real_time(world: World, module: str, status
     assert [end.status for end in program.exits] == [status]
 
 
-@pytest.mark.parametrize("program", ["python 'open.py", ["python", "a.py"], lambda: (yield)])
+@pytest.mark.parametrize("program", ["python 'open.py", {"python": "a.py"}, lambda: (yield)])
 def test_a_malformed_program_is_refused(world: World, program: Any) -> None:
     with pytest.raises(ProgramError, match=r"No closing quotation|is no program"):
         world.hosts["a"].run_program(program)

@@ -18,11 +18,9 @@ from kactors.actors import World
 from kactors.actors.live_world import LiveWorld
 from kactors.programs import ProgramError
 from kactors.programs.imports import modules
-from kactors.programs.native import NativeUnavailable, check_available
 from kactors.runtime import live
 from kactors.transport.memory import MemoryHub
 from tests.programs.running import run
-from tests.seeds import usually
 
 
 def receive_ancillary_data() -> None:
@@ -42,9 +40,9 @@ def connect_locally() -> None:
     [
         (receive_ancillary_data, "use `recv` or `recvfrom`"),
         (connect_locally, "only TCP and UDP are simulated"),
-        (lambda: subprocess.run(["true"], check=False), "env python3"),
-        (lambda: os.system("true"), "env python3"),
-        (lambda: os.fork(), "env python3"),  # noqa: PLW0108 - replaced later
+        (lambda: subprocess.run(["true"], check=False), "as a command"),
+        (lambda: os.system("true"), "as a command"),
+        (lambda: os.fork(), "as a command"),  # noqa: PLW0108 - replaced later
         (lambda: os.kill(2**30, signal.SIGTERM), "only signal itself"),  # no process has this ID
         (lambda: signal.setitimer(signal.ITIMER_PROF, 1), "ITIMER_REAL"),
     ],
@@ -58,35 +56,6 @@ def test_a_program_cannot_leave(world: World, action: Callable[[], Any], advice:
         return str(caught.value)
 
     assert advice in run(world, main)
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize(
-    "source",
-    [
-        "import subprocess\nsubprocess.run(['true'], check=True)",
-        *usually(
-            (),
-            nightly=(
-                "import multiprocessing\nwith multiprocessing.get_context('fork').Pool(1): pass",
-                "import signal\nsignal.setitimer(signal.ITIMER_VIRTUAL, 100)",
-            ),
-        ),
-    ],
-)
-def test_the_way_out_of_a_refusal_works(world: World, tmp_path: Path, source: str) -> None:
-    try:
-        check_available()
-    except NativeUnavailable as reason:
-        pytest.skip(str(reason))
-    (script := tmp_path / "service.py").write_text(source)
-    line = f"{sys.executable} {script}"
-    refused = world.hosts["a"].run_program(line)
-    executable = world.hosts["b"].run_program(f"env {line}")
-    world.run_for(10.0)
-
-    assert "as in `env python3 service.py`" in str(refused.exits[0].error)
-    assert executable.exits[0].status == 0
 
 
 @pytest.mark.parametrize(

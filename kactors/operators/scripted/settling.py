@@ -107,9 +107,14 @@ class Delays:
         return "" if last is None else f"{last.text}, for {max(0.0, last.seconds):.0f} s more"
 
 
+def _process_of(program: Any) -> Any:
+    """Return the latest life of a program, also of a Python command that is an executable now."""
+    return (getattr(program, "executable", None) or program).process
+
+
 def delays_of_program(program: Any) -> Iterator[Delay]:
     """Yield the delays of a program's tasks and threads."""
-    process = program.process
+    process = _process_of(program)
     if process is None or not program.running:
         return
     if not hasattr(process, "loops"):  # an executable, of which only the next timer is known
@@ -279,7 +284,7 @@ class Settling:
             return text
         for program in self._programs:
             waits = program.restarts or not program.exits
-            started = program.process is not None and program.running
+            started = _process_of(program) is not None and program.running
             if waits and not started and program.host.machine.up:
                 ending = (
                     f" It ended with status {program.exits[-1].status}." if program.exits else ""

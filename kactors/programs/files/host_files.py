@@ -28,7 +28,7 @@ from contextlib import contextmanager, suppress
 from fnmatch import fnmatchcase
 from functools import cache
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from kactors.evidence.notice import Notice
 from kactors.platforms import KERNEL_FOLDERS
@@ -38,6 +38,7 @@ from kactors.storage.mirror import Mirror
 from kactors.storage.sim_disk import SimDisk
 
 if TYPE_CHECKING:
+    from kactors.programs.placement import Attempt
     from kactors.runtime.sim import SimHost
 
 SHARED_VARIABLE: Final = "KACTORS_SHARED_FOLDERS"
@@ -59,6 +60,14 @@ def os_error(code: int, path: str) -> OSError:
     return OSError(code, os.strerror(code), path)
 
 
+class Earlier(NamedTuple):
+    """The state of a path before a change; ``data`` is None unless it was a file of the host."""
+
+    was_own: bool
+    data: bytes | None = None
+    mode: int = 0
+
+
 class HostFiles:
     """The files of a host's Python programs; `WorldHost.files` returns them.
 
@@ -70,6 +79,7 @@ class HostFiles:
             give absolute paths. At first these are the test's temporary folders, of pytest and of
             `tempfile`, and those in the environment variable ``KACTORS_SHARED_FOLDERS``.
         limits: sentences about what the simulation of these files could not test.
+        attempts: the programs that are running in the interpreter.
         readers: for descriptors that read a file of the machine, its path and a function that
             tells whether the descriptor is still open.
     """
@@ -80,6 +90,7 @@ class HostFiles:
         of_test = _OF_PYTEST, os.path.join(self._temporary, _IN_MKDTEMP)
         self.shared: list[str | os.PathLike[str]] = [*of_test, *filter(None, listed)]
         self.limits: dict[Notice, None] = {}
+        self.attempts: dict[Attempt, None] = {}
         self.readers: dict[int, tuple[str, Callable[[], bool]]] = {}
         self._folders = {*_GIVEN, *map(os.path.dirname, _GIVEN)}  # known not to be links
         self._host: Any = host
@@ -230,7 +241,9 @@ class HostFiles:
         """
         if os.path.isdir(self.real(path)) and not self.owns(path) and not self._target_of(path):
             self._merge(path)
-        elif not self.owns(path):
+            return self._root + path
+        self._note_claim(path)
+        if not self.owns(path):
             parent = os.path.dirname(path)
             os.stat(f"{self.real(parent)}/")  # raises unless it is a folder
             if not self.owns(parent):
@@ -241,6 +254,10 @@ class HostFiles:
                 self.adopt(path)
                 self._move_readers(path)
         return self._root + path
+
+    def _note_claim(self, path: str) -> None:
+        for attempt in self.attempts:
+            attempt.note_claim(path)
 
     def _move_readers(self, path: str) -> None:
         """Let the descriptors that read a file of the machine read the host's copy instead."""
@@ -258,6 +275,7 @@ class HostFiles:
         if not self.owns(path):
             if self._root.startswith(f"{path}/") or os.path.ismount(path):
                 raise os_error(errno.EXDEV, path)
+            self._note_claim(path)
             for entry in self.scan(path):
                 self.claim_tree(f"{path}/{entry.name}")
             self._own.add(path)
@@ -269,6 +287,7 @@ class HostFiles:
         if not self.owns(path):
             if self.scan(path):
                 raise os_error(errno.ENOTEMPTY, path)
+            self._note_claim(path)
             self._own.add(path)
         return real
 
@@ -280,6 +299,42 @@ class HostFiles:
             self._merge(os.path.dirname(folder))
             os.mkdir(self._root + folder)
             self.adopt(folder)
+
+    def state_of(self, path: str) -> Earlier | None:
+        """Return what `restore` needs for a path; None if that could not bring it back."""
+        real, was_own = self.real(path), path in self._own
+        if not os.path.lexists(real):
+            return Earlier(was_own)
+        if (data := _bytes_of(real) if self.owns(path) else None) is not None:
+            return Earlier(was_own, data, stat.S_IMODE(os.stat(real).st_mode))
+        return None if self.owns(path) or os.path.isdir(real) else Earlier(was_own)
+
+    @on_machine()
+    def restore(self, paths: dict[str, Earlier]) -> None:
+        """Give paths their earlier states, in the order in which they were claimed."""
+        for path, earlier in reversed(paths.items()):
+            if self.owns(path):
+                self._delete(path)
+                if earlier.data is not None:
+                    Path(self._root + path).write_bytes(earlier.data)
+                    os.chmod(self._root + path, earlier.mode)
+                    self.adopt(path)
+            if not earlier.was_own:
+                self._own.discard(path)
+
+    def _delete(self, path: str) -> None:
+        """Remove what the root has at a path, also from the disk."""
+        if os.path.lexists(real := self._root + path):
+            if stat.S_ISDIR((about := os.lstat(real)).st_mode):
+                for name in sorted(os.listdir(real)):
+                    self._delete(f"{path}/{name}")
+                os.rmdir(real)
+            else:
+                os.unlink(real)
+                self.forget(about)
+        if self.mirror.has(path):
+            self.mirror.change(removed=path)
+            self.mirror.keep(path)
 
     # -- contents ------------------------------------------------------------------------
 

@@ -15,6 +15,7 @@ from kactors.programs.current import current
 
 if TYPE_CHECKING:
     from kactors.programs.files.host_files import HostFiles
+    from kactors.programs.placement import Attempt
 
 
 class _Ending(_local):
@@ -42,6 +43,7 @@ class OpenFiles:
 
     Attributes:
         host: the files of its host; None for actors, which use those of the machine.
+        attempt: learns which of these it uses; None for actors.
         directory: the working directory, unless it is that of the test.
         first_directory: the one with which it has begun, likewise.
         descriptors: the paths and statuses of what it has opened with `os.open`.
@@ -55,6 +57,7 @@ class OpenFiles:
 
     def __init__(self) -> None:
         self.host: HostFiles | None = None
+        self.attempt: Attempt | None = None
         self.directory = self.first_directory = ""
         self.descriptors: dict[int, tuple[str, os.stat_result]] = {}
         self.databases: WeakSet[Any] = WeakSet()

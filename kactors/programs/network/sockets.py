@@ -123,12 +123,14 @@ class Sockets:
 
     Attributes:
         descriptors: those that are open, in the order of their creation.
+        has_talked: whether it has sent data, or a connection or a datagram has arrived.
     """
 
     def __init__(self, process: Process) -> None:
         self.process = process
         self.rules = SocketRules(process.host, process.stack, self._report_limit)
         self.descriptors: dict[int, Descriptor] = {}
+        self.has_talked = False
         self._waiting: dict[ProgramThread, Socket | None] = {}
 
     def _report_limit(self, predicate: Notice) -> None:

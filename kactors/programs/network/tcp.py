@@ -139,7 +139,11 @@ class TcpSocket(Socket):
             raise system_error(errno.EINVAL)
         binding, size = self.binding or self._bind(self.own), max(0, min(size, _BACKLOG_MAX))
         self.backlog = self.rules.listen(binding, self._claim(self.own), size)
-        self.backlog.changed = self.changed
+        self.backlog.changed = self._on_arrival
+
+    def _on_arrival(self) -> None:
+        self.table.has_talked = True
+        self.changed()
 
     def accept(self, sock: Any) -> tuple[socket.socket, Any]:
         """Return the next connection, and the address of its other side."""
@@ -236,6 +240,7 @@ class TcpSocket(Socket):
     def write(self, data: bytes) -> None:
         """Send data, whether there is room or not."""
         assert self.connection is not None, "there was room"
+        self.table.has_talked = True
         self.connection.send(data)
         endpoint = self.connection.endpoint
         if endpoint.ended and endpoint.peer.closed and endpoint.peer.stack is endpoint.stack:

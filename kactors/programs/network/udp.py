@@ -51,6 +51,7 @@ class UdpSocket(Socket):
         if self._queued < self.options["SO_RCVBUF"]:
             self._queued += max(len(datagram.data), _OVERHEAD)
             self._queue.append(datagram)
+            self.table.has_talked = True
             self.changed()
 
     def _refuse(self) -> None:
@@ -122,6 +123,7 @@ class UdpSocket(Socket):
         if self.shut_write:
             raise system_error(errno.EPIPE)
         datagram = Datagram(own, target, data)
+        self.table.has_talked = True
         if is_multicast(target[0]):
             hops = self.options["IPV6_MULTICAST_HOPS" if is_v6 else "IP_MULTICAST_TTL"]
             loops = self.options["IPV6_MULTICAST_LOOP" if is_v6 else "IP_MULTICAST_LOOP"]

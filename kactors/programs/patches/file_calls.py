@@ -53,7 +53,11 @@ class Call(NamedTuple):
                 return ""
         name = self.host.resolve(absolute, follow=follow)
         is_memory = name.startswith("/dev/shm/")  # noqa: S108 - the host's
-        return "" if name.startswith(KERNEL_FOLDERS) and not is_memory else name
+        if name.startswith(KERNEL_FOLDERS) and not is_memory:
+            return ""
+        if self.files.attempt is not None and not self.files.lost:
+            self.files.attempt.note_look(name)
+        return name
 
     def to_read(self, path: Any, dir_fd: int | None = None, *, follow: bool = True) -> Any:
         """Return the real path that stands for a path; it is absolute if it differs."""
@@ -100,7 +104,12 @@ class Call(NamedTuple):
             if current.thread is not None:
                 current.thread.unwind()
             raise GreenletExit
-        with on_machine(), named(path, other):
+        attempt = self.files.attempt
+        with (
+            attempt.changing_files() if attempt else nullcontext(),
+            on_machine(),
+            named(path, other),
+        ):
             yield
 
     def pass_on(self, path: Any, *rest: Any, **options: Any) -> Any:

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, NoReturn, Protocol
 from weakref import WeakKeyDictionary
 
 from kactors.programs.current import current
+from kactors.programs.errors import refusal_warning
 from kactors.programs.files.open_files import OpenFiles
 from kactors.programs.imports.module_space import ModuleSpace, leave
 from kactors.programs.imports.modules import ModuleGlobals
@@ -143,6 +144,7 @@ class Process:
         preemption: switches between its threads where they do not wait.
         observer: the harness that watches it, if there is one.
         errors: takes the errors that its code does not handle.
+        on_refusal: called in a thread that needs what is not simulated, with the reason.
     """
 
     def __init__(
@@ -174,6 +176,9 @@ class Process:
         self._hashes = 0
         self.observer: ProcessObserver | None = None
         self.errors = BackgroundErrors(self)
+        self.on_refusal: Callable[[str], None] = lambda reason: host.report_limit(
+            refusal_warning(name, reason)
+        )
 
     def __repr__(self) -> str:
         return f"<program {self.name!r} on {self.host.name}, life {self.life}>"
