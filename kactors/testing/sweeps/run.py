@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 import attrs
 
 from kactors.actors import World
-from kactors.errors import KactorsError
 from kactors.evidence.notice import Notice
 from kactors.faults import FaultPlan
 from kactors.faults.points import Operation, Points
@@ -19,8 +18,8 @@ from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.random import derive_seed
 from kactors.runtime.sim.unhandled import assertion_in
 from kactors.runtime.statements import exception_fields
-from kactors.search.pytest_runs import Token
 from kactors.storage.sim_disk import SimDisk
+from kactors.testing.sweeps.aims import Aim
 from kactors.testing.sweeps.attempts import Attempts
 from kactors.testing.sweeps.calls import (
     Call,
@@ -37,11 +36,9 @@ from kactors.testing.sweeps.timeline import CLIENT, Event, Timeline
 if TYPE_CHECKING:
     from kactors.faults.injector import Injector
     from kactors.programs.lives import Lives
-    from kactors.testing.sweeps.aims import Aim
     from kactors.testing.sweeps.report import Failure
+    from kactors.testing.sweeps.swept_test import Test
 
-_START_S: Final = 1.0
-"""The time that services get to start after the setup."""
 _LOOK_S: Final = 0.5
 _FAILED_STARTS_MAX: Final = 10
 """A program that fails at its start so often, and for longer than a stall, will never run again."""
@@ -49,50 +46,6 @@ _IDLE: Final = (
     "the workload has not tried to reach any service, so the faults struck only what the hosts do "
     "by themselves: check its addresses, and the errors that it catches"
 )
-
-
-@attrs.frozen
-class Test:
-    """The functions and the times of a sweep; see `kactors.testing.sweep`.
-
-    Attributes:
-        number: its place among the sweeps of a pytest test, from 1.
-    """
-
-    __test__ = False
-
-    setup: Callable[[World], object]
-    workload: Callable[..., Any]
-    check: Callable[..., Any] | None
-    seed: int
-    stall: float
-    settle: float
-    timeout: float
-    number: int
-
-    @property
-    def name(self) -> str:
-        """The name of its files outside of pytest."""
-        return getattr(self.workload, "__name__", "sweep")
-
-    def token(self, aims: tuple[Aim, ...]) -> Token:
-        """Return the name by which a run is replayed."""
-        return Token(self.seed, tuple(map(str, aims)), self.number)
-
-    def new_world(self) -> World:
-        """Return a world after the setup."""
-        world = World(self.seed)
-        try:
-            self.setup(world)
-            if CLIENT not in world.hosts:
-                world.add_host(CLIENT)
-            world.run_for(_START_S)
-        except BaseException as error:
-            world.__exit__(type(error), error)
-            if isinstance(error, SystemExit):
-                raise KactorsError(f"the setup has exited, with {origin_of(error)}") from error
-            raise
-        return world
 
 
 class Times(NamedTuple):
@@ -158,9 +111,11 @@ class Run:
 
         Raises:
             KactorsError: the world cannot have these faults.
+            NeedsProcess: the sweep has to begin again.
         """
         self._inject()
         self.errors, untested = run_to_end(self._world, self._run)
+        self._test.require_no_further_process(self._world)
         events, failures = tuple(self._timeline.events), []
         for error in self.errors:
             if is_skip(error):

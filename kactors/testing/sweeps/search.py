@@ -25,13 +25,14 @@ from kactors.search.runner import Group, Runner
 from kactors.testing.sweeps.aims import OF_LINKS, Aim, Targets, Trial, in_turns, recovery_of
 from kactors.testing.sweeps.order import Order, order_of
 from kactors.testing.sweeps.report import Failure, strike_of
-from kactors.testing.sweeps.run import Outcome, Run, Test
+from kactors.testing.sweeps.run import Outcome, Run
 from kactors.testing.sweeps.start import Start
 from kactors.testing.sweeps.timeline import CLIENT
 
 if TYPE_CHECKING:
     from kactors.actors import World
     from kactors.testing.sweeps.caller import Caller
+    from kactors.testing.sweeps.swept_test import Test
     from kactors.testing.sweeps.timeline import Event
 
 T = TypeVar("T")
@@ -92,11 +93,14 @@ class Runs:
 
     Args:
         usual: the `Event.likeness` of each point in the run without faults.
+
+    Attributes:
+        is_warm: whether the first run without faults has ended.
     """
 
     def __init__(self, test: Test, usual: frozenset[Hashable] = frozenset()) -> None:
         self.test, self.usual = test, usual
-        self.start = Start(test.new_world)
+        self.start, self.is_warm = Start(test.new_world), False
 
     def for_worker(self) -> Callable[[], Runs]:
         """Return a function that creates these runs on a worker of Dask, from the same files."""
@@ -106,10 +110,13 @@ class Runs:
     def warm_up(self) -> None:
         """Load what all runs need."""
         self.start.warm_up(partial(self.brief, ((), False)))
+        self.is_warm = True
 
     def calm(self, look: Callable[[World], Targets]) -> tuple[Targets, Outcome]:
         """Warm up; return the targets that a function finds, and the run without faults."""
-        return _alive(self.start.warm_up(lambda world: (look(world), self.outcome((), world))))
+        result = self.start.warm_up(lambda world: (look(world), self.outcome((), world)))
+        self.is_warm = True
+        return _alive(result)
 
     def ahead(self, calm: Outcome) -> Outcome:
         """Return the run without faults with a later check, to see the work that goes on."""
@@ -308,10 +315,14 @@ class Sweep:
             "the workload reached no service even without faults: "
             f"it could not connect to {listed(self._unreached)}"
         )
+        # A function cannot get a real process, and may have taken the refusal for a fault.
+        refusals = (one for one in result.warnings if one.fields.get("feature") == "refusal")
+        refusal = next(refusals, "")
         evidence = (
             Evidence("operation-acknowledged", unreached, not self._unreached, can_be_waived=True),
             # Each fault that strikes prevents or delays the operation at its point.
             Evidence("fault-took-effect", lack, bool(self._tried)),
+            Evidence("nothing-refused", refusal, not refusal, can_be_waived=True),
             check_evidence(was_made=result.unchecked < len(self._tried)),
         )
         return Coverage(limits=result.warnings, evidence=evidence)

@@ -34,6 +34,7 @@ from kactors.forks.forked_process import Death, in_copy
 from kactors.preloading import import_all, installed_modules
 from kactors.programs import patches
 from kactors.programs.command import console_scripts
+from kactors.programs.errors import NeedsProcess
 from kactors.programs.program import Program
 from kactors.testing.spare_modules import Imports, Spares, imports_of, offering, spares_for
 from kactors.testing.sweeps.calls import programs_of
@@ -176,6 +177,8 @@ class Start:
         modules, files, threads = tuple(sys.modules), _open_files(), threading.active_count()
         try:
             world = self._new_world()
+        except NeedsProcess:
+            raise
         except BaseException:  # noqa: BLE001 - raised again in the caller's process
             return None
         everything = programs_of(world)

@@ -6,7 +6,8 @@ import inspect
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import closing
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from math import inf
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from kactors import platforms
 from kactors.errors import KactorsError
@@ -15,6 +16,7 @@ from kactors.faults import Fault
 from kactors.faults.checks import is_number
 from kactors.faults.names import name_of
 from kactors.plain_text import listed
+from kactors.programs.errors import NeedsProcess
 from kactors.search.dask_workers import DaskWorkers
 from kactors.search.overruns import in_time
 from kactors.search.pytest_runs import Token
@@ -24,8 +26,9 @@ from kactors.testing.sweeps.aims import SWEEP_KINDS, Aim, Targets
 from kactors.testing.sweeps.caller import Caller, replay_evidence
 from kactors.testing.sweeps.calls import is_skip, refuse_generator, wanted_parameters
 from kactors.testing.sweeps.report import Failure, report_of
-from kactors.testing.sweeps.run import Outcome, Run, Test
+from kactors.testing.sweeps.run import Outcome, Run
 from kactors.testing.sweeps.search import Runs, Sweep, SweepResult, check_evidence
+from kactors.testing.sweeps.swept_test import Test
 from kactors.testing.sweeps.timeline import CLIENT
 
 if TYPE_CHECKING:
@@ -98,35 +101,60 @@ def sweep(
         if token.number != caller.sweeps:
             caller.display.say(f"Sweep {caller.sweeps} was left out of the replay.")
             return None
-    seed, number = (token.seed, token.number) if token else (caller.seed, caller.sweeps)
-    test = Test(setup, workload, check, seed, stall, settle, timeout, number)
-    aims = tuple(map(Aim.parse, token.kept)) if token else ()
-    names = _names_of(kinds, caller.faults)
+    test = Test(setup, workload, check, caller.seed, stall, settle, timeout, caller.sweeps)
+    targets = partial(_targets, _listed_hosts(hosts), _names_of(kinds, caller.faults))
     jobs = DaskWorkers.at(engine) if engine else caller.jobs or platforms.usable_cores()
     runner = Runner(jobs=jobs, display=caller.display, forks=True, names_uncounted=False)
     runner.limit(limit := caller.max_time_s or max_time)
-    runs = Runs(test)
-    has_limit = limit is not None or caller.runs is not None
-    search = Sweep(runs, runner, caller, wants_all=has_limit and not core_only)
-    with closing(runs.start), no_lost_ctrl_c():
-        if token is not None:
-            runs.warm_up()
-            _replay(runs, aims, caller)
-            return None
-        with in_time(runner, "the run without faults"):
-            targets, calm = runs.calm(partial(_targets, hosts, names))
-            if calm.gave_up:
-                _replay(runs, (), caller)  # which raises the test's own skip
-            search.begin(targets, calm)
-        search.try_core(second_faults=second_faults and not core_only)
-        if not core_only:
-            if limit is None:
-                runner.limit(_REST_S)
-            search.try_rest(second_faults=second_faults)
-        reports = [
-            heading + _report(runs, runner, faults, failure, caller)
-            for heading, (faults, failure) in search.causes.with_headings()
-        ]
+    extent = _Extent(second_faults and not core_only, core_only, limit is not None)
+    aims: tuple[Aim, ...] = ()
+    if token is not None:
+        test, aims = test.replaying(token)
+    while True:
+        runs = Runs(test)
+        try:
+            with closing(runs.start), no_lost_ctrl_c():
+                if token is None:
+                    return _search(runs, runner, caller, targets, extent)
+                runs.warm_up()
+                _replay(runs, aims, caller)
+                return None
+        except NeedsProcess as need:
+            if test.real_processes.issuperset(need.programs):
+                raise
+            test = test.with_processes(need.programs, named=runs.is_warm)
+
+
+class _Extent(NamedTuple):
+    """The arguments of `sweep` that say how far it goes."""
+
+    second_faults: bool
+    core_only: bool
+    has_time_limit: bool
+
+
+def _search(
+    runs: Runs, runner: Runner, caller: Caller, look: Callable[[World], Targets], extent: _Extent
+) -> SweepResult:
+    """Make the runs of a sweep, and return its result or raise its failures."""
+    __tracebackhide__ = True
+    has_limit = extent.has_time_limit or caller.runs is not None
+    search = Sweep(runs, runner, caller, wants_all=has_limit and not extent.core_only)
+    if not extent.has_time_limit:  # a sweep that begins again may have got past its core
+        runner.until = inf
+    with in_time(runner, "the run without faults"):
+        targets, calm = runs.calm(look)
+        if calm.gave_up:
+            _replay(runs, (), caller)  # which raises the test's own skip
+        search.begin(targets, calm)
+    search.try_core(second_faults=extent.second_faults)
+    if not extent.core_only:
+        runner.limit(None if extent.has_time_limit else _REST_S)
+        search.try_rest(second_faults=extent.second_faults)
+    reports = [
+        heading + _report(runs, runner, faults, failure, caller)
+        for heading, (faults, failure) in search.causes.with_headings()
+    ]
     if caller.test:  # a script has no option for ids
         reports += search.causes.summaries()
     result = search.result()
@@ -164,10 +192,16 @@ def _names_of(kinds: Sequence[type[Fault]], chosen: Sequence[str]) -> list[str]:
     return names
 
 
-def _targets(hosts: Iterable[str] | None, kinds: list[str], world: World) -> Targets:
+def _listed_hosts(hosts: Iterable[str] | None) -> list[str] | None:
+    if hosts is None:
+        return None
+    return [hosts] if isinstance(hosts, str) else sorted(hosts)
+
+
+def _targets(hosts: list[str] | None, kinds: list[str], world: World) -> Targets:
     victims = others = [name for name in world.hosts if name != CLIENT]
     if hosts is not None:
-        victims = [*map(world.host_name, [hosts] if isinstance(hosts, str) else sorted(hosts))]
+        victims = [*map(world.host_name, hosts)]
     if unknown := [name for name in victims if name not in others]:
         raise KactorsError(f"{listed(unknown)} cannot get faults: name {listed(others, 10)}")
     if odd := [name for name in world.hosts if set(name) & set("*?[/")]:

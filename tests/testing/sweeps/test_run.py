@@ -17,8 +17,8 @@ from kactors.testing.sweeps.aims import Aim
 from kactors.testing.sweeps.calls import Call, Unfinished, run_to_end
 from kactors.testing.sweeps.delays import TICKS, Delays
 from kactors.testing.sweeps.run import Run
-from kactors.testing.sweeps.run import Test as SweptTest
 from kactors.testing.sweeps.sweep import _targets
+from kactors.testing.sweeps.swept_test import Test as SweptTest
 from kactors.testing.sweeps.timeline import Timeline
 from tests.testing.sweeps import ledger
 

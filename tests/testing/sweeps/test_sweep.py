@@ -127,6 +127,66 @@ def test_a_report_has_the_lines_of_a_service_in_both_ways_of_running(prefix):
         sweep(setup, partial(ledger.ask, "put"), lambda: ledger.ask("get") == "put", kinds=[Bounce])
 
 
+RENDERS = """
+import os, socket, subprocess
+with socket.create_server(("0.0.0.0", 7000)) as listener:
+    while True:
+        with listener.accept()[0] as client:
+            try:
+                request = client.recv(9)
+                if request == b"put" and os.environ["WHEN"] == "request":
+                    subprocess.run(["true"])
+                if request == b"":
+                    raise ConnectionError
+                client.sendall(b"ok")
+            except ConnectionError:
+                subprocess.run(["touch", "/var/lib/alarm"])
+            except Exception:
+                pass
+"""
+
+
+def sweep_renderer(when, check=None, **options):
+    def setup(world):
+        world.add_host("ledger").run_program(f"WHEN={when} python renders.py")
+
+    Path("renders.py").write_text(RENDERS)
+    return sweep(setup, partial(ledger.ask, "put"), check, kinds=[Reset], core_only=True, **options)
+
+
+@slow
+@needs_tracer
+def test_a_sweep_begins_again_if_a_request_needs_a_real_process():
+    assert not sweep_renderer("request").warnings
+
+
+@slow
+@needs_tracer
+def test_a_replay_has_the_real_process_that_only_a_fault_has_needed():
+    def check(world):
+        assert "alarm" not in world.hosts["ledger"].files.list("/var/lib")
+
+    with pytest.raises(AssertionError, match="were reset") as raised:
+        sweep_renderer("fault", check)
+    token = re.search("replay=(.*)", str(raised.value))[1]
+
+    assert token.endswith(",process/ledger/renders")
+    with pytest.raises(AssertionError, match="alarm"):
+        sweep_renderer("fault", check, replay=token)
+
+
+@slow
+@pytest.mark.reports("nothing-refused")
+def test_a_refusal_that_a_function_has_caught_makes_a_sweep_inconclusive():
+    def workload():
+        with contextlib.suppress(Exception):
+            os.fork()
+        return ledger.workload()
+
+    with pytest.raises(KactorsError, match=r"^INCONCLUSIVE: A call was refused .* os\.fork"):
+        sweep_ledger(workload=workload, kinds=[Reset])
+
+
 @slow
 def test_a_send_within_wait_for_has_the_line_that_waits():
     async def send(writer):

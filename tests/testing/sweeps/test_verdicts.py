@@ -27,9 +27,9 @@ from kactors.testing.sweeps.calls import is_skip
 from kactors.testing.sweeps.causes import Causes
 from kactors.testing.sweeps.report import Failure
 from kactors.testing.sweeps.run import Outcome, Run
-from kactors.testing.sweeps.run import Test as SweptTest
 from kactors.testing.sweeps.search import Runs, Sweep, _load_runs, _run_group
 from kactors.testing.sweeps.sweep import _replay, _report, sweep
+from kactors.testing.sweeps.swept_test import Test as SweptTest
 from kactors.testing.sweeps.timeline import Event
 from tests.testing.sweeps import ledger
 
