@@ -99,6 +99,15 @@ def make_folder(path: Path, mode: int = 0o755) -> None:
     path.chmod(mode)
 
 
+def copy_ownership(about: os.stat_result, path: Path | str, more_access: int = 0) -> None:
+    """Give a file or folder of a host the owner, group and mode of one of the machine."""
+    # An ordinary user is root on the hosts, and the machine's other users have no numbers there.
+    if not os.getuid() and keeper().has_all_users:
+        with suppress(OSError):  # in a rootless container, some have none either
+            os.chown(path, about.st_uid, about.st_gid)
+    Path(path).chmod(stat.S_IMODE(about.st_mode) | more_access)
+
+
 def layers_of(folder: Path) -> Iterator[tuple[str, Path]]:
     """Yield the mount sources that together show a real folder, each with its path in it.
 

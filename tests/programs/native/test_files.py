@@ -361,6 +361,49 @@ def test_naming_a_parent_folder_hides_no_written_files(start):
     assert _last_output(writer, reader).split() == ["old", "new", "other"]
 
 
+def _owned(path: Path, mode: int, *, is_file: bool = False) -> Path:
+    """Make a file or folder of the user 65534 and the group 1."""
+    if os.getuid():
+        pytest.skip("only root can give files away")
+    _ = path.touch() if is_file else path.mkdir()
+    os.chown(path, 65534, 1)
+    path.chmod(mode)
+    return path
+
+
+@pytest.mark.parametrize(("mode", "is_file"), [(0o700, False), (0o2770, False), (0o640, True)])
+def test_a_named_path_keeps_its_owner_group_and_mode(mode, is_file, start):
+    path = _owned(start.parent / "data", mode, is_file=is_file)
+
+    assert _last_output(f"stat -c %u:%g:%a {path}") == f"65534:1:{mode:o}\n"
+
+
+def test_a_named_folder_keeps_its_owner_after_one_within_it_was_named(start):
+    outer = _owned(start.parent / "outer", 0o750)
+    inner = _owned(outer / "inner", 0o700)
+    output = _last_output(f"ls {inner}", f"stat -c %u:%g:%a {outer} {inner}")
+
+    assert output.split() == ["65534:1:750", "65534:1:700"]
+
+
+def test_a_folder_with_a_mount_keeps_its_owner_and_those_of_its_folders(start, monkeypatch):
+    outer = _owned(start.parent / "outer", 0o750)
+    inner = _owned(outer / "inner", 0o700)
+    points = mounts._mount_points
+    monkeypatch.setattr(mounts, "_mount_points", lambda table: (*points(table), f"{outer}/volume"))
+
+    assert _last_output(f"stat -c %u:%a {outer} {inner}").split() == ["65534:750", "65534:700"]
+
+
+@pytest.mark.parametrize("name", ["present", "missing"])
+def test_the_parents_of_a_named_path_keep_their_owners_and_are_open_to_all(name, start):
+    parent = _owned(start.parent / "parent", 0o700)
+    (parent / "present").touch()
+    script = 'stat -c %u:%g:%a "${0%/*}"'
+
+    assert _last_output(f"sh -c '{script}' {parent / name}") == "65534:1:755\n"
+
+
 def test_a_named_file_keeps_the_changes_of_a_prepared_disk(start):
     file = _executable(start.parent / "settings/file", "old\n")
 
