@@ -55,8 +55,6 @@ __asm__(".pushsection copied, \"ax\", %progbits\n"
         ".popsection");
 /* clang-format on */
 
-__attribute__((visibility("hidden"))) void copied_entry(void);
-
 uint64_t free_instruction(void) { return address_in_program(copied_read) + 8; }
 
 static uint32_t jump_between(uint64_t from, uint64_t to) {

@@ -8,13 +8,8 @@
 #include <sys/statvfs.h>
 #include <sys/sysmacros.h>
 
-#define BUCKETS 16384
-#define INODES (1 << 24)
-#define LONG_AGO ((struct timespec){1700000000, 0})
 #define DAY (24 * 60 * 60)
 #define COMPARED_FOR_STAT (4 << 20) /* comparing a larger mapped file at each stat would be slow */
-
-struct table { uint64_t changes; int64_t file_bytes; uint32_t count, buckets[BUCKETS]; struct inode inodes[INODES]; };
 
 static struct table *shared, *own;
 static dev_t *devices, base_device; /* of the host's mounts; of volumes */
@@ -24,6 +19,15 @@ static struct stat output_file;
 static char *table_path;
 
 const char *inodes_path(void) { return table_path; }
+
+/* Opens the table for reading, through the mount of the output: /proc/self/maps must not show the run's folder. */
+int open_table_for_program(void) {
+  char path[PATH];
+  snprintf(path, sizeof path, "%lu/logs/inodes", host_number);
+  if (link(table_path, path) && errno != EEXIST) return -1;
+  snprintf(path, sizeof path, "%lu/output/inodes", host_number);
+  return open(path, O_RDONLY | O_CLOEXEC);
+}
 
 void open_inodes(const struct launch *launch, int output) {
   char path[PATH];
@@ -56,7 +60,7 @@ bool is_on_disk(const struct stat *about) {
 }
 
 static uint32_t *bucket_of(struct table *table, uint64_t device, uint64_t real_number) {
-  return &table->buckets[((real_number ^ device) * 0x9E3779B97F4A7C15ULL >> 40) % BUCKETS];
+  return &table->buckets[BUCKET(device, real_number)];
 }
 
 static struct inode *known_inode(struct table *table, uint64_t device, uint64_t real_number) {
@@ -77,7 +81,7 @@ static struct inode *look_up(struct table *table, uint64_t device, uint64_t real
 }
 
 /* The kernel gives the device number of a host that is gone to another one, at a time of its own choice. */
-static uint64_t shared_device(dev_t device) { return device == base_device ? 0 : host_number << 40 ^ device; }
+uint64_t shared_device(dev_t device) { return device == base_device ? 0 : host_number << 40 ^ device; }
 
 static struct inode *find_inode(const struct stat *about, bool is_new) {
   if (!is_on_disk(about)) return look_up(own, about->st_dev, about->st_ino, is_new);
@@ -205,6 +209,13 @@ static dev_t shown_device(struct thread *t, struct inode *inode, const struct st
   return inode->shown_device ? inode->shown_device : ROOT_DEVICE;
 }
 
+/* Python compiles a module again unless its source has the time that is noted in the compiled file. */
+void date_python_source(const struct stat *about) {
+  struct inode *inode = inode_of(about);
+  if (inode->changed.tv_sec == LONG_AGO.tv_sec) inode->modified = about->st_mtim;
+}
+
+/* `copied_stat` does the same within programs. */
 void patch_stat(struct thread *t, uint64_t at, bool is_python_source) {
   struct process *p = &processes[t->process];
   struct stat about;
@@ -213,8 +224,7 @@ void patch_stat(struct thread *t, uint64_t at, bool is_python_source) {
   bool on_disk = is_on_disk(&about);
   date_foreign_file(inode, about.st_dev, about.st_mode);
   notice_mapped_writes(inode, COMPARED_FOR_STAT);
-  /* Python compiles a module again unless its source has the time that is noted in the compiled file. */
-  if (is_python_source && inode->changed.tv_sec == LONG_AGO.tv_sec) inode->modified = about.st_mtim;
+  if (is_python_source) date_python_source(&about);
   /* The real size of a folder depends on the machine's file system. */
   if (S_ISDIR(about.st_mode)) { about.st_size = 4096; about.st_blocks = 8; }
   if (S_ISDIR(about.st_mode) && !on_disk) about.st_nlink = 2; /* that of /proc counts the processes of the machine */

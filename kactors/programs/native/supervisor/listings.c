@@ -18,8 +18,9 @@ static void clear_listing(struct listing *listing) {
   *listing = (struct listing){0};
 }
 
-static struct listing *listing_of(pid_t pid, int fd, int folder, const struct stat *about, bool begins) {
+static struct listing *listing_of(const struct process *p, int fd, int folder, const struct stat *about, bool begins) {
   static int next;
+  pid_t pid = p->pid;
   struct listing *listing = NULL;
   struct stat entry;
   for (int i = 0; i < LISTINGS && !listing; i++)
@@ -32,8 +33,12 @@ static struct listing *listing_of(pid_t pid, int fd, int folder, const struct st
   int count = has_landlock_only ? list_both_layers(folder, &entries, by_name) : scandirat(folder, ".", &entries, NULL, by_name);
   if (count <= 0) return NULL;
   *listing = (struct listing){pid, fd, count, inode_of(about), entries};
-  for (int i = 0; i < count; i++)
+  for (int i = 0; i < count; i++) {
+    const char *suffix = strrchr(entries[i]->d_name, '.');
     entries[i]->d_ino = fstatat(folder, entries[i]->d_name, &entry, AT_SYMLINK_NOFOLLOW) ? 1 : inode_of(&entry)->number;
+    /* Python lists a package before it looks at a module, which then needs no stop. */
+    if (p->stat_page && entries[i]->d_ino > 1 && suffix && !strcmp(suffix, ".py") && S_ISREG(entry.st_mode)) date_python_source(&entry);
+  }
   return listing;
 }
 
@@ -64,7 +69,7 @@ void on_read_folder(struct thread *t) {
   off_t position = lseek(folder, 0, SEEK_CUR);
   /* /proc has a fixed order already. Errors are left to the kernel. */
   if (position >= 0 && !fstat(folder, &about) && S_ISDIR(about.st_mode) && !fstatfs(folder, &system) && system.f_type != PROC_SUPER_MAGIC) {
-    struct listing *listing = listing_of(p->pid, fd, folder, &about, !position);
+    struct listing *listing = listing_of(p, fd, folder, &about, !position);
     if (listing) listing->is_in_use = position < listing->count;
     if (listing) { answer_entries(t, listing, folder, position); note_access(folder); }
   }

@@ -9,7 +9,7 @@
  * of a signal finds the instructions behind it as they were. It leads to a second jump in the unused bytes between
  * two functions, which Go's linker fills with "int3". aarch64_shortcuts.c has the same for arm64.
  */
-#include "supervisor.h"
+#include "files.h"
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <sys/mman.h>
@@ -17,7 +17,7 @@
 
 #define KEPT_CALLS 512
 #define KEPT_BYTES 65536
-#define REFUSED INT64_MIN
+#define STATS_IN_A_ROW 8 /* few, so that a loop that waits for a file leaves others their turns */
 
 struct call { uint64_t number, file, at, size; int64_t now; int value; };
 struct shortcuts {
@@ -33,20 +33,23 @@ static int owner = -1; /* the process whose marks are in `shared` */
 /* -- within the program ------------------------------------------------------------------- */
 
 #ifdef __x86_64__
-#define WITHIN COPIED __attribute__((target("general-regs-only")))
-
 /* The only instruction that the filter always lets pass. */
 COPIED __attribute__((naked)) long copied_read(uint64_t file, char *to, uint64_t size) {
   __asm__("xor %eax, %eax\n\tsyscall\n\tret");
 }
-#else
-#define WITHIN COPIED
 #endif
 
 /* Returns the result of a call, or REFUSED. For an option, `at` and `size` are its level and name. */
 WITHIN long copied_call(uint64_t number, uint64_t file, char *at, uint64_t size, const int *value) {
   struct shortcuts *s = (void *)SHORTCUTS;
   int64_t *clocks = (void *)CLOCK_PAGE;
+#ifdef __x86_64__
+  if (number == SYS_newfstatat || number == SYS_fstat) {
+    long result = s->count < STATS_IN_A_ROW ? copied_stat(number, file, at, size, (uint64_t)value) : REFUSED;
+    if (result != REFUSED) s->calls[s->count++] = (struct call){number, file, (uint64_t)at, size, *clocks += clocks[LOOK] * (CALL_NS / LOOK_NS), 0};
+    return result;
+  }
+#endif
   if (number != SYS_read && number != SYS_write && number != SYS_setsockopt) return REFUSED;
   bool writes = number == SYS_write;
   if (file >= KNOWN_FILES || !s->passes[writes][file] || s->count == KEPT_CALLS) return REFUSED;
@@ -121,6 +124,9 @@ void mark(struct process *p, int fd, bool writes, bool passes) {
 void bring_shortcuts(int process) {
   if (owner != process) memcpy(shared->passes, processes[process].passes, sizeof shared->passes);
   owner = process;
+  clocks[STAT_HOST] = processes[process].stat_page ? (int64_t)shared_device(0) : 0;
+  clocks[STAT_USER] = has_one_user ? (int64_t)processes[process].users.user[EFFECTIVE] : -1;
+  clocks[STAT_GROUP] = processes[process].users.group[EFFECTIVE];
 }
 
 /* Marks have changed otherwise than by `mark`. */
@@ -132,6 +138,7 @@ void take_shortcuts(int process, int thread) {
   for (uint32_t i = 0; i < shared->count; i++) {
     const struct call *c = &shared->calls[i];
     note(thread, c->now, c->number, c->file, c->at, c->size, 0);
+    busy_calls += c->number == SYS_newfstatat || c->number == SYS_fstat;
     if (c->number == SYS_write) { take_written(&processes[process], (int)c->file, data, c->size); data += c->size; }
     if (c->number == SYS_setsockopt) take_option(&processes[process], (int)c->file, (int)c->at, (int)c->size, c->value);
   }
