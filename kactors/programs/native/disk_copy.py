@@ -16,6 +16,7 @@ from typing import Final, NamedTuple
 from kactors import platforms
 from kactors.programs.native.keeper import as_root
 
+_LONG_AGO: Final = 1_700_000_000  # as in files.h
 _OVERLAY: Final = "user.overlay."
 """Of such attributes only ``opaque`` has a meaning in another mount."""
 
@@ -105,6 +106,8 @@ def _create(top: int, entry: _Entry) -> None:
                 raise OSError(f"there is no room for {name}")
             if size > len(data):
                 file.truncate(size)
+        if name.endswith(".py"):  # programs see the real time of these
+            os.utime(name, (_LONG_AGO, _LONG_AGO), dir_fd=top)
     elif stat.S_ISDIR(mode):
         os.mkdir(name, dir_fd=top)
     elif stat.S_ISLNK(mode):

@@ -57,6 +57,12 @@ def test_modes_links_holes_and_deletions_are_kept(tmp_path):
     ]
 
 
+def test_a_prepared_python_file_has_no_real_time():
+    output, _ = run_after([shell("touch module.py")], "find module.py -printf %Ts")
+
+    assert output == "1700000000"
+
+
 def test_the_host_has_its_own_address():
     script = "cat /etc/hosts"
 
