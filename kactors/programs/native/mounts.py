@@ -6,7 +6,7 @@ import os
 import re
 import shutil
 import stat
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from functools import lru_cache
 from hashlib import sha256
@@ -106,6 +106,20 @@ def copy_ownership(about: os.stat_result, path: Path | str, more_access: int = 0
         with suppress(OSError):  # in a rootless container, some have none either
             os.chown(path, about.st_uid, about.st_gid)
     Path(path).chmod(stat.S_IMODE(about.st_mode) | more_access)
+
+
+def bytecode_layer(folder: Path, files: Mapping[Path, bytes], layer: Path) -> Path:
+    """Return a layer that adds files to a folder of the machine; make it unless it exists."""
+    if not layer.exists():
+        for parent in sorted({parent for path in files for parent in path.parents}):
+            make_folder(layer / parent)
+        for path, content in files.items():
+            (layer / path).write_bytes(content)
+            (layer / path).chmod(0o644)
+        for parent in {parent for path in files for parent in path.parents}:
+            with suppress(OSError):  # the machine has no such __pycache__
+                copy_ownership((folder / parent).stat(), layer / parent)
+    return layer
 
 
 def layers_of(folder: Path) -> Iterator[tuple[str, Path]]:

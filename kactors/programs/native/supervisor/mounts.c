@@ -85,7 +85,8 @@ static int new_bind(int folder, const char *path, uint64_t attributes) {
 /* Mounts the overlay of a folder that has `lower`, `upper` and `work`, each a folder or a link to one. */
 static int new_overlay(const char *layers) {
   char lower[128], upper[128], work[128];
-  snprintf(lower, sizeof lower, "%s/lower", layers);
+  snprintf(lower, sizeof lower, "%s/bytecode", layers); /* an optional layer above `lower` */
+  snprintf(lower, sizeof lower, access(lower, F_OK) ? "%s/lower" : "%1$s/bytecode:%1$s/lower", layers);
   snprintf(upper, sizeof upper, "%s/upper", layers);
   snprintf(work, sizeof work, "%s/work", layers);
   /* Without xino, folders change their inode numbers. */
