@@ -1,7 +1,6 @@
 """``python service_runs.py CASE RUNS`` prints the CPU time of a start and of a run of services.
 
-It runs in any checkout: with `Start` where that exists, and otherwise with a new world for each
-run, as an example of hypothesis has. Each run has one power failure. See `benchmarks.services`.
+It runs in any checkout from 0.3.0 on. Each run has one power failure. See `benchmarks.services`.
 """
 
 import asyncio
@@ -10,26 +9,25 @@ import json
 import os
 import runpy
 import shutil
-import subprocess
 import sys
 import warnings
 from collections.abc import Callable
-from contextlib import ExitStack, closing, redirect_stderr, redirect_stdout, suppress
+from contextlib import ExitStack, closing, redirect_stderr, redirect_stdout
 from functools import partial
 from importlib.util import find_spec
 from itertools import cycle, islice
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Any, Final
+from typing import Final
 
 import httpx
 import psutil
 
 from kactors.actors import World
+from kactors.testing.sweeps.start import Start
 
 _GUIDES: Final = Path(__file__).parents[1] / "docs" / "guides"
 _PR_SET_CHILD_SUBREAPER: Final = 36
-_ORDERS: Final = 10
 
 Case = tuple[Callable[[World], None], Callable[[World, str], None], tuple[str, ...]]
 """A setup, a run in which a given host loses power, and the hosts that take turns at that."""
@@ -62,53 +60,51 @@ def _tickets(host: str) -> Case:
     return start, run, (host,)
 
 
-async def _order(_system: object, orders: range) -> None:
-    """Place orders, and wait until all are shipped."""
-    async with (
-        asyncio.timeout(120),
-        httpx.AsyncClient(base_url="http://api:8000", timeout=2) as http,
-    ):
+def _start_shop_with_recipes(world: World) -> None:
+    """Start the shop as kactors 0.3 can, which migrates in each run."""
+    programs = max(Path("/usr/lib/postgresql").glob("*/bin"))
+    server = f"setpriv --reuid=postgres --regid=postgres --init-groups {programs}"
+    data, database = "/var/lib/postgresql/data", world.add_host("db")
+    database.prepare_disk(f"{server}/initdb --auth=trust --no-sync {data}")
+    database.prepare_disk(f"sh -c 'echo host all all all trust >> {data}/pg_hba.conf'")
+    database.run_program(f"{server}/postgres -D {data} -h 0.0.0.0")
+    options = "--protected-mode no --appendonly yes --appendfsync always --dir /var/lib"
+    world.add_host("redis").run_program(f"redis-server {options}")
+    world.run_for(1)
+    world.add_host("release").run_program("env python manage.py migrate --run-syncdb")
+    world.run_for(1)
+    world.add_host("web").run_program("env PORT=8000 gunicorn shop.wsgi")
+    world.add_host("worker").run_program("env celery -A shop worker --concurrency 1")
+    world.run_for(3)
 
-        async def ask(method: str, path: str) -> Any:
-            while True:
-                await asyncio.sleep(0.5)
-                with suppress(httpx.HTTPError):
-                    return (await http.request(method, path)).raise_for_status().json()
 
-        for order in orders:
-            await ask("PUT", f"/orders/{order}")
-        while not all((await ask("GET", "/orders")).values()):
-            pass
+async def _order(_system: object, number: int) -> None:
+    """Place an order, and give the worker time for it."""
+    await asyncio.sleep(3)
+    async with httpx.AsyncClient(verify=False) as http:  # noqa: S501 - there is no TLS
+        (await http.post(f"http://web:8000/orders/{number}")).raise_for_status()
+    await asyncio.sleep(3)
 
 
-def _shop(database: str) -> Case:
-    """Return the shop, whose database is ``prepared``, made by ``initdb``, or in a ``folder``."""
-    os.environ["FIXED"] = "yes"
-    shop = runpy.run_path("shop.py")
-    prefix, data = f"{shop['AS_POSTGRES']} {shop['BIN']}", shop["DATA"]
-    create = f"{prefix}initdb --auth=trust {data}; echo host all all all trust >>{data}/pg_hba.conf"
+def _shop(_variant: str) -> Case:
+    start = _start_shop_with_recipes
+    if find_spec("kactors.testing.servers"):
+        start = runpy.run_path("test_orders.py")["start"]
 
-    def start_postgres(host: Any) -> None:
-        serve = f"{prefix}postgres -h 0.0.0.0 -D"
-        script = f"sh -c 'if [ ! -d {data} ]; then {create}; sync; fi; exec {serve} {data}'"
-        host.run_program(script if database == "initdb" else f"{serve} pgdata")
+    def setup(world: World) -> None:
+        if find_spec("kactors.programs.placement"):  # which a sweep finds out before its runs
+            from kactors.programs.placement import real_processes
+
+            real_processes(world).update((("web", "gunicorn"), ("worker", "celery")))
+        start(world)
+        world.add_host("client")
 
     def run(world: World, host: str) -> None:
-        world.call("client", _order, range(2))
+        world.call("client", _order, 1)
         _bounce(world, host)
-        world.call("client", _order, range(2, _ORDERS))
+        world.call("client", _order, 2)
 
-    if database == "folder":
-        from kactors.programs.native import disk_of
-
-        with World() as world:
-            host: Any = world.add_host("db")
-            program = host.run_program(f"sh -c '{create}'")
-            world.run_until(lambda: bool(program.exits))
-            subprocess.run(["cp", "-a", f"{disk_of(host.machine)}{data}", "pgdata"], check=True)  # noqa: S603, S607 - it keeps the owner
-    if database != "prepared":
-        shop["start"].__globals__["start_postgres"] = start_postgres
-    return shop["start"], run, ("api", "worker", "db", "redis")
+    return setup, run, ("web", "worker", "db", "redis")
 
 
 def _measure(case: Case, runs: int, stack: ExitStack) -> tuple[float, float]:
@@ -123,26 +119,17 @@ def _measure(case: Case, runs: int, stack: ExitStack) -> tuple[float, float]:
         with world:
             run(world, host)
 
-    def in_new_world(function: Callable[[World], None]) -> object:
-        function(new_world())
-        return None
-
-    began, first, execute = _cpu_seconds(), in_new_world, in_new_world
-    if find_spec("kactors.testing.sweeps"):
-        from kactors.testing.sweeps.start import Start
-
-        start: Any = stack.enter_context(closing(Start(new_world)))
-        first, execute = start.warm_up, start.in_copy
-    first(partial(run_and_end, hosts[0]))
+    began, start = _cpu_seconds(), stack.enter_context(closing(Start(new_world)))
+    start.warm_up(partial(run_and_end, hosts[0]))
     ready = _cpu_seconds()
     for host in islice(cycle(hosts), runs):
-        death = execute(partial(run_and_end, host))
+        death = start.in_copy(partial(run_and_end, host))
         assert death is None, death
     return ready - began, (_cpu_seconds() - ready) / runs
 
 
 def main(name: str, runs: int) -> None:
-    """Measure a case such as ``services:wallet`` or ``orders:prepared`` in a copy of its folder."""
+    """Measure a case such as ``services:wallet`` or ``orders`` in a copy of its folder."""
     ctypes.CDLL(None).prctl(_PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)  # so that orphans are counted
     warnings.simplefilter("ignore")
     guide, _, variant = name.partition(":")

@@ -1,4 +1,4 @@
-"""Runs of a sweep in a CPU minute, against examples of hypothesis in a checkout without sweeps.
+"""Runs of a sweep in a CPU minute, against an older checkout.
 
 The services are those of the guides, and each run has one power failure. The time is that of all
 processes, without the first run and its preparation, which has a row of its own. It needs Linux.
@@ -8,7 +8,7 @@ import json
 import shutil
 import statistics
 import sys
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
@@ -18,12 +18,8 @@ from benchmarks.report import Report, Row, machine, show
 from benchmarks.scale import Checkout
 
 _HERE: Final = Path(__file__).parents[1]
-#: For each of our cases, its number of runs, and the older cases with theirs.
-_CASES: Final[Mapping[str, tuple[int, Mapping[str, int]]]] = {
-    "services:wallet": (30, {"services:wallet": 6}),
-    "services:tickets": (30, {"services:tickets": 6}),
-    "orders:prepared": (8, {"orders:initdb": 4, "orders:folder": 4}),
-}
+#: The number of runs of each case.
+_CASES: Final = {"services:wallet": 30, "services:tickets": 30, "orders": 4}
 
 
 def seconds_of(checkout: Checkout, case: str, runs: int) -> tuple[float, float]:
@@ -37,20 +33,15 @@ def seconds_of(checkout: Checkout, case: str, runs: int) -> tuple[float, float]:
 
 
 def rows_of(case: str, ours: Checkout, old: Checkout, rounds: int) -> Iterator[Row]:
-    """Yield the rows of one case, measured alternately with its baselines."""
-    runs, baselines = _CASES[case]
-    mine, theirs = [], {name: list[float]() for name in baselines}
+    """Yield the rows of one case, measured alternately with its baseline."""
+    mine, theirs = [], []
     for _ in range(rounds):
-        mine.append(seconds_of(ours, case, runs))
-        for name, count in baselines.items():
-            theirs[name].append(seconds_of(old, name, count)[1])
+        mine.append(seconds_of(ours, case, _CASES[case]))
+        theirs.append(seconds_of(old, case, _CASES[case])[1])
     first, later = zip(*mine, strict=True)
-    for name, seconds in theirs.items():
-        ratio = statistics.median(
-            old_s / our_s for our_s, old_s in zip(later, seconds, strict=True)
-        )
-        rate, old_rate = (60 / statistics.median(values) for values in (later, seconds))
-        yield Row(case, rate, "runs/CPU minute", old_rate, f"{old.name}, {name}", ratio)
+    ratio = statistics.median(old_s / our_s for our_s, old_s in zip(later, theirs, strict=True))
+    rate, old_rate = (60 / statistics.median(values) for values in (later, theirs))
+    yield Row(case, rate, "runs/CPU minute", old_rate, old.name, ratio)
     yield Row(f"{case}, the preparation", statistics.median(first), "CPU s")
 
 
@@ -61,11 +52,13 @@ def rows_of(case: str, ours: Checkout, old: Checkout, rounds: int) -> Iterator[R
 def main(*, older: Path, rounds: int, as_json: bool) -> None:
     """Measure all cases that this machine can run, and print their rows."""
     ours, old = Checkout("this checkout", _HERE, Path(sys.executable)), Checkout.at(older)
-    has_postgres = shutil.which("postgres") or any(Path("/usr/lib/postgresql").glob("*/bin"))
+    has_postgres = any(Path("/usr/lib/postgresql").glob("*/bin"))
     rows: list[Row] = []
     for case in _CASES:
         if case.startswith("orders") and not (has_postgres and shutil.which("redis-server")):
-            click.echo(f"{case} is left out, because it needs PostgreSQL and Redis", err=True)
+            click.echo(
+                f"{case} is left out: it needs Debian's PostgreSQL and Redis", err=True
+            )
         else:
             rows += rows_of(case, ours, old, rounds)
     show(Report("services", machine(), rows), as_json=as_json)

@@ -1,23 +1,39 @@
 import time
 
 import httpx
-from shop import start
+import pg8000.native
 
-from kactors.testing import sweep
+from kactors.testing import add_postgres, add_redis, sweep
+
+
+def start(world):
+    add_postgres(world, migrate="python manage.py migrate --run-syncdb")
+    add_redis(world)
+    web, worker = world.add_host("web"), world.add_host("worker")
+    web.run_program("PORT=8000 gunicorn shop.wsgi", restart_after=1)
+    worker.run_program("celery -A shop worker --concurrency 1", restart_after=1)
+    world.wait_for_port("web", 8000)
+    world.run_for(3)
 
 
 def place_order():
-    while True:
-        try:
-            return httpx.put("http://api:8000/orders/7").raise_for_status()
-        except httpx.HTTPError:
-            time.sleep(1)
+    try:
+        return httpx.post("http://web:8000/orders/7", timeout=30).is_success
+    except httpx.HTTPError:
+        return False
 
 
-def check_shipping():
-    time.sleep(20)
-    assert httpx.get("http://api:8000/orders").json() == {"7": True}
+def count_payments():
+    with pg8000.native.Connection("postgres", host="db") as database:
+        return database.run("select count(*) from shop_payment")[0][0]
 
 
-def test_every_order_ships():
-    sweep(start, place_order, check_shipping, stall=10, settle=1)
+def check(is_placed):
+    time.sleep(120)  # Celery looks for unfinished tasks every 100 seconds
+    payments = count_payments()
+    assert payments <= 1, "the order was charged twice"
+    assert payments or not is_placed, "the order was never charged"
+
+
+def test_an_order_is_charged_once():
+    sweep(start, place_order, check)

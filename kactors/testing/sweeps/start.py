@@ -87,6 +87,7 @@ class _Trial(NamedTuple):
     is_forkable: bool
     imports: list[Imports]
     loaded: _Loaded
+    need: NeedsProcess | None = None
 
 
 class Start:
@@ -155,6 +156,8 @@ class Start:
         trial = in_copy(self._try_setup)
         if isinstance(trial, _Trial):
             trial.loaded.adopt()
+            if trial.need is not None:
+                raise trial.need
             self._spares = {wanted.key: spares_for(wanted, _RESTARTS) for wanted in trial.imports}
             gc.collect()
             if trial.is_forkable:
@@ -177,8 +180,8 @@ class Start:
         modules, files, threads = tuple(sys.modules), _open_files(), threading.active_count()
         try:
             world = self._new_world()
-        except NeedsProcess:
-            raise
+        except NeedsProcess as need:  # the next start should not prepare the disks again
+            return _Trial(False, [], _Loaded.since(tuple(sys.modules)), need)
         except BaseException:  # noqa: BLE001 - raised again in the caller's process
             return None
         everything = programs_of(world)
