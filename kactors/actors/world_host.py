@@ -140,7 +140,7 @@ class WorldHost:
 
     @property
     def files(self) -> HostFiles:
-        """The files that the Python programs of this simulated host see."""
+        """The files of this simulated host, as its programs see them."""
         from kactors.programs.program import files_of
 
         return files_of(self)

@@ -7,11 +7,16 @@ A command begins in the simulator's interpreter, which is many times faster. Eac
 `Attempt`. The creation of a `NotSimulated` ends it, so that no handler can swallow the refusal. If
 nobody can have seen an effect of that life, its changes of files are undone, and `Program` starts
 it again as an executable. Otherwise only a new world helps, whose `real_processes` name it.
+
+The files of the interpreter and those of executables cannot follow each other's writes. So on a
+host with executables, a command also needs a real process once it changes a file, or looks at one
+that they have changed. If it is too late for that, the run goes on with a warning.
 """
 
 from __future__ import annotations
 
 import builtins
+import os
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -22,6 +27,7 @@ from weakref import WeakKeyDictionary
 from kactors.evidence.notice import Notice
 from kactors.programs.current import current
 from kactors.programs.errors import refusal_warning
+from kactors.programs.files.open_files import on_machine
 
 if TYPE_CHECKING:
     from kactors.programs.files.host_files import Earlier, HostFiles
@@ -40,6 +46,10 @@ _real_processes: Final[WeakKeyDictionary[object, set[tuple[str, str]]]] = WeakKe
 class _World(Protocol):
     @property
     def simulation(self) -> Simulation: ...
+
+
+class _ConflictError(Exception):
+    """Leaves a change of a file before it is made."""
 
 
 def real_processes(world: _World) -> set[tuple[str, str]]:
@@ -81,7 +91,7 @@ class Attempt:
         self.is_refused = False
         self.refusals: dict[str, Notice] = {}
         self._earlier: dict[str, Earlier | None] = {}
-        self._is_changing = self._are_changes_final = False
+        self._is_changing = self._are_changes_final = self._has_conflict = False
         process.on_refusal, process.files.attempt = self._refused, self
         # Not for the programs of harnesses: operators import such clients for rare occasions.
         if may_move and ends_run and (libraries := (*filter(_is_installed, _WITH_SOCKETS_IN_C),)):
@@ -144,6 +154,8 @@ class Attempt:
         self._is_changing = True
         try:
             yield
+        except _ConflictError as conflict:  # only out here can the thread be ended
+            self._end(str(conflict))
         finally:
             self._is_changing = False
 
@@ -152,6 +164,8 @@ class Attempt:
         if not self._is_changing:
             self._are_changes_final |= path in self._earlier
         elif path not in self._earlier:
+            if self._files.executables is not None and (reason := self._conflict("changes", path)):
+                raise _ConflictError(reason)
             earlier = self._files.state_of(path) if self._can_begin_again else None
             is_in_use = any(path in other._earlier for other in self._files.attempts)
             self._are_changes_final |= earlier is None or is_in_use
@@ -162,6 +176,36 @@ class Attempt:
         for other in self._files.attempts:
             if other is not self and path in other._earlier:
                 other._are_changes_final = True
+        if self._has_conflict or self._files.executables is None or current.thread is None:
+            return
+        if self._files.differs_there(path) and (reason := self._conflict("looks at", path)):
+            self._end(reason)
+
+    def meet_executables(self) -> None:
+        """Take note that the host gets its first executable, which would miss later writes."""
+        with on_machine():
+            kept = [path for path in self._earlier if os.path.lexists(self._files.real(path))]
+        if kept and not self._process.dead and (reason := self._conflict("changes", kept[0])):
+            self._end(reason)
+            self.undo()
+
+    def _conflict(self, verb: str, path: str) -> str:
+        """Return the reason to begin again for the sake of a file; if it cannot, warn instead."""
+        name, host = self._process.name, self._process.host.name
+        if self._can_begin_again:
+            return f"{self._process!r} {verb} {path} on a host with executables"
+        if not self._has_conflict:
+            text = (
+                f"{name} runs in the simulator's interpreter and {verb} {path}, but the "
+                f"executables of {host} have files of their own, so each may miss the other's "
+                "changes."
+            )
+            if not self._may_move:
+                text += " Run it as a command, or on another host."
+            warning = Notice("not-simulated", text, feature="one-file-system", of=name)
+            self._has_conflict = True
+            self._files.report(self._warn(warning))
+        return ""
 
     def undo(self) -> None:
         """Take back the changes of files, after the end of a life without effects."""

@@ -134,6 +134,8 @@ class Program(Lives):
 
     def hints(self) -> list[str]:
         """Return a sentence for each port that other hosts cannot reach."""
+        if self.executable is not None:
+            return self.executable.hints()
         return [
             f"{self.name} on {self.host.name} listens at 127.0.0.1:{port}: "
             "if other hosts are to reach it, let it listen at 0.0.0.0."
@@ -438,7 +440,7 @@ def _without_process(subject: str, reason: str, problem: ProgramError) -> Progra
 
 
 def files_of(host: ProgramHost) -> HostFiles:
-    """Return the files that the Python programs of a simulated host see."""
+    """Return the files of a simulated host."""
     if not isinstance(host.machine, SimHost):
         raise ProgramError(f"{host.name} is a live host: use the files of the machine")
     return HostFiles.of(host.machine)

@@ -160,6 +160,18 @@ def test_a_refusal_after_an_effect_ends_the_run(
     assert not program.exits
 
 
+@pytest.mark.slow
+@needs_executables
+def test_the_changes_of_files_before_the_switch_are_undone(world: World, start: Start) -> None:
+    world.hosts["a"].files.write("/var/lib/count", "1")
+    source = "os.mkdir('/var/lib/new')\nwith open('/var/lib/count', 'a') as file: file.write('2')\n"
+    program = start(source + FORK)
+    world.run_for(1)
+
+    assert program.exits[0].status == 0
+    assert world.hosts["a"].files.read("/var/lib/count") == b"12"
+
+
 @needs_executables
 def test_a_file_that_another_program_has_seen_is_an_effect(world: World, start: Start) -> None:
     start(f"open('/run/ready', 'w').close()\ntime.sleep(1)\n{FORK}")

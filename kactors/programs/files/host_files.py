@@ -10,6 +10,9 @@ disk, which applies faults and knows what is synced. After a power failure, a ne
 what that disk has kept.
 
 Code in C changes the root unobserved. Such changes are found by comparison, and count as synced.
+
+Executables have a folder of another kind. Once a host has that, it is the one that counts, and the
+changes of the root are handed over to it.
 """
 
 from __future__ import annotations
@@ -23,12 +26,12 @@ import shutil
 import stat
 import tempfile
 import weakref
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from fnmatch import fnmatchcase
 from functools import cache
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
 from kactors.evidence.notice import Notice
 from kactors.platforms import KERNEL_FOLDERS
@@ -68,8 +71,29 @@ class Earlier(NamedTuple):
     mode: int = 0
 
 
+class Change(NamedTuple):
+    """What a path has now: ``mode`` is 0 for nothing, and ``data`` is the target of a link."""
+
+    path: str
+    mode: int = 0
+    data: bytes = b""
+
+
+class Executables(Protocol):
+    """The files of a host's executables; see `kactors.programs.native.executable_files`."""
+
+    def content(self, path: str) -> bytes | list[str] | None:
+        """Return the bytes of a file or the names in a folder; None if there is neither."""
+
+    def has_changed(self, path: str) -> bool:
+        """Return whether a path was ever created, changed or deleted there."""
+
+    def update(self) -> None:
+        """Take over the changes, unless that has to wait for the first executable."""
+
+
 class HostFiles:
-    """The files of a host's Python programs; `WorldHost.files` returns them.
+    """The files of a host; `WorldHost.files` returns them.
 
     A test can use `write`, `read`, `list` and `make_directory` at any time, without faults.
     Relative paths begin at the working directory.
@@ -80,6 +104,7 @@ class HostFiles:
             `tempfile`, and those in the environment variable ``KACTORS_SHARED_FOLDERS``.
         limits: sentences about what the simulation of these files could not test.
         attempts: the programs that are running in the interpreter.
+        executables: their files, once one has started here or has prepared the disk.
         readers: for descriptors that read a file of the machine, its path and a function that
             tells whether the descriptor is still open.
     """
@@ -91,6 +116,9 @@ class HostFiles:
         self.shared: list[str | os.PathLike[str]] = [*of_test, *filter(None, listed)]
         self.limits: dict[Notice, None] = {}
         self.attempts: dict[Attempt, None] = {}
+        self.executables: Executables | None = None
+        self._not_handed_over: dict[str, None] = {}
+        self._wanted_folders: dict[str, None] = {}
         self.readers: dict[int, tuple[str, Callable[[], bool]]] = {}
         self._folders = {*_GIVEN, *map(os.path.dirname, _GIVEN)}  # known not to be links
         self._host: Any = host
@@ -121,35 +149,128 @@ class HostFiles:
     def write(self, path: str | os.PathLike[str], data: str | bytes) -> None:
         """Put a file on the host, with its folders; it is synced."""
         name = self._from_test(path)
-        self.make_directory(os.path.dirname(name))
+        self._make_folder(os.path.dirname(name))
         Path(self.claim(name)).write_bytes(data.encode() if isinstance(data, str) else data)
         self.adopt(name)
         self.touch(self._root + name)
+        if self.executables is not None:
+            self.executables.update()
 
     @on_machine()
     def make_directory(self, path: str | os.PathLike[str]) -> None:
         """Create a folder on the host, with its parents, unless it exists."""
-        name = self._from_test(path)
-        if not os.path.isdir(self.real(name)):
-            self.make_directory(os.path.dirname(name))
-            os.mkdir(self.claim(name))
-            self.adopt(name)
+        self._make_folder(name := self._from_test(path))
+        self._wanted_folders[name] = None  # executables lack most of the machine's
+        if self.executables is not None:
+            self.executables.update()
+
+    def _make_folder(self, path: str) -> None:
+        if not os.path.isdir(self.real(path)):
+            self._make_folder(os.path.dirname(path))
+            os.mkdir(self.claim(path))
+            self.adopt(path)
 
     @on_machine()
     def read(self, path: str | os.PathLike[str]) -> bytes:
         """Return a file as the host's programs would read it; raise `OSError` if there is none."""
         with named(path):
-            return Path(self.real(self._from_test(path))).read_bytes()
+            name = self._from_test(path)
+            if (content := self._content_there(name)) is None:
+                return Path(self.real(name)).read_bytes()
+            if not isinstance(content, bytes):
+                raise os_error(errno.EISDIR, name)
+            return content
 
     @on_machine()
     def list(self, path: str | os.PathLike[str] = ".") -> list[str]:
         """Return the names in a folder as the host's programs see them, sorted."""
         with named(path):
-            return [entry.name for entry in self.scan(self._from_test(path))]
+            name = self._from_test(path)
+            if (content := self._content_there(name)) is None:
+                return [entry.name for entry in self.scan(name)]
+            if isinstance(content, bytes):
+                raise os_error(errno.ENOTDIR, name)
+            return [
+                entry
+                for entry in self.names_on_either_side(name)
+                if entry in content or not self._is_decided_there(os.path.join(name, entry))
+            ]
 
     def _from_test(self, path: str | os.PathLike[str]) -> str:
         self.refresh()
         return self.resolve(os.path.join(os.getcwd(), path))
+
+    # -- executables ---------------------------------------------------------------------
+
+    @property
+    def is_used(self) -> bool:
+        """True if the test or a program in the interpreter has changed a file."""
+        return bool(self._root)
+
+    def _content_there(self, path: str) -> bytes | Sequence[str] | None:
+        """Return what the executables have at a path; None if the answer is here."""
+        if self.executables is None or (self._waits(path) and not os.path.isdir(self.real(path))):
+            return None
+        content = self.executables.content(path)
+        if content is None and self._is_decided_there(path):
+            raise os_error(errno.ENOENT, path)
+        return content
+
+    def _is_decided_there(self, path: str) -> bool:
+        """Return whether the executables have been given a path, or have changed it themselves."""
+        if self.executables is None or self._waits(path):
+            return False
+        is_given = self.owns(path) and path not in _GIVEN and os.path.lexists(self._root + path)
+        return is_given or self.executables.has_changed(path)
+
+    def _waits(self, path: str) -> bool:
+        """Return whether a path has yet to be handed over, by itself or with a folder above it."""
+        if not (waiting := self._not_handed_over) or not self.owns(path):
+            return False
+        is_in_folder = any(str(parent) in waiting for parent in Path(path).parents)
+        return path in waiting or (is_in_folder and os.path.lexists(self._root + path))
+
+    @on_machine()
+    def differs_there(self, path: str) -> bool:
+        """Return whether the executables find something else at a path than the interpreter."""
+        if self.executables is None or not self._is_decided_there(path):
+            return False
+        content, real = self.executables.content(path), self.real(path)
+        if isinstance(content, bytes):
+            return not os.path.isfile(real) or Path(real).read_bytes() != content
+        return os.path.exists(real) if content is None else not os.path.isdir(real)
+
+    @on_machine()
+    def names_on_either_side(self, path: str) -> Sequence[str]:
+        """Return the names that a folder has for the executables or in the interpreter."""
+        there = self.executables.content(path) if self.executables else None
+        here = self.scan(path) if os.path.isdir(self.real(path)) else ()
+        return sorted({*(there if isinstance(there, list) else ()), *(one.name for one in here)})
+
+    @on_machine()
+    def take_changes(self) -> tuple[Change, ...]:
+        """Return what has changed since the last call, parents first; it is durable now."""
+        self.refresh()
+        paths, self._not_handed_over = sorted(filter(self.owns, self._not_handed_over)), {}
+        if paths:
+            self.mirror.write_back(everything=True)
+        folders, self._wanted_folders = self._wanted_folders, {}
+        changes = [Change(path, stat.S_IFDIR) for path in folders if os.path.isdir(self.real(path))]
+        changes += (change for path in paths for change in self._changes_at(path))
+        return tuple(dict.fromkeys(changes))
+
+    def _changes_at(self, path: str) -> Iterator[Change]:
+        if not os.path.lexists(real := self._root + path):
+            if os.path.isdir(os.path.dirname(real)):  # or else it has gone with its folder
+                yield Change(path)
+        elif stat.S_ISLNK(mode := os.lstat(real).st_mode):
+            yield Change(path, mode, os.fsencode(os.readlink(real)))
+        elif stat.S_ISREG(mode):
+            yield Change(path, mode, Path(real).read_bytes())
+        elif stat.S_ISDIR(mode):
+            yield Change(path, mode)
+            for name in sorted(os.listdir(real)):  # it may have been renamed with these
+                yield from self._changes_at(f"{path}/{name}")
 
     # -- names; all paths are absolute and resolved --------------------------------------
 
@@ -258,6 +379,7 @@ class HostFiles:
     def _note_claim(self, path: str) -> None:
         for attempt in self.attempts:
             attempt.note_claim(path)
+        self._not_handed_over[path] = None
 
     def _move_readers(self, path: str) -> None:
         """Let the descriptors that read a file of the machine read the host's copy instead."""
@@ -460,6 +582,8 @@ class HostFiles:
         if self._wipes != self._disk.wipes:
             self._wipes, self._outdated = self._disk.wipes, bool(self._root)
             self._own.clear()
+            self._not_handed_over.clear()
+            self._wanted_folders.clear()
             self.mirror = self._new_mirror()
         if self._outdated:
             self._outdated = False

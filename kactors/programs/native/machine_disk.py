@@ -39,6 +39,15 @@ OWN_FOLDERS: Final = {
 }
 """The empty folders that every host begins with, and their modes."""
 
+OWN_SETTINGS: Final = frozenset(
+    f"/etc/{name}"
+    for name in (
+        *("group", "gshadow", "hostname", "hosts", "localtime", "machine-id", "nsswitch.conf"),
+        *("passwd", "resolv.conf", "shadow"),
+    )
+)
+"""The files that differ from the machine's on a new host."""
+
 _LINKS: Final = {
     "etc/localtime": "/usr/share/zoneinfo/UTC",
     "var/lock": "../run/lock",
@@ -100,6 +109,10 @@ class MachineDisk:
         if not is_own and path.is_dir() and not any(map(path.is_relative_to, (HOME, *SYSTEM))):
             self.other_folders[path] = None
         return str(path)
+
+    def folder_after(self, wipes: int) -> HostFolder | None:
+        """Return the folder, if a program has started since so many wipes of the disk."""
+        return self.folders[-1] if wipes == self._wipes else None
 
     def boot(self, host: SimHost, address: str, wipes: int) -> HostFolder:
         """Return the folder for a program that starts now."""

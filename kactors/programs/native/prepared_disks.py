@@ -26,9 +26,11 @@ from kactors.programs.command import (
     strings_of,
 )
 from kactors.programs.errors import ProgramError
-from kactors.programs.files.host_files import HostFiles
+from kactors.programs.files.host_files import Change, HostFiles
 from kactors.programs.lives import ProgramHost
 from kactors.programs.native.disk_copy import DiskCopy
+from kactors.programs.native.executable_files import ExecutableFiles
+from kactors.programs.native.keeper import check_available
 from kactors.programs.native.machine_disk import HOME, MachineDisk
 from kactors.programs.native.program import NativeProgram
 from kactors.runtime.sim import SimHost, Simulation
@@ -67,9 +69,12 @@ def prepare_disk(
     text = " ".join((*line.words, *variables.values()))
     versions = tuple(_versions(text, disk.start / line.directory))
     place = host.name, disk.start, line.directory
-    key = (disk.prepared_by, place, line.words, *variables.items(), versions)
+    check_available()
+    ExecutableFiles.of(host.machine)
+    changes = HostFiles.of(host.machine).take_changes()
+    key = (disk.prepared_by, place, line.words, *variables.items(), versions, changes)
     if key not in PREPARED:
-        PREPARED[key] = _run_alone(host.name, disk, line, environment)
+        PREPARED[key] = _run_alone(host.name, disk, line, environment, changes)
     disk.prepared_by, (disk.prepared, limits) = key, PREPARED[key]
     for limit in limits:
         host.machine.report_limit(limit)
@@ -84,7 +89,11 @@ def _versions(text: str, start: Path) -> Iterator[tuple[int, int]]:
 
 
 def _run_alone(
-    name: str, before: MachineDisk, line: CommandLine, environment: Mapping[str, str]
+    name: str,
+    before: MachineDisk,
+    line: CommandLine,
+    environment: Mapping[str, str],
+    changes: tuple[Change, ...],
 ) -> tuple[DiskCopy, list[Notice]]:
     """Run a command on a host without neighbors; return its disk and the limits that it has met."""
     with closing(Simulation(0, timing="ideal")) as simulation:
@@ -98,6 +107,8 @@ def _run_alone(
         program = NativeProgram(host, "prepare_disk", line, environment, None, {})
         program.on_output = lambda _: None  # or only the first world would show it
         machine.start()
+        files, address = ExecutableFiles.of(machine), network.tcp.names.address(name)
+        files.apply(disk.boot(machine, address, 0), changes)
         machine.spawn(program.live)
         subject = f"{shlex.join(line.words)!r}, which prepares the disk of {name},"
         if not simulation.run_until(lambda: bool(program.exits), timeout=_SECONDS_MAX):
@@ -116,5 +127,6 @@ def _run_alone(
                 f"{subject} has written to {changed[0]}, which is not a part of the disk that can "
                 "be kept: use a folder of the host, such as /var/lib/data"
             )
-        copy = DiskCopy.of(folder.path, network.tcp.names.address(name))
+        files.is_kept = False  # or the end of this simulation would make a second copy
+        copy = DiskCopy.of(folder.path, address)
         return copy, list(simulation.limits_met)

@@ -222,6 +222,9 @@ def scan(call: Call, path: Any = None) -> Any:
     """Implement `os.scandir` and `os.listdir`."""
     folder = "." if path is None else path if isinstance(path, int) else os.fspath(path)
     name = call.locate(folder)
+    if name and call.host.executables is not None:
+        for entry in call.host.names_on_either_side(name):
+            call.locate(os.path.join(name, entry), follow=False)  # which notices a difference
     if not name or (call.to_read(folder) is folder and not call.host.differs(name)):
         return call.original(path)
     with named(folder):
