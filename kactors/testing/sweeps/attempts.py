@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+import re
+from typing import TYPE_CHECKING, Final
 
 from kactors.faults.points import Operation, Points
 from kactors.testing.sweeps.timeline import CLIENT
@@ -13,18 +14,23 @@ if TYPE_CHECKING:
     from kactors.transport.streams.sim.endpoint import Endpoint
     from kactors.transport.streams.sim.tcp_stack import TcpStack
 
+_STATUS: Final = re.compile(rb"HTTP/1\.\d (?!100)(\d{3})")
+_HTTP_ERRORS: Final = 400
+
 
 class Attempts:
     """Notes the names, connections, datagrams and actors that the client tries, until `stop`.
 
-    A workload catches the errors that faults cause, and so also those of a wrong address. The
-    services' own activity then gives the sweep its points, and every check passes.
+    A workload catches the errors that faults cause, and so also those of a wrong address or of a
+    broken service. The services' own activity then gives the sweep its points, and every check passes.
     """
 
     def __init__(self, world: World) -> None:
         self._world = world
         self._connections: dict[Endpoint, None] = {}
         self._targets: set[str] = set()
+        #: The lowest status of HTTP that each connection has brought.
+        self._statuses: dict[Endpoint, int] = {}
         self._has_delivered = self._is_stopped = False
         #: Where the client's last datagram has just arrived, and how many were received before.
         self._arrival: tuple[TcpStack, int] | None = None
@@ -44,8 +50,12 @@ class Attempts:
     def unreached(self) -> tuple[str, ...]:
         """Return all that the workload has tried, unless it has reached something."""
         self._note_reception()
-        if self._has_delivered or any(end.opened for end in self._connections):
+        errors = {end: status for end, status in self._statuses.items() if status >= _HTTP_ERRORS}
+        if self._has_delivered or any(e.opened and e not in errors for e in self._connections):
             return ()
+        if errors:
+            answers = (f"{end.target}, which answered {status}" for end, status in errors.items())
+            return tuple(sorted(set(answers)))
         return tuple(sorted(self._targets | {end.target for end in self._connections}))
 
     def _note_unknown_name(self, host: str, name: str) -> None:
@@ -53,13 +63,19 @@ class Attempts:
             self._targets.add(f"the unknown host {name}")
 
     def _note_operation(self, operation: Operation) -> None:
-        kind, host, peer, subject, channel, _ = operation
+        kind, host, peer, subject, channel, endpoint = operation
         if self._is_stopped:
             return
         self._note_reception()
         if kind == "delivery" and peer == CLIENT and channel == "udp":
             stack = self._world.network.tcp.stack(host)
             self._arrival = stack, stack.datagrams
+        elif kind == "delivery" and endpoint is not None and host == CLIENT != peer:
+            if isinstance(subject, bytes) and (line := _STATUS.match(subject)):
+                status = int(line[1])
+                self._statuses[endpoint] = min(status, self._statuses.get(endpoint, status))
+        elif kind == "delivery" and endpoint is not None and peer == CLIENT:
+            self._connections[endpoint.peer] = None  # the setup may have opened it
         elif kind == "delivery" and peer == CLIENT:
             self._has_delivered |= not isinstance(subject, Envelope) or self._exists(subject.target)
         elif kind == "connect" and host == CLIENT:

@@ -29,11 +29,18 @@ class Effect(NamedTuple):
         point: the send that tells a peer of it, or else the change of the disk itself.
         request: the peer's last send on that connection.
         arrival: the delivery of ``point``.
+        is_synced: whether a power failure should not undo it.
     """
 
     point: Event
     request: Event | None = None
     arrival: Event | None = None
+    is_synced: bool = False
+
+    @property
+    def is_users(self) -> bool:
+        """True if the user's code has made it or asked for it, and not a library by itself."""
+        return bool(self.point.lines or (self.request and self.request.lines))
 
     def strikes(self) -> list[tuple[str, str, Event | None]]:
         """Return the faults that leave it half done, with their victims and their points."""
@@ -43,13 +50,12 @@ class Effect(NamedTuple):
         strikes = [
             ("reset", server, self.point),  # it has happened, but the caller gets an error
             ("kill", caller, self.arrival),  # the caller does not take its next step
-            ("bounce", server, self.arrival),  # the server forgets what it has confirmed
+            ("reset", caller, self.request if caller != CLIENT else None),  # it does not happen
             ("cut", server, self.point),  # the caller's timeout ends, if it has one
             ("stop", caller, self.arrival),  # others act on it before the caller does
         ]
-        if caller != CLIENT:
-            strikes.insert(2, ("reset", caller, self.request))  # it fails without happening
-        return strikes
+        forgets = "bounce", server, self.arrival
+        return [*strikes, forgets] if self.is_synced else [forgets, *strikes]
 
 
 def effects_in(points: Sequence[Event], check: Iterable[Event] = ()) -> list[Effect]:
@@ -67,7 +73,8 @@ def effects_in(points: Sequence[Event], check: Iterable[Event] = ()) -> list[Eff
         if point.channel != "disk" or not (_file_of(point) in logs or _is_bytecode(point))
     ]
     exchanges = _exchanges(points)
-    durable = {send.host for send in _sends_after(points, synced)}
+    after_sync = set(_sends_after(points, synced))
+    durable = {send.host for send in after_sync}
     # What a database does not sync is a cache, but the user's own code may have forgotten to.
     unsynced = {_file_of(point) for point in points if point.lines or point.host not in durable}
     on_disk = set(_sends_after(points, synced | unsynced))
@@ -76,7 +83,7 @@ def effects_in(points: Sequence[Event], check: Iterable[Event] = ()) -> list[Eff
     }
     own_writes = set(_first_writes(points))
     return [
-        exchanges.get(point, Effect(point))
+        exchanges.get(point, Effect(point))._replace(is_synced=point in after_sync)
         for point in points
         if point in on_disk or point in in_memory or point in own_writes
     ]

@@ -42,7 +42,9 @@ def order_of(targets: Targets, calm: Outcome, ahead: Outcome) -> Order:
     # A poll that finds work may look like the others, but only that one changes the disk.
     heartbeats = set(quiet.polls(effect.point for effect in effects))
     effects = [effect for effect in effects if effect.point not in heartbeats]
-    in_effects = {point for effect in effects for point in effect}
+    in_effects = {
+        point for effect in effects for point in (effect.point, effect.request, effect.arrival)
+    }
     polls = set(quiet.polls(points)) - in_effects
     late_polls = {point for point in polls if point.at_ns > calm.times.check_begin_ns}
     trials = targets.trials([point for point in points if point not in late_polls])
@@ -89,9 +91,11 @@ def _around(effects: Iterable[Effect], trials: Iterable[Trial]) -> list[Trial]:
     sorts = grouped(effects, lambda effect: effect.point.likeness)
     chosen: list[Trial] = []
     for one_of_each in zip_longest(*(typical_first(alike)[:_ALIKE_IN_CORE] for alike in sorts)):
-        chosen += in_turns(
-            [left.pop(strike) for strike in effect.strikes() if strike in left]
-            for effect in one_of_each
-            if effect is not None
-        )
+        # A worker's library keeps many records of its own, which would crowd out the user's.
+        for is_users in (True, False):
+            chosen += in_turns(
+                [left.pop(strike) for strike in effect.strikes() if strike in left]
+                for effect in one_of_each
+                if effect is not None and effect.is_users == is_users
+            )
     return chosen

@@ -313,7 +313,7 @@ class Sweep:
         lack = f"no fault took effect; {reason}"
         unreached = (
             "the workload reached no service even without faults: "
-            f"it could not connect to {listed(self._unreached)}"
+            f"it failed with {listed(self._unreached)}"
         )
         # A function cannot get a real process, and may have taken the refusal for a fault.
         refusals = (one for one in result.warnings if one.fields.get("feature") == "refusal")

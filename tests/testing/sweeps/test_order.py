@@ -54,10 +54,16 @@ def test_the_faults_around_a_write_take_turns_with_the_other_kinds():
         "reset/db/send/db/api/2",
         "kill/api/delivery/api/db/2",
         "reset/api/send/api/db/2",
-        "bounce/db/delivery/api/db/2",
         "cut/db/send/db/api/2",
         "stop/api/delivery/api/db/2",
+        "bounce/db/delivery/api/db/2",
     ]
+
+
+def test_the_users_effects_come_first_and_one_without_a_sync_begins_with_a_power_failure():
+    run = [*exchange(1, "BRPOP"), *exchange(2, "INCR", line=7)]
+
+    assert str(ordered(run).core[0].aims[0]) == "bounce/db/delivery/api/db/2"
 
 
 def test_an_answer_on_another_connection_that_was_asked_after_the_sync_is_no_effect():

@@ -229,7 +229,7 @@ def test_a_pass_needs_a_workload_that_reaches_a_service_unless_that_is_waived():
     calm = Outcome(events=POINTS, unreached=("db:80",))
     waiver = Acceptance.of(["missing-evidence:operation-acknowledged"])
 
-    assert swept([Outcome()], calm).reason.endswith("could not connect to db:80")
+    assert swept([Outcome()], calm).reason.endswith("failed with db:80")
     assert swept([Outcome()], calm, waiver).verdict == "held"
 
 
@@ -311,6 +311,32 @@ def test_a_wrong_address_of_any_kind_reaches_no_service(workload, unreached):
     assert (outcome.failures, outcome.unreached) == ((), unreached)
 
 
+@pytest.mark.parametrize(
+    ("statuses", "unreached"),
+    [([500], ("web:80, which answered 500",)), ([404, 201], ()), ([101], ())],
+)
+def test_a_workload_that_gets_only_errors_of_http_reaches_no_service(statuses, unreached):
+    def serve():
+        with socket.create_server(("0.0.0.0", 80)) as listener:
+            for status in statuses:
+                with listener.accept()[0] as client:
+                    client.recv(9)
+                    client.send(b"HTTP/1.1 %d \r\n\r\n" % status)
+
+    def workload():
+        for _ in statuses:
+            with socket.create_connection(("web", 80)) as web:
+                web.send(b"GET /")
+                web.recv(99)
+
+    def setup(world):
+        world.add_host("web").run_program(serve)
+
+    test = SweptTest(setup, workload, None, 0, 5, 1, 60, 1)
+
+    assert Run(test, (), test.new_world()).outcome().unreached == unreached
+
+
 @pytest.mark.reports("workload-idle")
 def test_a_workload_that_tries_nothing_is_a_warning_unless_it_gets_the_world():
     def warnings_of(workload):
@@ -322,7 +348,7 @@ def test_a_workload_that_tries_nothing_is_a_warning_unless_it_gets_the_world():
 
 
 def test_a_wrong_address_is_the_reason_although_no_fault_fits():
-    assert "could not connect to db:80" in swept([], Outcome(unreached=("db:80",))).reason
+    assert "failed with db:80" in swept([], Outcome(unreached=("db:80",))).reason
 
 
 def test_the_causes_that_fail_in_one_statement_are_summed_up_with_an_id_for_all():
