@@ -6,7 +6,6 @@ loaded.
 
 import _posixsubprocess
 import _thread
-import inspect
 import os
 import select
 import selectors
@@ -20,6 +19,7 @@ from types import ModuleType
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.programs.errors import NotSimulated, or_as_executable
+from kactors.programs.patches.c_ares import simulate_channels
 from kactors.programs.patches.importing import when_imported
 from kactors.programs.patches.replacing import (
     Replacement,
@@ -93,27 +93,51 @@ def replacements() -> Iterator[Replacement]:
         yield from _refuse_functions(owner, prefix, functions, NEEDS_LOOP, for_plain_code)
 
 
+_POSTGRESQL: Final = "asyncpg or pg8000"
+_HTTP: Final = "httpx or aiohttp"
 _INSTEAD: Final = {
-    "psycopg2": (("connect",), "asyncpg or pg8000"),
-    "psycopg.generators": (("connect", "connect_start"), "asyncpg or pg8000"),
-    "confluent_kafka": (("Producer", "Consumer"), "aiokafka"),
-    "gevent.monkey": (("patch_all",), "threads or asyncio"),
+    "psycopg2": ("connect", _POSTGRESQL),
+    "psycopg.generators": ("connect connect_start", _POSTGRESQL),
+    "psycopg.connection": ("connect", _POSTGRESQL),  # before 3.2
+    "MySQLdb.connections": ("Connection.__init__", "PyMySQL"),
+    "mariadb.connections": ("Connection.__init__", "PyMySQL"),
+    "pymssql._mssql": ("connect", "python-tds"),
+    "pyodbc": ("connect", "a driver in Python"),
+    "oracledb": ("init_oracle_client", "its thin mode"),
+    "cassandra.io.libevreactor": ("LibevConnection.__init__", "its `AsyncioConnection`"),
+    "confluent_kafka": ("Producer.__init__ Consumer.__init__", "aiokafka"),
+    "confluent_kafka.admin": ("AdminClient.__init__", "aiokafka"),
+    "pylibmc.client": ("Client.__init__", "pymemcache"),
+    "ldap.ldapobject": ("SimpleLDAPObject.__init__", "ldap3"),
+    "pycurl": ("Curl.perform Curl.perform_rb Curl.perform_rs CurlMulti.add_handle", _HTTP),
+    "curl_cffi.curl": ("Curl.perform", _HTTP),
+    "curl_cffi.aio": ("AsyncCurl.add_handle", _HTTP),
+    "granian.server.common": ("AbstractServer.__init__", "uvicorn"),
+    "gevent.monkey": ("patch_all", "threads or asyncio"),
 }
-"""For each module, the names that open connections, and the library to use instead."""
+"""For each module, the functions that open connections, and the library to use instead.
+
+On Linux, `library_sockets` notices all others, but knows no alternative, and for a library's own
+threads it only warns.
+"""
 
 
 def _refuse_connections(module: ModuleType) -> None:
     """Replace the connecting functions of a module by ones that raise an error for programs."""
-    names, instead = _INSTEAD[module.__name__]
-    for name in names:
-        original: Any = getattr(module, name, None)
-        called = f"{module.__name__}.{name}, which is written in C and would reach real addresses"
-        refuse = _unsupported_function(called, f"use {instead}")
-        if inspect.isclass(original):
-            members = {"__init__": for_all_code(vars(original)["__init__"], refuse)}
-            setattr(module, name, type(name, (original,), members))
-        elif original is not None:
-            setattr(module, name, for_all_code(original, refuse))
+    paths, instead = _INSTEAD[module.__name__]
+    for path in paths.split():
+        kind, _, name = path.rpartition(".")
+        owner: Any = getattr(module, kind, None) if kind else module
+        if owner is None or not hasattr(owner, name):  # in another version
+            continue
+        called = f"{module.__name__}.{path.removesuffix('.__init__')}"
+        why = "which is written in C and would reach real addresses"
+        refuse = _unsupported_function(f"{called}, {why}", f"use {instead}")
+        refusing = for_all_code(getattr(owner, name), refuse)
+        try:
+            setattr(owner, name, refusing)
+        except TypeError:  # a class in C
+            setattr(module, kind, type(kind, (owner,), {name: refusing}))
 
 
 def _refuse_method(kind: str, method: str, instead: str, dispatch: Any, module: ModuleType) -> None:
@@ -183,6 +207,7 @@ def refuse_in_libraries() -> None:
     """Change the modules that would leave the simulation: now, or when they are imported."""
     for name in _INSTEAD:
         when_imported(name, _refuse_connections)
+    when_imported("pycares", simulate_channels)
     when_imported("grpc", _replace_core_of_grpcio)
     when_imported("google.protobuf.descriptor_pool", _explain_clashes_of_protobuf)
     when_imported("trio._core._run", _refuse_trio)
