@@ -30,6 +30,7 @@ from kactors.programs.imports.modules import ModuleGlobals
 from kactors.programs.lives import Exit, Lives, ProgramHost
 from kactors.programs.loops.loop import ProgramPolicy
 from kactors.programs.patches import files as file_patches
+from kactors.programs.patches import library_sockets
 from kactors.programs.patches.locks import deadlocked
 from kactors.programs.processes.garbage import own_garbage
 from kactors.programs.processes.interpreter import own_variables
@@ -118,6 +119,7 @@ class Program(Lives):
         """Return sentences about what the simulation has left untested."""
         if self.process:
             self.process.globals.space.review()
+            library_sockets.report(self.process)
         limits = [*files_of(self.host).limits]
         if self.process and self.process.globals.environ.get(b"TZ", b"").lstrip(b":") not in _UTC:
             text = (

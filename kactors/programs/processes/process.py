@@ -19,6 +19,7 @@ from kactors.programs.imports.module_space import ModuleSpace, leave
 from kactors.programs.imports.modules import ModuleGlobals
 from kactors.programs.loops.loop import ProgramLoop, close_standard_loop
 from kactors.programs.network.sockets import Sockets
+from kactors.programs.patches import library_sockets
 from kactors.programs.processes.background_errors import BackgroundErrors
 from kactors.programs.processes.interpreter import Interpreter
 from kactors.programs.processes.preemption import Preemption
@@ -174,6 +175,7 @@ class Process:
         self._hashes = 0
         self.observer: ProcessObserver | None = None
         self.errors = BackgroundErrors(self)
+        library_sockets.watch(self)
 
     def __repr__(self) -> str:
         return f"<program {self.name!r} on {self.host.name}, life {self.life}>"
@@ -298,6 +300,7 @@ class Process:
                 self.globals.space.collect()
             finally:
                 current.thread = outside
+                library_sockets.end(self)
 
     def _kill_later(self) -> None:
         """Close the process, and kill it once its own code, which is the caller, has returned."""

@@ -1,0 +1,166 @@
+"""Notices when any library in C reaches for the real network while programs are alive, on Linux.
+
+In a program's thread the call fails, and the library's caller gets `NotSimulated`. A library's own
+thread may as well work for the test, so its call is let through, with a warning.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import errno
+import re
+import socket
+import sys
+from functools import cache, partial
+from types import FrameType
+from typing import TYPE_CHECKING, Final
+
+from kactors.evidence.notice import Notice
+from kactors.programs.current import current
+from kactors.programs.errors import NotSimulated, or_as_executable
+from kactors.programs.patches import linking
+
+if TYPE_CHECKING:
+    from kactors.programs.processes.process import Process
+
+_FUNCTIONS: Final = {
+    "connect": (3, -1),
+    "bind": (3, -1),
+    "sendto": (6, -1),
+    "sendmsg": (3, -1),
+    "getaddrinfo": (4, socket.EAI_FAIL),
+    "gethostbyname": (1, 0),
+    "dlsym": (2, 0),
+}
+"""The number of arguments, and the result of a failure. Not ``socket``: it only probes, often."""
+
+_LOADERS: Final = re.compile(r"^$|/libpython3|/lib-dynload/|/_cffi_backend")
+"""Python's own files, whose sockets are simulated, and cffi. They call ``dlsym`` for each library
+that they have loaded, before they use it."""
+_OF_SYSTEM: Final = re.compile(r"/lib(c|pthread|resolv|nsl|uuid|[atm]san|nss_\w+)[.-]")
+"""These ask the machine's daemons for the names of users and the like."""
+_FAMILIES: Final = (socket.AF_INET, socket.AF_INET6, socket.AF_UNIX)
+
+_alive: Final[dict[Process, None]] = {}
+_gates: Final[dict[tuple[str, str], linking.Gate]] = {}
+"""By the path of the calling library, and the name of the function."""
+
+
+def watch(process: Process) -> None:
+    """Watch all libraries until a process has ended."""
+    if not linking.IS_AVAILABLE:
+        return
+    try:
+        if not _gates or any(gate.words.passed for gate in _gates_of("dlsym")):
+            _redirect()
+        thread = linking.this_thread()
+    except OSError as error:
+        _warn(process, f"Libraries in C may reach the real network unnoticed ({error}).")
+        return
+    for (_, function), gate in _gates.items():
+        gate.words.owner = thread
+        if not _alive or function == "dlsym":
+            gate.words.passed = 0
+    _alive[process] = None
+
+
+def report(process: Process) -> None:
+    """Warn of the calls that the threads of libraries have made."""
+    for (path, function), gate in _gates.items():
+        if gate.words.passed and function != "dlsym" and process in _alive:
+            gate.words.passed = 0
+            _warn(
+                process,
+                f"A thread of {path.rpartition('/')[2]} has used the real network while a program "
+                "ran. If it works for the program, run that as in `env python3 service.py`.",
+            )
+
+
+def end(process: Process) -> None:
+    """Stop watching for a process."""
+    report(process)
+    _alive.pop(process, None)
+    for gate in () if _alive else _gates.values():
+        gate.words.owner = 0
+
+
+def _warn(process: Process, text: str) -> None:
+    warn = process.files.host.report if process.files.host else process.host.report_limit
+    warn(Notice("not-simulated", text, feature="sockets-in-c"))
+
+
+def _gates_of(function: str) -> list[linking.Gate]:
+    return [gate for (_, name), gate in _gates.items() if name == function]
+
+
+def _redirect() -> None:
+    for library in linking.libraries():
+        for function, slot in _slots(library):
+            _gate(library.path, function).put_into(slot)
+
+
+@cache
+def _slots(library: linking.Library) -> list[tuple[str, int]]:
+    if _OF_SYSTEM.search(library.path):
+        return []
+    is_loader = bool(_LOADERS.search(library.path))
+    wanted = {name.encode() for name in _FUNCTIONS if (name == "dlsym") == is_loader}
+    return [(name.decode(), slot) for name, slot in library.slots() if name in wanted]
+
+
+_ORIGINALS: Final = {name: linking.address_of(ctypes.CDLL(None)[name]) for name in _FUNCTIONS}
+_NAMES: Final = {address: name for name, address in _ORIGINALS.items() if name != "dlsym"}
+
+
+def _gate(path: str, function: str) -> linking.Gate:
+    if (path, function) not in _gates:
+        handler = partial(_look_up if function == "dlsym" else _call, path, function)
+        gate = linking.Gate(_ORIGINALS[function], handler, _FUNCTIONS[function][0])
+        gate.words.owner = linking.this_thread() if _alive else 0
+        _gates[path, function] = gate
+    return _gates[path, function]
+
+
+def _look_up(path: str, function: str, *arguments: int) -> int:
+    """Watch new libraries, and the functions that ctypes and cffi take from the C library."""
+    _redirect()
+    address: int = _gates[path, function].original(*arguments)
+    return _gate("ctypes or cffi", _NAMES[address]).address if address in _NAMES else address
+
+
+def _call(path: str, function: str, *arguments: int) -> int:
+    if current.thread is None or not _names_a_peer(function, arguments):
+        return int(_gates[path, function].original(*arguments))
+    process = current.thread.process
+    _refuse_on_return(
+        sys._getframe(1),
+        f"{process!r} calls `{function}` in C through {path.rpartition('/')[2]}, which would "
+        f"reach real addresses: use a client in Python{or_as_executable(process)}",
+    )
+    ctypes.set_errno(errno.EPERM)
+    return _FUNCTIONS[function][1]
+
+
+def _refuse_on_return(caller: FrameType, text: str) -> None:
+    """Raise an error once a frame goes on; within the library, it would leave its locks held."""
+    instruction = caller.f_lasti
+
+    def refuse(frame: FrameType, event: str, function: object) -> None:
+        name = getattr(function, "__name__", "") if event == "c_call" else frame.f_code.co_name
+        if name == "__exit__" and event in {"call", "c_call"}:
+            return  # it releases a lock
+        if frame is caller or (frame.f_back is caller and caller.f_lasti != instruction):
+            sys.setprofile(None)
+            raise NotSimulated(text)
+
+    sys.setprofile(refuse)
+
+
+def _names_a_peer(function: str, arguments: tuple[int, ...]) -> bool:
+    """Return False for calls on a connected pair, and for questions to the kernel by netlink."""
+    if function.startswith("get"):
+        return True
+    address = arguments[4 if function == "sendto" else 1]
+    if address and function == "sendmsg":
+        address = ctypes.c_size_t.from_address(address).value  # msg_name
+    return bool(address) and ctypes.c_ushort.from_address(address).value in _FAMILIES
