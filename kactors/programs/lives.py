@@ -6,13 +6,16 @@ import math
 import signal
 from abc import ABC, abstractmethod
 from collections.abc import Callable
-from typing import Any, Final, Protocol
+from typing import TYPE_CHECKING, Any, Final, Protocol
 
 import attrs
 
 from kactors.evidence.notice import Notice
 from kactors.runtime import sleep
 from kactors.runtime.clock import NANOSECONDS
+
+if TYPE_CHECKING:
+    from kactors.programs.command import CommandText
 
 _START_SECONDS: Final = 0.000_123
 """The time that a program takes to start.
@@ -40,7 +43,7 @@ class ProgramHost(Protocol):
     def machine(self) -> Any:
         """The simulated machine."""
 
-    def run_program(self, program: str | Callable[[], Any], **options: Any) -> Any:
+    def run_program(self, program: CommandText | Callable[[], Any], **options: Any) -> Any:
         """Run a program now and after each restart of the host."""
 
 
@@ -74,6 +77,7 @@ class Lives(ABC):
         ended_at_start: whether its last exit came right after its start.
         on_exit: called after each exit.
         may_fail: whether the errors that it does not handle are expected.
+        may_exit: whether a harness judges its exits, and not the world.
         has_process: True from a start until the end of that process, whatever has caused it.
     """
 
@@ -82,6 +86,7 @@ class Lives(ABC):
         self.name = name
         self.unnoticed: Exit | None = None
         self.ended_at_start = self.may_fail = False
+        self.may_exit = True
         self.on_exit: list[Callable[[], None]] = []
         self._exits: list[Exit] = []
         self.assertions: list[object] = []

@@ -53,7 +53,11 @@ class Call(NamedTuple):
                 return ""
         name = self.host.resolve(absolute, follow=follow)
         is_memory = name.startswith("/dev/shm/")  # noqa: S108 - the host's
-        return "" if name.startswith(KERNEL_FOLDERS) and not is_memory else name
+        if name.startswith(KERNEL_FOLDERS) and not is_memory:
+            return ""
+        if self.files.attempt is not None and not self.files.lost:
+            self.files.attempt.note_look(name)
+        return name
 
     def to_read(self, path: Any, dir_fd: int | None = None, *, follow: bool = True) -> Any:
         """Return the real path that stands for a path; it is absolute if it differs."""
@@ -71,7 +75,7 @@ class Call(NamedTuple):
         """Return the absolute path on the host; empty if the real file is to be changed."""
         name, host = self.locate(path, dir_fd, follow=follow), self.host
         if name and not host.owns(name):
-            if self.spelled(path, dir_fd).startswith("/") and host.shares(name):
+            if self._is_absolute(path, dir_fd) and host.shares(name):
                 if not only_reads:
                     self.files.changed_shared = name
                 return ""
@@ -79,6 +83,12 @@ class Call(NamedTuple):
                 if stat.S_ISFIFO(os.stat(name).st_mode):
                     return ""
         return name
+
+    def _is_absolute(self, path: Any, dir_fd: int | None) -> bool:
+        """Return whether the program has chosen the place of a file, and not left it to chance."""
+        if self.files.directory != self.files.first_directory or dir_fd is not None:
+            return self.spelled(path, dir_fd).startswith("/")
+        return (self.spelled(path) if isinstance(path, int) else os.fsdecode(path)).startswith("/")
 
     def claim_descriptor(self, number: int) -> None:
         """If a descriptor reads a file of the machine, make that file the host's own."""
@@ -94,7 +104,12 @@ class Call(NamedTuple):
             if current.thread is not None:
                 current.thread.unwind()
             raise GreenletExit
-        with on_machine(), named(path, other):
+        attempt = self.files.attempt
+        with (
+            attempt.changing_files() if attempt else nullcontext(),
+            on_machine(),
+            named(path, other),
+        ):
             yield
 
     def pass_on(self, path: Any, *rest: Any, **options: Any) -> Any:
