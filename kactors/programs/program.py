@@ -36,6 +36,7 @@ from kactors.programs.imports.modules import ModuleGlobals
 from kactors.programs.lives import Exit, Lives, ProgramHost
 from kactors.programs.loops.loop import ProgramPolicy
 from kactors.programs.patches import files as file_patches
+from kactors.programs.patches import library_sockets
 from kactors.programs.patches.locks import deadlocked
 from kactors.programs.placement import ADD_ENV, Attempt, real_processes_around
 from kactors.programs.processes.garbage import own_garbage
@@ -146,6 +147,7 @@ class Program(Lives):
         """Return sentences about what the simulation has left untested."""
         if self.process:
             self.process.globals.space.review()
+            library_sockets.report(self.process)
         limits = [*files_of(self.host).limits]
         limits += (warning for of_life in self._refusals for warning in of_life.values())
         if self.executable is not None:
