@@ -22,7 +22,8 @@ class Attempts:
     """Notes the names, connections, datagrams and actors that the client tries, until `stop`.
 
     A workload catches the errors that faults cause, and so also those of a wrong address or of a
-    broken service. The services' own activity then gives the sweep its points, and every check passes.
+    broken service. The services' own activity then gives the sweep its points, and every check
+    passes.
     """
 
     def __init__(self, world: World) -> None:

@@ -149,7 +149,8 @@ def _search(
         search.begin(targets, calm)
     search.try_core(second_faults=extent.second_faults)
     if not extent.core_only:
-        runner.limit(None if extent.has_time_limit else _REST_S)
+        if not extent.has_time_limit:
+            runner.limit(_REST_S)
         search.try_rest(second_faults=extent.second_faults)
     reports = [
         heading + _report(runs, runner, faults, failure, caller)
