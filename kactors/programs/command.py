@@ -176,8 +176,9 @@ def strings_of(environment: Mapping[str, object], name: str) -> dict[str, str]:
 def words_of(line: CommandText) -> list[str]:
     """Split a command line as a shell does, or raise `ProgramError`."""
     if not isinstance(line, str):
-        if others := [word for word in line if not isinstance(word, str | os.PathLike)]:
-            raise ProgramError(f"{others[0]!r} in {line!r} is no word: give a string")
+        for word in list[object](line):
+            if not isinstance(word, str | os.PathLike):
+                raise ProgramError(f"{word!r} in {line!r} is no word: give a string")
         return [os.fspath(word) for word in line]
     try:
         return shlex.split(line)

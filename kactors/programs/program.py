@@ -8,7 +8,7 @@ import os
 import signal
 import sys
 from collections import deque
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from traceback import clear_frames
@@ -390,7 +390,7 @@ def make_program(
         raise ProgramError(f"{host.name} is a live host: start the program as a process of its own")
     name = name or name_of(program)
     environment = strings_of(environment, name)
-    if isinstance(program, str | list | tuple):
+    if isinstance(program, Sequence):
         line = read_command(program, environment, directory)
         for warning in line.warnings(name):
             files_of(host).report(warning)
@@ -405,7 +405,7 @@ def make_program(
     elif not inspect.isgeneratorfunction(program) and callable(program):
         main, arguments, script, as_executable = program, [name], own_modules, None
     else:
-        raise ProgramError(f"{program!r} is no program: give a string, or a function without yield")
+        raise ProgramError(f"{program!r} is no program: give a command or a function without yield")
     patches.install()
     file_patches.install()
     return Program(
@@ -455,7 +455,7 @@ def name_of(program: CommandText | Main) -> str:
         >>> name_of("env LOG=debug ./manager")
         'manager'
     """
-    if isinstance(program, str | list | tuple):
+    if isinstance(program, Sequence):
         words = split_env(read_command(program).words)[1]
         words = [word for word in words if word not in {"python", "python3", "-m"}]
         if words and words[0].startswith("-"):  # as in "env python3 -c ..."

@@ -77,7 +77,7 @@ def test_a_command_has_its_variables_and_its_directory(
 
 
 def test_a_list_is_never_expanded(world: World) -> None:
-    words = ["python", Path("show.py"), "$PORT", "a b", ">"]
+    words: list[str | Path] = ["python", Path("show.py"), "$PORT", "a b", ">"]
     program = world.hosts["a"].run_program(words, environment={"PORT": "80"}, directory="app")
     world.run_for(1)
 

@@ -163,7 +163,8 @@ def test_the_test_reads_and_writes_the_files_of_executables(
     host.files.make_directory("/var/lib/app/folder")
     assert shell("cat late > /var/lib/app/folder/copy; sync") == ""
 
-    for end in (lambda: None, lambda: world.crash("a"), world.close):
+    ends: list[Callable[[], object]] = [lambda: None, lambda: world.crash("a"), world.close]
+    for end in ends:
         end()
         assert host.files.list("/var/lib/app") == ["early", "folder"]
         assert host.files.read("/var/lib/app/early") == b"12\n"

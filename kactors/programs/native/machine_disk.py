@@ -106,7 +106,8 @@ class MachineDisk:
             return directory
         path = Path(self.path_on_host(directory))
         is_own = str(path)[1:] in ("", *OWN_FOLDERS) or path.parts[1] in ("run", "var")
-        if not is_own and path.is_dir() and not any(map(path.is_relative_to, (HOME, *SYSTEM))):
+        is_shown = any(map(path.is_relative_to, (Path(HOME), *SYSTEM)))
+        if not is_own and not is_shown and path.is_dir():
             self.other_folders[path] = None
         return str(path)
 
