@@ -6,16 +6,19 @@ import os
 import shlex
 import shutil
 import sys
+import sysconfig
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 from urllib.parse import quote
 
+from kactors.programs.command import added_search_path
 from kactors.programs.errors import ProgramError
 
 if TYPE_CHECKING:
     from kactors.actors import World
 
+_DEBIAN_POSTGRES: Final = Path("/usr/lib/postgresql")
 _POSTGRES_DATA: Final = "/var/lib/postgresql/data"
 #: PostgreSQL refuses to run as root, and only some machines have a user for it. Unlike `runuser`,
 #: `setpriv` does not stay in between, so signals reach the server itself.
@@ -42,7 +45,7 @@ def add_postgres(
     settings: Mapping[str, object] | None = None,
     migrate: str | Sequence[str] = (),
     environment: Mapping[str, str] | None = None,
-    directory: str | os.PathLike[str] = ".",
+    directory: str | os.PathLike[str] = "",
 ) -> str:
     """Add a host with PostgreSQL, and run until that is ready; return the database's URL.
 
@@ -71,23 +74,16 @@ def add_postgres(
         f"echo host all all all trust >> {_POSTGRES_DATA}/pg_hba.conf",
     ]
     host = world.add_host(name)
-    host.prepare_disk(shlex.join(("sh", "-ec", "\n".join(steps))))
-    steps = []
-    if database != "postgres":
-        steps.append(shlex.join((f"{programs}/createdb", "--", database)))
+    host.prepare_disk(["sh", "-ec", "\n".join(steps)], directory="/")
+    steps = [shlex.join(("createdb", "--", database))] if database != "postgres" else []
     if migrate:
-        command = migrate if isinstance(migrate, str) else shlex.join(migrate)
-        steps += (shlex.join(("cd", os.fspath(directory))), command)
+        steps.append(migrate if isinstance(migrate, str) else shlex.join(migrate))
     if steps:
-        pg_ctl = shlex.join((*_AS_NOBODY, f"{programs}/pg_ctl", "-s", "-D", _POSTGRES_DATA))
-        start = f"{pg_ctl} start -o {shlex.quote(shlex.join(options))}"
         variables = {"DATABASE_URL": url, "PGHOST": name, "PGUSER": user, "PGDATABASE": database}
-        # The commands of the test's Python come first, even if its environment is not activated.
-        variables["PATH"] = os.pathsep.join((str(Path(sys.executable).parent), *os.get_exec_path()))
-        script = "\n".join((start, *steps, "cd /", f"{pg_ctl} stop"))
-        host.prepare_disk(
-            shlex.join(("sh", "-ec", script)), environment={**variables, **(environment or {})}
-        )
+        variables["PYTHONPATH"] = os.pathsep.join(added_search_path())
+        script = _beside_postgres(programs, options, steps)
+        variables.update(environment or {})
+        host.prepare_disk(["sh", "-ec", script], environment=variables, directory=directory)
     postgres = (*_AS_NOBODY, f"{programs}/postgres", "-D", _POSTGRES_DATA, *options)
     _start(world, name, "postgres", postgres)
     return url
@@ -116,11 +112,26 @@ def add_redis(
     return f"redis://{name}"
 
 
+def _beside_postgres(programs: Path, options: Sequence[str], commands: Sequence[str]) -> str:
+    """Return a script that runs commands while the server is up, with the test's Python."""
+    pg_ctl = shlex.join((*_AS_NOBODY, f"{programs}/pg_ctl", "--silent", "-D", _POSTGRES_DATA))
+    folders = (sysconfig.get_path("scripts"), str(programs))
+    lines = (
+        f'PATH={shlex.quote(os.pathsep.join(folders))}:"$PATH"',
+        f'python() {{ {shlex.quote(sys.executable)} "$@"; }}',
+        f"(cd / && {pg_ctl} start -o {shlex.quote(shlex.join(options))})",
+        # In a subshell, the failure of `a` in `a && b` ends the script, too.
+        *(f"(\n{command}\n)" for command in commands),
+        f"cd / && {pg_ctl} stop",
+    )
+    return "\n".join(lines)
+
+
 def _postgres_programs() -> Path:
     """Return the folder of the PostgreSQL in the PATH, or else of Debian's latest."""
     if postgres := shutil.which("postgres"):
         return Path(postgres).resolve().parent
-    installed = Path("/usr/lib/postgresql").glob("[0-9]*/bin/postgres")
+    installed = _DEBIAN_POSTGRES.glob("[0-9]*/bin/postgres")
     latest = max(installed, key=lambda file: float(file.parts[-3]), default=None)
     if latest is None:
         raise ProgramError("postgres is not in the PATH: `apt-get install postgresql`")
@@ -129,7 +140,9 @@ def _postgres_programs() -> Path:
 
 def _start(world: World, host: str, name: str, words: Sequence[str]) -> None:
     """Run a server until it has logged that it is ready; it listens before that."""
-    server = world.hosts[host].run_program(shlex.join(words), name=name, restart_after=_RESTART_S)
+    server = world.hosts[host].run_program(
+        words, name=name, directory="/", restart_after=_RESTART_S
+    )
     deadline = world.time + _START_S
     while "ready to accept connections" not in server.output.lower():
         if server.exits or world.time > deadline:

@@ -118,10 +118,8 @@ class Runs:
         self.is_warm = True
         return _alive(result)
 
-    def ahead(self, calm: Outcome) -> Outcome:
-        """Return the run without faults with a later check, to see the work that goes on."""
-        check_s = (calm.times.check_end_ns - calm.times.check_begin_ns) / NANOSECONDS
-        delay = max(_LATE_WORK_S, check_s)
+    def without_faults(self, delay: float) -> Outcome:
+        """Make a run without faults, whose check is put off by some virtual seconds."""
         return _alive(self.start.in_copy(lambda world: Run(self.test, (), world, delay).outcome()))
 
     def brief(self, task: _Task, world: World) -> Outcome:
@@ -208,11 +206,12 @@ class Sweep:
         if calm.failures:
             self._add_failures((), calm.failures)
             return
-        ahead = self._runs.ahead(calm)
+        check_s = (calm.times.check_end_ns - calm.times.check_begin_ns) / NANOSECONDS
+        ahead = self._runs.without_faults(delay=max(_LATE_WORK_S, check_s))
         self._warnings = {warning.id: warning for warning in calm.warnings}
         if problem := ahead.gave_up or next((one.finding for one in ahead.failures), None):
             self._warnings["late-work"] = _late_work_untested(problem, self._runs.test)
-            ahead = calm
+            calm = ahead = self._runs.without_faults(delay=0)
         self._has_begun, self._targets = True, targets
         self._unreached = calm.unreached
         self._order = order_of(targets, calm, ahead)

@@ -10,7 +10,8 @@ world is built again in each run's fork. Either way, programs find their package
 `kactors.testing.spare_modules`.
 
 Spare modules depend on that trial alone, so that every `Start` of a setup gives the same runs.
-`warm_up` only loads what all worlds of a process share anyway.
+`warm_up` loads what all worlds of a process share anyway, and keeps the bytecode that executables
+have compiled. That changes their system calls, so only the runs after it repeat each other.
 """
 
 from __future__ import annotations
@@ -33,6 +34,7 @@ from kactors.evidence.notice import Notice
 from kactors.forks.forked_process import Death, in_copy
 from kactors.preloading import import_all, installed_modules
 from kactors.programs import patches
+from kactors.programs.bytecode import Bytecode, Compiled
 from kactors.programs.command import console_scripts
 from kactors.programs.errors import NeedsProcess
 from kactors.programs.program import Program
@@ -103,18 +105,19 @@ class Start:
         self._new_world = new_world
         self._world: World | None = None
         self._spares: Spares = {}
+        self._bytecode = Bytecode()
         self._is_prepared = self._is_used_up = False
 
     def warm_up(self, function: Callable[[World], T]) -> T | Death:
         """Do the same as `in_copy`, and load the shared modules that the function has needed."""
 
-        def run(world: World) -> tuple[T, _Loaded]:
+        def run(world: World) -> tuple[T, _Loaded, Compiled]:
             before = tuple(sys.modules)
-            return function(world), _Loaded.since(before)
+            return function(world), _Loaded.since(before), self._bytecode.written
 
         if isinstance(end := self.in_copy(run), Death):
             return end
-        result, loaded = end
+        result, loaded, self._bytecode.known = end
         loaded.adopt()
         return result
 
@@ -135,7 +138,7 @@ class Start:
 
     def _run(self, function: Callable[[World], T]) -> T:
         world, self._world, self._is_used_up = self._world, None, True
-        with offering(self._spares):
+        with offering(self._spares), self._bytecode.offered():
             world = world or self._further_world()
             world.on_end.append(partial(_warn_of_shared_files, world))
             if not gc.isenabled():  # programs are running, and the end of each one collects

@@ -55,7 +55,8 @@ def swept(outcomes, calm=CALM, acceptance=KNOWN, **options):
             any(map(add, zip(range(total), left, strict=False)))
 
     caller = Caller(acceptance=acceptance, **options)
-    runs = SimpleNamespace(test=SimpleNamespace(stall=1, token=str), ahead=lambda calm: calm)
+    runs = SimpleNamespace(test=SimpleNamespace(stall=1, token=str))
+    runs.without_faults = Mock(return_value=calm)
     search = Sweep(runs, Given(), caller, wants_all=True)
     search.begin(Targets(["kill"], ["db"], ["db"], []), calm)
     search.try_core(second_faults=True)
@@ -400,7 +401,9 @@ def test_second_faults_come_only_at_unusual_points_and_are_counted_apart():
     runner.make_runs = lambda _, __, add, total, **___: [
         *map(add, zip(range(total), outcomes, strict=False))
     ]
-    search = Sweep(runs := Mock(ahead=lambda calm: calm), runner, Caller(), wants_all=False)
+    search = Sweep(
+        runs := Mock(without_faults=Mock(return_value=CALM)), runner, Caller(), wants_all=False
+    )
 
     search.begin(Targets(["kill"], ["db", "idle"], ["db", "idle"], []), CALM)
     search.try_core(second_faults=True)
@@ -490,7 +493,7 @@ def test_the_death_of_a_run_is_an_error_or_is_passed_to_the_runner():
 
     assert [*_run_group(lambda: runs, [((), False)], 0, [0])] == [Death("was killed")]
     with pytest.raises(KactorsError, match="the process of a run was killed"):
-        runs.ahead(CALM)
+        runs.without_faults(0)
 
 
 def test_a_worker_loads_a_test_in_the_folder_and_with_the_modules_of_the_project(
