@@ -1,6 +1,7 @@
 """PostgreSQL and Redis start with one call, and keep what they have acknowledged."""
 
 import socket
+import sys
 from pathlib import Path
 
 import pg8000.native
@@ -94,7 +95,7 @@ def test_a_missing_server_names_its_package(add, monkeypatch, tmp_path):
 
 def test_a_setup_waits_until_a_port_listens():
     def serve():
-        print("starting")
+        sys.stdout.write("starting")
         socket.setdefaulttimeout(7)
         with socket.create_server(("", 79)) as first, pytest.raises(TimeoutError):
             first.accept()
