@@ -21,7 +21,7 @@ import attrs
 
 from kactors.evidence.notice import Notice
 from kactors.programs.errors import ProgramError
-from kactors.programs.files.open_files import on_machine
+from kactors.programs.files.open_files import on_machine, read_bytes
 
 CommandText = str | Sequence[str | os.PathLike[str]]
 """A command as users give it: a line as in a Procfile, or its words."""
@@ -115,9 +115,9 @@ def read_command(
 
 def working_directory(directory: str | os.PathLike[str]) -> str:
     """Return the absolute path for the option ``directory``; empty if that is."""
-    folder = os.fspath(directory) and os.path.abspath(directory)  # noqa: PTH100 - without ".."
+    folder = os.fspath(directory) and os.path.abspath(directory)
     # An absolute one may be the host's own, such as /var/lib/app.
-    if folder and not Path(directory).is_absolute() and not Path(folder).is_dir():
+    if folder and not Path(directory).is_absolute() and not os.path.isdir(folder):
         raise ProgramError(f"there is no folder {folder}: give `directory` from that of the test")
     return folder
 
@@ -203,7 +203,7 @@ def is_python(line: CommandText | CommandLine) -> bool:
     if not first or _INTERPRETER.fullmatch(first) or first.endswith(".py"):
         return True
     if "/" in first:
-        return shutil.which(Path(line.directory or Path.cwd(), first)) is None
+        return shutil.which(Path(line.directory or os.getcwd(), first)) is None
     return shutil.which(first) is None or first in console_scripts()
 
 
@@ -236,11 +236,11 @@ def in_new_interpreter(line: CommandLine) -> CommandLine:
     """Return a Python command with the executables of the test's environment, whatever the PATH."""
     first, *rest = line.words
     if _INTERPRETER.fullmatch(first):
-        is_path = "/" in first and Path(line.directory, first).is_file()
+        is_path = "/" in first and os.path.isfile(Path(line.directory, first))
         start = [first if is_path else sys.executable]
     elif first.endswith(".py"):
         start = [sys.executable, first]
-    elif (script := Path(sysconfig.get_path("scripts"), first)).is_file():
+    elif os.path.isfile(script := Path(sysconfig.get_path("scripts"), first)):
         start = [str(script)]
     else:  # its package is in another folder of `sys.path`
         point = console_scripts()[first]
@@ -251,7 +251,7 @@ def in_new_interpreter(line: CommandLine) -> CommandLine:
 
 def added_search_path() -> list[str]:
     """Return the folders from which the test imports, and a new interpreter might not."""
-    folders = dict.fromkeys(Path(folder).absolute() for folder in sys.path)
+    folders = dict.fromkeys(Path(os.getcwd(), folder) for folder in sys.path)
     return [
         str(folder)
         for folder in folders
@@ -305,8 +305,8 @@ def parse(line: CommandText | CommandLine) -> Command:
             f"{shlex.join(line.words)!r} names no program: give one as in 'kopf run operator.py'"
         )
     name = words[0]
-    if name.endswith(".py") or (has_interpreter and Path(line.directory, name).is_file()):
-        if not Path(line.directory, name).is_file():
+    if name.endswith(".py") or (has_interpreter and os.path.isfile(Path(line.directory, name))):
+        if not os.path.isfile(Path(line.directory, name)):
             raise ProgramError(f"there is no file {name!r}: give its path")
         return Command(tuple(words), lambda: _run_script(name))
     if name not in console_scripts():
@@ -325,7 +325,7 @@ def apply_variables(
     """Extend the search path by ``PYTHONPATH``; yield Python's ignored variables, and why."""
     for name, value in environment.items():
         if name == "PYTHONPATH" and is_command and value:
-            sys.path[:0] = folders = [str(Path(path).resolve()) for path in value.split(os.pathsep)]
+            sys.path[:0] = folders = [os.path.realpath(path) for path in value.split(os.pathsep)]
             for module in pkgutil.iter_modules(folders):
                 loaded = getattr(sys.modules.get(module.name), "__file__", None)
                 places = tuple(f"{folder}/{module.name}" for folder in folders)
@@ -346,13 +346,13 @@ def _is_copy(module: Any, loaded: Path) -> bool:
 
 
 def _run_script(name: str) -> None:
-    sys.path.insert(0, str(Path(name).resolve().parent))
+    sys.path.insert(0, os.path.dirname(os.path.realpath(name)))
     # Not `runpy.run_path`, whose module is gone while other threads and exit functions still run.
     variables = vars(sys.modules["__main__"])
-    variables.update(__file__=str(Path(name).absolute()), __cached__=None, __builtins__=builtins)
-    exec(compile(Path(name).read_bytes(), name, "exec", dont_inherit=True), variables)  # noqa: S102 - the program
+    variables.update(__file__=str(Path(os.getcwd(), name)), __cached__=None, __builtins__=builtins)
+    exec(compile(read_bytes(name), name, "exec", dont_inherit=True), variables)  # noqa: S102 - the program
 
 
 def _run_module(name: str) -> None:
-    sys.path.insert(0, str(Path.cwd()))
+    sys.path.insert(0, os.getcwd())
     runpy._run_module_as_main(name)  # type: ignore[attr-defined]  # private, but what `-m` calls

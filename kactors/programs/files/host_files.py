@@ -24,7 +24,6 @@ import os
 import re
 import shutil
 import stat
-import tempfile
 import weakref
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
@@ -35,7 +34,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
 from kactors.evidence.notice import Notice
 from kactors.platforms import KERNEL_FOLDERS
-from kactors.programs.files.open_files import on_machine
+from kactors.programs.files.open_files import on_machine, read_bytes, temporary_folder, write_bytes
 from kactors.storage.medium import Content
 from kactors.storage.mirror import Mirror
 from kactors.storage.sim_disk import SimDisk
@@ -111,7 +110,7 @@ class HostFiles:
 
     def __init__(self, host: SimHost) -> None:
         listed = os.environ.get(SHARED_VARIABLE, "").split(os.pathsep)
-        self._temporary = tempfile.gettempdir()  # the machine's; a program may have another
+        self._temporary = temporary_folder()  # the machine's; a program may have another
         of_test = _OF_PYTEST, os.path.join(self._temporary, _IN_MKDTEMP)
         self.shared: list[str | os.PathLike[str]] = [*of_test, *filter(None, listed)]
         self.limits: dict[Notice, None] = {}
@@ -150,7 +149,7 @@ class HostFiles:
         """Put a file on the host, with its folders; it is synced."""
         name = self._from_test(path)
         self._make_folder(os.path.dirname(name))
-        Path(self.claim(name)).write_bytes(data.encode() if isinstance(data, str) else data)
+        write_bytes(self.claim(name), data.encode() if isinstance(data, str) else data)
         self.adopt(name)
         self.touch(self._root + name)
         if self.executables is not None:
@@ -176,7 +175,7 @@ class HostFiles:
         with named(path):
             name = self._from_test(path)
             if (content := self._content_there(name)) is None:
-                return Path(self.real(name)).read_bytes()
+                return read_bytes(self.real(name))
             if not isinstance(content, bytes):
                 raise os_error(errno.EISDIR, name)
             return content
@@ -237,7 +236,7 @@ class HostFiles:
             return False
         content, real = self.executables.content(path), self.real(path)
         if isinstance(content, bytes):
-            return not os.path.isfile(real) or Path(real).read_bytes() != content
+            return not os.path.isfile(real) or read_bytes(real) != content
         return os.path.exists(real) if content is None else not os.path.isdir(real)
 
     @on_machine()
@@ -266,7 +265,7 @@ class HostFiles:
         elif stat.S_ISLNK(mode := os.lstat(real).st_mode):
             yield Change(path, mode, os.fsencode(os.readlink(real)))
         elif stat.S_ISREG(mode):
-            yield Change(path, mode, Path(real).read_bytes())
+            yield Change(path, mode, read_bytes(real))
         elif stat.S_ISDIR(mode):
             yield Change(path, mode)
             for name in sorted(os.listdir(real)):  # it may have been renamed with these
@@ -438,7 +437,7 @@ class HostFiles:
             if self.owns(path):
                 self._delete(path)
                 if earlier.data is not None:
-                    Path(self._root + path).write_bytes(earlier.data)
+                    write_bytes(self._root + path, earlier.data)
                     os.chmod(self._root + path, earlier.mode)
                     self.adopt(path)
             if not earlier.was_own:
@@ -598,12 +597,12 @@ class HostFiles:
     def _new_root(self) -> dict[Content, str]:
         """Build a root from the mirror; return a real path of each file."""
         if not os.path.isdir(self._base):
-            self._base = tempfile.mkdtemp(prefix="kactors-files-", dir=self._temporary)
+            self._base = _new_folder(f"{self._temporary}/kactors-files-")
             self._host.on_close.append(self._close)
             self._remove: Callable[[], Any] = weakref.finalize(
                 self, _remove, self._base, os.getpid()
             )
-        self._root = tempfile.mkdtemp(dir=self._base)
+        self._root = _new_folder(f"{self._base}/")
         self._by_inode.clear()
         built: dict[Content, str] = {}
         for path, content in self.mirror.entries().items():
@@ -615,7 +614,7 @@ class HostFiles:
             elif content in built:
                 os.link(built[content], real)
             else:
-                Path(built.setdefault(content, real)).write_bytes(content.cache)
+                write_bytes(built.setdefault(content, real), content.cache)
                 now = os.stat(real)
                 self._by_inode[now.st_dev, now.st_ino] = content
                 self.touch(real)
@@ -654,6 +653,12 @@ class HostFiles:
                 _reopen(number, built[content], flags, offset)
 
 
+def _new_folder(prefix: str) -> str:
+    """Do without `tempfile.mkdtemp`, which calls functions that a test may have mocked."""
+    os.mkdir(folder := prefix + os.urandom(8).hex(), 0o700)
+    return folder
+
+
 def _reopen(number: int, real: str, flags: int, offset: int) -> None:
     """Make a descriptor refer to another file."""
     own = os.open(real, flags)
@@ -685,7 +690,7 @@ def named(path: Any, other: Any = None) -> Iterator[None]:
 
 def _bytes_of(real: str) -> bytes | None:
     """Return the content of a regular file; None for anything else."""
-    return Path(real).read_bytes() if stat.S_ISREG(os.lstat(real).st_mode) else None
+    return read_bytes(real) if stat.S_ISREG(os.lstat(real).st_mode) else None
 
 
 def _remove(folder: str, owner: int) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import sys
+import tempfile
 from _thread import _local
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager, suppress
@@ -36,6 +37,25 @@ def on_machine() -> Iterator[None]:
         yield
     finally:
         current.thread, ending.files = before
+
+
+def temporary_folder() -> str:
+    """Return `tempfile.gettempdir`, which itself calls functions that a test may have mocked."""
+    return os.fsdecode(tempfile._gettempdir())  # type: ignore[attr-defined]  # not in the stubs
+
+
+def read_bytes(path: str | os.PathLike[str]) -> bytes:
+    """Return the content of a file without `open` and `pathlib`, which a test may have mocked."""
+    with FileIO(path) as file:
+        return file.readall()
+
+
+def write_bytes(path: str, data: bytes | bytearray) -> None:
+    """Replace the content of a file, as `read_bytes` reads it."""
+    with FileIO(path, "w") as file:
+        rest = memoryview(data)
+        while rest:
+            rest = rest[file.write(rest) :]
 
 
 class OpenFiles:

@@ -34,7 +34,7 @@ def is_tied_to_c(location: str) -> bool:
     Such an extension would raise the exceptions, and expect the classes, of the package's first
     copy. One that cannot import the package has none, unless they are handed to it.
     """
-    if not Path(location).is_dir():
+    if not os.path.isdir(location):
         return location.endswith(_ENDINGS)
     return any(
         _may_import(Path(folder, file), Path(location))

@@ -15,7 +15,6 @@ from collections import defaultdict
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack, closing, suppress
 from functools import partial
-from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 from weakref import WeakKeyDictionary, WeakSet
 
@@ -53,9 +52,9 @@ def _end_of(number: int) -> _End:
 def _empty_all() -> None:
     tables = [table for process, table in _channels.items() if table and not process.dead]
     numbers: defaultdict[_End, list[int]] = defaultdict(list)
-    for path in tuple(Path("/dev/fd").iterdir()) if tables else ():
+    for number in map(int, os.listdir("/dev/fd")) if tables else ():
         with suppress(OSError):  # that of the listing itself
-            numbers[_end_of(int(path.name))].append(int(path.name))
+            numbers[_end_of(number)].append(number)
     for table in tables:
         for ends, opener in table.items():
             if any(descriptors := [numbers[end] for end in ends]):

@@ -11,12 +11,11 @@ import ssl
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import wraps
-from pathlib import Path
 from tempfile import NamedTemporaryFile, gettempdir
 from typing import TYPE_CHECKING, Any, Final
 from weakref import WeakKeyDictionary, WeakSet
 
-from kactors.programs.files.open_files import on_machine
+from kactors.programs.files.open_files import on_machine, read_bytes
 from kactors.programs.patches.replacing import Replacement, replacements_in
 
 if TYPE_CHECKING:
@@ -70,8 +69,8 @@ def _load_locations(
 def _bundle_at(path: Any) -> bytes:
     """Return the content of a file that is worth postponing; else nothing."""
     with suppress(OSError, TypeError, ValueError):  # OpenSSL will report it
-        if (file := Path(os.fsdecode(path))).stat().st_size >= _BUNDLE_BYTES:
-            return file.read_bytes()
+        if os.stat(file := os.fsdecode(path)).st_size >= _BUNDLE_BYTES:
+            return read_bytes(file)
     return b""
 
 

@@ -237,7 +237,7 @@ def _resize(host: HostFiles, number: int, size: int) -> None:
 
 def truncate(call: Call, path: Any, length: int) -> None:
     """Implement `os.truncate`."""
-    with open(path, "r+b", closefd=not isinstance(path, int)) as file:
+    with io.FileIO(path, "r+", closefd=not isinstance(path, int)) as file:
         _resize(call.host, file.fileno(), length)
 
 

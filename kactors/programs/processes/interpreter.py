@@ -24,6 +24,7 @@ from typing import TYPE_CHECKING, Any, Final
 from greenlet import GreenletExit
 
 from kactors.programs.current import current
+from kactors.programs.files.open_files import temporary_folder
 from kactors.programs.processes.background_errors import note_failure, unraisable_hook
 from kactors.programs.processes.output import flush_wrappers
 from kactors.runtime.frames import calling
@@ -197,7 +198,7 @@ def own_variables(
         (sys, "excepthook", sys.__excepthook__),
         (sys, "unraisablehook", unraisable_hook()),
         (threading, "excepthook", threading.excepthook),
-        (tempfile, "tempdir", None if environment.get("TMPDIR") else tempfile.gettempdir()),
+        (tempfile, "tempdir", None if environment.get("TMPDIR") else temporary_folder()),
         (logging, "_handlerList", handlers),
         (logging.shutdown, "__defaults__", (handlers,)),
     ]
