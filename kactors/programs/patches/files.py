@@ -17,7 +17,6 @@ from contextlib import suppress
 from functools import cache, wraps
 from importlib import import_module
 from importlib.machinery import SourceFileLoader
-from pathlib import Path
 from typing import Any, Final
 
 from kactors.programs.current import current
@@ -28,6 +27,7 @@ from kactors.programs.patches.file_calls import Call
 from kactors.programs.patches.in_place import allow_changes, copy_of
 from kactors.programs.patches.replacing import Replacement, replace, replacements_in
 from kactors.programs.processes.thread import ProgramThread
+from kactors.runtime.mocks import without_mocks
 
 
 def _load_certificates(call: Call, context: Any, *paths: Any, **options: Any) -> None:
@@ -67,7 +67,7 @@ _OF_OS: Final[dict[Callable[..., Any], str]] = {
     file_names.change_directory: "chdir",
     file_names.of_descriptor(file_names.change_directory): "fchdir",
     file_names.working_directory: "getcwd",
-    lambda _: os.fsencode(Path.cwd()): "getcwdb",
+    lambda _: os.fsencode(os.getcwd()): "getcwdb",
 }
 _OF_OTHERS: Final[dict[str, dict[str, Callable[..., Any]]]] = {
     "io": {"open": file_contents.open_file},
@@ -111,8 +111,8 @@ def _temporary_name(thread: ProgramThread, names: Any) -> Any:
 
 def _temporary_folder(_thread: ProgramThread) -> str:
     """Choose the folder as Python does, but without its trial file, whose write may wait."""
-    if (named := os.environ.get("TMPDIR")) and Path(named).is_dir():
-        return str(Path(named).absolute())
+    if (named := os.environ.get("TMPDIR")) and os.path.isdir(named):
+        return os.path.abspath(named)
     return "/tmp"  # noqa: S108 - the host's
 
 
@@ -165,6 +165,7 @@ def replacements() -> Iterator[Replacement]:
 
 
 @cache
+@without_mocks()
 def install() -> None:
     """Install the replacements, once."""
     tempfile.gettempdir()  # its first call creates a file, which only one run would do

@@ -17,6 +17,7 @@ from kactors.programs.current import current
 from kactors.programs.files.open_files import on_machine
 from kactors.programs.imports import extensions, module_space, shared_state
 from kactors.runtime.frames import is_users_module
+from kactors.runtime.mocks import without_mocks
 
 _changes: Final[dict[str, Callable[[ModuleType], None]]] = {}
 _kept: Final[dict[tuple[str, ...], tuple[str, object, CodeType | None]]] = {}
@@ -28,7 +29,8 @@ def when_imported(name: str, change: Callable[[ModuleType], None]) -> None:
     _install_finder()
     _changes[name] = change
     if (module := sys.modules.get(name)) is not None:
-        change(module)
+        with without_mocks(module):
+            change(module)
 
 
 @cache
@@ -82,7 +84,7 @@ class _KeepingLoader(SourceFileLoader):
 @on_machine()
 def _version_of(file: str) -> object:
     try:
-        status = os.stat(file)  # noqa: PTH116 - a third of the time of `Path.stat`
+        status = os.stat(file)
     except OSError:
         return None
     return status.st_mtime_ns, status.st_size

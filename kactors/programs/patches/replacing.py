@@ -100,8 +100,12 @@ def install_basics() -> None:
 def install() -> None:
     """Install all replacements, once."""
     install_basics()
-    if _installed:
-        return
+    if not _installed:
+        _install_others()
+
+
+@without_mocks()
+def _install_others() -> None:
     from kactors.programs.patches import (
         authorities,
         chance,
