@@ -104,6 +104,7 @@ class HostFiles:
         limits: sentences about what the simulation of these files could not test.
         attempts: the programs that are running in the interpreter.
         executables: their files, once one has started here or has prepared the disk.
+        shared_files: the devices and inodes of the shared files that were opened for writing.
         readers: for descriptors that read a file of the machine, its path and a function that
             tells whether the descriptor is still open.
     """
@@ -118,6 +119,7 @@ class HostFiles:
         self.executables: Executables | None = None
         self._not_handed_over: dict[str, None] = {}
         self._wanted_folders: dict[str, None] = {}
+        self.shared_files: set[tuple[int, int]] = set()
         self.readers: dict[int, tuple[str, Callable[[], bool]]] = {}
         self._folders = {*_GIVEN, *map(os.path.dirname, _GIVEN)}  # known not to be links
         self._host: Any = host
@@ -342,6 +344,16 @@ class HostFiles:
         return bool(self._root) and (self.owns(path) or self.mirror.has(path) or path == "/")
 
     @on_machine()
+    def names(self, path: str) -> Sequence[str]:
+        """Return the names of `scan` without its iterator in C, which blockbuster mocks."""
+        names = os.listdir(self.real(path))
+        if not self.owns(path) and self.differs(path):
+            names = [name for name in names if os.path.join(path, name) not in self._own]
+            own = os.listdir(self._root + path)
+            names += (name for name in own if os.path.join(path, name) in self._own)
+        return sorted(names)
+
+    @on_machine()
     def scan(self, path: str) -> tuple[os.DirEntry[str], ...]:
         """Return the real entries of a folder, sorted."""
         entries = [*os.scandir(self.real(path))]
@@ -502,6 +514,11 @@ class HostFiles:
         """Date a name that has just been added or removed, and its folder."""
         self._date_if_changed(self._root + path)
         self._date_if_changed(self._root + os.path.dirname(path))
+
+    def date_shared(self, path: str) -> None:
+        """Do the same as `date_changes` in one of the `shared` folders."""
+        for changed in filter(self.shares, (path, os.path.dirname(path))):
+            self._date_if_changed(changed)
 
     @on_machine()
     def _date_if_changed(self, real: str) -> None:

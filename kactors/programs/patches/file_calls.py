@@ -90,6 +90,11 @@ class Call(NamedTuple):
             return self.spelled(path, dir_fd).startswith("/")
         return (self.spelled(path) if isinstance(path, int) else os.fsdecode(path)).startswith("/")
 
+    def date_shared(self, path: Any, dir_fd: int | None = None) -> None:
+        """Give a path that has just been changed in a shared folder the time of the host."""
+        if (name := self.locate(path, dir_fd, follow=False)) and self.host.shares(name):
+            self.host.date_shared(name)
+
     def claim_descriptor(self, number: int) -> None:
         """If a descriptor reads a file of the machine, make that file the host's own."""
         name, is_open = self.host.readers.get(number, ("", bool))

@@ -54,12 +54,36 @@ def open_descriptor(
     about = os.fstat(number)
     descriptors, entry = call.files.descriptors, (call.spelled(path, dir_fd), about)
     host.readers.pop(number, None)
+    if flags & _WRITING and not name:
+        _note_shared(call, path, dir_fd, about)
     is_of_machine = stat.S_ISREG(about.st_mode) and not host.content_of(about)
     if is_of_machine or stat.S_ISDIR(about.st_mode) or host.content_of(about):
         descriptors[number] = entry
     if is_of_machine and (name := call.to_change(path, dir_fd, only_reads=True)):
         host.readers[number] = name, lambda: descriptors.get(number) is entry
     return number
+
+
+def _note_shared(call: Call, path: Any, dir_fd: int | None, about: os.stat_result) -> None:
+    """If a file that was opened for writing is shared, let the host's clock date its changes."""
+    if stat.S_ISREG(about.st_mode) and call.host.shares(call.locate(path, dir_fd)):
+        call.host.shared_files.add(_identity(about))
+        if not about.st_size:  # it has been created or truncated
+            call.date_shared(path, dir_fd)
+
+
+def _identity(about: os.stat_result) -> tuple[int, int]:
+    return about.st_dev, about.st_ino
+
+
+def _is_shared(host: HostFiles, number: int) -> bool:
+    return bool(host.shared_files) and _identity(os.fstat(number)) in host.shared_files
+
+
+def _date_shared(host: HostFiles, number: int) -> None:
+    if _is_shared(host, number):
+        with on_machine(), suppress(PermissionError):  # it belongs to another user
+            host.touch(number)
 
 
 def _open_for_writing(host: HostFiles, name: str, flags: int, mode: int) -> int:
@@ -101,10 +125,16 @@ def open_raw_file(
             call.host.readers[number] = name, lambda: not getattr(reference(), "closed", True)
         if call.files.descriptors.pop(number, None):
             call.files.opened(raw)
-    if call.host.content_of(os.fstat(number)):
+    about = os.fstat(number)
+    if call.host.content_of(about):
         raw._host_files = call.host
         if closefd:
             call.files.opened(raw)
+    elif not only_reads:
+        if is_path:
+            _note_shared(call, file, None, about)
+        if _is_shared(call.host, number):
+            raw._host_files, raw._is_shared = call.host, True
 
 
 class RawMethod:
@@ -125,6 +155,11 @@ class RawMethod:
         return partial(self._call, host, raw)
 
     def _call(self, host: HostFiles, raw: io.FileIO, *arguments: Any) -> Any:
+        if "_is_shared" in raw.__dict__:
+            result = self._original(raw, *arguments)
+            if not self._name.startswith("read"):
+                _date_shared(host, raw.fileno())
+            return result
         if self._name.startswith("read"):
             host.mirror.check("read_error")
         elif raw.writable():
@@ -194,14 +229,18 @@ def _write_to(host: HostFiles, number: int, data: Any, offset: int | None = None
 def write_descriptor(call: Call, number: int, data: Any, *offset: int) -> Any:
     """Implement `os.write` and `os.pwrite`."""
     if _content(call, number) is None:
-        return call.original(number, data, *offset)
+        count = call.original(number, data, *offset)
+        _date_shared(call.host, number)
+        return count
     return _write_to(call.host, number, data, *offset)
 
 
 def write_vector(call: Call, number: int, parts: Any) -> Any:
     """Implement `os.writev`."""
     if _content(call, number) is None:
-        return call.original(number, parts)
+        count = call.original(number, parts)
+        _date_shared(call.host, number)
+        return count
     return _write_to(call.host, number, b"".join(parts))
 
 
@@ -210,7 +249,11 @@ def copy_in_kernel(call: Call, *arguments: Any, **options: Any) -> Any:
     named = [options[name] for name in ("src", "dst", "in_fd", "out_fd") if name in options]
     if any(_content(call, number) for number in (*arguments[:2], *named)):
         raise os_error(errno.EINVAL, "")
-    return call.original(*arguments, **options)
+    count = call.original(*arguments, **options)
+    place = 0 if call.original.__name__ == "sendfile" else 1  # of the target
+    if len(arguments) > place:
+        _date_shared(call.host, arguments[place])
+    return count
 
 
 def copy_by_writing(_: Call, source_f: Any, target_f: Any) -> None:
@@ -233,6 +276,7 @@ def _resize(host: HostFiles, number: int, size: int) -> None:
         if content is not None:
             host.mirror.resize(content, size)
             host.touch(number)
+    _date_shared(host, number)
 
 
 def truncate(call: Call, path: Any, length: int) -> None:

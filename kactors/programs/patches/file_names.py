@@ -51,7 +51,10 @@ def change_status(call: Call, path: Any, *rest: Any, **options: Any) -> Any:
         with call.changing(path):
             return call.host.touch(path) if is_touch else call.original(path, *rest, **options)
     if not (name := call.to_change(path, options.get("dir_fd"), follow=follow)):
-        return call.pass_on(path, *rest, **options)
+        call.pass_on(path, *rest, **options)
+        if is_touch:
+            call.date_shared(path, options.get("dir_fd"))
+        return None
     with call.changing(path):
         real = call.host.claim(name)
         return call.host.touch(real) if is_touch else call.original(real, *rest, **options)
@@ -64,6 +67,7 @@ def create(call: Call, path: Any, *rest: Any, **options: Any) -> None:
     """Implement `os.mkdir`, `os.mkfifo` and `os.mknod`."""
     if not (name := call.to_change(path, options.get("dir_fd"), follow=False)):
         call.pass_on(path, *rest, **options)
+        call.date_shared(path, options.get("dir_fd"))
         return
     call.host.mirror.announce_creation(name)
     with call.changing(path):
@@ -105,6 +109,7 @@ def remove(call: Call, path: Any, *, dir_fd: int | None = None) -> None:
     """Implement `os.unlink` and `os.rmdir`."""
     if not (name := call.to_change(path, dir_fd, follow=False)):
         call.pass_on(path, dir_fd=dir_fd)
+        call.date_shared(path, dir_fd)
         return
     host = call.host
     host.mirror.announce(DiskOperation.DELETE, name)
@@ -133,6 +138,8 @@ def rename(
         note_open(current.thread.process, dst, "w")
     if not old and not new:
         call.original(source, target, src_dir_fd=src_dir_fd, dst_dir_fd=dst_dir_fd)
+        call.date_shared(src, src_dir_fd)
+        call.date_shared(dst, dst_dir_fd)
         return
     host.mirror.announce(DiskOperation.RENAME, old or new)
     with call.changing(src, dst):
@@ -228,9 +235,10 @@ def scan(call: Call, path: Any = None) -> Any:
     if not name or (call.to_read(folder) is folder and not call.host.differs(name)):
         return call.original(path)
     with named(folder):
-        entries = [_Entry(entry, folder, name) for entry in call.host.scan(name)]
-    is_listdir = call.original.__name__ == "listdir"
-    return [entry.name for entry in entries] if is_listdir else _Entries(entries)
+        if call.original.__name__ == "scandir":
+            return _Entries([_Entry(entry, folder, name) for entry in call.host.scan(name)])
+        names = call.host.names(name)
+    return [*map(os.fsencode, names)] if isinstance(folder, bytes) else names
 
 
 def change_directory(call: Call, path: Any) -> None:
