@@ -10,11 +10,12 @@ get private copies of modules such as `os`, in place of those that they have imp
 import gc
 import sys
 from collections.abc import Generator, Iterable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
+from functools import partial
 from importlib import import_module
 from importlib.machinery import ModuleSpec, PathFinder
 from inspect import unwrap
-from types import CellType, FunctionType, ModuleType
+from types import BuiltinFunctionType, CellType, FunctionType, ModuleType
 from typing import Any, Final, NamedTuple
 
 _LOADED: Final = "datetime os random select selectors socket subprocess threading time uuid"
@@ -27,17 +28,19 @@ _COPIED: Final = (
 _WATCHED: Final = f"""
     {_LOADED} {_COPIED} _io _posixsubprocess _signal _threading_local asyncio.base_events
     asyncio.selector_events asyncio.tasks atexit builtins concurrent.futures._base pathlib
-    concurrent.futures.thread platform queue socketserver sqlite3 weakref
-"""
+    concurrent.futures.thread importlib.machinery platform queue socketserver sqlite3 weakref
+""".split()
+_OF_FILES: Final = ("posix", "io", "_io")
 _ABSENT: Final[Any] = object()
 
 _modules: Final[dict[str, ModuleType]] = {}
 _originals: Final[dict[Any, dict[str, Any]]] = {}
 """The variables of those modules and their classes, with kactors' patches and without mocks."""
-_exchanged: Final[list[tuple[ModuleType, str, ModuleType]]] = []
-"""The variables of kactors' modules that hold copies, with the real modules."""
-_blocks: Final[list[list[Any]]] = []
-"""For each `without_mocks` that is running, the modules and classes whose mocks it has taken."""
+_exchanged: Final[list[tuple[ModuleType, str, Any]]] = []
+"""The variables of kactors' modules that hold copies, with their real values."""
+_latest_copies: Final[dict[int, Any]] = {}
+_blocks: Final[list[ExitStack]] = []
+"""What the running `without_mocks` does at its end; empty outside of it."""
 
 
 @contextmanager
@@ -47,24 +50,40 @@ def without_mocks(*libraries: ModuleType) -> Generator[None]:
     Args:
         libraries: the modules that the block patches, apart from the usual ones.
     """
-    while _exchanged:
-        setattr(*_exchanged.pop())
-    new = _watch(libraries)
-    _blocks.append(new if _blocks else list(_originals))
-    mocks = [(owner, name, mock) for owner in _blocks[-1] for name, mock in _changed(owner)]
-    for owner, name, _ in mocks:
-        _put(owner, name, _originals[owner].get(name, _ABSENT))
-    hidden = [getattr(owner, name) for owner, name, _ in mocks]
-    holders = gc.get_referrers(*hidden) if mocks else []
-    try:
+    if _blocks:
+        _set_aside(_watch(libraries), _blocks[0])
         yield
-    finally:
-        _note_patches(_blocks.pop())
-        if not _blocks:
+        return
+    with ExitStack() as at_end:
+        _blocks.append(at_end)
+        at_end.callback(_blocks.clear)
+        while _exchanged:
+            setattr(*_exchanged.pop())
+        fakes = {name: sys.modules[name] for name in _modules if name in sys.modules}
+        at_end.callback(sys.modules.update, fakes)  # pyfakefs replaces whole modules
+        sys.modules.update(_modules)
+        _watch(libraries)
+        _set_aside(list(_originals), at_end)
+        try:
+            yield
+        finally:
+            _note_patches(list(_originals))
             _watch()
             _give_copies()
+
+
+def _set_aside(owners: list[Any], at_end: ExitStack) -> None:
+    mocks = [(owner, name, mock) for owner in owners for name, mock in _changed(owner)]
+    for owner, name, _ in mocks:
+        _put(owner, name, _originals[owner].get(name, _ABSENT))
+    hidden = [getattr(owner, name, None) for owner, name, _ in mocks]
+    # Now, because afterwards the patches would be among them.
+    holders = gc.get_referrers(*filter(callable, hidden)) if mocks else []
+
+    @at_end.callback
+    def put_back() -> None:
         for (owner, name, mock), original in zip(mocks, hidden, strict=True):
-            if (patch := getattr(owner, name)) != original:
+            if callable(original) and (patch := getattr(owner, name)) != original:
                 _redirect(holders, original, patch)
             _put(owner, name, mock)
 
@@ -85,7 +104,8 @@ def _is_fixed(owner: Any, name: str, value: Any) -> bool:
     if owner.__name__ in _WITH_COPIED_CODE:
         return True
     is_code = callable(value) or isinstance(value, ModuleType | property)
-    return (is_code and not name.endswith("hook") and name != "_") or name.isupper()
+    is_variable = isinstance(owner, ModuleType) and (name.endswith("hook") or name == "_")
+    return (is_code and not is_variable) or name.isupper()
 
 
 def _put(owner: Any, name: str, value: Any) -> None:
@@ -95,13 +115,19 @@ def _put(owner: Any, name: str, value: Any) -> None:
 
 def _watch(libraries: Iterable[ModuleType] = ()) -> list[Any]:
     """Note the originals in the modules that are new, and return these and their classes."""
-    _modules.update({name: sys.modules[name] for name in _WATCHED.split() if _is_new(name)})
+    _modules.update({name: sys.modules[name] for name in _WATCHED if _is_new(name)})
     modules = [module for module in (*_modules.values(), *libraries) if module not in _originals]
     # Of several mocks on one function, the first has hidden the one that has the right name.
     hidden = sorted(
         _undoings() if modules else (),
         key=lambda undoing: getattr(undoing.value, "__name__", None) == undoing.name,
     )
+    _originals.update(new := _variables_in(modules, hidden))
+    return list(new)
+
+
+def _variables_in(modules: list[ModuleType], hidden: "list[_Undoing]") -> dict[Any, dict[str, Any]]:
+    """Return the variables of modules and their classes, as they are without these mocks."""
 
     def variables_of(owner: Any) -> dict[str, Any]:
         found = dict(vars(owner)) | {one.name: one.value for one in hidden if one.owner is owner}
@@ -111,8 +137,7 @@ def _watch(libraries: Iterable[ModuleType] = ()) -> list[Any]:
     for value in [value for variables in new.values() for value in variables.values()]:
         if issubclass(type(value), type) and value not in _originals:
             new[value] = variables_of(value)
-    _originals.update(new)
-    return list(new)
+    return new
 
 
 def _is_new(name: str) -> bool:
@@ -124,14 +149,16 @@ def _note_patches(owners: list[Any]) -> None:
     patches = {(id(owner), name): patch for owner in owners for name, patch in _changed(owner)}
     by_original = {
         id(_originals[owner][name]): patches[id(owner), name]
-        for owner in owners
-        for name in (_originals[owner] if patches else ())
+        for owner in (owners if patches else ())
+        if isinstance(owner, ModuleType)
+        for name in _originals[owner]
         if (id(owner), name) in patches
     }
     for undoing in _undoings() if patches else ():
-        if undoing.value is _ABSENT and (id(undoing.owner), undoing.name) in patches:
-            undoing.change(patches[id(undoing.owner), undoing.name])  # it was inherited
-        elif id(undoing.value) in by_original:  # perhaps under a name that has imported it
+        if (place := (id(undoing.owner), undoing.name)) in patches:
+            if undoing.value is _originals[undoing.owner].get(undoing.name, _ABSENT):
+                undoing.change(patches[place])
+        elif id(undoing.value) in by_original:  # under a name that has imported it
             undoing.change(by_original[id(undoing.value)])
     _originals.update({owner: dict(vars(owner)) for owner in owners})
 
@@ -229,26 +256,44 @@ def _is_own(name: str) -> bool:
     return is_simulation and not name.startswith("kactors.programs.native")
 
 
+def unmocked(name: str) -> Any:
+    """Return the copy of a module, for code that cannot import it at its top."""
+    return _latest_copies[id(_modules[name])]
+
+
 def _give_copies() -> None:
-    copies = _copies()
+    _latest_copies.update(copies := _copies())
     for module in [module for name, module in tuple(sys.modules.items()) if _is_own(name)]:
         for name, value in tuple(vars(module).items()):
-            if id(value) in copies:
+            # pyfakefs would replace the functions for files that it finds in any module.
+            is_for_files = type(value) is BuiltinFunctionType and value.__module__ in _OF_FILES
+            if is_for_files or id(value) in copies:
                 _exchanged.append((module, name, value))
-                setattr(module, name, copies[id(value)])
+                setattr(module, name, partial(value) if is_for_files else copies[id(value)])
 
 
-class _OwnModules:
-    """An import finder for the modules of the simulation, which are loaded at their first use."""
+class _Finder:
+    """An import finder for the modules that are loaded only once tests are running."""
 
     def find_spec(self, name: str, path: Any = None, target: Any = None) -> ModuleSpec | None:
-        spec: Any = PathFinder.find_spec(name, path, target) if _is_own(name) else None
-        if spec is not None and spec.loader is not None:
-            spec.loader.exec_module = without_mocks()(spec.loader.exec_module)
+        is_watched = name in _WATCHED and name not in sys.builtin_module_names
+        spec: Any = (
+            PathFinder.find_spec(name, path, target) if is_watched or _is_own(name) else None
+        )
+        if spec is None or spec.loader is None:
+            return None
+        load = spec.loader.exec_module
+
+        def load_and_watch(module: ModuleType) -> None:
+            load(module)
+            _modules[name] = module
+            _originals.update(_variables_in([module], []))
+
+        spec.loader.exec_module = load_and_watch if is_watched else without_mocks()(load)
         return spec
 
 
 for _name in _LOADED.split():
     import_module(_name)
 _watch()
-sys.meta_path.insert(0, _OwnModules())
+sys.meta_path.insert(0, _Finder())

@@ -19,6 +19,7 @@ from kactors.programs.loops.host_loop import _HostLoop
 from kactors.programs.loops.loop import ProgramLoop
 from kactors.programs.network.network_loop import _Selector
 from kactors.programs.patches import files, locks, replacing
+from kactors.runtime.mocks import without_mocks
 
 
 def public(owner):
@@ -86,7 +87,8 @@ def test_a_class_has_the_methods_of_its_original(imitation, original, left_out):
 @pytest.fixture
 def replacements():
     patches.install()
-    return [*replacing._basics, *replacing._installed, *files.replacements()]
+    with without_mocks():
+        return [*replacing._basics, *replacing._installed, *files.replacements()]
 
 
 def test_a_patch_takes_the_arguments_of_its_original(replacements):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import select
 import selectors
+import sys
 from abc import ABC, abstractmethod
 from asyncio import base_events, selector_events, unix_events
 from typing import TYPE_CHECKING, Any, Final
@@ -12,7 +13,7 @@ from weakref import WeakValueDictionary
 from kactors.programs.current import current
 from kactors.programs.errors import NotSimulated, ProgramError, or_as_executable
 from kactors.programs.network.new_sockets import simulate_descriptor
-from kactors.programs.network.resolver import name_info, resolve
+from kactors.programs.network.resolver import name_info
 from kactors.programs.network.sockets import READABLE, WRITABLE, Socket
 
 if TYPE_CHECKING:
@@ -117,7 +118,9 @@ class NetworkLoop(selector_events.BaseSelectorEventLoop, ABC):
 
     async def getaddrinfo(self, host: Any, port: Any, **options: Any) -> Any:
         """Return the addresses of a host of the simulated world."""
-        return resolve(self.process, host, port, **options)
+        # By way of the real module, as in asyncio, so that a test's mock of that function answers.
+        given = [options.get(name, 0) for name in ("family", "type", "proto", "flags")]
+        return sys.modules["socket"].getaddrinfo(host, port, *given)
 
     async def getnameinfo(self, sockaddr: Any, flags: int = 0) -> tuple[str, str]:
         """Return the host with an address."""

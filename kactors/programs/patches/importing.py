@@ -17,7 +17,7 @@ from kactors.programs.current import current
 from kactors.programs.files.open_files import on_machine
 from kactors.programs.imports import extensions, module_space, shared_state
 from kactors.runtime.frames import is_users_module
-from kactors.runtime.mocks import without_mocks
+from kactors.runtime.mocks import unmocked, without_mocks
 
 _changes: Final[dict[str, Callable[[ModuleType], None]]] = {}
 _kept: Final[dict[tuple[str, ...], tuple[str, object, CodeType | None]]] = {}
@@ -127,7 +127,9 @@ def _follow(name: str, loader: Any) -> None:
         with shared_state.importing(name) if is_watched else nullcontext(), _checked(name):
             load(module)
             if name in _changes:
-                _changes[name](module)
+                is_standard = name.partition(".")[0] in sys.stdlib_module_names
+                with without_mocks() if is_standard else nullcontext():  # or it would count as one
+                    _changes[name](module)
 
     loader.exec_module = load_and_change
 
@@ -142,7 +144,7 @@ def _checked(name: str) -> Iterator[None]:
     process = thread.process
 
     def progress() -> tuple[int, ...]:
-        import asyncio  # loaded by now, but not for users' code without a loop
+        asyncio = unmocked("asyncio")  # loaded by now, but not for users' code without a loop
 
         loop = asyncio._get_running_loop()
         tasks = asyncio.all_tasks(loop) if loop else ()
