@@ -15,8 +15,9 @@ from functools import partial
 from importlib import import_module
 from importlib.machinery import ModuleSpec, PathFinder
 from inspect import unwrap
+from operator import is_
 from types import BuiltinFunctionType, CellType, FunctionType, ModuleType
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, cast
 
 _LOADED: Final = "datetime os random select selectors socket subprocess threading time uuid"
 _WITH_COPIED_CODE: Final = ("genericpath", "os", "posixpath", "shutil")
@@ -90,7 +91,9 @@ def _set_aside(owners: list[Any], at_end: ExitStack) -> None:
 
 def _changed(owner: Any) -> Iterator[tuple[str, Any]]:
     """Yield what has been replaced or deleted in a module or a class, except for its variables."""
-    originals, present = _originals[owner], dict(vars(owner))
+    originals, present = _originals[owner], vars(owner).copy()
+    if len(present) == len(originals) and all(map(is_, present.values(), originals.values())):
+        return
     for name in originals | present:
         if (value := present.get(name, _ABSENT)) is not (original := originals.get(name, _ABSENT)):
             for base in getattr(owner, "__mro__", ())[1:]:
@@ -160,7 +163,9 @@ def _note_patches(owners: list[Any]) -> None:
                 undoing.change(patches[place])
         elif id(undoing.value) in by_original:  # under a name that has imported it
             undoing.change(by_original[id(undoing.value)])
-    _originals.update({owner: dict(vars(owner)) for owner in owners})
+    _originals.update({owner: vars(owner).copy() for owner in owners})
+    if patches:
+        _latest_copies.clear()
 
 
 def _redirect(holders: list[Any], original: Any, patch: Any) -> None:
@@ -262,7 +267,9 @@ def unmocked(name: str) -> Any:
 
 
 def _give_copies() -> None:
-    _latest_copies.update(copies := _copies())
+    if len(_latest_copies) != sum(name in _modules for name in _COPIED.split()):
+        _latest_copies.update(_copies())
+    copies = _latest_copies
     for module in [module for name, module in tuple(sys.modules.items()) if _is_own(name)]:
         for name, value in tuple(vars(module).items()):
             # pyfakefs would replace the functions for files that it finds in any module.
@@ -290,7 +297,7 @@ class _Finder:
             _originals.update(_variables_in([module], []))
 
         spec.loader.exec_module = load_and_watch if is_watched else without_mocks()(load)
-        return spec
+        return cast("ModuleSpec", spec)
 
 
 for _name in _LOADED.split():
