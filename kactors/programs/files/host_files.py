@@ -24,7 +24,6 @@ import os
 import re
 import shutil
 import stat
-import tempfile
 import weakref
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
@@ -35,7 +34,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
 from kactors.evidence.notice import Notice
 from kactors.platforms import KERNEL_FOLDERS
-from kactors.programs.files.open_files import on_machine
+from kactors.programs.files.open_files import on_machine, read_bytes, temporary_folder, write_bytes
 from kactors.storage.medium import Content
 from kactors.storage.mirror import Mirror
 from kactors.storage.sim_disk import SimDisk
@@ -105,13 +104,14 @@ class HostFiles:
         limits: sentences about what the simulation of these files could not test.
         attempts: the programs that are running in the interpreter.
         executables: their files, once one has started here or has prepared the disk.
+        shared_files: the devices and inodes of the shared files that were opened for writing.
         readers: for descriptors that read a file of the machine, its path and a function that
             tells whether the descriptor is still open.
     """
 
     def __init__(self, host: SimHost) -> None:
         listed = os.environ.get(SHARED_VARIABLE, "").split(os.pathsep)
-        self._temporary = tempfile.gettempdir()  # the machine's; a program may have another
+        self._temporary = temporary_folder()  # the machine's; a program may have another
         of_test = _OF_PYTEST, os.path.join(self._temporary, _IN_MKDTEMP)
         self.shared: list[str | os.PathLike[str]] = [*of_test, *filter(None, listed)]
         self.limits: dict[Notice, None] = {}
@@ -119,6 +119,7 @@ class HostFiles:
         self.executables: Executables | None = None
         self._not_handed_over: dict[str, None] = {}
         self._wanted_folders: dict[str, None] = {}
+        self.shared_files: set[tuple[int, int]] = set()
         self.readers: dict[int, tuple[str, Callable[[], bool]]] = {}
         self._folders = {*_GIVEN, *map(os.path.dirname, _GIVEN)}  # known not to be links
         self._host: Any = host
@@ -150,7 +151,7 @@ class HostFiles:
         """Put a file on the host, with its folders; it is synced."""
         name = self._from_test(path)
         self._make_folder(os.path.dirname(name))
-        Path(self.claim(name)).write_bytes(data.encode() if isinstance(data, str) else data)
+        write_bytes(self.claim(name), data.encode() if isinstance(data, str) else data)
         self.adopt(name)
         self.touch(self._root + name)
         if self.executables is not None:
@@ -176,7 +177,7 @@ class HostFiles:
         with named(path):
             name = self._from_test(path)
             if (content := self._content_there(name)) is None:
-                return Path(self.real(name)).read_bytes()
+                return read_bytes(self.real(name))
             if not isinstance(content, bytes):
                 raise os_error(errno.EISDIR, name)
             return content
@@ -237,7 +238,7 @@ class HostFiles:
             return False
         content, real = self.executables.content(path), self.real(path)
         if isinstance(content, bytes):
-            return not os.path.isfile(real) or Path(real).read_bytes() != content
+            return not os.path.isfile(real) or read_bytes(real) != content
         return os.path.exists(real) if content is None else not os.path.isdir(real)
 
     @on_machine()
@@ -266,7 +267,7 @@ class HostFiles:
         elif stat.S_ISLNK(mode := os.lstat(real).st_mode):
             yield Change(path, mode, os.fsencode(os.readlink(real)))
         elif stat.S_ISREG(mode):
-            yield Change(path, mode, Path(real).read_bytes())
+            yield Change(path, mode, read_bytes(real))
         elif stat.S_ISDIR(mode):
             yield Change(path, mode)
             for name in sorted(os.listdir(real)):  # it may have been renamed with these
@@ -341,6 +342,16 @@ class HostFiles:
     def differs(self, path: str) -> bool:
         """Return whether a folder can have other entries than on the machine."""
         return bool(self._root) and (self.owns(path) or self.mirror.has(path) or path == "/")
+
+    @on_machine()
+    def names(self, path: str) -> Sequence[str]:
+        """Return the names of `scan` without its iterator in C, which blockbuster mocks."""
+        names = os.listdir(self.real(path))
+        if not self.owns(path) and self.differs(path):
+            names = [name for name in names if os.path.join(path, name) not in self._own]
+            own = os.listdir(self._root + path)
+            names += (name for name in own if os.path.join(path, name) in self._own)
+        return sorted(names)
 
     @on_machine()
     def scan(self, path: str) -> tuple[os.DirEntry[str], ...]:
@@ -438,7 +449,7 @@ class HostFiles:
             if self.owns(path):
                 self._delete(path)
                 if earlier.data is not None:
-                    Path(self._root + path).write_bytes(earlier.data)
+                    write_bytes(self._root + path, earlier.data)
                     os.chmod(self._root + path, earlier.mode)
                     self.adopt(path)
             if not earlier.was_own:
@@ -503,6 +514,11 @@ class HostFiles:
         """Date a name that has just been added or removed, and its folder."""
         self._date_if_changed(self._root + path)
         self._date_if_changed(self._root + os.path.dirname(path))
+
+    def date_shared(self, path: str) -> None:
+        """Do the same as `date_changes` in one of the `shared` folders."""
+        for changed in filter(self.shares, (path, os.path.dirname(path))):
+            self._date_if_changed(changed)
 
     @on_machine()
     def _date_if_changed(self, real: str) -> None:
@@ -598,12 +614,12 @@ class HostFiles:
     def _new_root(self) -> dict[Content, str]:
         """Build a root from the mirror; return a real path of each file."""
         if not os.path.isdir(self._base):
-            self._base = tempfile.mkdtemp(prefix="kactors-files-", dir=self._temporary)
+            self._base = _new_folder(f"{self._temporary}/kactors-files-")
             self._host.on_close.append(self._close)
             self._remove: Callable[[], Any] = weakref.finalize(
                 self, _remove, self._base, os.getpid()
             )
-        self._root = tempfile.mkdtemp(dir=self._base)
+        self._root = _new_folder(f"{self._base}/")
         self._by_inode.clear()
         built: dict[Content, str] = {}
         for path, content in self.mirror.entries().items():
@@ -615,7 +631,7 @@ class HostFiles:
             elif content in built:
                 os.link(built[content], real)
             else:
-                Path(built.setdefault(content, real)).write_bytes(content.cache)
+                write_bytes(built.setdefault(content, real), content.cache)
                 now = os.stat(real)
                 self._by_inode[now.st_dev, now.st_ino] = content
                 self.touch(real)
@@ -654,6 +670,12 @@ class HostFiles:
                 _reopen(number, built[content], flags, offset)
 
 
+def _new_folder(prefix: str) -> str:
+    """Do without `tempfile.mkdtemp`, which calls functions that a test may have mocked."""
+    os.mkdir(folder := prefix + os.urandom(8).hex(), 0o700)
+    return folder
+
+
 def _reopen(number: int, real: str, flags: int, offset: int) -> None:
     """Make a descriptor refer to another file."""
     own = os.open(real, flags)
@@ -685,7 +707,7 @@ def named(path: Any, other: Any = None) -> Iterator[None]:
 
 def _bytes_of(real: str) -> bytes | None:
     """Return the content of a regular file; None for anything else."""
-    return Path(real).read_bytes() if stat.S_ISREG(os.lstat(real).st_mode) else None
+    return read_bytes(real) if stat.S_ISREG(os.lstat(real).st_mode) else None
 
 
 def _remove(folder: str, owner: int) -> None:
