@@ -11,7 +11,7 @@ import os
 import re
 import shutil
 import stat
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -137,12 +137,8 @@ class ExecutableFiles:
     def apply(self, folder: HostFolder, changes: Iterable[Change]) -> None:
         """Make changes in the folder of the executables."""
         for path, mode, data in changes:
-            seen = self._disk.path_on_host(path)
-            if stat.S_ISREG(mode):
-                folder.write(seen, data, stat.S_IMODE(mode))
-            else:
-                step: Callable[[], None] = partial(_replace, folder, Path(seen), mode, data)
-                Journal.of(self._host).do(step)
+            seen = Path(self._disk.path_on_host(path))
+            Journal.of(self._host).do(partial(_replace, folder, seen, mode, data))
 
     # -- shared folders ------------------------------------------------------------------
 
@@ -189,8 +185,13 @@ def _open(folder: HostFolder, path: str, use: str) -> int:
     return keeper().open(folder.path.parent.name, path, use)
 
 
-def _replace(folder: HostFolder, path: Path, mode: int, target: bytes) -> None:
-    """Put a folder, a symbolic link or nothing at a path."""
+def _replace(folder: HostFolder, path: Path, mode: int, data: bytes) -> None:
+    """Put a file, a folder, a symbolic link or nothing at a path."""
+    if stat.S_ISREG(mode):
+        with os.fdopen(_open(folder, str(path), "write"), "wb") as file:
+            file.write(data)
+            os.fchmod(file.fileno(), stat.S_IMODE(mode))
+        return
     if stat.S_ISDIR(mode):
         os.close(_open(folder, str(path), "folder"))
         return
@@ -200,6 +201,6 @@ def _replace(folder: HostFolder, path: Path, mode: int, target: bytes) -> None:
             is_folder = stat.S_ISDIR(os.lstat(path.name, dir_fd=parent).st_mode)
             (shutil.rmtree if is_folder else os.unlink)(path.name, dir_fd=parent)
         if stat.S_ISLNK(mode):
-            os.symlink(target, path.name, dir_fd=parent)
+            os.symlink(data, path.name, dir_fd=parent)
     finally:
         os.close(parent)
