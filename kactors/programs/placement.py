@@ -77,7 +77,7 @@ class Attempt:
     Attributes:
         reason: why it has been ended; empty if it has not.
         is_refused: whether it cannot go on in the interpreter, even if there are no executables.
-        refusals: the warnings about refusals that were raised, by their reasons.
+        refusals: the warnings about refusals that nothing else has shown, by their reasons.
     """
 
     def __init__(
@@ -128,10 +128,13 @@ class Attempt:
         return warning.reworded(f"{warning} To avoid that, {ADD_ENV}.")
 
     def _refused(self, reason: str) -> None:
-        if self._ends_run or self._can_begin_again:
-            self.is_refused = self._ends_run
+        if self._can_begin_again and not self._ends_run:
             self._end(reason)
+        # Also if the run is to end: the test may close the world before that, at the same time.
         self.refusals[reason] = self._warn(refusal_warning(self._process.name, reason))
+        if self._ends_run:
+            self.is_refused = True
+            self._end(reason)
         self._process.host.report_limit(self.refusals[reason])
 
     def _watch_imports(self, libraries: tuple[str, ...]) -> None:
@@ -184,10 +187,16 @@ class Attempt:
     def meet_executables(self) -> None:
         """Take note that the host gets its first executable, which would miss later writes."""
         with on_machine():
-            kept = [path for path in self._earlier if os.path.lexists(self._files.real(path))]
-        if kept and not self._process.dead and (reason := self._conflict("changes", kept[0])):
+            changed = [
+                path
+                for path, earlier in self._earlier.items()
+                if (earlier and earlier.existed) or os.path.lexists(self._files.real(path))
+            ]
+        if changed and not self._process.dead and (reason := self._conflict("changes", changed[0])):
             self._end(reason)
+        if self.reason and not self.has_effects:
             self.undo()
+        self._earlier = {}  # so that the next change of these paths is a conflict, too
 
     def _conflict(self, verb: str, path: str) -> str:
         """Return the reason to begin again for the sake of a file; if it cannot, warn instead."""

@@ -109,6 +109,7 @@ class Program(Lives):
         self._as_executable = as_executable
         self._has_executables = True  # until they are needed, nobody has to know
         self._has_ended_run = False
+        self._attempt: Attempt | None = None
         self._refusals: list[dict[str, Notice]] = []
         self._main = main
         self._arguments = arguments
@@ -124,7 +125,7 @@ class Program(Lives):
         return self.host.name, self.name, *self._arguments, *self._environment.items()
 
     def _is_running(self) -> bool:
-        if self.executable is not None:
+        if self._attempt is not None and self._attempt.reason:  # it has not exited, but moved
             return self.has_process and bool(self.host.machine.up)
         return self.process is not None and not self.process.dead
 
@@ -228,7 +229,7 @@ class Program(Lives):
             files.make_directory(self._directory)
             process.files.directory = process.files.first_directory = self._directory
         is_command = self._as_executable is not None
-        attempt = Attempt(
+        attempt = self._attempt = Attempt(
             process,
             files,
             may_move=is_command and self._has_executables,
@@ -270,7 +271,7 @@ class Program(Lives):
         except ProgramError as problem:
             self._has_executables = False
             if attempt.is_refused:
-                self._end_run(_without_process(subject, attempt.reason, problem))
+                self._end_run(_without_process(subject, attempt.reason, problem), attempt)
             return
         real_processes_around(self.host.machine).add(place)
         if attempt.has_effects:
@@ -278,16 +279,18 @@ class Program(Lives):
                 f"{subject} needs a real process, and cannot begin again with one, because others "
                 f"may have noticed it already: {ADD_ENV}.\n{attempt.reason}"
             )
-            self._end_run(NeedsProcess(text, (place,)))
+            self._end_run(NeedsProcess(text, (place,)), attempt)
         else:
             cause = attempt.reason.removeprefix(f"{self.process!r} ").partition("\n")[0]
             sys.stderr.write(f"{subject} gets a real process: {cause.partition(': ')[0]}\n")
             self.executable, self.process = executable, None
+            attempt.refusals.clear()
 
-    def _end_run(self, error: ProgramError) -> None:
+    def _end_run(self, error: ProgramError, attempt: Attempt) -> None:
         """Raise an error in the test; from here it would only reach the actor's supervisor."""
 
         def fail(_: None) -> NoReturn:
+            attempt.refusals.clear()
             raise error
 
         self._has_ended_run, kernel = True, self.host.machine.kernel

@@ -1,6 +1,7 @@
 """The test, Python programs and executables see the same files on a host."""
 
 import os
+import sys
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
@@ -22,6 +23,7 @@ with sqlite3.connect("/var/lib/queue.db") as queue:
     queue.execute("insert into jobs values (1)")
     print(*queue.execute("select count(*) from jobs").fetchone())
 """
+BIND = f"""{sys.executable} -Sc 'from _socket import *; socket(AF_UNIX).bind("/run/socket")'"""
 TALK = "socket.socket(type=socket.SOCK_DGRAM).sendto(b'', ('a', 9))\n"
 
 
@@ -77,6 +79,7 @@ def test_programs_share_a_database_whichever_way_they_run(world: World, python: 
     [
         ("echo x > /run/new", "open('/run/new').read().strip()", "x"),
         ("echo x > new", "'new' in os.listdir()", "True"),
+        (BIND, "os.path.exists('/run/socket')", "True"),
         ("rm old", "os.path.exists('old')", "False"),
         ("rm /run/given", "os.path.exists('/run/given')", "False"),
     ],
@@ -111,6 +114,43 @@ def test_executables_get_what_an_ended_program_has_left(python: Run, shell: Run)
     )
 
     assert shell("cat link; ls -d old /var/lib/x 2>/dev/null; true") == "data"
+
+
+def test_executables_get_what_has_replaced_another_kind_of_file(python: Run, shell: Run) -> None:
+    Path("file").touch()
+    Path("folder").mkdir()
+    Path("target").write_text("1")
+    Path("link").symlink_to("target")
+    python(
+        "os.remove('file'); os.mkdir('file'); os.rmdir('folder'); os.remove('link')\n"
+        "for name in 'file/new', 'folder', 'link':\n"
+        "    with open(name, 'w') as file: file.write('2')\n"
+        "os.chmod('link', 0o750)"
+    )
+
+    assert shell("cat target file/new folder link; stat -c ' %a' link") == "1222 750\n"
+
+
+def test_a_deletion_is_undone_when_the_first_executable_starts(
+    host: WorldHost, python: Run, shell: Run
+) -> None:
+    host.files.write("/run/job", "")
+    worker = python("os.remove('/run/job')\ntime.sleep(1.5)\nos.system('true')")
+    shell("true")
+    shell("true")
+
+    assert [end.status for end in worker.exits] == [0]
+
+
+def test_a_file_that_comes_back_after_the_first_executable_is_not_missed(
+    python: Run, shell: Run
+) -> None:
+    touch = "open('/run/lock.pid', 'w').close()\n"
+    python(f"{touch}os.remove('/run/lock.pid')\ntime.sleep(1.5)\n{touch}time.sleep(9)")
+    for _ in range(4):
+        found = shell("ls /run")
+
+    assert "lock.pid" in found
 
 
 def test_a_running_writer_begins_again_when_the_first_executable_starts(
@@ -171,6 +211,17 @@ def test_the_test_reads_and_writes_the_files_of_executables(
         assert host.files.read("/var/lib/app/folder/copy") == host.files.read("late") == b"3"
         with pytest.raises(FileNotFoundError, match="gone"):
             host.files.read("/var/lib/app/gone")
+
+
+def test_a_module_that_is_carried_over_has_the_time_of_its_host(
+    host: WorldHost, python: Run
+) -> None:
+    host.files.write("settings.py", "")
+    program = python(
+        "os.system('true')\nprint(round(time.time() - os.stat('settings.py').st_mtime))"
+    )
+
+    assert program.output == "0\n"
 
 
 def test_a_prepared_disk_is_part_of_it(host: WorldHost, python: Run) -> None:

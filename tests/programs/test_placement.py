@@ -162,6 +162,34 @@ def test_a_refusal_after_an_effect_ends_the_run(
 
 @pytest.mark.slow
 @needs_executables
+@pytest.mark.parametrize("server", ["a", "b"])
+def test_data_that_has_arrived_is_an_effect(world: World, start: Start, server: str) -> None:
+    def hand_out_job() -> None:
+        with socket.create_server(("", 80)) as listener, listener.accept()[0] as worker:
+            worker.sendall(b"job")
+
+    world.hosts[server].run_program(hand_out_job)
+    world.run_for(0.1)
+    start(f"socket.create_connection(('{server}', 80)).recv(9)\n{FORK}")
+
+    with pytest.raises(NeedsProcess):
+        world.run_for(1)
+
+
+@needs_executables
+def test_a_refusal_in_the_last_step_of_a_run_gives_a_warning(world: World, start: Start) -> None:
+    program = start(
+        f"signal.raise_signal(signal.SIGURG)\ntime.sleep(1)\nprint('done', flush=True)\n{FORK}"
+    )
+    world.run_until(lambda: "done" in program.output)
+
+    assert program.running
+    with pytest.warns(UntestedWarning, match=r"calls os\.fork"):
+        world.close()
+
+
+@pytest.mark.slow
+@needs_executables
 def test_the_changes_of_files_before_the_switch_are_undone(world: World, start: Start) -> None:
     world.hosts["a"].files.write("/var/lib/count", "1")
     source = "os.mkdir('/var/lib/new')\nwith open('/var/lib/count', 'a') as file: file.write('2')\n"

@@ -66,6 +66,7 @@ class Earlier(NamedTuple):
     """The state of a path before a change; ``data`` is None unless it was a file of the host."""
 
     was_own: bool
+    existed: bool = True
     data: bytes | None = None
     mode: int = 0
 
@@ -264,7 +265,11 @@ class HostFiles:
         if not os.path.lexists(real := self._root + path):
             if os.path.isdir(os.path.dirname(real)):  # or else it has gone with its folder
                 yield Change(path)
-        elif stat.S_ISLNK(mode := os.lstat(real).st_mode):
+            return
+        mode = os.lstat(real).st_mode
+        if os.path.lexists(path) and stat.S_IFMT(os.lstat(path).st_mode) != stat.S_IFMT(mode):
+            yield Change(path)  # what the machine has there is in the way
+        if stat.S_ISLNK(mode):
             yield Change(path, mode, os.fsencode(os.readlink(real)))
         elif stat.S_ISREG(mode):
             yield Change(path, mode, read_bytes(real))
@@ -437,9 +442,9 @@ class HostFiles:
         """Return what `restore` needs for a path; None if that could not bring it back."""
         real, was_own = self.real(path), path in self._own
         if not os.path.lexists(real):
-            return Earlier(was_own)
+            return Earlier(was_own, existed=False)
         if (data := _bytes_of(real) if self.owns(path) else None) is not None:
-            return Earlier(was_own, data, stat.S_IMODE(os.stat(real).st_mode))
+            return Earlier(was_own, data=data, mode=stat.S_IMODE(os.stat(real).st_mode))
         return None if self.owns(path) or os.path.isdir(real) else Earlier(was_own)
 
     @on_machine()

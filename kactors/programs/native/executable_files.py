@@ -7,6 +7,7 @@ interpreter, in which the test's folder is not yet `HOME`.
 
 from __future__ import annotations
 
+import errno
 import os
 import re
 import shutil
@@ -79,8 +80,8 @@ class ExecutableFiles:
             return self._content_of_copy(seen)
         try:
             number = _open(folder, seen, "read")
-        except OSError:
-            return None
+        except OSError as error:
+            return b"" if error.errno == errno.ENXIO else None  # a socket cannot be opened
         try:
             about = os.fstat(number)
             if stat.S_ISDIR(about.st_mode):
@@ -136,9 +137,10 @@ class ExecutableFiles:
 
     def apply(self, folder: HostFolder, changes: Iterable[Change]) -> None:
         """Make changes in the folder of the executables."""
+        now_ns = self._files.now_ns()
         for path, mode, data in changes:
             seen = Path(self._disk.path_on_host(path))
-            Journal.of(self._host).do(partial(_replace, folder, seen, mode, data))
+            Journal.of(self._host).do(partial(_replace, folder, seen, mode, data, now_ns))
 
     # -- shared folders ------------------------------------------------------------------
 
@@ -185,11 +187,13 @@ def _open(folder: HostFolder, path: str, use: str) -> int:
     return keeper().open(folder.path.parent.name, path, use)
 
 
-def _replace(folder: HostFolder, path: Path, mode: int, data: bytes) -> None:
+def _replace(folder: HostFolder, path: Path, mode: int, data: bytes, now_ns: int) -> None:
     """Put a file, a folder, a symbolic link or nothing at a path."""
     if stat.S_ISREG(mode):
         with os.fdopen(_open(folder, str(path), "write"), "wb") as file:
             file.write(data)
+            file.flush()
+            os.utime(file.fileno(), ns=(now_ns, now_ns))  # Python sees the real time of a module
             os.fchmod(file.fileno(), stat.S_IMODE(mode))
         return
     if stat.S_ISDIR(mode):

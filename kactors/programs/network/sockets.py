@@ -123,7 +123,7 @@ class Sockets:
 
     Attributes:
         descriptors: those that are open, in the order of their creation.
-        has_talked: whether it has sent data, or a connection or a datagram has arrived.
+        has_talked: whether it has sent data, or data or a connection has arrived.
     """
 
     def __init__(self, process: Process) -> None:

@@ -50,6 +50,7 @@ class TcpSocket(Socket):
     def _on_change(self) -> None:
         assert self.connection is not None, "its endpoint has called"
         self.connection.update()
+        self.table.has_talked |= bool(self.connection.endpoint.unread)
         if self._is_connecting:  # until it is open, the other side may still be replaced
             self._apply_window(self.connection.endpoint)
         self.changed()
