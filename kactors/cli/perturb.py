@@ -207,7 +207,7 @@ def _check_usage(context: click.Context, jobs: Workers, subject: dict[str, Any])
 def _check_programs(context: click.Context, subject: dict[str, Any]) -> None:
     """Refuse a command line that names no program, before a cluster starts."""
     from kactors.programs import ProgramError
-    from kactors.programs.command import begins_in_interpreter, parse
+    from kactors.programs.python_command import begins_in_interpreter, parse
 
     for line in filter(None, (subject["program"], subject["upgrade_from"])):
         try:

@@ -1,58 +1,32 @@
-"""Command lines: reads them as in a Procfile, and finds the Python code that they run."""
+"""Command lines: reads them as in a Procfile, and tells whether they start Python."""
 
-import builtins
-import filecmp
 import os
-import pkgutil
 import re
-import runpy
 import shlex
 import shutil
 import sys
-import sysconfig
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import cache
 from importlib.metadata import EntryPoint, entry_points
 from itertools import dropwhile, takewhile
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 import attrs
 
 from kactors.evidence.notice import Notice
 from kactors.programs.errors import ProgramError
-from kactors.programs.files.open_files import on_machine, read_bytes
 
 CommandText = str | Sequence[str | os.PathLike[str]]
 """A command as users give it: a line as in a Procfile, or its words."""
 
 _QUOTED: Final = r"""\\.|'[^']*'|"(?:\\.|[^"\\])*\""""
-_WORD: Final = re.compile(rf"(?:{_QUOTED}|[^ \t\r\n])+", re.DOTALL)
+_DEFAULT: Final = r":-(?P<else>(?:\$\{[^}]*\}|[^}])*)"
+_VARIABLE: Final = rf"\$(?:(?P<bare>[A-Za-z_]\w*)|\{{(?P<name>[A-Za-z_]\w*)(?:{_DEFAULT})?\}})"
+_WORD: Final = re.compile(rf"(?:{_QUOTED}|{_VARIABLE}|[^ \t\r\n])+", re.DOTALL)
 _ASSIGNMENT: Final = re.compile(r"[A-Za-z_]\w*=")
-_VARIABLE: Final = r"\$(?:(?P<bare>[A-Za-z_]\w*)|\{(?P<name>[A-Za-z_]\w*)(?::-(?P<else>[^}]*))?\})"
 _SHELLS: Final = ("ash", "bash", "dash", "runuser", "sh", "su", "zsh")
-_INTERPRETER: Final = re.compile(r"(.*/)?python[\d.]*[dtw]?(-dbg)?")
-_WITHOUT_EFFECT: Final = ("-u", "-B")
-"""The options of Python that make no difference in a simulation."""
-_HARMLESS_VARIABLES: Final = (
-    "PYTHONASYNCIODEBUG",
-    "PYTHONDONTWRITEBYTECODE",
-    "PYTHONFAULTHANDLER",
-    "PYTHONUNBUFFERED",
-)
-
-
-@attrs.frozen
-class Command:
-    """A command line, ready to run.
-
-    Attributes:
-        arguments: the value of `sys.argv`.
-        run: a function that runs the command.
-    """
-
-    arguments: tuple[str, ...]
-    run: Callable[[], Any]
+INTERPRETER: Final = re.compile(r"(.*/)?python[\d.]*[dtw]?(-dbg)?")
 
 
 @attrs.frozen
@@ -76,8 +50,8 @@ class CommandLine:
         for word in self.ignored:
             if word.startswith("$"):
                 text = (
-                    f"{name} gets {word} as it is, because it has no such variable: pass that in "
-                    "`environment`, or put the argument in single quotes."
+                    f"{name} gets {word} as it is, because `environment` has no such variable: "
+                    "add it there, or put the argument in single quotes."
                 )
                 yield Notice("ignored-input", text, input=word[1:], of=name)
             else:
@@ -89,7 +63,7 @@ class CommandLine:
 
 
 def read_command(
-    command: CommandText,
+    command: CommandText | CommandLine,
     environment: Mapping[str, str] | None = None,
     directory: str | os.PathLike[str] = "",
 ) -> CommandLine:
@@ -103,14 +77,19 @@ def read_command(
         >>> line.assigned, line.words
         ({'A': '1'}, ('serve', '--port=80', '$B', 'c'))
     """
+    if isinstance(command, CommandLine):
+        return command
     words, ignored = words_of(command), []
     if isinstance(command, str):
         expansion = _Expansion(environment or {})
         words = expansion.words_of(command)
         ignored = [*shell_operators(command)[:1], *expansion.unknown]
-    assigned = [word.partition("=")[::2] for word in takewhile(_ASSIGNMENT.match, words)]
-    folder = working_directory(directory)
-    return CommandLine(tuple(words[len(assigned) :]), dict(assigned), folder, tuple(ignored))
+    rest = tuple(dropwhile(_ASSIGNMENT.match, words))
+    return CommandLine(rest, _assigned_by(words), working_directory(directory), tuple(ignored))
+
+
+def _assigned_by(words: Sequence[str]) -> dict[str, str]:
+    return dict(word.partition("=")[::2] for word in takewhile(_ASSIGNMENT.match, words))
 
 
 def working_directory(directory: str | os.PathLike[str]) -> str:
@@ -131,12 +110,16 @@ class _Expansion:
 
     def words_of(self, line: str) -> list[str]:
         words: list[str] = []
-        for word in _WORD.findall(line):
+        given = self._variables
+        for word in (match[0] for match in _WORD.finditer(line)):
             is_for_shell = any(Path(earlier).name in _SHELLS for earlier in words)
             if is_for_shell and re.fullmatch("-[a-z]*c", words[-1]):
                 words += words_of(word)
             elif all(map(_ASSIGNMENT.match, (*words, word))):
-                words += words_of(self._expand(word, shlex.quote))
+                # Only the later assignments see the earlier ones.
+                self._variables = given | _assigned_by(words)
+                words.append(" ".join(words_of(self._expand(word, shlex.quote))))
+                self._variables = given
             else:
                 words += words_of(self._expand(word, lambda value: shlex.join(value.split())))
         return words
@@ -199,55 +182,14 @@ def shell_operators(line: str) -> list[str]:
 
 def is_python(line: CommandText | CommandLine) -> bool:
     """Return whether a command line starts a Python program, or is not executable at all."""
-    line = line if isinstance(line, CommandLine) else read_command(line)
+    line = read_command(line)
     first = line.words[0] if line.words else ""
-    if not first or _INTERPRETER.fullmatch(first) or first.endswith(".py"):
+    if not first or INTERPRETER.fullmatch(first) or first.endswith(".py"):
         return True
     if "/" in first:
         return shutil.which(Path(line.directory or os.getcwd(), first)) is None
-    return shutil.which(first) is None or first in console_scripts()
-
-
-def begins_in_interpreter(line: CommandText | CommandLine) -> bool:
-    """Return whether a command is tried in the simulator's interpreter, if it is valid."""
-    line = line if isinstance(line, CommandLine) else read_command(line)
-    return is_python(line) and not option_of_python(line)
-
-
-def option_of_python(line: CommandLine) -> str:
-    """Return the first option that only a new interpreter follows, such as ``-c``; else ""."""
-    if not line.words or not _INTERPRETER.fullmatch(line.words[0]):
-        return ""
-    first = next(dropwhile(_WITHOUT_EFFECT.__contains__, line.words[1:]), "")
-    return first if first.startswith("-") and first != "-m" else ""
-
-
-def python_command_in(line: CommandLine) -> CommandLine | None:
-    """Return a command if it is for the test's Python; ``env`` prefers what the PATH has."""
-    assigned, words = split_env(line.words)
-    if len(words) == len(line.words):
-        return line if is_python(line) else None
-    is_known = words[0] in console_scripts() or _INTERPRETER.fullmatch(words[0])
-    if not is_known or "/" in words[0] or shutil.which(words[0], path=assigned.get("PATH")):
-        return None
-    return attrs.evolve(line, words=tuple(words), assigned={**line.assigned, **assigned})
-
-
-def in_new_interpreter(line: CommandLine) -> CommandLine:
-    """Return a Python command with the executables of the test's environment, whatever the PATH."""
-    first, *rest = line.words
-    if _INTERPRETER.fullmatch(first):
-        is_path = "/" in first and os.path.isfile(Path(line.directory, first))
-        start = [first if is_path else sys.executable]
-    elif first.endswith(".py"):
-        start = [sys.executable, first]
-    elif os.path.isfile(script := Path(sysconfig.get_path("scripts"), first)):
-        start = [str(script)]
-    else:  # its package is in another folder of `sys.path`
-        point = console_scripts()[first]
-        call = f"sys.exit(pkgutil.resolve_name('{point.module}:{point.attr}')())"
-        start = [sys.executable, "-c", f"import pkgutil, sys; sys.argv[0] = {first!r}; {call}"]
-    return attrs.evolve(line, words=(*start, *rest))
+    is_found = shutil.which(first, path=line.assigned.get("PATH")) or shutil.which(first)
+    return not is_found or first in console_scripts()
 
 
 def added_search_path() -> list[str]:
@@ -260,8 +202,10 @@ def added_search_path() -> list[str]:
     ]
 
 
-def console_scripts() -> Mapping[str, EntryPoint]:
-    """Return the commands of the installed packages, by name."""
+def console_scripts(*, afresh: bool = False) -> Mapping[str, EntryPoint]:
+    """Return the commands of the installed packages by name; ``afresh`` finds the newest, too."""
+    if afresh:
+        _console_scripts_on.cache_clear()
     return _console_scripts_on(tuple(sys.path))
 
 
@@ -286,74 +230,3 @@ def split_env(words: Sequence[str]) -> tuple[dict[str, str], list[str]]:
                 pairs = (assignment.partition("=") for assignment in words[1:index])
                 return {key: value for key, _, value in pairs}, list(words[index:])
     return {}, list(words)
-
-
-def parse(line: CommandText | CommandLine) -> Command:
-    """Parse a command line; none of the program's code runs yet.
-
-    Raises:
-        ProgramError: the command does not start a Python program.
-    """
-    line = line if isinstance(line, CommandLine) else read_command(line)
-    words = list(line.words)
-    if has_interpreter := bool(words and _INTERPRETER.fullmatch(words[0])):
-        words = list(dropwhile(_WITHOUT_EFFECT.__contains__, words[1:]))
-        if words[:1] == ["-m"] and len(words) > 1:
-            module, rest = words[1], words[2:]
-            return Command((module, *rest), lambda: _run_module(module))
-    if not words:
-        raise ProgramError(
-            f"{shlex.join(line.words)!r} names no program: give one as in 'kopf run operator.py'"
-        )
-    name = words[0]
-    if name.endswith(".py") or (has_interpreter and os.path.isfile(Path(line.directory, name))):
-        if not os.path.isfile(Path(line.directory, name)):
-            raise ProgramError(f"there is no file {name!r}: give its path")
-        return Command(tuple(words), lambda: _run_script(name))
-    if name not in console_scripts():
-        _console_scripts_on.cache_clear()  # it may have been installed since
-    if (command := console_scripts().get(name)) is None:
-        raise ProgramError(
-            f"{name!r} is neither a command of an installed Python package nor an executable: "
-            "give its path, or install it"
-        )
-    return Command(tuple(words), lambda: sys.exit(command.load()()))
-
-
-def apply_variables(
-    environment: Mapping[str, str], *, is_command: bool
-) -> Iterator[tuple[str, str]]:
-    """Extend the search path by ``PYTHONPATH``; yield Python's ignored variables, and why."""
-    for name, value in environment.items():
-        if name == "PYTHONPATH" and is_command and value:
-            sys.path[:0] = folders = [os.path.realpath(path) for path in value.split(os.pathsep)]
-            for module in pkgutil.iter_modules(folders):
-                loaded = getattr(sys.modules.get(module.name), "__file__", None)
-                places = tuple(f"{folder}/{module.name}" for folder in folders)
-                if loaded and not loaded.startswith(places) and not _is_copy(module, Path(loaded)):
-                    yield name, f"but shares the {module.name} that was imported before"
-        elif value and re.fullmatch("PYTHON[A-Z0-9]+", name) and name not in _HARMLESS_VARIABLES:
-            yield name, "which only a new interpreter reads"
-
-
-@on_machine()
-def _is_copy(module: Any, loaded: Path) -> bool:
-    """Return whether a module that `pkgutil` has found has the same source as a loaded one."""
-    top = loaded.parent.parent if module.ispkg else loaded.parent
-    files = [loaded, *(top / module.name).rglob("*.py")]
-    names = [str(file.relative_to(top)) for file in files]
-    folder = getattr(module.module_finder, "path", None)  # an archive has none
-    return folder is not None and filecmp.cmpfiles(top, folder, names, shallow=False)[0] == names
-
-
-def _run_script(name: str) -> None:
-    sys.path.insert(0, os.path.dirname(os.path.realpath(name)))
-    # Not `runpy.run_path`, whose module is gone while other threads and exit functions still run.
-    variables = vars(sys.modules["__main__"])
-    variables.update(__file__=str(Path(os.getcwd(), name)), __cached__=None, __builtins__=builtins)
-    exec(compile(read_bytes(name), name, "exec", dont_inherit=True), variables)  # noqa: S102 - the program
-
-
-def _run_module(name: str) -> None:
-    sys.path.insert(0, os.getcwd())
-    runpy._run_module_as_main(name)  # type: ignore[attr-defined]  # private, but what `-m` calls

@@ -19,10 +19,6 @@ from kactors.programs import patches
 from kactors.programs.command import (
     CommandLine,
     CommandText,
-    apply_variables,
-    begins_in_interpreter,
-    option_of_python,
-    parse,
     read_command,
     split_env,
     strings_of,
@@ -43,6 +39,12 @@ from kactors.programs.processes.garbage import own_garbage
 from kactors.programs.processes.interpreter import own_variables
 from kactors.programs.processes.output import Output
 from kactors.programs.processes.process import Process, ProcessGlobals
+from kactors.programs.python_command import (
+    apply_variables,
+    begins_in_interpreter,
+    option_of_python,
+    parse,
+)
 from kactors.runtime import sleep_forever
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.frames import calling, place

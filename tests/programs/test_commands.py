@@ -10,6 +10,7 @@ from kactors.actors import World
 from kactors.errors import UntestedWarning
 from kactors.programs import ProgramError, name_of
 from kactors.programs.command import read_command
+from kactors.programs.native import NativeProgram
 from tests.programs.running import needs_executables
 
 SHOW = "import os, sys\nprint(os.environ.get('A'), sys.argv[1:], open('data.txt').read())\n"
@@ -40,6 +41,7 @@ def world(project: Path) -> Iterator[World]:
         ("serve '$PORT' \\$PORT \"$PORT\" \"'$PORT'\"", ["serve", "$PORT", "$PORT", "80", "'80'"]),
         ('serve $TWO "$TWO" $EMPTY "$EMPTY"', ["serve", "a", "b", "a b", ""]),
         ('serve $ODD "$ODD"', ["serve", "'\"\\$PORT", "'\"\\$PORT"]),
+        ("serve ${X:-a b} ${PORT:-${X}} ${X:-${PORT}}", ["serve", "a", "b", "80", "80"]),
         ("serve $1 $(NAME) ^a$ $$", ["serve", "$1", "$(NAME)", "^a$", "$$"]),
         ('nice sh -ec "echo $PORT $X" $PORT', ["nice", "sh", "-ec", "echo $PORT $X", "80"]),
     ],
@@ -54,6 +56,8 @@ def test_only_leading_words_set_variables() -> None:
     read = read_command("A=$TWO B='x y' serve C=1", {"TWO": "a b"})
 
     assert (read.assigned, read.words) == ({"A": "a b", "B": "x y"}, ("serve", "C=1"))
+    read = read_command("A=1 B=$A C=${X:-a b} serve $A", {"A": "0"})
+    assert (read.assigned, read.words) == ({"A": "1", "B": "1", "C": "a b"}, ("serve", "0"))
     assert name_of("A=1 python app/show.py") == name_of(["python", Path("show.py")]) == "show"
 
 
@@ -113,10 +117,21 @@ def test_a_missing_directory_and_a_number_as_a_word_are_refused(world: World) ->
 def test_an_executable_is_found_from_its_directory(world: World, project: Path) -> None:
     (script := project / "app" / "show").write_text("#!/bin/sh\ncat data.txt")
     script.chmod(0o755)
-    program = world.hosts["a"].run_program("./show", directory="app")
+    lines = "./show", f"PATH={script.parent}:/usr/bin:/bin show"
+    programs = [world.hosts["a"].run_program(line, directory="app") for line in lines]
     world.run_for(1)
 
-    assert program.output == "found"
+    assert [program.output for program in programs] == ["found", "found"]
+
+
+@pytest.mark.slow
+@needs_executables
+def test_an_executable_can_be_made_from_a_line(world: World) -> None:
+    program = NativeProgram(world.hosts["a"], "echo", "echo 'a  b'", {}, None, {})
+    world.hosts["a"].machine.spawn(program.live)
+    world.run_for(1)
+
+    assert program.output == "a  b\n"
 
 
 @pytest.mark.slow

@@ -17,14 +17,7 @@ from types import SimpleNamespace
 from typing import Any, Final
 
 from kactors.evidence.notice import Notice
-from kactors.programs.command import (
-    CommandLine,
-    CommandText,
-    begins_in_interpreter,
-    parse,
-    read_command,
-    strings_of,
-)
+from kactors.programs.command import CommandLine, CommandText, read_command, strings_of
 from kactors.programs.errors import ProgramError
 from kactors.programs.files.host_files import Change, HostFiles
 from kactors.programs.lives import ProgramHost
@@ -33,6 +26,7 @@ from kactors.programs.native.executable_files import ExecutableFiles
 from kactors.programs.native.keeper import check_available
 from kactors.programs.native.machine_disk import HOME, MachineDisk
 from kactors.programs.native.program import NativeProgram
+from kactors.programs.python_command import begins_in_interpreter, parse
 from kactors.runtime.sim import SimHost, Simulation
 from kactors.storage.sim_disk import SimDisk
 from kactors.transport.sim import SimNetwork
