@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from kactors.actors import World
 
 _DEBIAN_POSTGRES: Final = Path("/usr/lib/postgresql")
+_POSTGRES_PORT: Final = 5432
 _POSTGRES_DATA: Final = "/var/lib/postgresql/data"
 #: PostgreSQL refuses to run as root, and only some machines have a user for it. Unlike `runuser`,
 #: `setpriv` does not stay in between, so signals reach the server itself.
@@ -56,7 +57,7 @@ def add_postgres(
         settings: those of ``postgresql.conf``, such as ``{"synchronous_commit": "off"}``.
         migrate: a command that fills the database, once for all worlds of a process. It runs on
             the database's host, and cannot reach others.
-        environment: its variables, besides ``DATABASE_URL``, ``PGHOST``, ``PGUSER`` and
+        environment: its variables, besides ``DATABASE_URL``, ``PGHOST``, ``PGPORT``, ``PGUSER`` and
             ``PGDATABASE``.
         directory: its working directory.
 
@@ -64,8 +65,8 @@ def add_postgres(
         ProgramError: PostgreSQL is not installed or does not start, or the migration has failed.
     """
     programs = _postgres_programs()
-    url = f"postgresql://{quote(user, safe='')}@{name}/{quote(database, safe='')}"
     server = {**_POSTGRES_SETTINGS, **(settings or {})}
+    url = f"postgresql://{quote(user, safe='')}@{_address(name, server)}/{quote(database, safe='')}"
     options = [f"--{setting}={value}" for setting, value in server.items()]
     initdb = (*_AS_NOBODY, f"{programs}/initdb", "--auth=trust", "--no-sync", f"--username={user}")
     steps = [
@@ -80,6 +81,7 @@ def add_postgres(
         steps.append(migrate if isinstance(migrate, str) else shlex.join(migrate))
     if steps:
         variables = {"DATABASE_URL": url, "PGHOST": name, "PGUSER": user, "PGDATABASE": database}
+        variables["PGPORT"] = str(server.get("port", _POSTGRES_PORT))
         variables["PYTHONPATH"] = os.pathsep.join(added_search_path())
         script = _beside_postgres(programs, options, steps)
         variables.update(environment or {})
@@ -109,7 +111,11 @@ def add_redis(
         words += (f"--{setting}", *(str(value).split() or [""]))
     world.add_host(name)
     _start(world, name, "redis-server", words)
-    return f"redis://{name}"
+    return f"redis://{_address(name, settings or {})}"
+
+
+def _address(host: str, settings: Mapping[str, object]) -> str:
+    return f"{host}:{settings['port']}" if "port" in settings else host
 
 
 def _beside_postgres(programs: Path, options: Sequence[str], commands: Sequence[str]) -> str:
@@ -145,6 +151,11 @@ def _start(world: World, host: str, name: str, words: Sequence[str]) -> None:
     )
     deadline = world.time + _START_S
     while "ready to accept connections" not in server.output.lower():
-        if server.exits or world.time > deadline:
+        if server.exits:
             raise ProgramError(f"{name} on {host} has not started:\n{server.output}")
+        if world.time > deadline:
+            raise ProgramError(
+                f"{name} on {host} has not said that it is ready: leave the level and the file of "
+                f"its log at their defaults. Its output is:\n{server.output}"
+            )
         world.run_for(_LOOK_S)

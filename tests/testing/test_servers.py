@@ -79,9 +79,21 @@ def test_redis_keeps_a_write_unless_it_is_a_cache(settings, kept):
 
 
 @needs_servers
-def test_a_server_that_does_not_start_shows_its_output():
-    with World() as world, pytest.raises(ProgramError, match=r"(?s)has not started.*apendonly"):
-        add_redis(world, settings={"apendonly": "no"})
+@pytest.mark.parametrize(
+    ("settings", "words"),
+    [({"apendonly": "no"}, "(?s)has not started.*apendonly"), ({"loglevel": "warning"}, "its log")],
+)
+def test_a_server_that_does_not_start_shows_its_output(settings, words):
+    with World() as world, pytest.raises(ProgramError, match=words):
+        add_redis(world, settings=settings)
+
+
+@needs_servers
+def test_the_urls_and_the_migration_have_the_port_of_the_settings():
+    settings = {"port": 7000}
+    with World() as world:
+        assert add_redis(world, settings=settings) == "redis://redis:7000"
+        assert add_postgres(world, database="a", settings=settings).endswith("@db:7000/a")
 
 
 @pytest.mark.parametrize("add", [add_postgres, add_redis])
