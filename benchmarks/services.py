@@ -56,9 +56,7 @@ def main(*, older: Path, rounds: int, as_json: bool) -> None:
     rows: list[Row] = []
     for case in _CASES:
         if case.startswith("orders") and not (has_postgres and shutil.which("redis-server")):
-            click.echo(
-                f"{case} is left out: it needs Debian's PostgreSQL and Redis", err=True
-            )
+            click.echo(f"{case} is left out: it needs Debian's PostgreSQL and Redis", err=True)
         else:
             rows += rows_of(case, ours, old, rounds)
     show(Report("services", machine(), rows), as_json=as_json)

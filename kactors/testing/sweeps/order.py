@@ -20,6 +20,8 @@ _ALIKE_IN_CORE: Final = 3
 """The most effects of one sort in the core, so that it does not grow with a long workload."""
 _PAUSE_NS: Final = 50_000_000
 """The shortest time between two polls."""
+_BURST_NS: Final = 1_000_000_000
+"""The time after which points count as the next poll even without a pause."""
 _POLLS_MIN: Final = 3
 
 
@@ -28,6 +30,10 @@ class Order(NamedTuple):
 
     core: list[Trial]
     rest: list[Trial]
+
+    def has_point_after(self, at_ns: int) -> bool:
+        """Return whether any of them strikes later than a virtual time."""
+        return any(trial.point.at_ns > at_ns for trial in (*self.core, *self.rest))
 
 
 def order_of(targets: Targets, calm: Outcome, ahead: Outcome) -> Order:
@@ -69,16 +75,16 @@ class _Quiet(NamedTuple):
         """Yield the points whose sort keeps coming until the end, except for its first burst."""
         later = (point for point in points if point.at_ns > self.begin_ns)
         for alike in grouped(later, attrgetter("likeness")):
-            pauses = [
-                (after.at_ns - before.at_ns, after.at_ns)
-                for before, after in pairwise(alike)
-                if after.at_ns - before.at_ns >= _PAUSE_NS
-            ]
-            if len(pauses) + 1 < _POLLS_MIN:
+            bursts = [alike[0].at_ns]
+            for before, after in pairwise(point.at_ns for point in alike):
+                if after - before >= _PAUSE_NS or after - bursts[-1] >= _BURST_NS:
+                    bursts.append(after)
+            if len(bursts) < _POLLS_MIN:
                 continue
+            period_ns = max(after - before for before, after in pairwise(bursts))
             # Unlike polling, a series of jobs comes to an end.
-            if self.end_ns - alike[-1].at_ns <= 2 * max(pause_ns for pause_ns, _ in pauses):
-                yield from (point for point in alike if point.at_ns >= pauses[0][1])
+            if self.end_ns - alike[-1].at_ns <= 2 * period_ns:
+                yield from (point for point in alike if point.at_ns >= bursts[1])
 
 
 def _kind_and_target(trial: Trial) -> Hashable:

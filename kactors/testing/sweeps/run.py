@@ -39,6 +39,8 @@ if TYPE_CHECKING:
     from kactors.testing.sweeps.report import Failure
     from kactors.testing.sweeps.swept_test import Test
 
+#: The least virtual time in which work that comes after `Test.settle` is looked for.
+LATE_WORK_S: Final = 60.0
 _LOOK_S: Final = 0.5
 _FAILED_STARTS_MAX: Final = 10
 """A program that fails at its start so often, and for longer than a stall, will never run again."""
@@ -258,17 +260,21 @@ class Run:
     def _settle(self) -> None:
         """Run until all faults have come, and the hosts were left in peace for `Test.settle`."""
         world, test = self._world, self._test
-        calm_since, latest = world.time + self._delay, world.time + test.timeout
-        while self._is_unsettled(calm_since, latest):
+        calm_since = faults_end = world.time + self._delay
+        while (
+            world.time < calm_since + test.settle or self._has_faults() or self._awaits(faults_end)
+        ):
             world.run_for(_LOOK_S)
-            if self._has_faults() or (self._struck and self._is_recovering()):
-                calm_since = world.time
-            calm_since = max(calm_since, self._struck_at)  # a reset is over before any look
+            # A reset is over before any look.
+            faults_end = world.time if self._has_faults() else max(faults_end, self._struck_at)
+            if self._struck and self._is_recovering():
+                calm_since = min(world.time, faults_end + test.timeout)
+            calm_since = max(calm_since, faults_end)
 
-    def _is_unsettled(self, calm_since: float, latest: float) -> bool:
-        if len(self._struck) < len(self._aims):  # its point may lie in late work
-            calm_since = latest
-        return self._world.time < min(calm_since, latest) + self._test.settle or self._has_faults()
+    def _awaits(self, since: float) -> bool:
+        """Return whether a fault has yet to strike, and its point may still come in late work."""
+        latest = since + max(LATE_WORK_S, self._test.timeout) + self._test.settle
+        return len(self._struck) < len(self._aims) and self._world.time < latest
 
 
 def _giving_up(error: BaseException) -> Notice:

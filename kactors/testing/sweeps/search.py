@@ -25,7 +25,7 @@ from kactors.search.runner import Group, Runner
 from kactors.testing.sweeps.aims import OF_LINKS, Aim, Targets, Trial, in_turns, recovery_of
 from kactors.testing.sweeps.order import Order, order_of
 from kactors.testing.sweeps.report import Failure, strike_of
-from kactors.testing.sweeps.run import Outcome, Run
+from kactors.testing.sweeps.run import LATE_WORK_S, Outcome, Run
 from kactors.testing.sweeps.start import Start
 from kactors.testing.sweeps.timeline import CLIENT
 
@@ -40,8 +40,6 @@ T = TypeVar("T")
 _TOGETHER: Final = 8
 _TOGETHER_ON_DASK: Final = 100
 """More runs for each job, because a worker of Dask repeats the setup for it."""
-_LATE_WORK_S: Final = 60.0
-"""The virtual time in which work that comes after `Test.settle` is looked for."""
 
 #: The faults of a run, and whether the points of its recovery are wanted.
 _Task = tuple[tuple[Aim, ...], bool]
@@ -207,17 +205,22 @@ class Sweep:
             self._add_failures((), calm.failures)
             return
         check_s = (calm.times.check_end_ns - calm.times.check_begin_ns) / NANOSECONDS
-        ahead = self._runs.without_faults(delay=max(_LATE_WORK_S, check_s))
+        ahead = self._runs.without_faults(delay=max(LATE_WORK_S, check_s))
         self._warnings = {warning.id: warning for warning in calm.warnings}
+        order = order_of(targets, calm, ahead)
         if problem := ahead.gave_up or next((one.finding for one in ahead.failures), None):
-            self._warnings["late-work"] = _late_work_untested(problem, self._runs.test)
+            if not ahead.times.check_begin_ns or order.has_point_after(calm.times.check_begin_ns):
+                self._warnings["late-work"] = _late_work_untested(problem, self._runs.test)
             calm = ahead = self._runs.without_faults(delay=0)
-        self._has_begun, self._targets = True, targets
-        self._unreached = calm.unreached
-        self._order = order_of(targets, calm, ahead)
-        self._singles = [*self._order.core, *self._order.rest]
+            if calm.failures:  # or the first fault would get the blame
+                self._add_failures((), calm.failures)
+                return
+            order = order_of(targets, calm, ahead)
+        self._targets, self._unreached, self._order = targets, calm.unreached, order
+        self._singles = [*order.core, *order.rest]
         self._points = [event for event in ahead.events if event.kind]
         self._runs.usual = frozenset(point.likeness for point in self._points)
+        self._has_begun = True
 
     def try_core(self, *, second_faults: bool) -> None:
         """Run the trials of the core, until a failure ends the search or a limit is met."""
@@ -371,6 +374,8 @@ class Sweep:
 
         The default limit gives none, or the machine's speed would decide a strict verdict.
         """
+        if self._runner.lost and not self._runner.out_of_time:
+            return  # they have their own warning
         if of_core := len(set(left).intersection(self._order.core)):
             yield Notice(
                 "runs-left",

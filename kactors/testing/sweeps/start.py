@@ -24,14 +24,15 @@ import sys
 import threading  # noqa: TID251 - it only counts the real threads
 import warnings
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from functools import partial
 from importlib import import_module
+from time import monotonic  # noqa: TID251 - how long a run takes, which it does not see
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
 
 from kactors.errors import KactorsError, UntestedWarning
 from kactors.evidence.notice import Notice
-from kactors.forks.forked_process import Death, in_copy
+from kactors.forks.forked_process import Copy, Death, in_copy
 from kactors.preloading import import_all, installed_modules
 from kactors.programs import patches
 from kactors.programs.bytecode import Bytecode, Compiled
@@ -48,6 +49,8 @@ T = TypeVar("T")
 
 _RESTARTS: Final = 2
 """The restarts of each program in a run that find their modules imported."""
+_ENDLESS_S, _ENDLESS_TIMES = 300.0, 100
+"""A run is taken for endless after these real seconds, and this many times the warm-up's time."""
 _CALLED_AGAIN: Final = (
     "The setup has passed when it was first called. A sweep calls it several times, so it has to "
     "leave the machine as it finds it: create files with `host.files`, or before the sweep."
@@ -106,6 +109,7 @@ class Start:
         self._world: World | None = None
         self._spares: Spares = {}
         self._bytecode = Bytecode()
+        self._longest_s: float | None = None
         self._is_prepared = self._is_used_up = False
 
     def warm_up(self, function: Callable[[World], T]) -> T | Death:
@@ -115,8 +119,10 @@ class Start:
             before = tuple(sys.modules)
             return function(world), _Loaded.since(before), self._bytecode.written
 
+        began = monotonic()
         if isinstance(end := self.in_copy(run), Death):
             return end
+        self._longest_s = max(_ENDLESS_S, _ENDLESS_TIMES * (monotonic() - began))
         result, loaded, self._bytecode.known = end
         loaded.adopt()
         return result
@@ -129,7 +135,14 @@ class Start:
             return self._run(lambda world: function(_abandoned_at_end(world)))
 
         self._prepare()
-        return in_copy(run)
+        copy = Copy(run)
+        with ExitStack() as unless_ended:
+            unless_ended.callback(copy.kill)
+            # The core of a sweep has no limit of its own, which would end a deadlock in C.
+            if not copy.pipe.poll(self._longest_s):
+                return Death(f"has not ended within {self._longest_s:.0f} s")
+            unless_ended.pop_all()
+        return copy.result()
 
     def in_place(self, function: Callable[[World], T]) -> T:
         """Make the same run as `in_copy` in this process, after which no other is possible."""

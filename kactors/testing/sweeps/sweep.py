@@ -106,7 +106,8 @@ def sweep(
     jobs = DaskWorkers.at(engine) if engine else caller.jobs or platforms.usable_cores()
     runner = Runner(jobs=jobs, display=caller.display, forks=True, names_uncounted=False)
     runner.limit(limit := caller.max_time_s or max_time)
-    extent = _Extent(second_faults and not core_only, core_only, limit is not None)
+    has_limit = limit is not None or caller.runs is not None
+    extent = _Extent(second_faults and not core_only, core_only, has_limit)
     aims: tuple[Aim, ...] = ()
     if token is not None:
         test, aims = test.replaying(token)
@@ -130,7 +131,7 @@ class _Extent(NamedTuple):
 
     second_faults: bool
     core_only: bool
-    has_time_limit: bool
+    has_limit: bool
 
 
 def _search(
@@ -138,9 +139,8 @@ def _search(
 ) -> SweepResult:
     """Make the runs of a sweep, and return its result or raise its failures."""
     __tracebackhide__ = True
-    has_limit = extent.has_time_limit or caller.runs is not None
-    search = Sweep(runs, runner, caller, wants_all=has_limit and not extent.core_only)
-    if not extent.has_time_limit:  # a sweep that begins again may have got past its core
+    search = Sweep(runs, runner, caller, wants_all=extent.has_limit and not extent.core_only)
+    if not extent.has_limit:  # a sweep that begins again may have got past its core
         runner.until = inf
     with in_time(runner, "the run without faults"):
         targets, calm = runs.calm(look)
@@ -149,7 +149,7 @@ def _search(
         search.begin(targets, calm)
     search.try_core(second_faults=extent.second_faults)
     if not extent.core_only:
-        if not extent.has_time_limit:
+        if not extent.has_limit:
             runner.limit(_REST_S)
         search.try_rest(second_faults=extent.second_faults)
     reports = [

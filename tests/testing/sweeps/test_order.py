@@ -125,6 +125,16 @@ def test_polling_comes_last_and_gets_no_faults_after_the_usual_wait():
     assert numbers.index(200) >= numbers.count(100)
 
 
+@pytest.mark.parametrize("pause_ms", [10, 49, 50, 400])
+def test_polling_at_any_rate_gets_no_faults_after_the_usual_wait(pause_ms):
+    times_ms = range(100, 5000, pause_ms)
+    run = [point for at_ms in times_ms for point in exchange(at_ms, "BEAT", SYNC)]
+
+    core, rest = ordered(run, check_begins_ms=1500, later_ms=5000)
+
+    assert max(trial.point.number for trial in core + rest) <= 1500
+
+
 def test_a_series_of_jobs_that_ends_is_no_polling():
     run = [point for at_ms in (100, 200, 300) for point in exchange(at_ms, "PAY", SYNC)]
 

@@ -17,7 +17,7 @@ from kactors.testing.sweeps.aims import Aim
 from kactors.testing.sweeps.calls import Call, Unfinished, run_to_end
 from kactors.testing.sweeps.delays import TICKS, Delays
 from kactors.testing.sweeps.run import Run
-from kactors.testing.sweeps.sweep import _targets
+from kactors.testing.sweeps.sweep import _listed_hosts, _targets
 from kactors.testing.sweeps.swept_test import Test as SweptTest
 from kactors.testing.sweeps.timeline import Timeline
 from tests.testing.sweeps import ledger
@@ -196,7 +196,7 @@ def test_the_victims_are_the_given_hosts_or_all_but_the_client(hosts, victims):
         for name in ("db", "api", "client"):
             world.add_host(name)
 
-        assert _targets(hosts, [], world).victims == victims
+        assert _targets(_listed_hosts(hosts), [], world).victims == victims
 
 
 def test_a_reset_during_the_calm_begins_it_anew():
@@ -215,6 +215,28 @@ def test_a_reset_during_the_calm_begins_it_anew():
     Run(test, (Aim("reset", "late", "send", "late", "ledger", 1),), test.new_world()).outcome()
 
     assert 4 <= times[0] < 4.6
+
+
+@pytest.mark.parametrize("timeout", [10, 30, 600])
+def test_late_work_is_seen_and_its_fault_is_followed_by_the_calm_with_any_timeout(timeout):
+    times = []
+
+    def knock():
+        time.sleep(20)
+        ledger.ask("list")
+
+    def setup(world):
+        ledger.setup("", world)
+        world.add_host("late").run_program(knock, may_exit=True)
+
+    def check(world):
+        times.append(world.time)
+
+    test = SweptTest(setup, lambda: None, check, 0, 40, 5, timeout, 1)
+    Run(test, (), test.new_world(), 60).outcome()
+    Run(test, (Aim("stop", "late", "send", "late", "ledger", 1),), test.new_world()).outcome()
+
+    assert times == pytest.approx([1 + 60 + 5, 20 + 40 + 5], abs=1)
 
 
 def test_a_fault_whose_point_comes_only_in_the_check_does_not_strike():
@@ -297,4 +319,4 @@ def test_a_victim_that_no_fault_can_name_is_refused(name, hosts, problem):
             world.add_host(host)
 
         with pytest.raises(KactorsError, match=problem):
-            _targets(hosts, [], world)
+            _targets(_listed_hosts(hosts), [], world)

@@ -42,6 +42,14 @@ time.sleep(1000)
 """
 
 
+def test_a_run_that_never_ends_is_killed(monkeypatch):
+    with closing(Start(World)) as start:
+        start.warm_up(lambda world: world.close())
+        monkeypatch.setattr(start, "_longest_s", 0.01)
+
+        assert start.in_copy(lambda _: threading.Event().wait()).why.startswith("has not ended")
+
+
 def world_of(program, **options):
     world = World(seed=5)
     world.add_host("a").run_program(program, **options)

@@ -136,9 +136,8 @@ with socket.create_server(("0.0.0.0", 7000)) as listener:
                 request = client.recv(9)
                 if request == b"put" and os.environ["WHEN"] == "request":
                     subprocess.run(["true"])
-                if request == b"":
-                    raise ConnectionError
                 client.sendall(b"ok")
+                client.recv(9)  # an executable notices a reset only after its send
             except ConnectionError:
                 subprocess.run(["touch", "/var/lib/alarm"])
             except Exception:
@@ -590,6 +589,38 @@ def test_late_work_gets_no_faults_if_the_check_cannot_be_put_off():
 
     with pytest.warns(UntestedWarning, match="more than 5 s after the workload got no faults"):
         sweep_job(40, check)
+
+
+@slow
+def test_a_check_that_cannot_be_put_off_is_no_warning_without_late_work():
+    def check(world):
+        assert world.time < 30
+
+    assert not sweep_job(1, check).warnings
+
+
+@slow
+def test_a_run_without_faults_that_fails_only_when_it_is_repeated_blames_no_fault(tmp_path):
+    def setup(world):
+        ledger.setup("", world)
+        world.on_end.append(lambda failed: failed or mark.touch())
+
+    def check():
+        assert not mark.exists()
+
+    mark = tmp_path / "mark"
+    with pytest.raises(AssertionError, match=r"^Without any fault, the check failed"):
+        sweep(setup, ledger.workload, check, core_only=True)
+
+
+@slow
+def test_a_number_of_runs_takes_the_place_of_the_default_minute(monkeypatch):
+    monkeypatch.setattr(sys.modules[sweep.__module__], "_REST_S", 1e-9)
+
+    with called_with(runs=99):
+        result = sweep_ledger(kinds=[Kill], max_time=None)
+
+    assert result.faults_tried == result.faults
 
 
 @slow

@@ -395,6 +395,14 @@ def test_a_sweep_warns_of_each_part_that_it_has_not_tested(outcomes, calm, words
     assert all(map(str.startswith, warnings, words))
 
 
+def test_a_run_that_has_died_is_not_blamed_on_a_limit():
+    runs = Mock(without_faults=Mock(return_value=CALM))
+    search = Sweep(runs, Runner(lost=[(Mock(), 0)]), Caller(), wants_all=True)
+    search.begin(Targets(["kill"], ["db"], ["db"], []), CALM)
+
+    assert not search.result().warnings
+
+
 def test_second_faults_come_only_at_unusual_points_and_are_counted_apart():
     outcomes = iter([CALM, Outcome(), Outcome()])
     runner = Mock(jobs=1, group_size=min, out_of_time=False, searching=nullcontext)
