@@ -44,6 +44,8 @@ LATE_WORK_S: Final = 60.0
 _LOOK_S: Final = 0.5
 _FAILED_STARTS_MAX: Final = 10
 """A program that fails at its start so often, and for longer than a stall, will never run again."""
+_CRASH_LOOP_S: Final = 10.0
+"""Without faults, failures this close together count as such: Celery takes a second to give up."""
 _IDLE: Final = (
     "the workload has not tried to reach any service, so the faults struck only what the hosts do "
     "by themselves: check its addresses, and the errors that it catches"
@@ -227,10 +229,12 @@ class Run:
                 self._world.simulation.kernel.shown_seed = self._test.seed
 
     def _count_failed_start(self, program: Lives) -> None:
-        if not _awaits_restart(program) or not program.ended_at_start or self._has_faults():
-            self._failed_starts.pop(program, None)
-            return
         times = self._failed_starts.setdefault(program, [])
+        is_soon = not times or self._world.time - times[-1] < _CRASH_LOOP_S
+        is_at_start = program.ended_at_start or (is_soon and not self._aims)
+        if not _awaits_restart(program) or not is_at_start or self._has_faults():
+            times.clear()
+            return
         times.append(self._world.time)
         # It may need a service that is slow to recover, or the end of a lease.
         if len(times) >= _FAILED_STARTS_MAX and times[-1] - times[0] > self._test.stall:

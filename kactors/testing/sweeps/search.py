@@ -204,9 +204,12 @@ class Sweep:
         if calm.failures:
             self._add_failures((), calm.failures)
             return
+        self._warnings = {warning.id: warning for warning in calm.warnings}
+        self._unreached = calm.unreached
+        if self._caller.judge(Coverage(evidence=self._workload_evidence())).verdict != "held":
+            return  # the core may take long, and could not make up for that
         check_s = (calm.times.check_end_ns - calm.times.check_begin_ns) / NANOSECONDS
         ahead = self._runs.without_faults(delay=max(LATE_WORK_S, check_s))
-        self._warnings = {warning.id: warning for warning in calm.warnings}
         order = order_of(targets, calm, ahead)
         if problem := ahead.gave_up or next((one.finding for one in ahead.failures), None):
             if not ahead.times.check_begin_ns or order.has_point_after(calm.times.check_begin_ns):
@@ -216,7 +219,7 @@ class Sweep:
                 self._add_failures((), calm.failures)
                 return
             order = order_of(targets, calm, ahead)
-        self._targets, self._unreached, self._order = targets, calm.unreached, order
+        self._targets, self._order = targets, order
         self._singles = [*order.core, *order.rest]
         self._points = [event for event in ahead.events if event.kind]
         self._runs.usual = frozenset(point.likeness for point in self._points)
@@ -313,21 +316,27 @@ class Sweep:
         else:
             reason = f"the sweep {result}"
         lack = f"no fault took effect; {reason}"
+        evidence = (
+            *self._workload_evidence(),
+            # Each fault that strikes prevents or delays the operation at its point.
+            Evidence("fault-took-effect", lack, bool(self._tried)),
+            check_evidence(was_made=result.unchecked < len(self._tried)),
+        )
+        return Coverage(limits=result.warnings, evidence=evidence)
+
+    def _workload_evidence(self) -> tuple[Evidence, ...]:
+        """Return the evidence that the workload does what it would do on real machines."""
         unreached = (
             "the workload reached no service even without faults: "
             f"it failed with {listed(self._unreached)}"
         )
         # A function cannot get a real process, and may have taken the refusal for a fault.
-        refusals = (one for one in result.warnings if one.fields.get("feature") == "refusal")
-        refusal = next(refusals, "")
-        evidence = (
+        warnings = self._warnings.values()
+        refusal = next((one for one in warnings if one.fields.get("feature") == "refusal"), "")
+        return (
             Evidence("operation-acknowledged", unreached, not self._unreached, can_be_waived=True),
-            # Each fault that strikes prevents or delays the operation at its point.
-            Evidence("fault-took-effect", lack, bool(self._tried)),
             Evidence("nothing-refused", refusal, not refusal, can_be_waived=True),
-            check_evidence(was_made=result.unchecked < len(self._tried)),
         )
-        return Coverage(limits=result.warnings, evidence=evidence)
 
     def result(self) -> SweepResult:
         """Return what was tested."""

@@ -398,6 +398,20 @@ def test_a_run_whose_process_dies_does_not_pass():
 
 
 @slow
+def test_a_service_that_keeps_failing_without_a_fault_fails_the_sweep_however_late_it_gives_up():
+    def worker():
+        time.sleep(2)
+        sys.exit("no broker")
+
+    def setup(world):
+        ledger.setup("", world)
+        world.add_host("worker").run_program(worker, restart_after=1)
+
+    with pytest.raises(AssertionError, match=r"(?s)^Without any fault.*at each start.*no broker"):
+        sweep(setup, ledger.workload, lambda: time.sleep(60))
+
+
+@slow
 def test_a_stall_does_not_count_against_the_timeout():
     result = sweep_ledger(workload=lambda: ledger.ask("1"), check=None, kinds=[Stop], timeout=4)
 
