@@ -8,6 +8,7 @@ import socket
 import struct
 import subprocess
 import sys
+import threading
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -19,6 +20,7 @@ from kactors.errors import UntestedWarning
 from kactors.programs.errors import NotSimulated
 from kactors.programs.patches import linking
 from tests.programs.running import run
+from tests.programs.test_mocks import in_new_process
 
 pytestmark = [pytest.mark.slow, pytest.mark.live]
 
@@ -27,6 +29,7 @@ CLIENT = r"""
 #include <linux/netlink.h>
 #include <netdb.h>
 #include <pthread.h>
+#include <signal.h>
 #include <unistd.h>
 
 int greet(int port, int how) {
@@ -58,6 +61,13 @@ int look_around(void) {
     int failed = bind(own, (void *)&kernel, sizeof kernel) || sendto(*pair, "x", 1, 0, 0, 0) < 0;
     return failed | close(own) | close(pair[0]) | close(pair[1]) | close(socket(AF_INET, 1, 0));
 }
+
+int look_around_alone(void) {
+    static pthread_mutex_t lock;
+    return pthread_mutex_trylock(&lock) ?: look_around() | pthread_mutex_unlock(&lock);
+}
+
+int look_around_after_ctrl_c(void) { return raise(SIGINT) | look_around(); }
 """
 CALLS = ("connect", "sendto", "sendmsg", "bind", "getaddrinfo")
 
@@ -153,6 +163,86 @@ def test_a_thread_of_a_library_gives_a_warning_even_if_its_caller_holds_the_gil(
     world.add_host("a").run_program(main)
     with pytest.warns(UntestedWarning, match="A thread of libclient.so"), world:
         world.run_for(1.0)
+
+
+def test_no_thread_is_preempted_within_a_library(client: str) -> None:
+    look_around_alone, results = ctypes.CDLL(client).look_around_alone, []
+
+    def work() -> None:
+        for _ in range(10):
+            results.append(look_around_alone())  # noqa: PERF401 - the threads share the list
+
+    def main() -> None:
+        for _ in range(3):
+            threading.Thread(target=work).start()
+        work()
+
+    for seed in range(20):
+        with World(seed) as world:
+            world.add_host("a").run_program(main)
+            world.run_for(1.0)
+    assert set(results) == {0}
+
+
+BESIDE_A_PROGRAM = """
+import asyncio, ctypes, _ctypes, signal, subprocess
+from kactors.actors import World
+
+(path,), result = arguments, 0
+world = World(1)
+world.add_host("a").run_program(lambda: asyncio.sleep(100))
+world.run_for(1)
+"""
+HAZARDS = {
+    "ctrl-c": """
+signal.signal(signal.SIGINT, signal.default_int_handler)
+result = ctypes.CDLL(path).look_around_after_ctrl_c()
+""",
+    "another file": """
+for call in ["connect(-1, 0, 0) + 1"] * 3 + ["getppid() <= 0"]:
+    code = f"int connect(int, long, int), getppid(); int f() {{ return {call}; }}"
+    subprocess.run(["cc", "-w", "-shared", "-fPIC", "-o", path, "-xc", "-"], input=code.encode())
+    library = ctypes.CDLL(path)
+    result |= library.f()
+    _ctypes.dlclose(library._handle)
+""",
+}
+
+
+@pytest.mark.parametrize("hazard", HAZARDS)
+def test_a_library_survives_beside_a_program(client: str, hazard: str) -> None:
+    assert in_new_process(BESIDE_A_PROGRAM + HAZARDS[hazard], client) == 0
+
+
+def test_a_refused_redirection_gives_a_warning(
+    client: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def refuse(*_: object) -> None:
+        raise PermissionError
+
+    async def main() -> int:
+        monkeypatch.setattr(linking.Gate, "put_into", refuse)
+        return int(ctypes.CDLL(client).look_around())
+
+    world = World(seed=1)
+    world.add_host("a")
+    with pytest.warns(UntestedWarning, match="unnoticed"), world:
+        assert run(world, main) == 0
+
+
+def test_the_real_core_of_grpcio_gives_no_warning(recwarn: pytest.WarningsRecorder) -> None:
+    grpc = pytest.importorskip("grpc")
+    with (
+        World(seed=1) as world,
+        socket.create_server(("127.0.0.1", 0)) as listener,
+        grpc.insecure_channel(f"127.0.0.1:{listener.getsockname()[1]}") as channel,
+    ):
+        world.add_host("a").run_program(lambda: asyncio.sleep(100))
+        world.run_for(1.0)
+        call = channel.unary_unary("/s/m").future(b"")
+        listener.accept()[0].close()
+        call.cancel()
+    assert not [one for one in recwarn if one.category is UntestedWarning]
 
 
 def test_pycares_gets_simulated_answers(

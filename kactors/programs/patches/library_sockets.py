@@ -8,10 +8,11 @@ from __future__ import annotations
 
 import ctypes
 import errno
+import os
 import re
 import socket
 import sys
-from functools import cache, partial
+from functools import partial
 from types import FrameType
 from typing import TYPE_CHECKING, Final
 
@@ -23,45 +24,42 @@ from kactors.programs.patches import linking
 if TYPE_CHECKING:
     from kactors.programs.processes.process import Process
 
-_FUNCTIONS: Final = {
-    "connect": (3, -1),
-    "bind": (3, -1),
-    "sendto": (6, -1),
-    "sendmsg": (3, -1),
-    "getaddrinfo": (4, socket.EAI_FAIL),
-    "gethostbyname": (1, 0),
-    "dlsym": (2, 0),
+_FAILURES: Final = {
+    **dict.fromkeys(("connect", "bind", "sendto", "sendmsg"), -1),
+    "getaddrinfo": socket.EAI_FAIL,
+    "gethostbyname": 0,
 }
-"""The number of arguments, and the result of a failure. Not ``socket``: it only probes, often."""
+"""The watched functions, with the result of a failure. Not ``socket``: it only probes, often."""
 
 _LOADERS: Final = re.compile(r"^$|/libpython3|/lib-dynload/|/_cffi_backend")
 """Python's own files, whose sockets are simulated, and cffi. They call ``dlsym`` for each library
 that they have loaded, before they use it."""
 _OF_SYSTEM: Final = re.compile(r"/lib(c|pthread|resolv|nsl|uuid|[atm]san|nss_\w+)[.-]")
 """These ask the machine's daemons for the names of users and the like."""
+_OF_GRPCIO: Final = "/cygrpc."
+"""Programs get a simulated core, so the real one works only for the test."""
 _FAMILIES: Final = (socket.AF_INET, socket.AF_INET6, socket.AF_UNIX)
 
 _alive: Final[dict[Process, None]] = {}
 _gates: Final[dict[tuple[str, str], linking.Gate]] = {}
 """By the path of the calling library, and the name of the function."""
+_redirected: Final[dict[linking.Library, list[tuple[linking.Gate, int]]]] = {}
+"""The slots of each library that has been searched, with their gates."""
 
 
 def watch(process: Process) -> None:
     """Watch all libraries until a process has ended."""
     if not linking.IS_AVAILABLE:
         return
-    try:
-        if not _gates or any(gate.words.passed for gate in _gates_of("dlsym")):
-            _redirect()
-        thread = linking.this_thread()
-    except OSError as error:
-        _warn(process, f"Libraries in C may reach the real network unnoticed ({error}).")
-        return
+    is_first = not _alive
+    _alive[process] = None
+    if not _redirected or any(one.words.passed for key, one in _gates.items() if "dlsym" in key):
+        _redirect()
+    thread = linking.this_thread() if _gates else 0
     for (_, function), gate in _gates.items():
         gate.words.owner = thread
-        if not _alive or function == "dlsym":
+        if is_first or function == "dlsym":
             gate.words.passed = 0
-    _alive[process] = None
 
 
 def report(process: Process) -> None:
@@ -89,56 +87,62 @@ def _warn(process: Process, text: str) -> None:
     warn(Notice("not-simulated", text, feature="sockets-in-c"))
 
 
-def _gates_of(function: str) -> list[linking.Gate]:
-    return [gate for (_, name), gate in _gates.items() if name == function]
-
-
 def _redirect() -> None:
-    for library in linking.libraries():
-        for function, slot in _slots(library):
-            _gate(library.path, function).put_into(slot)
+    try:
+        for library in linking.libraries():
+            if _redirected.get(library) != []:
+                with library.held() as is_loaded:
+                    if is_loaded:
+                        _redirect_calls_of(library)
+    except OSError as error:
+        _redirected.clear()
+        for process in _alive:
+            _warn(process, f"Libraries in C may reach the real network unnoticed ({error}).")
 
 
-@cache
-def _slots(library: linking.Library) -> list[tuple[str, int]]:
-    if _OF_SYSTEM.search(library.path):
-        return []
-    is_loader = bool(_LOADERS.search(library.path))
-    wanted = {name.encode() for name in _FUNCTIONS if (name == "dlsym") == is_loader}
-    return [(name.decode(), slot) for name, slot in library.slots() if name in wanted]
-
-
-_ORIGINALS: Final = {name: linking.address_of(ctypes.CDLL(None)[name]) for name in _FUNCTIONS}
-_NAMES: Final = {address: name for name, address in _ORIGINALS.items() if name != "dlsym"}
+def _redirect_calls_of(library: linking.Library) -> None:
+    # Another file may have been loaded under the same name, and at the same address.
+    if library in _redirected and all(gate.is_in(slot) for gate, slot in _redirected[library]):
+        return
+    path, slots = os.fsdecode(library.path), []
+    if not _OF_SYSTEM.search(path) and _OF_GRPCIO not in path:
+        wanted = ("dlsym",) if _LOADERS.search(path) else _FAILURES
+        slots = [(_gate(path, name), slot) for name, slot in library.slots() if name in wanted]
+    for gate, slot in slots:
+        gate.put_into(slot)
+    _redirected[library] = slots
 
 
 def _gate(path: str, function: str) -> linking.Gate:
     if (path, function) not in _gates:
-        handler = partial(_look_up if function == "dlsym" else _call, path, function)
-        gate = linking.Gate(_ORIGINALS[function], handler, _FUNCTIONS[function][0])
-        gate.words.owner = linking.this_thread() if _alive else 0
+        handler = _look_up if function == "dlsym" else partial(_call, path, function)
+        gate = linking.Gate(linking.address_of(function.encode()), handler)
+        gate.words.owner = linking.this_thread()
         _gates[path, function] = gate
     return _gates[path, function]
 
 
-def _look_up(path: str, function: str, *arguments: int) -> int:
+def _look_up(handle: int, symbol: int, *_: int) -> int | None:
     """Watch new libraries, and the functions that ctypes and cffi take from the C library."""
     _redirect()
-    address: int = _gates[path, function].original(*arguments)
-    return _gate("ctypes or cffi", _NAMES[address]).address if address in _NAMES else address
+    name = ctypes.string_at(symbol)
+    function = os.fsdecode(name)
+    if function in _FAILURES and linking.address_of(name, handle) == linking.address_of(name):
+        return _gate("ctypes or cffi", function).address
+    return None
 
 
-def _call(path: str, function: str, *arguments: int) -> int:
+def _call(path: str, function: str, *arguments: int) -> int | None:
     if current.thread is None or not _names_a_peer(function, arguments):
-        return int(_gates[path, function].original(*arguments))
+        return None
     process = current.thread.process
     _refuse_on_return(
-        sys._getframe(1),
+        sys._getframe(2),
         f"{process!r} calls `{function}` in C through {path.rpartition('/')[2]}, which would "
         f"reach real addresses: use a client in Python{or_as_executable(process)}",
     )
     ctypes.set_errno(errno.EPERM)
-    return _FUNCTIONS[function][1]
+    return _FAILURES[function]
 
 
 def _refuse_on_return(caller: FrameType, text: str) -> None:

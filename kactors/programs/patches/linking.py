@@ -9,10 +9,11 @@ import mmap
 import os
 import struct
 from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from ctypes import c_char_p, c_int, c_size_t, c_void_p
 from functools import cache
 from itertools import count, takewhile
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from kactors import platforms
 
@@ -21,21 +22,38 @@ _GATE_CODE: Final = {
     "x86_64": (
         "644c8b1c2500000000"  # mov r11, fs:0
         "4c3b1df0ff0000"  # cmp r11, [owner]
-        "7506"  # jne over the next one
-        "ff25f0ff0000"  # jmp [handler]
-        "4c891df9ff0000"  # mov [passed], r11
-        "ff25ebff0000"  # jmp [original]
+        "740d"  # je own
+        "4c891dffff0000"  # mov [passed], r11
+        "ff25f1ff0000"  # on: jmp [original]
+        "575652514150415150"  # own: push rdi, rsi, rdx, rcx, r8, r9, rax
+        "ff15daff0000"  # call [handler]
+        "5841594158595a5e5f"  # pop them
+        "31c0"  # xor eax, eax
+        "488705e0ff0000"  # xchg [answer], rax
+        "4885c0"  # test rax, rax
+        "74d4"  # jz on
+        "4883e802"  # sub rax, 2
+        "c3"  # ret
     ),
     "aarch64": (
         "50d03bd5"  # mrs x16, tpidr_el0
         "f1ff0758"  # ldr x17, owner
         "1f0211eb"  # cmp x16, x17
-        "f1ff0758"  # ldr x17, handler
-        "80000054"  # b.eq to the last one
-        "31000810"  # adr x17, passed
+        "a0000054"  # b.eq own
+        "51000810"  # adr x17, passed
         "300200f9"  # str x16, [x17]
-        "b1ff0758"  # ldr x17, original
+        "d1ff0758"  # on: ldr x17, original
         "20021fd6"  # br x17
+        "fd7bbca9e00701a9e20f02a9e41703a9"  # own: push x29, x30, and x0 to x5
+        "d1fe0758"  # ldr x17, handler
+        "20023fd6"  # blr x17
+        "e00741a9e20f42a9e41743a9fd7bc4a8"  # pop them
+        "d1fe0710"  # adr x17, answer
+        "300240f9"  # ldr x16, [x17]
+        "50feffb4"  # cbz x16, on
+        "3f0200f9"  # str xzr, [x17]
+        "000a00d1"  # sub x0, x16, 2
+        "c0035fd6"  # ret
     ),
 }.get(platforms.processor())
 IS_AVAILABLE: Final = platforms.IS_LINUX and _GATE_CODE is not None and struct.calcsize("P") == 8
@@ -47,44 +65,60 @@ _RELOCATION: Final = struct.Struct("<QII8x")
 _SYMBOL: Final = struct.Struct("<I2xH16x")
 
 _libc: Final = ctypes.CDLL(None, use_errno=True)
+_Handler: Final = ctypes.CFUNCTYPE(None, *[c_size_t] * 6, use_errno=True)
+_open: Final = ctypes.CFUNCTYPE(c_void_p, c_char_p, c_int)(("dlopen", _libc))
+_close: Final = ctypes.CFUNCTYPE(c_int, c_void_p)(("dlclose", _libc))
+_look_up: Final = ctypes.CFUNCTYPE(c_void_p, c_void_p, c_char_p)(("dlsym", _libc))
 
 
 class _Words(ctypes.Structure):
-    _fields_ = tuple((name, c_size_t) for name in ("owner", "handler", "original", "passed"))
+    _fields_ = tuple(
+        (one, c_size_t) for one in ("owner", "handler", "original", "passed", "answer")
+    )
 
 
 class Gate:
-    """A function in C that calls ``handler`` in one thread, and ``original`` in all others.
+    """A function in C that leads to ``original``, but in one thread asks ``handler`` first.
 
     It is machine code, because a callback would wait for the GIL in a library's own thread, which
-    never ends if the library's caller holds the GIL and waits for that thread.
+    never ends if the library's caller holds the GIL and waits for that thread. Also, the result of
+    a callback is undefined if it raises, as any does after Ctrl-C.
+
+    Args:
+        handler: gets six arguments, and returns a result other than -2, or None for the original's.
 
     Attributes:
         words: its variables: ``owner`` is that one thread, and ``passed`` the last other caller.
     """
 
-    def __init__(self, original: int, handler: Callable[..., int], arguments: int) -> None:
-        kind = ctypes.CFUNCTYPE(c_size_t, *[c_size_t] * arguments, use_errno=True)
-        self.original = kind(original)
-        self._handler = kind(handler)
+    def __init__(self, original: int, handler: Callable[..., int | None]) -> None:
+        self._handler, self._callback = handler, _Handler(self._ask)
         memory = mmap.mmap(-1, 2 * _CODE_BYTES, mmap.MAP_PRIVATE)
         memory.write(bytes.fromhex(_GATE_CODE or ""))
         self.words = _Words.from_buffer(memory, _CODE_BYTES)
-        self.words.handler, self.words.original = address_of(self._handler), original
+        self.words.handler = ctypes.cast(self._callback, c_void_p).value
+        self.words.original = original
         self.address = ctypes.addressof(self.words) - _CODE_BYTES
         _protect(self.address, mmap.PROT_READ | mmap.PROT_EXEC)
         ctypes.pythonapi.Py_IncRef(ctypes.py_object(self))  # libraries outlive every module
 
+    def _ask(self, *arguments: int) -> None:
+        if (result := self._handler(*arguments)) is not None:
+            self.words.answer = result + 2  # 0 stands for none
+
+    def is_in(self, slot: int) -> bool:
+        """Return whether a slot of a library leads to this function."""
+        return c_size_t.from_address(slot).value == self.address
+
     def put_into(self, slot: int) -> None:
         """Make a slot of a library lead to this function."""
-        if (target := c_size_t.from_address(slot)).value != self.address:
-            _protect(slot, mmap.PROT_READ | mmap.PROT_WRITE)
-            target.value = self.address
+        _protect(slot, mmap.PROT_READ | mmap.PROT_WRITE)
+        c_size_t.from_address(slot).value = self.address
 
 
-def address_of(function: Any) -> int:
-    """Return the address of a function of `ctypes`."""
-    return ctypes.cast(function, c_void_p).value or 0
+def address_of(name: bytes, handle: int = _libc._handle) -> int:
+    """Return what ``dlsym`` finds in a library; by default, in those of the executable."""
+    return _look_up(handle, name) or 0
 
 
 def _protect(address: int, rights: int) -> None:
@@ -94,7 +128,7 @@ def _protect(address: int, rights: int) -> None:
 
 @cache
 def _probe() -> Gate:
-    return Gate(address_of(_libc.getpid), int, 0)
+    return Gate(address_of(b"getpid"), int)
 
 
 def this_thread() -> int:
@@ -110,11 +144,21 @@ class _Link(ctypes.Structure):
 class Library(NamedTuple):
     """A loaded file, whose path is empty for the executable."""
 
-    path: str
+    path: bytes
     base: int
     dynamic: int
 
-    def slots(self) -> Iterator[tuple[bytes, int]]:
+    @contextmanager
+    def held(self) -> Iterator[bool]:
+        """Wait until it is fully loaded, and keep it so; yield False if it is gone."""
+        handle = _open(self.path or None, os.RTLD_LAZY | os.RTLD_NOLOAD)
+        try:
+            yield bool(handle) and _Link.from_address(handle).dynamic == self.dynamic != 0
+        finally:
+            if handle:
+                _close(handle)
+
+    def slots(self) -> Iterator[tuple[str, int]]:
         """Yield the names of the symbols that it takes from other files, each with its slot."""
         entries = (tuple((c_size_t * 2).from_address(at)) for at in count(self.dynamic, 16))
         tags = {tag: value for tag, value in takewhile(lambda entry: entry[0], entries)}  # noqa: C416
@@ -131,14 +175,14 @@ class Library(NamedTuple):
                 symbol = ctypes.string_at(symbols + number * _SYMBOL.size, _SYMBOL.size)
                 name, section = _SYMBOL.unpack(symbol)
                 if not section:
-                    yield ctypes.string_at(names + name), self.base + offset
+                    yield os.fsdecode(ctypes.string_at(names + name)), self.base + offset
 
 
-def libraries() -> Iterator[Library]:
-    """Yield all files that are loaded."""
-    address = _libc._handle  # the loader's entry for the executable, which is the first
+def libraries() -> list[Library]:
+    """Return all files that are loaded, or that another thread is loading."""
+    found, address = [], _libc._handle  # the loader's entry for the executable is the first
     while address:
-        link = _Link.from_address(address)
-        if link.dynamic:
-            yield Library((link.path or b"").decode(errors="replace"), link.base, link.dynamic)
+        link = _Link.from_buffer_copy(_Link.from_address(address))
+        found.append(Library(link.path or b"", link.base, link.dynamic))
         address = link.next
+    return found
