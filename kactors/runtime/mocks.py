@@ -24,7 +24,7 @@ _WITH_COPIED_CODE: Final = ("genericpath", "os", "posixpath", "shutil")
 """Their functions are copied as well, so that they call those of the copies."""
 _COPIED: Final = (
     "genericpath os posixpath shutil _thread fcntl io random select signal socket ssl stat "
-    "tempfile threading time asyncio"
+    "tempfile threading time asyncio ctypes mmap"
 )
 _WATCHED: Final = f"""
     {_LOADED} {_COPIED} _io _posixsubprocess _signal _threading_local asyncio.base_events
@@ -264,6 +264,11 @@ def _is_own(name: str) -> bool:
 def unmocked(name: str) -> Any:
     """Return the copy of a module, for code that cannot import it at its top."""
     return _latest_copies[id(_modules[name])]
+
+
+def real(module: Any) -> Any:
+    """Return the module behind a copy, for variables that are read at each switch of programs."""
+    return module._module if type(module) is _Copy else module
 
 
 def _give_copies() -> None:

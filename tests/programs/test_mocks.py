@@ -71,7 +71,7 @@ def test_mocks_around_the_first_simulation_leave_every_patch_in_place(
 
 
 MOCKED_EARLY = """
-import os, socket, types
+import ctypes, os, socket, types
 from unittest import mock
 import pytest
 
@@ -79,6 +79,7 @@ sys.modules["app"] = app = types.ModuleType("app")
 app.gethostname = socket.gethostname
 sys.modules["psycopg2"] = driver = types.ModuleType("psycopg2")
 driver.connect = lambda: "real"
+sys.modules["pyodbc"] = mock.MagicMock()
 
 def simulate(function):
     from kactors.actors import World
@@ -97,7 +98,7 @@ def later():
 with (
     mock.patch("os.remove"), mock.patch("os.remove"), mock.patch("os.environ", {}),
     mock.patch("app.gethostname"), mock.patch("psycopg2.connect", return_value="mock"),
-    pytest.MonkeyPatch.context() as monkeypatch,
+    mock.patch("ctypes.CDLL"), mock.patch("mmap.mmap"), pytest.MonkeyPatch.context() as monkeypatch,
 ):
     monkeypatch.delattr("os.fork")
     result = [simulate(lambda: driver.connect())]

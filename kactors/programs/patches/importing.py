@@ -28,7 +28,8 @@ def when_imported(name: str, change: Callable[[ModuleType], None]) -> None:
     """Call ``change`` with a module now if it is loaded, and whenever it is imported."""
     _install_finder()
     _changes[name] = change
-    if (module := sys.modules.get(name)) is not None:
+    module = sys.modules.get(name)
+    if isinstance(module, ModuleType) and vars(module).get("__name__") == name:  # not a stand-in
         with without_mocks(module):
             change(module)
 

@@ -28,6 +28,7 @@ from kactors.programs.files.open_files import temporary_folder
 from kactors.programs.processes.background_errors import note_failure, unraisable_hook
 from kactors.programs.processes.output import flush_wrappers
 from kactors.runtime.frames import calling
+from kactors.runtime.mocks import real
 from kactors.runtime.sim.unhandled import report_of
 
 if TYPE_CHECKING:
@@ -197,8 +198,8 @@ def own_variables(
         (sys, "stdin", sys.stdin),
         (sys, "excepthook", sys.__excepthook__),
         (sys, "unraisablehook", unraisable_hook()),
-        (threading, "excepthook", threading.excepthook),
-        (tempfile, "tempdir", None if environment.get("TMPDIR") else temporary_folder()),
+        (real(threading), "excepthook", threading.excepthook),
+        (real(tempfile), "tempdir", None if environment.get("TMPDIR") else temporary_folder()),
         (logging, "_handlerList", handlers),
         (logging.shutdown, "__defaults__", (handlers,)),
     ]
