@@ -82,11 +82,11 @@ def test_the_error_of_a_replay_has_no_frame_of_the_sweep():
 
 def test_the_failed_starts_are_forgotten_after_one_that_succeeds():
     program = Mock(ended_at_start=False, may_fail=False)
-    run = Mock(_failed_starts={program: [0]}, _has_faults=lambda: False)
+    run = Mock(_failed_starts={program: [0]}, _has_faults=lambda: False, _world=Mock(time=1))
 
     Run._count_failed_start(run, program)
 
-    assert run._failed_starts == {}
+    assert run._failed_starts == {program: []}
 
 
 @pytest.mark.parametrize(("now_s", "waits"), [(5, False), (5.1, True)])
