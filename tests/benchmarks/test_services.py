@@ -12,12 +12,12 @@ HERE = Checkout("here", Path(__file__).parents[2], Path(sys.executable))
 
 
 def test_the_ratios_leave_out_the_preparation(monkeypatch):
-    seconds = {"orders:prepared": (9, 1), "orders:initdb": (7, 5), "orders:folder": (4, 2)}
-    monkeypatch.setattr(services, "seconds_of", lambda _checkout, case, _runs: seconds[case])
+    seconds = iter([(9, 1), (7, 5)] * 2)
+    monkeypatch.setattr(services, "seconds_of", lambda *_: next(seconds))
 
-    rows = services.rows_of("orders:prepared", HERE, HERE, rounds=2)
+    rows = services.rows_of("orders", HERE, HERE, rounds=2)
 
-    assert [(row.ours, row.ratio) for row in rows] == [(60, 5), (60, 2), (9, None)]
+    assert [(row.ours, row.ratio) for row in rows] == [(60, 5), (9, None)]
 
 
 @pytest.mark.slow

@@ -59,8 +59,8 @@ def test_postgres_has_its_migration_and_keeps_a_commit(tmp_path, monkeypatch):
 
 @needs_servers
 def test_a_migration_that_fails_halfway_is_an_error():
-    with World() as world, pytest.raises(ProgramError, match='syntax error at or near "craete"'):
-        add_postgres(world, migrate="psql -c 'craete table t ()' && true")
+    with World() as world, pytest.raises(ProgramError, match='syntax error at or near "make"'):
+        add_postgres(world, migrate="psql -c 'make table t ()' && true")
 
 
 @needs_servers
