@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 from kactors.testing.sweeps.aims import Targets, Trial, grouped, in_turns, typical_first
 from kactors.testing.sweeps.effects import Effect, effects_in
 from kactors.testing.sweeps.run import Outcome
-from kactors.testing.sweeps.timeline import Event
+from kactors.testing.sweeps.timeline import CLIENT, Event
 
 _ALIKE_IN_CORE: Final = 3
 """The most effects of one sort in the core, so that it does not grow with a long workload."""
@@ -59,6 +59,7 @@ def order_of(targets: Targets, calm: Outcome, ahead: Outcome) -> Order:
     struck = {_kind_and_target(trial) for trial in first_tier}
     others = [trial for trial in trials if _kind_and_target(trial) not in struck]
     each_kind = [alike[0] for alike in grouped(others, _kind_and_target)]
+    each_kind += (trial for trial in _unanswered(trials) if trial not in each_kind)
     # They take turns, because a bug in a reconnection needs no effect, and would come late.
     core = list(in_turns((first_tier, each_kind)))
     in_core = {trial.aims for trial in core}
@@ -89,6 +90,21 @@ class _Quiet(NamedTuple):
 
 def _kind_and_target(trial: Trial) -> Hashable:
     return trial.aims[0].class_name, trial.aims[0].target
+
+
+def _unanswered(trials: Iterable[Trial]) -> list[Trial]:
+    """Return a power failure before an answer of each server to each service that calls it.
+
+    TCP ends all other faults by itself, but after this one only the caller's timeout does.
+    """
+    fitting = (
+        trial
+        for trial in trials
+        if (trial.aims[0].fault, trial.point.kind) == ("bounce", "send")
+        and trial.point.request is not None
+        and trial.point.peer != CLIENT
+    )
+    return [alike[0] for alike in grouped(fitting, lambda one: (one.point.host, one.point.peer))]
 
 
 def _around(effects: Iterable[Effect], trials: Iterable[Trial]) -> list[Trial]:

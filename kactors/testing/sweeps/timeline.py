@@ -193,11 +193,12 @@ def command_of(subject: str) -> str:
 def _origin_of(subject: str) -> Origin:
     """Return the origin of the operation that is being announced."""
     if traced := current.traced_frames:
-        lines = tuple((frame.file, frame.line) for frame in traced)
-        names = (frame.function for frame in traced if not is_installed(frame.file))
-        return Origin(lines, _innermost(names), command_of(subject))
+        own = [frame for frame in traced if not is_installed(frame.file)]
+        lines = tuple((frame.file, frame.line) for frame in own or traced)
+        return Origin(lines, _innermost(frame.function for frame in own), command_of(subject))
     frames = list(filter(is_users, calling(sys._getframe(2))))
     frames = frames or list(filter(is_users, _waiting_for_this_task()))
+    frames = list(filter(is_own, frames)) or frames  # as with `pip install --target`
     return Origin(lines_of(frames), functions_of(frames), command_of(subject))
 
 

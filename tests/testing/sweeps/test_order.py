@@ -60,6 +60,13 @@ def test_the_faults_around_a_write_take_turns_with_the_other_kinds():
     ]
 
 
+def test_each_caller_is_left_without_an_answer_once():
+    run = [*exchange(1, "GET"), *exchange(2, "GET"), *exchange(3, "GET", caller="client")]
+    aims = [str(trial.aims[0]) for trial in ordered(run).core]
+
+    assert [aim for aim in aims if aim.startswith("bounce/db/send")] == ["bounce/db/send/db/api/2"]
+
+
 def test_the_users_effects_come_first_and_one_without_a_sync_begins_with_a_power_failure():
     run = [*exchange(1, "BRPOP"), *exchange(2, "INCR", line=7)]
 
