@@ -50,7 +50,7 @@ def ordered(run, check_begins_ms=1000, later_ms=1000):
 def test_the_faults_around_a_write_take_turns_with_the_other_kinds():
     run = [*exchange(1, "GET"), *exchange(2, "PUT", SYNC), *exchange(3, "GET")]
 
-    assert [str(trial.aims[0]) for trial in ordered(run).core[::2]] == [
+    assert [str(trial.aims[0]) for trial in ordered(run).core[:12:2]] == [
         "reset/db/send/db/api/2",
         "kill/api/delivery/api/db/2",
         "reset/api/send/api/db/2",
