@@ -59,7 +59,7 @@ def order_of(targets: Targets, calm: Outcome, ahead: Outcome) -> Order:
     struck = {_kind_and_target(trial) for trial in first_tier}
     others = [trial for trial in trials if _kind_and_target(trial) not in struck]
     each_kind = [alike[0] for alike in grouped(others, _kind_and_target)]
-    each_kind += (trial for trial in _unanswered(trials) if trial not in each_kind)
+    each_kind += (trial for trial in _unanswered(trials, effects) if trial not in each_kind)
     # They take turns, because a bug in a reconnection needs no effect, and would come late.
     core = list(in_turns((first_tier, each_kind)))
     in_core = {trial.aims for trial in core}
@@ -92,18 +92,21 @@ def _kind_and_target(trial: Trial) -> Hashable:
     return trial.aims[0].class_name, trial.aims[0].target
 
 
-def _unanswered(trials: Iterable[Trial]) -> list[Trial]:
+def _unanswered(trials: Iterable[Trial], effects: Iterable[Effect]) -> list[Trial]:
     """Return a power failure before an answer of each server to each service that calls it.
 
     TCP ends all other faults by itself, but after this one only the caller's timeout does.
     """
-    fitting = (
+    fitting = [
         trial
         for trial in trials
         if (trial.aims[0].fault, trial.point.kind) == ("bounce", "send")
         and trial.point.request is not None
         and trial.point.peer != CLIENT
-    )
+    ]
+    # Not in a handshake if possible, which often has a timeout of its own.
+    answers = {effect.point for effect in effects}
+    fitting.sort(key=lambda trial: trial.point not in answers)
     return [alike[0] for alike in grouped(fitting, lambda one: (one.point.host, one.point.peer))]
 
 

@@ -61,7 +61,7 @@ def test_the_faults_around_a_write_take_turns_with_the_other_kinds():
 
 
 def test_each_caller_is_left_without_an_answer_once():
-    run = [*exchange(1, "GET"), *exchange(2, "GET"), *exchange(3, "GET", caller="client")]
+    run = [*exchange(1, "HELLO"), *exchange(2, "PUT", SYNC), *exchange(3, "GET", caller="client")]
     aims = [str(trial.aims[0]) for trial in ordered(run).core]
 
     assert [aim for aim in aims if aim.startswith("bounce/db/send")] == ["bounce/db/send/db/api/2"]

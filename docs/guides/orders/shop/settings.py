@@ -9,6 +9,8 @@ DATABASES = {
         "HOST": "db",
         "USER": "postgres",
         "NAME": "postgres",
+        # Without these, a query waits for two hours if the server loses power before it answers.
+        "OPTIONS": {"connect_timeout": 5, "keepalives_idle": 5},
     }
 }
 CELERY_BROKER_URL = "redis://redis"
