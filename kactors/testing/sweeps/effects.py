@@ -50,7 +50,7 @@ class Effect(NamedTuple):
         strikes = [
             ("reset", server, self.point),  # it has happened, but the caller gets an error
             ("kill", caller, self.arrival),  # the caller does not take its next step
-            ("reset", caller, self.request if caller != CLIENT else None),  # it does not happen
+            ("reset", caller, self.request),  # it does not happen
             ("cut", server, self.point),  # the caller's timeout ends, if it has one
             ("stop", caller, self.arrival),  # others act on it before the caller does
         ]
