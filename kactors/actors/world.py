@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Collection
 from contextlib import AbstractContextManager, nullcontext
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, Self, TypeVar, TypeVarTuple
+from typing import TYPE_CHECKING, Any, Self, TypeVar, TypeVarTuple
 
 from kactors.actors.cell import LifecycleListeners
 from kactors.actors.observation import Observer
@@ -34,8 +34,6 @@ if TYPE_CHECKING:
 InjectorT = TypeVar("InjectorT")
 ResultT = TypeVar("ResultT")
 ArgsT = TypeVarTuple("ArgsT")
-
-_LINES_SHOWN: Final = 20
 
 
 class World:
@@ -340,6 +338,7 @@ class World:
         Raises:
             ProgramError: none does so within the timeout; the text has the programs' output.
         """
+        from kactors.programs.endings import last_lines
         from kactors.programs.errors import ProgramError
 
         server = self._host(host)
@@ -349,9 +348,7 @@ class World:
         lines = [f"nothing on {host} listens on port {port} after {timeout:g} s of virtual time"]
         if others := sorted({binding.port for binding in ports if binding.receiver}):
             lines[0] += f"; it listens on {listed(others)}"
-        for program in server.programs:
-            if output := program.output.strip().splitlines()[-_LINES_SHOWN:]:
-                lines += (f"The output of {program.name}:", *(f"    {line}" for line in output))
+        lines += filter(None, map(last_lines, server.programs))
         raise ProgramError("\n".join(lines))
 
     def call(

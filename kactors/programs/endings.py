@@ -6,12 +6,14 @@ import re
 from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
+    from kactors.programs.lives import Lives
     from kactors.programs.native import NativeProgram
     from kactors.programs.program import Program
 
 #: The number of equal ends after which no further start is expected to do better.
 EQUAL_ENDS: Final = 3
 _WORDS_MAX: Final = 400
+_LINES_MAX: Final = 20
 _OUTPUT_MAX: Final = 16_384
 _GO_PANIC: Final = 2
 #: The last line of Go's runtime, or of klog, before the stacks.
@@ -45,6 +47,13 @@ def last_output(text: str) -> str:
     """Return the end of a process' output, without the stacks that Go prints after a fatal line."""
     ends = [line.end() for line in _FATAL.finditer(text)]
     return text[: ends[-1] if ends else None][-_OUTPUT_MAX:]
+
+
+def last_lines(program: Lives) -> str:
+    """Return the end of a program's output below a heading; empty if it has none."""
+    lines = program.output.strip().splitlines()[-_LINES_MAX:]
+    heading = f"The output of {program.name} on {program.host.name}:"
+    return "\n    ".join((heading, *lines)) if lines else ""
 
 
 def last_words(program: Program | NativeProgram) -> str:

@@ -49,7 +49,7 @@ def _properties(judgement: "Judgement") -> list[tuple[str, object]]:
     ]
     # Only the exceptions of a test have its name. The runs of a harness, such as for Raft, go on.
     if any("test" in finding.fields for finding in judgement.accepted_findings):
-        properties.append((COVERAGE, "In its run, nothing after an accepted failure was tested."))
+        properties.append((COVERAGE, "A run with an accepted failure tests nothing after it."))
     if "KACTORS_TEMPORARY_REPLAYS" in os.environ:  # for `kactors.search.pytest_runs`
         properties.append(("kactors_verdict", json.dumps(judgement.as_json())))
     if judgement.reason:

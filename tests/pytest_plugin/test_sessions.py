@@ -145,7 +145,7 @@ def test_earlier(): pass
 
 def test_sweep(monkeypatch):
     def interrupt(_, text):
-        if text.endswith(": 3"):
+        if ": 3 of " in text:
             os.kill(os.getpid(), signal.{name})
 
     monkeypatch.setattr(Progress, "__call__", interrupt)

@@ -57,5 +57,5 @@ def test_the_summary_says_what_was_tested_and_a_strict_run_needs_all_of_it(tmp_p
 
     done = run(tmp_path, "pytest", "-q", "--kactors-runs=6", "--kactors-strict")
 
-    assert "test_ledger: The sweep tried 6 of the 48 faults that fit 14 points." in done.stdout
+    assert "The sweep tried 6 of the 48 faults that fit 14 points, with only 6 of" in done.stdout
     assert done.returncode == 3

@@ -99,7 +99,7 @@ def test_an_inconclusive_report_has_its_reason_for_people_and_for_a_replay(monke
             known(test="it"),
             [
                 "kactors: what was tested",
-                "test_it: In its run, nothing after an accepted failure was tested.",
+                "test_it: A run with an accepted failure tests nothing after it.",
                 "kactors: accepted findings",
                 "test_it",
                 "  accepted: it broke [test-failed:it]",

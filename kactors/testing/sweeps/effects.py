@@ -54,6 +54,8 @@ class Effect(NamedTuple):
             ("cut", server, self.point),  # the caller's timeout ends, if it has one
             ("stop", caller, self.arrival),  # others act on it before the caller does
         ]
+        if caller == CLIENT or self.point.lines:  # the server leaves what it has put off undone
+            strikes.insert(2, ("kill", server, self.arrival))
         forgets = "bounce", server, self.arrival
         return [*strikes, forgets] if self.is_synced else [forgets, *strikes]
 

@@ -13,6 +13,7 @@ from kactors.actors import World
 from kactors.evidence.notice import Notice
 from kactors.faults import FaultPlan
 from kactors.faults.points import Operation, Points
+from kactors.programs.endings import last_lines
 from kactors.programs.errors import ProgramError
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.random import derive_seed
@@ -72,6 +73,7 @@ class Outcome:
         missed: whether the point of a fault never came.
         check_events: those of the check, under the same condition.
         unreached: the targets of a workload without faults, if it has reached none of them.
+        outputs: in that case the last lines of each program, which may say why.
     """
 
     failures: tuple[Failure, ...] = ()
@@ -81,6 +83,7 @@ class Outcome:
     events: tuple[Event, ...] = ()
     is_checked: bool = True
     unreached: tuple[str, ...] = ()
+    outputs: tuple[str, ...] = ()
     check_events: tuple[Event, ...] = ()
     times: Times = attrs.field(factory=Times)
 
@@ -147,6 +150,7 @@ class Run:
             events=before,
             is_checked=is_checked,
             unreached=unreached,
+            outputs=tuple(filter(None, map(last_lines, self._programs))) if unreached else (),
             check_events=events[len(before) :],
             times=Times(*self._times),
         )

@@ -207,6 +207,8 @@ class Sweep:
         self._warnings = {warning.id: warning for warning in calm.warnings}
         self._unreached = calm.unreached
         if self._caller.judge(Coverage(evidence=self._workload_evidence())).verdict != "held":
+            for output in calm.outputs:
+                self._caller.display.say(output)
             return  # the core may take long, and could not make up for that
         check_s = (calm.times.check_end_ns - calm.times.check_begin_ns) / NANOSECONDS
         ahead = self._runs.without_faults(delay=max(LATE_WORK_S, check_s))
@@ -327,7 +329,7 @@ class Sweep:
     def _workload_evidence(self) -> tuple[Evidence, ...]:
         """Return the evidence that the workload does what it would do on real machines."""
         unreached = (
-            "the workload reached no service even without faults: "
+            "the workload had no success even without faults: "
             f"it failed with {listed(self._unreached)}"
         )
         # A function cannot get a real process, and may have taken the refusal for a fault.

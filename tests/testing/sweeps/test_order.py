@@ -60,6 +60,12 @@ def test_the_faults_around_a_write_take_turns_with_the_other_kinds():
     ]
 
 
+def test_a_service_is_killed_after_its_answer_when_it_may_have_work_left():
+    aims = [str(trial.aims[0]) for trial in ordered(exchange(1, "POST", caller="client")).core]
+
+    assert "kill/db/delivery/client/db/1" in aims
+
+
 def test_each_caller_is_left_without_an_answer_once():
     run = [*exchange(1, "HELLO"), *exchange(2, "PUT", SYNC), *exchange(3, "GET", caller="client")]
     aims = [str(trial.aims[0]) for trial in ordered(run).core]

@@ -13,6 +13,7 @@ import threading  # noqa: TID251 - a simulated program's
 import time  # noqa: TID251 - a simulated program's
 from functools import partial
 from pathlib import Path
+from unittest.mock import Mock
 
 import numpy as np
 import pytest
@@ -412,6 +413,21 @@ def test_a_service_that_keeps_failing_without_a_fault_fails_the_sweep_however_la
 
 
 @slow
+def test_a_workload_that_fails_without_faults_gets_the_output_of_the_services():
+    def setup(world):
+        world.add_host("ledger").run_program(lambda: sys.stdout.write("no such table\n"))
+
+    def workload():
+        with contextlib.suppress(OSError):
+            ledger.ask_once("1")
+
+    with called_with(display=(display := Mock())), pytest.raises(KactorsError, match="no success"):
+        sweep(setup, workload)
+
+    assert display.say.call_args_list[0].args[0].endswith("on ledger:\n    no such table")
+
+
+@slow
 def test_a_stall_does_not_count_against_the_timeout():
     result = sweep_ledger(workload=lambda: ledger.ask("1"), check=None, kinds=[Stop], timeout=4)
 
@@ -521,9 +537,9 @@ def test_a_workload_that_never_ends_is_a_failure():
 @pytest.mark.parametrize(
     ("runs", "words", "core"),
     [
-        (1, "the core was cut short: 3 of its 4 faults were not tried", "only 1 of the 4"),
-        (4, r"not tried; some of them at places that had none \(\d+ of ledger\)", "all 4"),
-        (9, "not tried; each repeats one", "all 4"),
+        (1, "the core was cut short: 5 of its 6 faults were not tried", "only 1 of the 6"),
+        (6, r"not tried; some of them at places that had none \(\d+ of ledger\)", "all 6"),
+        (11, "not tried; each repeats one", "all 6"),
     ],
 )
 def test_a_limit_is_reported_with_what_it_has_left(runs, words, core):
