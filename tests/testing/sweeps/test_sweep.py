@@ -726,8 +726,11 @@ def test_the_messages_of_actors_are_points():
         await asyncio.sleep(1)
         assert count == 1
 
+    def setup(world):
+        world.add_host("server").deploy(Counter, "counter")
+
     with pytest.raises(AssertionError, match=r"^the link .* before server sent the reply"):
-        sweep(lambda w: w.add_host("server").deploy(Counter, "counter"), workload, check)
+        sweep(setup, workload, check, kinds=[Cut])
 
 
 @slow
