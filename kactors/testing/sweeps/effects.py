@@ -56,8 +56,9 @@ class Effect(NamedTuple):
         ]
         if caller == CLIENT or self.point.lines:  # the server leaves what it has put off undone
             strikes.insert(2, ("kill", server, self.arrival))
-        forgets = "bounce", server, self.arrival
-        return [*strikes, forgets] if self.is_synced else [forgets, *strikes]
+        # The server forgets what it has confirmed, which is likely only without a sync.
+        strikes.insert(len(strikes) if self.is_synced else 1, ("bounce", server, self.arrival))
+        return strikes
 
 
 def effects_in(points: Sequence[Event], check: Iterable[Event] = ()) -> list[Effect]:

@@ -114,6 +114,7 @@ def _around(effects: Iterable[Effect], trials: Iterable[Trial]) -> list[Trial]:
     """Return the trials around effects; each sort has all of its faults before any is repeated."""
     left = {(trial.aims[0].fault, trial.aims[0].victim, trial.point): trial for trial in trials}
     sorts = grouped(effects, lambda effect: effect.point.likeness)
+    sorts.sort(key=lambda alike: alike[0].point.channel == "disk")  # an answer involves two hosts
     chosen: list[Trial] = []
     for one_of_each in zip_longest(*(typical_first(alike)[:_ALIKE_IN_CORE] for alike in sorts)):
         # A worker's library keeps many records of its own, which would crowd out the user's.

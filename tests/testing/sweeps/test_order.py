@@ -73,10 +73,10 @@ def test_each_caller_is_left_without_an_answer_once():
     assert [aim for aim in aims if aim.startswith("bounce/db/send")] == ["bounce/db/send/db/api/2"]
 
 
-def test_the_users_effects_come_first_and_one_without_a_sync_begins_with_a_power_failure():
+def test_the_users_effects_come_first_and_one_without_a_sync_soon_gets_a_power_failure():
     run = [*exchange(1, "BRPOP"), *exchange(2, "INCR", line=7)]
 
-    assert str(ordered(run).core[0].aims[0]) == "bounce/db/delivery/api/db/2"
+    assert str(ordered(run).core[2].aims[0]) == "bounce/db/delivery/api/db/2"
 
 
 def test_an_answer_on_another_connection_that_was_asked_after_the_sync_is_no_effect():
