@@ -88,14 +88,20 @@ class Copy(Generic[T]):
             self.pid = self._process.pid
             if_interrupted.pop_all()
 
-    def result(self) -> T | Death:
+    def result(self, timeout_s: float | None = None) -> T | Death:
         """Wait for the function's result, and return it.
+
+        Args:
+            timeout_s: the real seconds after which the process is killed.
 
         Raises:
             Exception: the exception of the function, with a note of its traceback.
         """
         with self.pipe, self._held:
             try:
+                if timeout_s is not None and not self.pipe.poll(timeout_s):
+                    self.kill()
+                    return Death(f"has not ended within {timeout_s:.0f} s")
                 result: T = receive(self.pipe)
             except PipeClosed:
                 self._process.join()
@@ -115,17 +121,18 @@ class Copy(Generic[T]):
         self._process.join()
 
 
-def in_copy(function: Callable[[], T]) -> T | Death:
+def in_copy(function: Callable[[], T], timeout_s: float | None = None) -> T | Death:
     """Call a function in a fork of this process, and return its result.
 
     Args:
         function: the function to call; its result must support pickling.
+        timeout_s: the real seconds after which the fork is killed.
 
     Raises:
         Exception: the exception of the function, with a note of its traceback.
     """
     preload()
-    return Copy(function).result()
+    return Copy(function).result(timeout_s)
 
 
 def leave_signals_to_parent() -> None:

@@ -6,6 +6,7 @@ again that have no valid bytecode on the machine, as in an environment made by u
 
 from __future__ import annotations
 
+import fnmatch
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -45,12 +46,14 @@ class Bytecode:
     def collect(self, folder: Path, changes: Path) -> None:
         """Add the bytecode of unchanged modules from a host's changes of a machine's folder."""
         for parent, _, names in os.walk(changes):
-            for name in names if parent.endswith("/__pycache__") else ():
+            if not parent.endswith("/__pycache__"):
+                continue
+            for name in fnmatch.filter(names, "*.pyc"):
                 path = Path(parent, name).relative_to(changes)
                 source = path.parent.with_name(f"{name.partition('.')[0]}.py")
                 with suppress(OSError):  # an ordinary user cannot read all
                     # A link would lead to the machine, and a deleted file is a device here.
                     is_file = (changes / path).is_file() and not (changes / path).is_symlink()
                     is_unchanged = (folder / source).exists() and not (changes / source).exists()
-                    if name.endswith(".pyc") and is_file and is_unchanged:
+                    if is_file and is_unchanged:
                         self.written.setdefault(folder, {})[path] = (changes / path).read_bytes()

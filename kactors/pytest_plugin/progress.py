@@ -6,8 +6,9 @@ from typing import Any, Final
 
 import pytest
 
+from kactors.search.display import LINE_S
+
 _FIRST_S: Final = 2.0
-_LINE_S: Final = 30.0
 
 
 class Progress:
@@ -26,7 +27,7 @@ class Progress:
         # Workers of pytest-xdist have no terminal.
         self._quiet = hasattr(config, "workerinput") or verbosity < -1
         # With -q, a log gets lines only from tests that would be silent for a long time.
-        self._shown_s = monotonic() - (0 if verbosity < 0 else _LINE_S - _FIRST_S)
+        self._shown_s = monotonic() - (0 if verbosity < 0 else LINE_S - _FIRST_S)
 
     def __call__(self, text: str) -> None:
         """Display the current activity."""
@@ -34,7 +35,7 @@ class Progress:
         if self._terminal:
             # The cursor goes back, so that pytest's own output takes the place of this.
             self._write_uncaptured(f"\x1b[K {text}\x1b[{len(text) + 1}D")
-        elif monotonic() - self._shown_s >= _LINE_S:
+        elif monotonic() - self._shown_s >= LINE_S:
             self._shown_s = monotonic()
             self._write_uncaptured(f" [{text}]")
 

@@ -11,7 +11,8 @@ from kactors.safe_output import printable
 #: Takes the number of steps that were completed, and a detail to show or None.
 Advance: TypeAlias = Callable[[int, str | None], None]
 
-_LINE_S: Final = 30.0
+LINE_S: Final = 30.0
+"""The time between two lines of progress in a log."""
 _IN_SECONDS_MAX: Final = 90
 
 
@@ -75,7 +76,7 @@ class ScriptDisplay(Display):
         def advance(count: int, _note: str | None) -> None:
             nonlocal shown
             tally.done += count
-            if monotonic() - shown >= _LINE_S:
+            if monotonic() - shown >= LINE_S:
                 shown = monotonic()
                 self.say(str(tally))
 

@@ -127,7 +127,7 @@ def test_a_replay_passes_with_an_accepted_finding_and_says_what_is_left(run):
     result = run("-k", "test_a", "--kactors-replay=1:", "--kactors-accept=test-failed")
 
     assert result.ret == 0
-    result.stdout.fnmatch_lines(["*nothing after an accepted failure was tested*", "  accepted: *"])
+    result.stdout.fnmatch_lines(["*an accepted failure tests nothing after it.", "  accepted: *"])
 
 
 def test_a_missing_file_of_ids_is_a_usage_error(run):

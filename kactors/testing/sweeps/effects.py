@@ -20,6 +20,8 @@ _WRITES_STRUCK: Final = 2
 
 #: A host, its peer, and the number of their connection.
 _Side = tuple[str, str, int]
+#: A fault, its victim, and its point.
+_Strike = tuple[str, str, Event | None]
 
 
 class Effect(NamedTuple):
@@ -42,22 +44,26 @@ class Effect(NamedTuple):
         """True if the user's code has made it or asked for it, and not a library by itself."""
         return bool(self.point.lines or (self.request and self.request.lines))
 
-    def strikes(self) -> list[tuple[str, str, Event | None]]:
+    def strikes(self) -> list[_Strike]:
         """Return the faults that leave it half done, with their victims and their points."""
         server, caller = self.point.host, self.point.peer
         if self.point.channel == "disk":
             return [("kill", server, self.point)]
-        strikes = [
-            ("reset", server, self.point),  # it has happened, but the caller gets an error
-            ("kill", caller, self.arrival),  # the caller does not take its next step
+        # The server forgets what it has confirmed, which is likely only without a sync.
+        power_failure = ("bounce", server, self.arrival)
+        strikes: list[_Strike] = [("reset", server, self.point)]  # the caller gets an error
+        if not self.is_synced:
+            strikes.append(power_failure)
+        strikes.append(("kill", caller, self.arrival))  # the caller does not take its next step
+        if caller == CLIENT or self.point.lines:  # the server leaves what it has put off undone
+            strikes.append(("kill", server, self.arrival))
+        strikes += [
             ("reset", caller, self.request),  # it does not happen
             ("cut", server, self.point),  # the caller's timeout ends, if it has one
             ("stop", caller, self.arrival),  # others act on it before the caller does
         ]
-        if caller == CLIENT or self.point.lines:  # the server leaves what it has put off undone
-            strikes.insert(2, ("kill", server, self.arrival))
-        # The server forgets what it has confirmed, which is likely only without a sync.
-        strikes.insert(len(strikes) if self.is_synced else 1, ("bounce", server, self.arrival))
+        if self.is_synced:
+            strikes.append(power_failure)
         return strikes
 
 

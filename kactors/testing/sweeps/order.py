@@ -59,9 +59,9 @@ def order_of(targets: Targets, calm: Outcome, ahead: Outcome) -> Order:
     struck = {_kind_and_target(trial) for trial in first_tier}
     others = [trial for trial in trials if _kind_and_target(trial) not in struck]
     each_kind = [alike[0] for alike in grouped(others, _kind_and_target)]
-    each_kind += (trial for trial in _unanswered(trials, effects) if trial not in each_kind)
+    unanswered = [trial for trial in _unanswered(trials, effects) if trial not in each_kind]
     # They take turns, because a bug in a reconnection needs no effect, and would come late.
-    core = list(in_turns((first_tier, each_kind)))
+    core = list(in_turns((first_tier, each_kind + unanswered)))
     in_core = {trial.aims for trial in core}
     return Order(core, [trial for trial in trials if trial.aims not in in_core])
 

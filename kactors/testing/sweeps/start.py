@@ -24,7 +24,7 @@ import sys
 import threading  # noqa: TID251 - it only counts the real threads
 import warnings
 from collections.abc import Callable
-from contextlib import ExitStack, suppress
+from contextlib import suppress
 from functools import partial
 from importlib import import_module
 from time import monotonic  # noqa: TID251 - how long a run takes, which it does not see
@@ -32,7 +32,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
 
 from kactors.errors import KactorsError, UntestedWarning
 from kactors.evidence.notice import Notice
-from kactors.forks.forked_process import Copy, Death, in_copy
+from kactors.forks.forked_process import Death, in_copy
 from kactors.preloading import import_all, installed_modules
 from kactors.programs import patches
 from kactors.programs.bytecode import Bytecode, Compiled
@@ -135,14 +135,8 @@ class Start:
             return self._run(lambda world: function(_abandoned_at_end(world)))
 
         self._prepare()
-        copy = Copy(run)
-        with ExitStack() as unless_ended:
-            unless_ended.callback(copy.kill)
-            # The core of a sweep has no limit of its own, which would end a deadlock in C.
-            if not copy.pipe.poll(self._longest_s):
-                return Death(f"has not ended within {self._longest_s:.0f} s")
-            unless_ended.pop_all()
-        return copy.result()
+        # The core of a sweep has no limit of its own, which would end a deadlock in C.
+        return in_copy(run, self._longest_s)
 
     def in_place(self, function: Callable[[World], T]) -> T:
         """Make the same run as `in_copy` in this process, after which no other is possible."""
