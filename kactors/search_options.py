@@ -14,6 +14,8 @@ from kactors.plain_text import DURATION_EXAMPLES, parse_seconds
 
 RUNNING_TEST: Final[ContextVar[Callable[[], Any]]] = ContextVar("RUNNING_TEST")
 """Returns the `kactors.testing.sweeps.caller.Caller` of the pytest test that is running."""
+SETTINGS: Final = "kactors_settings"
+"""The attribute in which a test that is decorated with ``simulate`` has its arguments."""
 
 
 class SearchOption(NamedTuple):

@@ -35,6 +35,7 @@ class _Current(_local):
     Attributes:
         turn: counts how often a thread has begun to run, or has stopped to wait.
         preparing: whether modules are being imported for programs that start later.
+        simulates_locks: whether new locks are for programs, although none is running.
         traced_frames: the user's frames, from the outermost, at the system call of an executable
             that is being carried out; empty at other times, and while no one listens to points.
     """
@@ -42,6 +43,7 @@ class _Current(_local):
     thread: ProgramThread | None = None
     turn = 0
     preparing = False
+    simulates_locks = False
     traced_frames: tuple[TracedFrame, ...] = ()
 
 

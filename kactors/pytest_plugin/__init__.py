@@ -10,6 +10,7 @@ import gc
 import os
 import sys
 from collections.abc import Generator, Iterator
+from contextlib import ExitStack
 from functools import cache
 from typing import TYPE_CHECKING, Any
 
@@ -18,12 +19,13 @@ import pytest
 from kactors.pytest_plugin.interrupts import INTERRUPTS, Interrupts
 from kactors.pytest_plugin.search_settings import SearchSettings, add_search_options
 from kactors.pytest_plugin.verdicts import VERDICTS, Verdicts
-from kactors.search_options import RUNNING_TEST
+from kactors.search_options import RUNNING_TEST, SETTINGS
 
 if TYPE_CHECKING:
     from kactors.testing.sweeps.caller import Caller
 
 MARKER = "kactors"
+SIMULATE = "kactors_simulate"
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -44,6 +46,17 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         action="store_true",
         help="continue the search of a test after a failure, and report each cause once",
     )
+    group.addoption(
+        "--kactors-simulate",
+        action="store_true",
+        help="run each test with its fixtures on a simulated host, in virtual time, for many seeds",
+    )
+    group.addoption(
+        "--kactors-timing",
+        choices=("ideal", "varied", "stalls", "overloaded"),
+        help="the timing of simulated tests; `overloaded` has stalls of up to a second "
+        "(default: that of the marker or the decorator, or stalls)",
+    )
     add_search_options(group)
 
 
@@ -56,6 +69,13 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
     hook: Any = early_config.pluginmanager.rewrite_hook
     getattr(hook, "_must_rewrite", set()).discard("kactors")
     getattr(hook, "_marked_for_rewrite_cache", {}).clear()
+    if getattr(early_config.known_args_namespace, SIMULATE, False):
+        from kactors.pytest_plugin.simulated_tests import simulated_locks
+
+        # Those that modules create when they are imported, which begins with ``conftest.py``.
+        locks = ExitStack()
+        locks.enter_context(simulated_locks())
+        early_config.add_cleanup(locks.close)
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -74,6 +94,26 @@ def pytest_configure(config: pytest.Config) -> None:
         "kactors(seeds=20, storm='controller', masters=1, nodes=1, chaos=10.0, oracles=(), "
         "live=False): run the test in a simulated cluster, once for each seed, under drawn faults",
     )
+    config.addinivalue_line(
+        "markers",
+        f"{SIMULATE}(seeds=20, timing='stalls', timeout=3600.0): run the test with its fixtures "
+        "on a simulated host, in virtual time, once for each seed",
+    )
+
+
+def pytest_collection_finish(session: pytest.Session) -> None:
+    """Register the plugin for the tests that run on a simulated host, if there are any."""
+    is_asked_for = session.config.getoption("--kactors-simulate")
+    items = [
+        item
+        for item in session.items
+        if item.get_closest_marker(MARKER) is None
+        and (is_asked_for or item.get_closest_marker(SIMULATE) or SETTINGS in item.keywords)
+    ]
+    if items:
+        from kactors.pytest_plugin.simulated_tests import SimulatedTests
+
+        session.config.pluginmanager.register(SimulatedTests(session.config, items))
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -104,6 +144,11 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None, object, object]:
         return caller_of(item)
 
     before = RUNNING_TEST.set(caller)
+    # An `IsolatedAsyncioTestCase` has copied its context when it was created.
+    if (
+        context := getattr(getattr(item, "instance", None), "_asyncioTestContext", None)
+    ) is not None:
+        context.run(RUNNING_TEST.set, caller)
     try:
         result = yield
     finally:

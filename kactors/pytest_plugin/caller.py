@@ -56,6 +56,8 @@ def caller_of(item: pytest.Item) -> Caller:
     return Caller(
         test=node_id_of(item),
         replay=item.config.getoption("--kactors-replay"),
+        timing=item.config.getoption("--kactors-timing"),
+        is_simulated=item.config.getoption("--kactors-simulate"),
         scope=scope_of(item),
         acceptance=verdicts.acceptance,
         keep_going=item.config.getoption("--kactors-keep-going"),

@@ -30,6 +30,8 @@ _WARNING: Final = "kactors_warning"
 _FINDING: Final = "kactors_finding"
 _ACCEPTED: Final = "kactors_accepted"
 _INCONCLUSIVE: Final = "kactors_inconclusive"
+_TESTS_NAMED: Final = 5
+"""More tests with the same coverage are only counted, unless the session is verbose."""
 #: Looked up and not imported, because a test that has not imported it has injected no fault.
 _UNTESTED: Final = "kactors.faults.untested"
 _UNHANDLED: Final = "kactors.runtime.sim.unhandled"
@@ -97,6 +99,7 @@ class Verdicts:
 
     Attributes:
         pending: the verdicts of the running test that no report has yet.
+        has_failed: whether a phase of the running test has not passed.
     """
 
     def __init__(self, config: pytest.Config) -> None:
@@ -109,7 +112,7 @@ class Verdicts:
         }
         self._inconclusive = 0
         self._untested: list[Notice] = []
-        self._has_failed = False
+        self.has_failed = False
         self._of_session: Judgement | None = None
         self._unused_ids = None
         if config.getoption("--kactors-accept") or config.getoption("--kactors-accept-file"):
@@ -137,7 +140,7 @@ class Verdicts:
     @pytest.hookimpl(wrapper=True, trylast=True)
     def pytest_runtest_protocol(self) -> Generator[None, object, object]:
         """Collect the warnings of a test about faults without an effect."""
-        self._has_failed = False
+        self.has_failed = False
         with warnings.catch_warnings():
             filters: Any = warnings.filters
             own_filters = [rule for rule in filters if rule[2] is UntestedWarning]
@@ -180,7 +183,7 @@ class Verdicts:
     ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
         """Add the verdicts of searches to a report, and the warnings of a test that has passed."""
         report = yield
-        self._has_failed |= not report.passed
+        self.has_failed |= not report.passed
         caller = sys.modules.get(_CALLER)
         if (
             caller
@@ -190,7 +193,7 @@ class Verdicts:
             self.pending.append(error.judgement)
         if report.when != "setup" and self._untested:
             untested, self._untested = self._untested, []
-            if not self._has_failed:
+            if not self.has_failed:
                 scope = scope_of(item)
                 self.pending.append(self._judge([notice.within(**scope) for notice in untested]))
         for judgement in self.pending:
@@ -214,8 +217,13 @@ class Verdicts:
         """Print what the searches have covered, their accepted findings, and the warnings."""
         if self._texts[COVERAGE]:
             terminalreporter.section("kactors: what was tested")
+        tests_by_text: dict[str, list[str]] = {}
         for test, texts in self._texts[COVERAGE].items():
-            terminalreporter.line(f"{test}: {' '.join(texts)}")
+            tests_by_text.setdefault(" ".join(texts), []).append(test)
+        for text, tests in tests_by_text.items():
+            is_brief = len(tests) > _TESTS_NAMED and self._config.get_verbosity() <= 0
+            for subject in [f"Each of {len(tests):,} tests"] if is_brief else tests:
+                terminalreporter.line(f"{subject}: {text}")
         for name, title, label in (
             (_ACCEPTED, "accepted findings", "accepted"),
             (_WARNING, "parts that were not tested", "warning"),

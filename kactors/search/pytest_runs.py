@@ -80,9 +80,10 @@ class _InPytest(Subject[Any, PytestOutcome]):
 
     parts = (items_of("kept"),)
 
-    def __init__(self, test: str, scratch: Path) -> None:
+    def __init__(self, test: str, scratch: Path, options: Sequence[str] = ()) -> None:
         self.name = test
         self._scratch = scratch
+        self._options = options
         self._accepted: Sequence[str] = ()
 
     def accepting(self, schedule: Any, accepted: Sequence[str]) -> Any:
@@ -102,7 +103,7 @@ class _InPytest(Subject[Any, PytestOutcome]):
         """
         folder = Path(mkdtemp(dir=self._scratch))
         # Its own cache, so that the user's next `pytest --lf` is not affected.
-        options = [f"--kactors-replay={schedule}", f"--kactors-replays={folder}"]
+        options = [*self._options, f"--kactors-replay={schedule}", f"--kactors-replays={folder}"]
         options += ["-o", f"cache_dir={folder / 'cache'}", f"--junitxml={folder / 'junit.xml'}"]
         options += [f"--kactors-accept={value}" for value in self._accepted]
         pytest = subprocess.run(  # noqa: S603 - the user's own test, without a shell
@@ -150,20 +151,31 @@ class TokenSource(SubjectSource):
     Attributes:
         test: its node ID, from the working directory.
         scratch: a directory for the files of its runs.
+        timing, is_simulated: the options ``--kactors-timing`` and ``--kactors-simulate``.
     """
 
     kind = "test"
 
     test: str
     scratch: Path = Path()
+    timing: str | None = attrs.field(default=None, kw_only=True)
+    is_simulated: bool = attrs.field(default=False, kw_only=True)
+
+    @property
+    def options(self) -> tuple[str, ...]:
+        """The options of pytest without which its runs are others."""
+        options = ("--kactors-simulate",) if self.is_simulated else ()
+        return (*options, f"--kactors-timing={self.timing}") if self.timing else options
 
     def job(self) -> tuple[Callable[..., Subject[Any, Any]], tuple[Any, ...]]:
         """Return the class of the subject, and its arguments."""
-        return _InPytest, (self.test, self.scratch)
+        return _InPytest, (self.test, self.scratch, self.options)
 
     def fields_of(self, schedule: Any) -> dict[str, Any]:
-        """Return the test, and the value of ``--kactors-replay``."""
-        return {"test": self.test, "replay": str(schedule)}
+        """Return the test, the value of ``--kactors-replay``, and the options that are given."""
+        options = {"timing": self.timing, "simulate": self.is_simulated}
+        given = {name: value for name, value in options.items() if value}
+        return {"test": self.test, "replay": str(schedule), **given}
 
     @classmethod
     def from_saved(cls, saved: SavedFailure, scratch: Path) -> tuple[Self, Any]:
@@ -173,7 +185,9 @@ class TokenSource(SubjectSource):
         if not file.is_file():
             raise PytestFails(f"there is no file {path!r}: name the test with --subject FILE::TEST")
         test = f"./{file}" if str(file).startswith("-") else str(file)
-        return cls(test + colons + name, scratch), cls.schedule_of(saved)
+        timing, is_simulated = saved.fields.get("timing"), bool(saved.fields.get("simulate"))
+        source = cls(test + colons + name, scratch, timing=timing, is_simulated=is_simulated)
+        return source, cls.schedule_of(saved)
 
     @staticmethod
     def schedule_of(saved: SavedFailure) -> Any:

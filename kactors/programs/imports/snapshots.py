@@ -34,7 +34,7 @@ from weakref import ReferenceType
 _ABSENT: Final = object()
 _CACHED_FUNCTION: Final[Any] = type(cache(len))
 #: These lead to no state of a library. The last one has the caches of ``isinstance``.
-_LEAVES: Final = frozenset(
+LEAVES: Final = frozenset(
     {str, bytes, int, float, bool, types.NoneType, types.CodeType, MemberDescriptorType}
     | {types.GetSetDescriptorType, ReferenceType, type(vars(Collection)["_abc_impl"])}
 )
@@ -80,7 +80,7 @@ class Snapshot:
         self.objects = objects = list(_created(modules, roots, older))
         keys = list(map(id, map(type, objects)))  # a metaclass may define no hash
         kinds = dict(zip(keys, objects, strict=True))
-        readers = {key: _reader(one) for key, one in kinds.items()}
+        readers = {key: hidden_state_reader(one) for key, one in kinds.items()}
         pairs = list(zip(keys, objects, strict=True))
         self._hidden = [(one, read, read(one)) for key, one in pairs if (read := readers[key])]
         self._kinds = {key: _kind_of(type(one)) for key, one in kinds.items()}
@@ -94,7 +94,7 @@ class Snapshot:
         # With marks in between, or an item could move from one list to the next unnoticed.
         marked = [*chain.from_iterable(zip(objects, repeat((_ABSENT,))))]
         groups = (marked[start : start + 2 * _GROUP] for start in range(0, len(marked), 2 * _GROUP))
-        self._groups = [(group, _addresses(gc.get_referents(*group))) for group in groups]
+        self._groups = [(group, addresses_in(gc.get_referents(*group))) for group in groups]
         # The references show neither the names in a dictionary nor which slots are empty.
         tables = [one for one in objects if type(one) is dict and one]
         self._hidden.append((tables, _last_keys, _last_keys(tables)))
@@ -122,7 +122,7 @@ class Snapshot:
 
     def _changed(self) -> Iterator[int]:
         for start, (group, addresses) in zip(count(step=_GROUP), self._groups):
-            if _addresses(gc.get_referents(*group)) != addresses:
+            if addresses_in(gc.get_referents(*group)) != addresses:
                 yield from filter(self._has_changed, range(start, start + len(group) // 2))
 
     def _empty_slots(self, one: Any) -> list[bool]:
@@ -130,7 +130,7 @@ class Snapshot:
 
     def _has_changed(self, index: int) -> bool:
         referents = gc.get_referents(self.objects[index])
-        return _addresses(referents) != _addresses(self._referents[index])
+        return addresses_in(referents) != addresses_in(self._referents[index])
 
     def _put_back(self, indexes: Iterable[int]) -> None:
         kept = []  # no finalizer may meet a container that is half filled
@@ -144,7 +144,7 @@ class Snapshot:
                     self._kinds[id(type(one))].put_back(one, saved)
 
 
-def _addresses(items: list[Any]) -> bytes:
+def addresses_in(items: list[Any]) -> bytes:
     """Return the array of pointers in a list.
 
     To compare the lists themselves would take equal objects for the same, and a loop over their
@@ -160,7 +160,7 @@ def _subclasses(classes: list[type]) -> list[type]:
 
 def _last_keys(tables: list[dict[Any, Any]]) -> bytes:
     """Return the addresses of the last keys; if a key takes the place of another, it comes last."""
-    return _addresses(list(map(next, map(reversed, tables))))
+    return addresses_in(list(map(next, map(reversed, tables))))
 
 
 def _created(
@@ -177,7 +177,7 @@ def _created(
             variables = _attributes(module)
             seen.update(map(id, (module, variables, *variables.values())))
     seen -= own
-    leaves, immutable = set(map(id, _LEAVES)), set(map(id, _IMMUTABLE))
+    leaves, immutable = set(map(id, LEAVES)), set(map(id, _IMMUTABLE))
     while pending:
         # Level by level, so that most objects are dropped without a step of Python.
         is_leaf = map(leaves.__contains__, map(id, map(type, pending)))
@@ -278,7 +278,7 @@ def _put_function_back(function: FunctionType, values: tuple[Any, ...]) -> None:
         setattr(function, name, value)
 
 
-def _reader(one: Any) -> Callable[[Any], object] | None:
+def hidden_state_reader(one: Any) -> Callable[[Any], object] | None:
     """Return a function that gives the state of such objects that is not in their references."""
     kind = type(one)
     if issubclass(kind, ABCMeta):

@@ -115,7 +115,7 @@ def deadlocked(threads: "list[ProgramThread]") -> "list[ProgramThread]":
 
 
 def _is_outside() -> bool:
-    return current.thread is None and not current.preparing
+    return current.thread is None and not (current.preparing or current.simulates_locks)
 
 
 class _Either(type):

@@ -5,11 +5,12 @@ turns take time, so that messages, timers and cancellations meet in one turn. `T
 the seed has decided about that; the kernel, the links and the event loops act on it. See ADR 46.
 """
 
+import math
 from typing import Final, Literal, get_args
 
 from kactors.runtime.random import stream
 
-TimingName = Literal["ideal", "varied", "stalls"]
+TimingName = Literal["ideal", "varied", "stalls", "overloaded"]
 TIMINGS: Final[tuple[TimingName, ...]] = get_args(TimingName)
 
 Purpose = Literal["turn", "event", "timers", "tick", "split", "thread"]
@@ -25,6 +26,11 @@ _TICKS_NS: Final = (50_000, 250_000, 1_000_000, 1_000_000, 2_000_000)
 _TURNS_NS: Final = (20_000, 200_000, 2_000_000)
 _STALL_NS: Final = 50_000_000
 _STALL_CHANCE: Final = 0.002
+_LONG_STALL_NS: Final = 1_000_000_000
+_LONG_STALL_RANGE: Final = 200
+"""The ratio of the longest stall of an overloaded machine to the shortest."""
+_LONG_STALL_CHANCES: Final = (0.02, 0.1, 0.3)
+"""Tests of ten turns need the last. In those of a thousand, it would end at the first timeout."""
 _MASK: Final = (1 << 64) - 1
 
 
@@ -44,7 +50,7 @@ class Timing:
 
     Attributes:
         name: ``ideal`` has no races within a turn. ``varied`` has those that leave timers on time.
-            With ``stalls`` turns take time, too.
+            With ``stalls`` turns take time, too, and with ``overloaded`` up to a second.
         intensity: the probability of each deviation from the ideal; 0 for a calm seed.
         tick_ns: the interval at which hosts take messages from the network; 0 for at once.
 
@@ -62,8 +68,10 @@ class Timing:
         is_calm = self.name == "ideal" or seed in _CALM_SEEDS
         self.intensity = 0.0 if is_calm else chance.choice(_INTENSITIES)
         self.tick_ns = chance.choice(_TICKS_NS) if self.intensity else 0
-        self._turn_ns = chance.choice(_TURNS_NS) if self.name == "stalls" else 0
+        self._turn_ns = chance.choice(_TURNS_NS) if self.name in {"stalls", "overloaded"} else 0
         self._salt = chance.getrandbits(64)
+        is_overloaded = self.name == "overloaded"
+        self._long_stall_chance = chance.choice(_LONG_STALL_CHANCES) if is_overloaded else 0.0
 
     def number(self, now_ns: int, count: int, purpose: Purpose) -> float:
         """Return the random number in [0, 1) of an instant, and of a count of decisions in it.
@@ -84,6 +92,8 @@ class Timing:
         number /= self.intensity
         if number >= 1.0:
             return None
+        if number < (long_chance := self._long_stall_chance):  # on a logarithmic scale
+            return round(_LONG_STALL_NS / math.pow(_LONG_STALL_RANGE, number / long_chance))
         if self._turn_ns and number < _STALL_CHANCE:
             return round(number / _STALL_CHANCE * _STALL_NS)
         return round(number * self._turn_ns)

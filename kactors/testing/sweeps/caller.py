@@ -23,6 +23,7 @@ from kactors.testing.sweeps.calls import origin_of
 from kactors.testing.sweeps.causes import Causes
 
 if TYPE_CHECKING:
+    from kactors.runtime.sim.timing import TimingName
     from kactors.search.runner import Runner
     from kactors.testing.sweeps.report import Report
 
@@ -70,6 +71,8 @@ class Caller:
         test: the node ID of the test; empty for a script.
         scope: the fields that name the test in the ids of its findings and warnings.
         runs, seed, max_time_s, faults, jobs, replays: see `kactors.search_options`.
+        timing: that of ``--kactors-timing``.
+        is_simulated: whether ``--kactors-simulate`` is given.
         replay: the text of a `Token`, if only that run is wanted.
         sweeps: the number of those that it has begun.
         awaits_replay: whether all of them were left out, because the replay is of a later one.
@@ -86,6 +89,8 @@ class Caller:
     faults: tuple[str, ...] = ()
     jobs: int | None = None
     replays: Path = Path(".kactors")
+    timing: TimingName | None = None
+    is_simulated: bool = False
     replay: str | None = None
     display: Display = attrs.field(factory=ScriptDisplay)
     acceptance: Acceptance = attrs.field(factory=Acceptance)
@@ -192,7 +197,7 @@ class Caller:
             files = save_files(self.replays, name, "", report.page())
             return "\n".join((*files, f'Again:  pass replay="{token}"'))
         finding = self.scoped(report.failure.finding)
-        replay = source_text(TokenSource(self.test), token, report.failure.origin, report.text())
+        replay = source_text(self._source, token, report.failure.origin, report.text())
         return self.save_cause(finding, token, replay, report.page(self.accept_line(finding)))
 
     def save_cause(self, finding: Notice, token: object, replay: str, page: str) -> str:
@@ -203,7 +208,12 @@ class Caller:
 
     def command(self, token: object) -> str:
         """Return the shell command that repeats a run."""
-        return shell_command("pytest", self.test, f"--kactors-replay={token}")
+        options = self._source.options
+        return shell_command("pytest", self.test, *options, f"--kactors-replay={token}")
+
+    @property
+    def _source(self) -> TokenSource:
+        return TokenSource(self.test, timing=self.timing, is_simulated=self.is_simulated)
 
     def accept_line(self, finding: Notice) -> str:
         """Return the line with the id of a finding; empty for a script, which has no options."""

@@ -6,11 +6,13 @@ import asyncio
 import inspect
 import linecache
 import os
+import threading  # noqa: TID251 - its locks are simulated within a program
 import traceback
 import warnings
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
+from contextvars import ContextVar
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, Self, cast
@@ -33,6 +35,8 @@ if TYPE_CHECKING:
 
 #: The parameters that they get by name.
 GIVEN: Final = ("world", "system")
+RUNNING_CALL: Final[ContextVar[Call]] = ContextVar("RUNNING_CALL")
+"""In the main thread of a program that a `Call` has started, that call."""
 _WAITS_SHOWN: Final = 8
 _IN_KACTORS: Final = f" at {Path(__file__).parents[2]}/"
 
@@ -75,26 +79,61 @@ class Call:
         self.is_done = self._is_awaited = False
         self.result: Any = None
         self.error: BaseException | None = None
-        self._simulation, self._part, self._timeout = world.simulation, part, 0.0
-        host = world.hosts[CLIENT]
-        parameters = inspect.signature(function).parameters
-        given = zip(GIVEN, (world, host.system), strict=True)
-        arguments = {name: value for name, value in given if name in parameters}
-        if "system" in arguments and inspect.iscoroutinefunction(function):
-
-            async def run(_: System, function: Callable[..., Any]) -> None:
-                with self._recorded():
-                    self.result = function(**arguments)  # which shows where it waits
-                    self.result = await self.result
-
-            run.__qualname__ = f"the {part}"  # which names its task
-            # The function is an argument, so that the host finds out whether it needs asyncio.
-            host.spawn(run, function)
+        self._world, self._simulation = world, world.simulation
+        self._part, self._timeout = part, 0.0
+        arguments = self._arguments_of(function)
+        if _is_beside_actors(function, arguments):
+            self._spawn(function, arguments, self._recorded())
         else:
             main = partial(self._call, partial(function, **arguments))
             # Python's own variables have had their effect on this interpreter.
             variables = {k: v for k, v in os.environ.items() if not k.startswith("PYTHON")}
-            host.run_program(main, name=part, environment=variables, may_exit=True)
+            world.hosts[CLIENT].run_program(main, name=part, environment=variables, may_exit=True)
+
+    def nest(self, function: Callable[..., Any]) -> None:
+        """Call a further function in the same way, from within the program of this call."""
+        arguments = self._arguments_of(function)
+        if not _is_beside_actors(function, arguments):
+            self._run(partial(function, **arguments))
+            self._refuse_generator()
+            return
+        errors: list[BaseException] = []
+        ended = threading.Event()
+
+        @contextmanager
+        def passed_on() -> Iterator[None]:
+            try:
+                yield
+            except BaseException as error:
+                if not _is_of_test(error):
+                    raise
+                errors.append(error)
+            ended.set()
+
+        self._spawn(function, arguments, passed_on())
+        ended.wait()
+        if errors:
+            raise errors[0]
+
+    def _arguments_of(self, function: Callable[..., Any]) -> dict[str, Any]:
+        parameters = inspect.signature(function).parameters
+        given = zip(GIVEN, (self._world, self._world.hosts[CLIENT].system), strict=True)
+        return {name: value for name, value in given if name in parameters}
+
+    def _spawn(
+        self,
+        function: Callable[..., Any],
+        arguments: dict[str, Any],
+        around: AbstractContextManager[None],
+    ) -> None:
+        async def run(_: System, function: Callable[..., Any]) -> None:
+            with around:
+                self.result = function(**arguments)  # which shows where it waits
+                self.result = await self.result
+
+        run.__qualname__ = f"the {self._part}"  # which names its task
+        # The function is an argument, so that the host finds out whether it needs asyncio.
+        self._world.hosts[CLIENT].spawn(run, function)
 
     def wait(self, timeout: float, extension: float = 0.0) -> Self:
         """Run the world until the function has ended, at most for some virtual seconds.
@@ -113,8 +152,7 @@ class Call:
         """Raise the function's error, or `Unfinished` if `wait` has not seen its end."""
         if self.error is not None:
             raise self.error
-        if inspect.isgenerator(self.result) or inspect.isasyncgen(self.result):
-            raise KactorsError(f"the {self._part} has returned a generator: run it in a loop")
+        self._refuse_generator()
         if not self.is_done:
             lines = self._simulation.waiting()
             lines = [line for line in lines if _IN_KACTORS not in line] or lines
@@ -130,11 +168,21 @@ class Call:
             function = functions_of(filter(is_users, awaiting(self.result)))
             raise Unfinished(Notice("test-unfinished", text, part=self._part, function=function))
 
+    def _refuse_generator(self) -> None:
+        if inspect.isgenerator(self.result) or inspect.isasyncgen(self.result):
+            raise KactorsError(f"the {self._part} has returned a generator: run it in a loop")
+
     def _call(self, function: Callable[[], Any]) -> None:
+        RUNNING_CALL.set(self)
         with self._recorded():
-            self.result = function()
-            if inspect.iscoroutine(self.result):
-                self.result = asyncio.run(self._named(self.result))
+            self._run(function)
+
+    def _run(self, function: Callable[[], Any]) -> None:
+        self.result = function()
+        if inspect.iscoroutine(self.result):
+            loop = _loop_of_fixtures()
+            run = asyncio.run if loop is None else loop.run_until_complete
+            self.result = run(self._named(self.result))
 
     async def _named(self, coroutine: Awaitable[object]) -> object:
         cast("asyncio.Task[object]", asyncio.current_task()).set_name(f"the {self._part}")
@@ -154,6 +202,16 @@ class Call:
     def _end_wait(self, _: None) -> None:
         if self._is_awaited:
             self._simulation.kernel.halt()
+
+
+def _is_beside_actors(function: Callable[..., Any], arguments: dict[str, Any]) -> bool:
+    return "system" in arguments and inspect.iscoroutinefunction(function)
+
+
+def _loop_of_fixtures() -> asyncio.AbstractEventLoop | None:
+    """Return the loop that pytest-asyncio or unittest has set, without creating one."""
+    loop: asyncio.AbstractEventLoop | None = vars(asyncio.events)["_event_loop_policy"]._local._loop
+    return None if loop is None or loop.is_closed() else loop
 
 
 def run_to_end(

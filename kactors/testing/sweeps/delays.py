@@ -26,9 +26,11 @@ class Delays:
     Args:
         kept: the names of the decisions that may deviate from the ideal; None for all.
         on_kept: called with the purpose and the number of each of them.
+        longest_ns: shortens all stalls to this.
 
     Attributes:
         made: the names of the decisions that were drawn, such as ``turn12``.
+        stall_ns: the longest time that a turn was given.
     """
 
     def __init__(
@@ -36,13 +38,16 @@ class Delays:
         world: World,
         kept: Collection[str] | None,
         on_kept: Callable[[Purpose, float], None] | None = None,
+        longest_ns: int | None = None,
     ) -> None:
         timing = world.simulation.kernel.timing
         self.made: list[str] = []
         self._kept = None if kept is None else frozenset(kept)
         self._on_kept = on_kept
         self._counts: Counter[Purpose] = Counter()
-        self._hash = timing.number
+        self.stall_ns, self._longest_ns = 0, longest_ns
+        self._hash, self._full_length_ns = timing.number, timing.length_ns
+        timing.length_ns = self._length_ns  # type: ignore[method-assign]  # as below
         timing.number = self._number  # type: ignore[method-assign]  # others pay for no hook
         if timing.tick_ns and (kept is None or TICKS in kept):
             self.made.append(TICKS)
@@ -60,3 +65,11 @@ class Delays:
         if self._on_kept is not None:
             self._on_kept(purpose, number)
         return number
+
+    def _length_ns(self, number: float) -> int | None:
+        length_ns = self._full_length_ns(number)
+        if length_ns is not None:
+            if self._longest_ns is not None:
+                length_ns = min(length_ns, self._longest_ns)
+            self.stall_ns = max(self.stall_ns, length_ns)
+        return length_ns

@@ -69,11 +69,13 @@ class Report:
     Attributes:
         opening: the sentences about the causes.
         causes: a clause for each of them, by the index of the event before which it has struck.
+        remark: a further sentence below the headline.
     """
 
     failure: Failure
     opening: str
     causes: Mapping[int, str]
+    remark: str = ""
 
     @property
     def headline(self) -> str:
@@ -90,7 +92,8 @@ class Report:
         width = max((len(host) for _, host, _ in rows), default=0)
         lines = (f"{time:>12}  {host:{width}}  {text}".rstrip() for time, host, text in rows)
         message = f":\n{indent(self.failure.message, '    ')}" if with_message else "."
-        return printable("\n".join((self.headline + message, "", *lines)).rstrip())
+        head = filter(None, (self.headline + message, self.remark))
+        return printable("\n".join((*head, "", *lines)).rstrip())
 
     def _rows_near_causes(self) -> Iterator[tuple[str, str, str]]:
         events = self.failure.events
@@ -119,7 +122,7 @@ class Report:
             if log
         )
         body = f"""<h1>{_html(failure.what.capitalize())}</h1>
-<p>{_html(self.headline)}.</p><pre>{_html(failure.message)}</pre>
+<p>{_html(self.headline)}. {_html(self.remark)}</p><pre>{_html(failure.message)}</pre>
 <p>{_html(accept_line)}</p>
 <h2>Timeline</h2><p>These are {part}, in virtual time.{link}</p>
 <table><tr><th>Time</th>{"".join(f"<th>{_html(host)}</th>" for host in hosts)}</tr>

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import inspect
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from functools import partial, wraps
 from types import FrameType
 from typing import Any, Final, overload
@@ -21,12 +21,13 @@ from kactors.faults.checks import is_number
 from kactors.plain_text import counted, listed
 from kactors.programs.loops.loop import Handle
 from kactors.runtime.frames import awaiting, is_users
-from kactors.runtime.sim.timing import Purpose, TimingName, timing_named
+from kactors.runtime.sim.timing import TOGETHER_NS, Purpose, TimingName, timing_named
 from kactors.search import Subject, items_of
 from kactors.search.overruns import in_time
 from kactors.search.pytest_runs import Token
 from kactors.search.runner import Runner
 from kactors.search.subject_hunt import shrink_in_time
+from kactors.search_options import SETTINGS
 from kactors.testing.sweeps.caller import Caller, replay_evidence, with_note
 from kactors.testing.sweeps.calls import (
     GIVEN,
@@ -44,6 +45,8 @@ from kactors.testing.sweeps.timeline import CLIENT, Timeline
 _SHRINKING_RUNS: Final = 1000
 _SHRINKING_S: Final = 20.0
 _DELAYS_NAMED: Final = 2
+_STALL_PRECISION: Final = 0.02
+_USAGE: Final = "give positive numbers for `seeds` and `timeout`, as in @simulate(seeds=500)"
 _HAS_STATE: Final = (
     "The same seed does not always have the same result. Does the test keep state from one seed to "
     "the next, in a fixture or in a global variable?"
@@ -58,25 +61,57 @@ _DELAYS: Final[dict[Purpose, str]] = {
 }
 
 
+@attrs.define
+class Settings:
+    """The arguments of `simulate`, or of the marker ``kactors_simulate``.
+
+    Attributes:
+        call: the run that is under way, if the pytest plugin searches the seeds of a decorated
+            test. It runs the fixtures there, too.
+
+    Raises:
+        KactorsError: a number is invalid.
+        ValueError: the timing is unknown.
+    """
+
+    seeds: int = 20
+    timing: TimingName = "stalls"
+    timeout: float = 3600.0
+    replay: str | None = None
+    call: Call | None = attrs.field(default=None, init=False)
+
+    def __attrs_post_init__(self) -> None:
+        is_positive = all(is_number(limit) and limit > 0 for limit in (self.seeds, self.timeout))
+        if not is_positive or self.seeds % 1:
+            raise KactorsError(_USAGE)
+        timing_named(self.timing)
+
+
 @attrs.frozen
-class _Outcome:
+class SeedOutcome:
     """The result of a run.
 
     Attributes:
         schedule: has all decisions that were drawn.
         violation: the first error that is not accepted.
         findings: those of the accepted errors before it, and its own.
+        stall_ns: the longest time that a turn was given.
     """
 
     schedule: Token
     violation: BaseException | None
     findings: list[Notice]
     warnings: tuple[Notice, ...]
+    stall_ns: int
 
 
-@attrs.frozen
-class _Test(Subject[Token, _Outcome]):
-    """A test whose schedules are the decisions of its timing."""
+@attrs.define
+class SeededTest(Subject[Token, SeedOutcome]):
+    """A test whose schedules are the decisions of its timing.
+
+    Attributes:
+        around: returns the context of each run, which lasts beyond the end of its world.
+    """
 
     parts = (items_of("kept"),)
 
@@ -84,25 +119,47 @@ class _Test(Subject[Token, _Outcome]):
     timing: TimingName
     timeout: float
     caller: Caller
+    around: Callable[[], AbstractContextManager[None]]
 
     def draw(self, seed: int, number: int) -> Token:
         """Return the seed of a run, without any decisions."""
         return Token(seed + number)
 
-    def signature(self, outcome: _Outcome) -> str | None:
+    def signature(self, outcome: SeedOutcome) -> str | None:
         """Return the id of the failure's cause."""
         return None if outcome.violation is None else finding_of(outcome.violation).id
 
-    def run(self, schedule: Token) -> _Outcome:
+    def run(self, schedule: Token) -> SeedOutcome:
         """Run the test with only the decisions of a schedule."""
         return self.explore(schedule.seed, schedule.kept)
 
-    def explore(self, seed: int, kept: Sequence[str] | None = None) -> _Outcome:
-        """Run the test with some decisions of a seed; by default with all."""
+    def explore(
+        self, seed: int, kept: Sequence[str] | None = None, longest_ns: int | None = None
+    ) -> SeedOutcome:
+        """Run the test with some decisions of a seed, by default with all; see `Delays`."""
         world = World(seed, timing=self.timing)
-        return self._outcome(world, Delays(world, kept))
+        return self._outcome(world, Delays(world, kept, longest_ns=longest_ns))
 
-    def explain(self, schedule: Token) -> tuple[_Outcome, Report | None]:
+    def needed_stall(self, failed: SeedOutcome) -> str:
+        """Return a sentence about the shortest stalls with which a run still fails."""
+        schedule, passing_ns, failing_ns = failed.schedule, 0, failed.stall_ns
+
+        def fails_with(longest_ns: int) -> bool:
+            outcome = self.explore(schedule.seed, schedule.kept, longest_ns)
+            return self.signature(outcome) == self.signature(failed)
+
+        if not failing_ns or fails_with(0):
+            return ""
+        while failing_ns - passing_ns > max(failing_ns * _STALL_PRECISION, TOGETHER_NS):
+            middle_ns = (passing_ns + failing_ns) // 2
+            if fails_with(middle_ns):
+                failing_ns = middle_ns
+            else:
+                passing_ns = middle_ns
+        milliseconds = float(f"{failing_ns / 1e6:.2g}")
+        return f"This schedule fails only if a stall lasts about {milliseconds:g} ms or longer."
+
+    def explain(self, schedule: Token, remark: str = "") -> tuple[SeedOutcome, Report | None]:
         """Run the test like `run`, and record what it does."""
         world = World(schedule.seed, timing=self.timing)
         kernel, timeline = world.simulation.kernel, Timeline(world)
@@ -125,22 +182,24 @@ class _Test(Subject[Token, _Outcome]):
         reasons = listed((*[tick] * (TICKS in schedule.kept), *delays))
         opening = f", {reasons}. Then" if reasons else " and no delay at all,"
         failure = failure_of("test", error, timeline.events, world)
-        return outcome, Report(failure, f"With seed {schedule.seed}{opening}", causes)
+        return outcome, Report(failure, f"With seed {schedule.seed}{opening}", causes, remark)
 
-    def _outcome(self, world: World, delays: Delays) -> _Outcome:
+    def _outcome(self, world: World, delays: Delays) -> SeedOutcome:
         def run() -> None:
             world.add_host(CLIENT)
             Call(world, "test", self.function).wait(self.timeout).require_success()
 
         seed = world.seed
-        errors, untested = run_to_end(world, run)
+        with self.around():
+            errors, untested = run_to_end(world, run)
         violation, findings = None, []
         for error in errors:
             findings.append(self.caller.scoped(finding_of(error)))
             if is_skip(error) or not self.caller.accepts(findings[-1]):
                 violation = error
                 break
-        return _Outcome(Token(seed, tuple(delays.made)), violation, findings, untested)
+        schedule = Token(seed, tuple(delays.made))
+        return SeedOutcome(schedule, violation, findings, untested, delays.stall_ns)
 
 
 @contextmanager
@@ -203,12 +262,12 @@ def simulate(
     """Run an ``async def`` test in virtual time, with the races of many seeds; a decorator.
 
     The test runs on the host ``client`` of a new `World` each time. It gets that ``world`` and the
-    host's actor ``system`` if it has parameters with these names; pytest's fixtures are the same
-    for all seeds. A failure is reduced to the delays that it needs; see docs/guides/races.md.
+    host's actor ``system`` if it has parameters with these names; pytest's fixtures run there, too.
+    A failure is reduced to the delays that it needs; see docs/guides/races.md.
 
     Args:
         seeds: their number; ``--kactors-runs`` wins.
-        timing: that of the world.
+        timing: that of the world; ``--kactors-timing`` wins.
         timeout: the virtual seconds after which the test has failed.
         replay: makes only the run that a failure has named.
 
@@ -218,29 +277,40 @@ def simulate(
     """
     if test is None:
         return partial(simulate, seeds=seeds, timing=timing, timeout=timeout, replay=replay)
-    is_positive = all(is_number(limit) and limit > 0 for limit in (seeds, timeout))
-    if not is_positive or seeds % 1 or not callable(test):
-        raise KactorsError("write @simulate, or give positive numbers as in @simulate(seeds=500)")
-    timing_named(timing)
+    if not callable(test):
+        raise KactorsError(_USAGE)
+    settings = Settings(seeds, timing, timeout, replay)
     refuse_generator("test", test)
 
     @wraps(test)
     def searching(*arguments: Any, **named: Any) -> None:
         __tracebackhide__ = True
+        function = partial(test, *arguments, **named)
+        if settings.call is not None:
+            settings.call.nest(function)
+            return
         caller = Caller.current()
-        subject = _Test(partial(test, *arguments, **named), timing, timeout, caller)
-        if text := replay or caller.replay:
-            _replay(subject, Token.parse(text), caller, test.__name__)
-        elif (error := _search(subject, caller, caller.runs or seeds, test.__name__)) is not None:
-            raise error
+        subject = SeededTest(function, caller.timing or timing, timeout, caller, nullcontext)
+        search_seeds(subject, settings, test.__name__)
 
     signature = inspect.signature(test)
     fixtures = [parameter for name, parameter in signature.parameters.items() if name not in GIVEN]
     searching.__signature__ = signature.replace(parameters=fixtures)  # type: ignore[attr-defined]  # for pytest
+    vars(searching)[SETTINGS] = settings
     return searching
 
 
-def _search(test: _Test, caller: Caller, seeds: int, name: str) -> BaseException | None:
+def search_seeds(test: SeededTest, settings: Settings, name: str) -> None:
+    """Run the seeds of a test or its replay, and raise the error with which it ends."""
+    __tracebackhide__ = True
+    caller = test.caller
+    if text := settings.replay or caller.replay:
+        _replay(test, Token.parse(text), caller, name)
+    elif (error := _search(test, caller, caller.runs or settings.seeds, name)) is not None:
+        raise error
+
+
+def _search(test: SeededTest, caller: Caller, seeds: int, name: str) -> BaseException | None:
     """Run the seeds; return the error with which the test fails or is skipped."""
     __tracebackhide__ = True
     runner, done = Runner(display=caller.display, wanted=seeds), 0
@@ -280,7 +350,13 @@ def _search(test: _Test, caller: Caller, seeds: int, name: str) -> BaseException
 
 
 def _reduced(
-    test: _Test, failed: _Outcome, runner: Runner, name: str, heading: str, *, controls: list[int]
+    test: SeededTest,
+    failed: SeedOutcome,
+    runner: Runner,
+    name: str,
+    heading: str,
+    *,
+    controls: list[int],
 ) -> BaseException:
     """Return the error of the smallest schedule with its report, or else the first error.
 
@@ -294,10 +370,10 @@ def _reduced(
     if not has_state and not runner.interrupted:
         shrinking = Runner(display=caller.display, until=runner.until)
         shrinking.limit(_SHRINKING_S)
-        schedule, _ = shrink_in_time(shrinking, test, failed, _SHRINKING_RUNS)
+        schedule, smallest = shrink_in_time(shrinking, test, failed, _SHRINKING_RUNS)
         runner.interrupted = shrinking.shrinking_cut_short and not shrinking.is_late()
         with in_time(runner, "the report of a failure"):
-            outcome, report = test.explain(schedule)
+            outcome, report = test.explain(schedule, test.needed_stall(smallest))
             has_state = test.signature(outcome) != test.signature(failed)
             if not has_state and outcome.violation is not None and report is not None:
                 return caller.annotated(outcome.violation, name, schedule, report, heading)
@@ -307,7 +383,7 @@ def _reduced(
     return with_note(failed.violation, f"{note}\n{caller.accept_line(failed.findings[-1])}")
 
 
-def _replay(test: _Test, schedule: Token, caller: Caller, name: str) -> None:
+def _replay(test: SeededTest, schedule: Token, caller: Caller, name: str) -> None:
     """Run one schedule, and raise its error with the report."""
     __tracebackhide__ = True
     outcome, report = test.explain(schedule)

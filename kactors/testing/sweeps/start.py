@@ -131,7 +131,7 @@ class Start:
         """Call a function in a silent fork, with a world that it has to end; return its result."""
 
         def run() -> T:
-            _go_unseen()
+            go_unseen()
             return self._run(lambda world: function(_abandoned_at_end(world)))
 
         self._prepare()
@@ -186,7 +186,7 @@ class Start:
 
     def _try_setup(self) -> _Trial | None:
         """Build a world in a fork, and look at it; None if that fails."""
-        _go_unseen()
+        go_unseen()
         modules, files, threads = tuple(sys.modules), _open_files(), threading.active_count()
         try:
             world = self._new_world()
@@ -232,7 +232,7 @@ def _warn_of_shared_files(world: World, _failed: bool) -> None:
             warnings.warn(warning, UntestedWarning, stacklevel=1)
 
 
-def _go_unseen() -> None:
+def go_unseen() -> None:
     """Keep a fork's output from appearing twice, and its breakpoints from stopping it."""
     sys.settrace(None)
     sys.breakpointhook = lambda *_, **__: None

@@ -1,0 +1,139 @@
+"""Runs the seeds of a test in forks, so that none meets what another has left.
+
+A fork costs as much as many short runs. So one of them runs seed after seed, for as long as they
+pass and change none of the user's objects. The process of pytest makes only the last run, whose
+result is reported, and which leaves for later tests what a real run would.
+"""
+
+import socket
+from collections.abc import Sequence
+from functools import partial
+from time import monotonic  # noqa: TID251 - how long a fork works, which no run sees
+from typing import Final
+from unittest import SkipTest
+
+import attrs
+
+from kactors.errors import KactorsError
+from kactors.forks.forked_process import Death, in_copy
+from kactors.programs.errors import NotSimulated
+from kactors.pytest_plugin.shared_state import SharedState
+from kactors.search.pytest_runs import Token
+from kactors.testing.sweeps.caller import with_note
+from kactors.testing.sweeps.calls import is_skip
+from kactors.testing.sweeps.causes import finding_of, parts_of
+from kactors.testing.sweeps.simulate import SeededTest, SeedOutcome, Settings, search_seeds
+from kactors.testing.sweeps.start import go_unseen
+
+_RUN_S: Final = 60.0
+"""The real seconds after which a run is taken for endless."""
+_FORK_S: Final = 1.0
+"""After this time a fork returns its results, so that the search can show its progress."""
+_DIFFERS: Final = (
+    "Seed {seed} has had another result before. Does the test depend on something outside of the "
+    "simulation, such as a file in a shared folder?"
+)
+
+
+class NeedsMachine(KactorsError):
+    """A test needs something that is not simulated."""
+
+
+@attrs.define
+class IsolatedTest(SeededTest):
+    """A test whose runs take place in forks, except for `explain`.
+
+    Attributes:
+        seeds: those that the search is going to ask for.
+        state: the objects that the runs would share.
+        last_seed: that of the latest run.
+    """
+
+    seeds: range
+    state: SharedState
+    last_seed: int | None = None
+    _passed: dict[int, SeedOutcome] = attrs.field(factory=dict)
+
+    def search(self, settings: Settings, name: str) -> None:
+        """Do the same as `search_seeds`; unless that fails, repeat a run in this process."""
+        __tracebackhide__ = True
+        seed = self.seeds.start
+        try:
+            search_seeds(self, settings, name)
+        except SkipTest:
+            if self.last_seed is None:  # of a replay, and so the test's own
+                raise
+            seed = self.last_seed
+        if self.last_seed is not None and (error := super().explore(seed).violation) is not None:
+            raise error if is_skip(error) else with_note(error, _DIFFERS.format(seed=seed))
+
+    def explore(
+        self, seed: int, kept: Sequence[str] | None = None, longest_ns: int | None = None
+    ) -> SeedOutcome:
+        """Return the outcome of a run in a fork; its error is a stand-in with the same cause.
+
+        Raises:
+            NeedsMachine: the run was refused something, or the first one has not ended.
+            KactorsError: a later run has not ended.
+        """
+        if kept is None and seed in self._passed:
+            return self._passed[seed]
+        outcomes = in_copy(partial(self._in_a_row, seed, kept, longest_ns), _FORK_S + _RUN_S)
+        is_first, self.last_seed = self.last_seed is None, seed
+        if isinstance(outcomes, Death):
+            text = f"the process that ran seed {seed} or one of the next {outcomes.why}"
+            raise NeedsMachine(text) if is_first else KactorsError(text)
+        if isinstance(outcomes, str):
+            raise NeedsMachine(outcomes)
+        if kept is None:
+            self._passed |= {one.schedule.seed: one for one in outcomes if not one.findings}
+        return outcomes[0]
+
+    def _in_a_row(
+        self, seed: int, kept: Sequence[str] | None, longest_ns: int | None
+    ) -> list[SeedOutcome] | str:
+        """Make a run, and those of the next seeds that pass; or return why that is impossible."""
+        go_unseen()
+        began, first = monotonic(), super().explore(seed, kept, longest_ns)
+        if reason := need_of(first):
+            return reason
+        if first.findings or kept is not None:
+            return [_portable(first)]
+        outcomes = [first]
+        for later in range(seed + 1, self.seeds.stop):
+            if monotonic() - began > _FORK_S or self.state.has_changed():
+                break
+            outcome = super().explore(later)
+            if outcome.findings or need_of(outcome):  # which a new fork has to confirm
+                break
+            outcomes.append(outcome)
+        return [attrs.evolve(one, schedule=Token(one.schedule.seed)) for one in outcomes]
+
+
+def _portable(outcome: SeedOutcome) -> SeedOutcome:
+    """Return an outcome without the test's own error, which pickle may be unable to copy."""
+    if outcome.violation is None:
+        return outcome
+    kind = SkipTest if is_skip(outcome.violation) else AssertionError
+    return attrs.evolve(outcome, violation=kind(finding_of(outcome.violation)))
+
+
+def need_of(outcome: SeedOutcome) -> str:
+    """Return what a run has needed that is not simulated; empty if there is nothing."""
+    for error in _with_causes(outcome.violation):
+        if isinstance(error, NotSimulated):
+            return str(error)
+        if isinstance(error, socket.gaierror):
+            return f"it looks up a name that the simulated network does not have: {error}"
+    # The test may have caught the refusal, and gone another way than on a real machine.
+    return next((one for one in outcome.warnings if one.fields.get("feature") == "refusal"), "")
+
+
+def _with_causes(error: BaseException | None) -> list[BaseException]:
+    """Return an error, and those that it has wrapped."""
+    errors = [] if error is None else parts_of(error)
+    for one in errors:
+        cause = one.__cause__ or one.__context__
+        if cause is not None and not any(cause is known for known in errors):
+            errors.append(cause)
+    return errors

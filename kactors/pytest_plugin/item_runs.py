@@ -1,0 +1,167 @@
+"""Takes a test of pytest through its setup, call and teardown, again and again.
+
+This is the only module that replaces methods of pytest's items. The hooks of plugins run once
+around all runs, so the state that they would reset for each test is reset here.
+"""
+
+import contextvars
+import shutil
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from functools import partial
+from pathlib import Path
+from types import MethodType
+from typing import Any, Final, Literal
+
+import pytest
+from _pytest.logging import caplog_records_key
+from greenlet import GreenletExit
+
+from kactors.pytest_plugin.shared_fixtures import OUTCOMES, Definition, SharedFixtures
+from kactors.pytest_plugin.verdicts import VERDICTS
+from kactors.runtime.sim.watchdog import StepTooLong
+from kactors.testing.sweeps.calls import is_skip
+
+Phase = Literal["setup", "call", "teardown"]
+_ENDS_RUN: Final = (GreenletExit, KeyboardInterrupt, StepTooLong)
+
+
+class ItemRuns:
+    """The runs of an item.
+
+    Args:
+        search: what pytest calls in the place of the test.
+
+    Attributes:
+        phase: the one that is under way, or in which the latest run has failed.
+    """
+
+    def __init__(self, item: Any, fixtures: SharedFixtures, search: Callable[[], None]) -> None:
+        self.phase: Phase = "setup"
+        self._item, self._fixtures = item, fixtures
+        self._setup, self._call, self._teardown = item.setup, item.runtest, item.teardown
+        self._own_methods = {
+            **dict.fromkeys(("setup", "teardown"), lambda: None),
+            "runtest": search,
+        }
+        self._errors: list[tuple[Phase, BaseException]] | None = None
+        self._made: list[tuple[Definition, Any]] = []
+        self._context = contextvars.Context()
+        self._folder: Path | None = None
+        self._older_files: set[Path] = set()
+
+    @contextmanager
+    def replacing(self) -> Iterator[None]:
+        """Let pytest call the search, and leave the fixtures to its runs."""
+        with _attributes(self._item, self._own_methods):
+            yield
+
+    def begin(self) -> None:
+        """Note what the shared fixtures have left, with which each run is to begin."""
+        self._context = contextvars.copy_context()
+        if (factory := getattr(self._item.config, "_tmp_path_factory", None)) is not None:
+            folder = factory.getbasetemp()  # which a host or a fork would make for itself alone
+            if "tmp_path_factory" in self._item.fixturenames:
+                self._folder, self._older_files = folder, set(folder.iterdir())
+
+    @contextmanager
+    def around(self) -> Iterator[None]:
+        """Return the context of a run, outside of its world."""
+        item = self._item
+        for path in set(self._folder.iterdir()) - self._older_files if self._folder else ():
+            if path.is_symlink() or not path.is_dir():
+                path.unlink()
+            else:
+                shutil.rmtree(path, ignore_errors=True)
+        verdicts = item.config.stash[VERDICTS]
+        has_failed = verdicts.has_failed
+        # Subtests report by themselves, which would show each of them for each seed.
+        listeners = item.config.hook.pytest_runtest_logreport._hookimpls
+        earlier, listeners[:] = listeners.copy(), []
+        # To format a traceback takes longer than most runs, and only the last one is shown.
+        brief = dict.fromkeys(
+            ("repr_failure", "_repr_failure_py"), lambda *_, **__: "It has failed."
+        )
+        try:
+            with self._fixtures.within_run() as self._made, _attributes(item, brief):
+                yield
+        finally:
+            listeners[:], verdicts.has_failed, self._errors = earlier, has_failed, None
+
+    def run(self) -> None:
+        """Set the test up, call it and tear it down; raise its first error."""
+        __tracebackhide__ = True
+        item, function = self._item, self._item.obj
+        for variable, value in self._context.items():
+            variable.set(value)
+        item._initrequest()
+        if item.instance is not None and getattr(function, "__self__", None) is item.instance:
+            item._instance = item._getinstance()
+            item.obj = MethodType(function.__func__, item._instance)
+        own = {"_obj": item.obj, "_instance": item.instance}
+        errors = self._errors = []
+        finalizers: list[Callable[[], object]] = [self._teardown]
+        try:
+            with _attributes(item, {"addfinalizer": finalizers.append}):
+                try:
+                    if self._passes("setup", self._setup):
+                        self._passes("call", self._call)
+                finally:
+                    self._passes("teardown", partial(self._end, finalizers))
+        finally:
+            vars(item).update(own, _excinfo=None)  # the teardown of a `TestCase` removes them
+        if failures := [one for one in errors if not is_skip(one[1])] or errors:
+            self.phase, error = failures[0]
+            raise error
+
+    def note_report(self, report: pytest.TestReport, call: pytest.CallInfo[None]) -> None:
+        """Keep the error of a phase or of a subtest, if a run is under way."""
+        if self._errors is None:
+            return
+        if call.excinfo is not None and not is_skip(call.excinfo.value):
+            self._errors.append((self.phase, call.excinfo.value))
+        elif report.failed and not report.longreprtext.startswith("[XPASS(strict)]"):
+            self._errors.append((self.phase, AssertionError(report.longreprtext)))
+
+    def _passes(self, phase: Phase, function: Callable[[], None]) -> bool:
+        __tracebackhide__ = True
+        item, self.phase = self._item, phase
+        if (logs := item.config.pluginmanager.get_plugin("logging-plugin")) is not None:
+            logs.caplog_handler.reset()
+            item.stash[caplog_records_key][phase] = logs.caplog_handler.records
+        call = pytest.CallInfo.from_call(function, phase, _ENDS_RUN)
+        # Fixtures look at these reports in their teardown, and unittest's errors appear only here.
+        item.ihook.pytest_runtest_makereport(item=item, call=call)
+        if self._errors is not None and call.excinfo and is_skip(call.excinfo.value):
+            self._errors.append((phase, call.excinfo.value))
+        return call.excinfo is None
+
+    def _end(self, finalizers: list[Callable[[], object]]) -> None:
+        """Call all finalizers, even if the program is being killed: they undo its mocks."""
+        __tracebackhide__ = True
+        errors = []
+        while finalizers or self._made:
+            try:
+                if finalizers:
+                    finalizers.pop()()
+                else:
+                    definition, request = self._made.pop()
+                    definition.finish(request)
+            except (*OUTCOMES, BaseExceptionGroup, GreenletExit) as error:
+                errors.append(error)
+        if errors:
+            raise errors[0]
+
+
+@contextmanager
+def _attributes(owner: object, values: dict[str, Any]) -> Iterator[None]:
+    """Set attributes for a while; the tests of `unittest.mock` itself may have replaced that."""
+    earlier = {name: value for name, value in vars(owner).items() if name in values}
+    vars(owner).update(values)
+    try:
+        yield
+    finally:
+        for name in values:
+            with suppress(KeyError):
+                del vars(owner)[name]
+        vars(owner).update(earlier)

@@ -1,0 +1,180 @@
+"""Runs tests together with their fixtures on a simulated host, once for each seed; see ADR 58.
+
+pytest sets up, calls and reports such a test once, as any other. Its call is the search, and each
+run of that takes the test through its setup, call and teardown within a world. So pytest-asyncio,
+anyio, aiohttp and unittest create their loops as always, and get simulated ones.
+"""
+
+import warnings
+from collections.abc import Generator, Iterable, Iterator
+from contextlib import contextmanager
+from types import ModuleType
+from typing import Any, Final, NoReturn
+
+import pytest
+
+from kactors.errors import KactorsError, UntestedWarning
+from kactors.evidence.notice import Notice
+from kactors.evidence.verdict import Coverage
+from kactors.programs import patches
+from kactors.programs.current import current
+from kactors.programs.errors import NotSimulated
+from kactors.programs.patches import files as file_patches
+from kactors.pytest_plugin.isolated_seeds import IsolatedTest, NeedsMachine
+from kactors.pytest_plugin.item_runs import ItemRuns
+from kactors.pytest_plugin.shared_fixtures import SharedFixtures
+from kactors.pytest_plugin.shared_state import SharedState, users_modules
+from kactors.search_options import SETTINGS
+from kactors.testing.sweeps.caller import Caller
+from kactors.testing.sweeps.calls import RUNNING_CALL, is_skip
+from kactors.testing.sweeps.simulate import SeededTest, Settings, search_seeds
+
+_MARKER: Final = "kactors_simulate"
+#: The decorator has made a plain function of the test, which runs on the loop of its fixtures.
+_NOT_ASYNC: Final = "ignore:.* is marked with '@pytest.mark.asyncio' but it is not an async"
+
+
+@contextmanager
+def simulated_locks() -> Iterator[None]:
+    """Let the locks that are created meanwhile block the threads of programs in virtual time."""
+    patches.install()
+    file_patches.install()
+    before, current.simulates_locks = current.simulates_locks, True
+    try:
+        yield
+    finally:
+        current.simulates_locks = before
+
+
+class SimulatedTests:
+    """A pytest plugin for the tests that the option, the marker or the decorator has chosen."""
+
+    def __init__(self, config: pytest.Config, items: Iterable[pytest.Item]) -> None:
+        self._items = set(items)
+        self._fixtures = SharedFixtures()
+        self._runs: ItemRuns | None = None
+        self._test_modules = {getattr(item, "module", None) for item in self._items}
+        self._watched: tuple[ModuleType | None, SharedState] = None, SharedState()
+        config.pluginmanager.register(self._fixtures)
+        for item in self._items:
+            if SETTINGS in item.keywords and item.get_closest_marker("asyncio"):
+                item.add_marker(pytest.mark.filterwarnings(_NOT_ASYNC))
+
+    @pytest.hookimpl(wrapper=True)
+    def pytest_runtest_protocol(self, item: pytest.Item) -> Generator[None, object, object]:
+        """Put the search in the place of a test."""
+        is_decorated = SETTINGS in item.keywords
+        # With `@given` above the decorator, each example has a search of its own.
+        if item not in self._items or (is_decorated and "hypothesis" in item.keywords):
+            return (yield)
+        search = self._search_decorated if is_decorated else self._search_isolated
+        runs = self._runs = ItemRuns(item, self._fixtures, lambda: search(item, runs))
+        try:
+            with runs.replacing():
+                return (yield)
+        finally:
+            self._runs = None
+
+    @pytest.hookimpl(wrapper=True, tryfirst=True)
+    def pytest_runtest_makereport(
+        self, call: pytest.CallInfo[None]
+    ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
+        """Show a report to the run in which it is made."""
+        report = yield
+        if self._runs is not None:
+            self._runs.note_report(report, call)
+        return report
+
+    def _search_isolated(self, item: Any, runs: ItemRuns) -> None:
+        """Search the seeds of an unedited test, which may change global variables."""
+        __tracebackhide__ = True
+        caller, settings = Caller.current(), _settings_of(item)
+        if not isinstance(item, pytest.Function):
+            _leave_out(item, caller, "it is no Python function")
+        # The limit of pytest-timeout is meant for one run, in real time.
+        if cancel := getattr(item.config.hook, "pytest_timeout_cancel_timer", None):
+            cancel(item=item)
+        values = self._prepare(item, runs)
+        if self._watched[0] is not item.module:
+            self._watched = item.module, SharedState()
+        modules = [one for one in users_modules() if one not in self._test_modules]
+        parameters = item.callspec.params.values() if hasattr(item, "callspec") else ()
+        state = self._watched[1]
+        state.watch([*map(vars, (item.module, *modules)), item.cls, *values, *parameters])
+        seeds = range(caller.seed, caller.seed + (caller.runs or settings.seeds))
+        timing = caller.timing or settings.timing
+        test = IsolatedTest(runs.run, timing, settings.timeout, caller, runs.around, seeds, state)
+        try:
+            test.search(settings, item.name)
+        except NeedsMachine as need:
+            _leave_out(item, caller, str(need))
+
+    def _search_decorated(self, item: Any, runs: ItemRuns) -> None:
+        """Search the seeds of a test with `simulate`, whose global variables last through them."""
+        __tracebackhide__ = True
+        caller, settings = Caller.current(), getattr(item.obj, SETTINGS)
+        failed_setups: list[BaseException | None] = []
+
+        @contextmanager
+        def around() -> Iterator[None]:
+            if not failed_setups or self._fixtures.end_changed():
+                self._prepare(item, runs)
+                self._fixtures.watch()
+            failed_setups.append(None)
+            try:
+                with runs.around():
+                    yield
+            finally:
+                settings.call = None
+            if (error := failed_setups[0]) is not None:
+                raise NeedsMachine(f"{type(error).__name__}: {error}")
+
+        def run() -> None:
+            __tracebackhide__ = True
+            settings.call = RUNNING_CALL.get()
+            try:
+                runs.run()
+            except Exception as error:
+                is_of_setup = runs.phase == "setup" and not is_skip(error)
+                if is_of_setup or (runs.phase == "teardown" and isinstance(error, NotSimulated)):
+                    failed_setups[-1] = error
+                raise
+
+        test = SeededTest(run, caller.timing or settings.timing, settings.timeout, caller, around)
+        try:
+            search_seeds(test, settings, item.name)
+            return
+        except NeedsMachine as need:
+            text = (
+                "The fixtures of this test do not work on a simulated host, so all seeds have "
+                f"shared them, and one may have hidden the failure of another: {need}"
+            )
+        with runs.around():
+            runs.run()
+        warnings.warn(Notice("not-simulated", text, feature="fixtures"), UntestedWarning, 1)
+
+    def _prepare(self, item: pytest.Function, runs: ItemRuns) -> list[object]:
+        """Make the shared fixtures of a test, and return their values."""
+        item._initrequest()
+        with simulated_locks():
+            values = self._fixtures.prepare(item)
+        runs.begin()
+        return values
+
+
+def _settings_of(item: pytest.Item) -> Settings:
+    """Return the arguments of a test's marker."""
+    marker = item.get_closest_marker(_MARKER)
+    names = ("seeds", "timing", "timeout")
+    if marker is not None and (marker.args or marker.kwargs.keys() - set(names)):
+        raise KactorsError(f"the marker {_MARKER} takes only the keywords {', '.join(names)}")
+    return Settings(**marker.kwargs) if marker else Settings()
+
+
+def _leave_out(item: pytest.Item, caller: Caller, reason: str) -> NoReturn:
+    """Skip a test with a warning, which makes it inconclusive in a strict session."""
+    __tracebackhide__ = True
+    notice = Notice("not-simulated", f"The test was not simulated: {reason}", feature="test")
+    strict = item.config.getoption("--kactors-strict")
+    caller.on_verdict(caller.judge(Coverage(limits=(notice,)), strict=strict))
+    raise pytest.skip.Exception(f"not simulated: {reason}", _use_item_location=True)
