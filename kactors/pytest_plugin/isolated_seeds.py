@@ -5,6 +5,7 @@ pass and change none of the user's objects. The process of pytest makes only the
 result is reported, and which leaves for later tests what a real run would.
 """
 
+import re
 import socket
 from collections.abc import Sequence
 from functools import partial
@@ -16,7 +17,7 @@ import attrs
 
 from kactors.errors import KactorsError
 from kactors.forks.forked_process import Death, in_copy
-from kactors.programs.errors import NotSimulated
+from kactors.programs.errors import NotSimulated, or_as_executable
 from kactors.pytest_plugin.shared_state import SharedState
 from kactors.search.pytest_runs import Token
 from kactors.testing.sweeps.caller import with_note
@@ -122,11 +123,17 @@ def need_of(outcome: SeedOutcome) -> str:
     """Return what a run has needed that is not simulated; empty if there is nothing."""
     for error in _with_causes(outcome.violation):
         if isinstance(error, NotSimulated):
-            return str(error)
+            return _reason_in(str(error))
         if isinstance(error, socket.gaierror):
             return f"it looks up a name that the simulated network does not have: {error}"
     # The test may have caught the refusal, and gone another way than on a real machine.
-    return next((one for one in outcome.warnings if one.fields.get("feature") == "refusal"), "")
+    refusals = (one for one in outcome.warnings if one.fields.get("feature") == "refusal")
+    return _reason_in(next(refusals, ""))
+
+
+def _reason_in(refusal: str) -> str:
+    """Return a refusal without the program's name, and without the advice for a service."""
+    return re.sub(r"^.*?<program .*?> ", "it ", refusal).replace(or_as_executable(None), "")
 
 
 def _with_causes(error: BaseException | None) -> list[BaseException]:

@@ -6,6 +6,7 @@ around all runs, so the state that they would reset for each test is reset here.
 
 import contextvars
 import shutil
+import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
@@ -15,7 +16,7 @@ from typing import Any, Final, Literal
 
 import pytest
 from _pytest.logging import caplog_records_key
-from greenlet import GreenletExit
+from greenlet import GreenletExit, getcurrent
 
 from kactors.pytest_plugin.shared_fixtures import OUTCOMES, Definition, SharedFixtures
 from kactors.pytest_plugin.verdicts import VERDICTS
@@ -57,8 +58,11 @@ class ItemRuns:
             yield
 
     def begin(self) -> None:
-        """Note what the shared fixtures have left, with which each run is to begin."""
+        """Prepare the runs, and note what the shared fixtures have left for each of them."""
         self._context = contextvars.copy_context()
+        # Simulated threads are greenlets, so coverage needs what `concurrency = greenlet` does.
+        if getattr(tracer := sys.gettrace(), "concur_id_func", True) is None:
+            setattr(tracer, "concur_id_func", getcurrent)  # noqa: B010 - its type is unknown
         if (factory := getattr(self._item.config, "_tmp_path_factory", None)) is not None:
             folder = factory.getbasetemp()  # which a host or a fork would make for itself alone
             if "tmp_path_factory" in self._item.fixturenames:

@@ -103,7 +103,7 @@ class SharedFixtures:
 
     @contextmanager
     def within_run(self) -> Iterator[list[tuple[Definition, Any]]]:
-        """Yield a list of the fixtures that are made meanwhile; forget those that are left in it."""
+        """Yield a list of the fixtures that are made meanwhile; forget those that stay in it."""
         of_run = self._of_run = []
         try:
             yield of_run

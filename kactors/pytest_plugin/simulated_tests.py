@@ -143,12 +143,13 @@ class SimulatedTests:
         test = SeededTest(run, caller.timing or settings.timing, settings.timeout, caller, around)
         try:
             search_seeds(test, settings, item.name)
-            return
         except NeedsMachine as need:
             text = (
                 "The fixtures of this test do not work on a simulated host, so all seeds have "
                 f"shared them, and one may have hidden the failure of another: {need}"
             )
+        else:
+            return
         with runs.around():
             runs.run()
         warnings.warn(Notice("not-simulated", text, feature="fixtures"), UntestedWarning, 1)

@@ -1,0 +1,548 @@
+"""``--kactors-simulate``, its marker and `simulate` run tests with their fixtures, for many seeds."""
+
+import json
+import os
+import re
+import shlex
+import sys
+from pathlib import Path
+from xml.etree import ElementTree as ET
+
+import pytest
+
+pytest_plugins = "pytester"
+
+#: Where tox installs the oldest pytest that kactors supports, with a pytest-asyncio of its time.
+OLDEST = Path(sys.prefix, "oldest_pytest")
+PLUGINS = ("kactors.pytest_plugin", "pytest_asyncio.plugin", "anyio.pytest_plugin")
+RACE = """
+import asyncio, pytest
+
+async def race(notify):
+    async def work():
+        await asyncio.sleep(0.005)
+        await asyncio.sleep(0.005)
+        notify()
+    task = asyncio.create_task(work())
+    await asyncio.sleep(0.011)
+    try:
+        notify.assert_called()
+    finally:
+        await task
+"""
+
+
+@pytest.fixture(params=["newest", pytest.param("oldest", marks=pytest.mark.slow)])
+def any_pytest(request, monkeypatch):
+    if request.param == "oldest":
+        if not OLDEST.is_dir():
+            pytest.skip("tox installs the oldest pytest")
+        monkeypatch.setenv("PYTHONPATH", str(OLDEST), prepend=os.pathsep)
+
+
+@pytest.fixture
+def run(pytester, monkeypatch):
+    """Run a session; its result has the outcome and the text of each test."""
+    monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
+    monkeypatch.setenv("PYTEST_PLUGINS", ",".join(PLUGINS))
+    pytester.makeini(
+        "[pytest]\nfilterwarnings = error\n  ignore:This process\n"
+        "asyncio_default_fixture_loop_scope = function"
+    )
+
+    def run(source, *words):
+        pytester.makepyfile(test_it=source, races=RACE)
+        result = pytester.runpytest_subprocess("--junit-xml=junit.xml", "--tb=short", *words)
+        result.outcomes, result.texts = {}, {}
+        for case in ET.parse(pytester.path / "junit.xml").iter("testcase"):
+            end = next((part for part in case if part.tag != "properties"), None)
+            result.outcomes[case.get("name")] = "passed" if end is None else end.tag
+            result.texts[case.get("name")] = "" if end is None else end.text
+        return result
+
+    return run
+
+
+def are_as_named(outcomes):
+    """Return whether each test has the outcome with which its name begins."""
+    endings = {"passes": "passed", "fails": "failure", "skips": "skipped"}
+    assert outcomes == {name: endings[name.split("_")[1]] for name in outcomes}
+    return bool(outcomes)
+
+
+@pytest.mark.usefixtures("any_pytest")
+def test_the_tests_of_each_plugin_run_with_their_fixtures_in_virtual_time(run):
+    source = """
+        import asyncio, socket, threading, time, unittest
+        from unittest import mock
+        import pytest, pytest_asyncio
+        from aiohttp import web
+        from races import race
+
+        async def serve():
+            assert socket.gethostname() == "client"
+            return await asyncio.start_server(lambda _, out: out.close(), "127.0.0.1", 8000)
+
+        async def visit():
+            await asyncio.sleep(1000)
+            reader, writer = await asyncio.open_connection("127.0.0.1", 8000)
+            assert await reader.read() == b""
+            writer.close()
+
+        @pytest_asyncio.fixture(scope="session", loop_scope="session")
+        async def server():
+            async with await serve():
+                yield
+
+        @pytest.mark.asyncio(loop_scope="session")
+        @pytest.mark.parametrize("_", range(2))
+        async def test_passes_with_asyncio(server, _):
+            await visit()
+
+        @pytest.mark.asyncio
+        async def test_fails_with_asyncio():
+            await race(mock.Mock())
+
+        class TestUnittest(unittest.IsolatedAsyncioTestCase):
+            async def asyncSetUp(self):
+                assert not hasattr(self, "server")
+                self.server = await serve()
+                self.addCleanup(self.server.close)
+
+            async def test_passes_with_unittest(self):
+                await visit()
+
+            async def test_fails_with_unittest(self):
+                await race(mock.Mock())
+
+            async def test_fails_in_a_subtest(self):
+                with self.subTest("first"):
+                    await race(mock.Mock())
+
+        LOCK = threading.Lock()
+
+        def add(counts, lock):
+            with lock:
+                count = len(counts)
+                time.sleep(100)
+                counts.append(count)
+
+        @pytest.mark.parametrize("_", range(2))
+        def test_passes_with_threads(_):
+            counts = []
+            threads = [threading.Thread(target=add, args=(counts, LOCK)) for _ in range(2)]
+            for thread in threads:
+                thread.start()
+            for thread in threads:
+                thread.join()
+            assert counts == [0, 1]
+
+        def test_fails_with_threads():
+            steps = []
+            def step():
+                if not len(steps):
+                    steps.append(1)
+            threads = [threading.Thread(target=step) for _ in range(2)]
+            for thread in threads:
+                thread.start()
+            for thread in threads:
+                thread.join()
+            assert steps == [1]
+    """
+    result = run(source, "--kactors-simulate", "--kactors-runs=40")
+
+    assert are_as_named(result.outcomes)
+    assert all("With seed" in text for name, text in result.texts.items() if "fails" in name)
+
+
+@pytest.mark.usefixtures("any_pytest")
+@pytest.mark.parametrize(
+    "header",
+    [
+        "pytestmark = pytest.mark.anyio; anyio_backend = pytest.fixture(lambda: 'asyncio')",
+        "pytest_plugins = 'aiohttp.pytest_plugin'",
+    ],
+    ids=["anyio", "aiohttp"],
+)
+def test_plain_async_fixtures_run_on_the_loop_of_their_test(run, monkeypatch, header):
+    source = f"""
+        import asyncio, socket, pytest
+        from unittest import mock
+        from aiohttp import test_utils, web
+        from races import race
+        {header}
+
+        @pytest.fixture
+        async def client():
+            async with test_utils.TestClient(test_utils.TestServer(web.Application())) as client:
+                yield client
+
+        async def test_passes_with_http(client):
+            await asyncio.sleep(1000)
+            assert (await client.get("/")).status == 404
+
+        async def test_fails_with_http(client):
+            await race(mock.Mock())
+    """
+    monkeypatch.setenv("PYTEST_PLUGINS", "kactors.pytest_plugin,anyio.pytest_plugin")
+    ignored = ("-W", "ignore::DeprecationWarning", "-W", "ignore:Unknown config option")
+
+    assert are_as_named(run(source, "--kactors-simulate", *ignored).outcomes)
+
+
+STATE = """
+    import itertools, logging, os, pytest
+    from unittest import mock
+    from kactors.testing import simulate
+    from races import race
+    import asyncio, races
+
+    @pytest.fixture(params=["function", "class", "module", "session"])
+    def notify(request):
+        return request.getfixturevalue("of_" + request.param)
+
+    of_function = pytest.fixture(lambda: mock.Mock())
+    of_class = pytest.fixture(lambda: mock.Mock(), scope="class")
+    of_module = pytest.fixture(lambda: mock.Mock(), scope="module")
+    of_session = pytest.fixture(lambda: mock.Mock(), scope="session")
+    named = pytest.fixture(lambda: mock.Mock(), scope="session")
+
+    {decorator}
+    def test_fails_with_any_scope(notify):
+        asyncio.run(race(notify))
+
+    {decorator}
+    def test_fails_with_a_shared_fixture(named):
+        asyncio.run(race(named))
+
+    {decorator}
+    def test_passes_with_the_fixtures_of_pytest(tmp_path, tmp_path_factory, caplog, capsys, monkeypatch):
+        assert not [*tmp_path.iterdir(), *caplog.records] and "LEFT" not in os.environ
+        (tmp_path / "file").touch()
+        tmp_path_factory.mktemp("fixed", numbered=False)
+        logging.warning("logged")
+        print("printed")
+        monkeypatch.setenv("LEFT", "1")
+        assert (caplog.messages, capsys.readouterr().out) == (["logged"], "printed\\n")
+
+    class TestInstance:
+        {decorator}
+        def test_passes_with_a_new_instance(self):
+            assert not vars(self)
+            self.used = True
+"""
+
+
+@pytest.mark.usefixtures("any_pytest")
+@pytest.mark.parametrize("decorator", ["@simulate(seeds=20)", "@pytest.mark.kactors_simulate"])
+def test_no_seed_sees_the_fixtures_of_another(run, decorator):
+    assert are_as_named(run(STATE.format(decorator=decorator)).outcomes)
+
+
+def test_no_seed_sees_the_variables_of_another_and_later_tests_see_those_of_one(run, pytester):
+    pytester.makepyfile(library="from unittest import mock\nnotify = mock.Mock()")
+    source = """
+        import asyncio, itertools, library, pytest, sys
+        from races import race
+        RUNS, NUMBERS = [], itertools.count()
+
+        def test_fails_with_a_variable_of_the_program():
+            asyncio.run(race(library.notify))
+
+        def test_passes_with_a_variable():
+            assert not RUNS
+            RUNS.append(1)
+
+        def test_passes_after_one_run():
+            assert RUNS == [1]
+
+        def test_passes_with_a_counter():
+            assert next(NUMBERS) == 0
+
+        @pytest.mark.parametrize("items", [iter([1]), [1]])
+        def test_passes_with_a_parameter(items):
+            assert [*items] == [1]
+            getattr(items, "clear", list)()
+
+        def test_passes_with_a_variable_of_python():
+            assert not hasattr(sys, "was_here")
+            sys.was_here = True
+    """
+
+    assert are_as_named(run(source, "--kactors-simulate").outcomes)
+
+
+@pytest.mark.usefixtures("any_pytest")
+@pytest.mark.parametrize("decorator", ["@simulate(seeds=3)", "@pytest.mark.kactors_simulate"])
+def test_a_fixture_of_the_session_is_made_once_unless_it_holds_a_thread(run, pytester, decorator):
+    source = f"""
+        import pytest, socket, subprocess, threading
+        from kactors.testing import simulate
+
+        @pytest.fixture(scope="session")
+        def expensive():
+            subprocess.run("echo made >> log", shell=True, check=True)
+            yield {{"rows": [1, 2]}}
+            subprocess.run("echo ended >> log", shell=True, check=True)
+
+        @pytest.fixture(scope="session")
+        def worker(expensive):
+            stop = threading.Event()
+            (thread := threading.Thread(target=stop.wait)).start()
+            yield socket.gethostname()
+            stop.set()
+            thread.join()
+
+        @pytest.fixture(scope="module")
+        def host(worker):
+            return worker
+
+        def test_passes_before(host):
+            assert host != "client"
+
+        @pytest.mark.parametrize("_", range(2))
+        {decorator}
+        def test_passes_in_a_world(expensive, host, _):
+            assert (expensive, host) == ({{"rows": [1, 2]}}, "client")
+
+        def test_passes_after(host):
+            assert host != "client"
+    """
+
+    assert are_as_named(run(source).outcomes)
+    assert (pytester.path / "log").read_text().split() == ["made", "ended"]
+
+
+UNSIMULATED = """
+    import os, socket, subprocess, pytest
+
+    def test_skips_a_process():
+        subprocess.run(["true"])
+
+    def test_skips_a_refusal_that_it_catches():
+        with pytest.raises(OSError):
+            subprocess.run(["no such program"])
+
+    def test_skips_a_name_of_the_internet():
+        socket.getaddrinfo("example.invalid", 80)
+
+    def test_skips_a_crash():
+        import ctypes
+        ctypes.CDLL(None).abort()
+
+    def test_passes_after_them():
+        '''
+        >>> 1
+        1
+        '''
+"""
+
+
+def test_a_test_that_needs_the_machine_is_listed_with_the_reason(run):
+    result = run(UNSIMULATED, "--kactors-simulate", "--doctest-modules", "-p", "no:faulthandler")
+
+    assert result.outcomes.pop("test_it.test_passes_after_them") == "skipped"
+    assert are_as_named(result.outcomes)
+    assert result.ret == 0
+    result.stdout.fnmatch_lines_random(
+        [
+            "  warning: The test was not simulated: it calls subprocess.Popen*use threads [[]not-simulated:*",
+            "  warning: The test was not simulated: it looks up a name *",
+            "  warning: The test was not simulated: * was killed by SIGABRT*",
+            "  warning: The test was not simulated: it is no Python function*",
+        ]
+    )
+    assert run(UNSIMULATED, "--kactors-simulate", "--kactors-strict", "-k", "process").ret == 3
+
+
+def test_an_endless_test_ends_the_session_neither_in_virtual_nor_in_real_time(run, pytester):
+    pytester.makeconftest(
+        "from kactors.pytest_plugin import isolated_seeds\nisolated_seeds._RUN_S = 3"
+    )
+    source = """
+        import asyncio, os, pytest, threading
+
+        @pytest.fixture
+        def patched(monkeypatch):
+            monkeypatch.setattr(os, "sep", "patched" and "/")
+            monkeypatch.setattr(asyncio, "patched", True, raising=False)
+
+        @pytest.mark.asyncio
+        async def test_fails_with_a_deadlock(patched):
+            await asyncio.Event().wait()
+
+        def test_passes_without_its_mocks():
+            assert not hasattr(asyncio, "patched")
+
+        def test_skips_a_loop_in_c():
+            sum(range(10**18))
+    """
+    result = run(source, "--kactors-simulate")
+
+    assert are_as_named(result.outcomes)
+    assert "await asyncio.Event().wait()" in result.texts["test_fails_with_a_deadlock"]
+    assert "has not ended within 4 s" in result.texts["test_skips_a_loop_in_c"]
+
+
+@pytest.mark.usefixtures("any_pytest")
+def test_skips_expected_failures_and_errors_of_fixtures_count_as_in_pytest(run, pytester):
+    pytester.makeconftest("""
+        import pytest
+
+        @pytest.hookimpl(wrapper=True)
+        def pytest_runtest_makereport(item, call):
+            setattr(item, f"report_{call.when}", report := (yield))
+            return report
+    """)
+    source = """
+        import asyncio, pytest, unittest
+        from unittest import mock
+        from races import race
+
+        @pytest.fixture
+        def curious(request):
+            yield
+            assert request.node.report_call.passed
+
+        @pytest.fixture
+        def strict():
+            yield
+            raise KeyError("in the teardown")
+
+        def test_passes_with_a_look_at_its_report(curious): pass
+        def test_fails_in_its_teardown(strict): pass
+        def test_fails_without_its_fixture(missing): pass
+        def test_skips_itself(): pytest.skip("its own reason")
+
+        @pytest.mark.skip
+        def test_skips_by_a_marker(): raise KeyError
+
+        @pytest.mark.xfail(strict=True)
+        def test_skips_as_a_known_race(): asyncio.run(race(mock.Mock()))
+
+        @pytest.mark.xfail(strict=True)
+        def test_fails_as_a_fixed_race(): pass
+
+        @pytest.mark.kactors_simulate(runs=5)
+        def test_fails_with_a_wrong_marker(): pass
+
+        class TestCase(unittest.TestCase):
+            def test_skips_in_unittest(self): self.skipTest("its own reason")
+    """
+    result = run(source, "--kactors-simulate")
+
+    assert are_as_named(result.outcomes)
+    assert "its own reason" in result.texts["test_skips_itself"]
+    assert "fixture 'missing' not found" in result.texts["test_fails_without_its_fixture"]
+    assert "takes only the keywords seeds," in result.texts["test_fails_with_a_wrong_marker"]
+
+
+TIGHT = """
+    import asyncio, pytest
+
+    @pytest.mark.asyncio
+    async def test_it():
+        async with asyncio.timeout(0.3):
+            await asyncio.sleep(0.05)
+            await asyncio.sleep(0.05)
+"""
+
+
+def test_a_failure_on_an_overloaded_machine_names_its_stall_and_is_repeated(run, pytester):
+    assert run(TIGHT, "--kactors-simulate").outcomes == {"test_it": "passed"}
+
+    text = run(TIGHT, "--kactors-simulate", "--kactors-timing=overloaded").texts["test_it"]
+
+    assert 190 <= int(re.search(r"only if a stall lasts about (\d+) ms", text)[1]) <= 300
+    again = shlex.split(re.search(r"Again: +pytest (.*)", text)[1])
+    assert "TimeoutError" in run(TIGHT, *again).texts["test_it"]
+    replay = shlex.split(re.search(r"Replay: (.*)", text)[1])
+    assert pytester.run(sys.executable, "-m", *replay).ret == 1
+
+
+@pytest.mark.slow
+def test_workers_and_coverage_see_what_a_real_run_shows_them(run, pytester):
+    pytester.makepyfile(
+        library="""
+        import asyncio, time
+
+        def wait():
+            time.sleep(0.01)
+            return 1
+
+        async def load(is_fast):
+            if is_fast:
+                return 0
+            first, second = await asyncio.gather(asyncio.to_thread(wait), asyncio.to_thread(wait))
+            return first + second
+        """
+    )
+    source = """
+        import library, pytest
+        from unittest import mock
+        from races import race
+
+        @pytest.mark.asyncio
+        @pytest.mark.parametrize("_", range(8))
+        async def test_passes_on_a_worker(_):
+            assert await library.load(False) == 2
+
+        @pytest.mark.asyncio
+        async def test_fails_on_a_worker():
+            await race(mock.Mock())
+    """
+    words = ["-p", "xdist.plugin", "-n2", "-p", "pytest_cov.plugin", "--cov=library"]
+
+    result = run(source, "--kactors-simulate", *words, "--cov-branch", "--cov-report=json")
+
+    assert are_as_named(result.outcomes)
+    assert "Each of 8 tests: 20 seeds have passed." in result.outlines
+    lines = json.loads((pytester.path / "coverage.json").read_text())["files"]["library.py"]
+    assert (lines["missing_lines"], lines["missing_branches"]) == ([9], [[8, 9]])
+
+
+@pytest.mark.usefixtures("any_pytest")
+def test_the_decorator_shares_the_loop_of_fixtures_or_says_that_seeds_share_them(run):
+    source = """
+        import asyncio, pytest, pytest_asyncio, subprocess, unittest
+        from kactors.testing import simulate
+        SEEDS = []
+
+        @pytest_asyncio.fixture
+        async def loop():
+            return asyncio.get_running_loop()
+
+        @pytest.fixture
+        def real():
+            return subprocess.run(["true"]).returncode
+
+        @pytest.mark.asyncio
+        @simulate
+        async def test_passes_with_the_marker(loop):
+            assert loop is asyncio.get_running_loop()
+
+        @simulate
+        async def test_passes_with_a_real_fixture(real):
+            await asyncio.sleep(1000)
+
+        @simulate
+        async def test_fails_beside_actors(system, world, tmp_path):
+            assert world.seed != 2
+
+        class TestCase(unittest.IsolatedAsyncioTestCase):
+            async def asyncSetUp(self):
+                self.loop = asyncio.get_running_loop()
+
+            @simulate
+            async def test_passes_with_unittest(self, world):
+                assert self.loop is asyncio.get_running_loop()
+                SEEDS.append(world.seed)
+
+        def test_passes_with_the_options():
+            assert SEEDS == [0, 1, 2]
+    """
+    result = run(source, "--kactors-runs=3")
+
+    assert are_as_named(result.outcomes)
+    assert "With seed 2" in result.texts["test_fails_beside_actors"]
+    result.stdout.fnmatch_lines(["*real_fixture", "  warning: The fixtures of this test do not *"])
