@@ -181,7 +181,8 @@ class Attempt:
                 other._are_changes_final = True
         if self._has_conflict or self._files.executables is None or current.thread is None:
             return
-        if self._files.differs_there(path) and (reason := self._conflict("looks at", path)):
+        differs = self._files.handover.differs_there(path)
+        if differs and (reason := self._conflict("looks at", path)):
             self._end(reason)
 
     def meet_executables(self) -> None:

@@ -11,8 +11,7 @@ what that disk has kept.
 
 Code in C changes the root unobserved. Such changes are found by comparison, and count as synced.
 
-Executables have a folder of another kind. Once a host has that, it is the one that counts, and the
-changes of the root are handed over to it.
+Executables have a folder of another kind, to which `Handover` passes the changes of the root.
 """
 
 from __future__ import annotations
@@ -29,11 +28,11 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from fnmatch import fnmatchcase
 from functools import cache
-from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from kactors.evidence.notice import Notice
 from kactors.platforms import KERNEL_FOLDERS
+from kactors.programs.files.handover import Executables, Handover
 from kactors.programs.files.open_files import on_machine, read_bytes, temporary_folder, write_bytes
 from kactors.storage.medium import Content
 from kactors.storage.mirror import Mirror
@@ -71,27 +70,6 @@ class Earlier(NamedTuple):
     mode: int = 0
 
 
-class Change(NamedTuple):
-    """What a path has now: ``mode`` is 0 for nothing, and ``data`` is the target of a link."""
-
-    path: str
-    mode: int = 0
-    data: bytes = b""
-
-
-class Executables(Protocol):
-    """The files of a host's executables; see `kactors.programs.native.executable_files`."""
-
-    def content(self, path: str) -> bytes | list[str] | None:
-        """Return the bytes of a file or the names in a folder; None if there is neither."""
-
-    def has_changed(self, path: str) -> bool:
-        """Return whether a path was ever created, changed or deleted there."""
-
-    def update(self) -> None:
-        """Take over the changes, unless that has to wait for the first executable."""
-
-
 class HostFiles:
     """The files of a host; `WorldHost.files` returns them.
 
@@ -105,6 +83,7 @@ class HostFiles:
         limits: sentences about what the simulation of these files could not test.
         attempts: the programs that are running in the interpreter.
         executables: their files, once one has started here or has prepared the disk.
+        handover: the changes that they have yet to get.
         shared_files: the devices and inodes of the shared files that were opened for writing.
         readers: for descriptors that read a file of the machine, its path and a function that
             tells whether the descriptor is still open.
@@ -118,8 +97,7 @@ class HostFiles:
         self.limits: dict[Notice, None] = {}
         self.attempts: dict[Attempt, None] = {}
         self.executables: Executables | None = None
-        self._not_handed_over: dict[str, None] = {}
-        self._wanted_folders: dict[str, None] = {}
+        self.handover = Handover(self, _GIVEN)
         self.shared_files: set[tuple[int, int]] = set()
         self.readers: dict[int, tuple[str, Callable[[], bool]]] = {}
         self._folders = {*_GIVEN, *map(os.path.dirname, _GIVEN)}  # known not to be links
@@ -162,7 +140,7 @@ class HostFiles:
     def make_directory(self, path: str | os.PathLike[str]) -> None:
         """Create a folder on the host, with its parents, unless it exists."""
         self._make_folder(name := self._from_test(path))
-        self._wanted_folders[name] = None  # executables lack most of the machine's
+        self.handover.want_folder(name)
         if self.executables is not None:
             self.executables.update()
 
@@ -195,52 +173,19 @@ class HostFiles:
             return [
                 entry
                 for entry in self.names_on_either_side(name)
-                if entry in content or not self._is_decided_there(os.path.join(name, entry))
+                if entry in content or not self.handover.is_decided_there(os.path.join(name, entry))
             ]
 
     def _from_test(self, path: str | os.PathLike[str]) -> str:
         self.refresh()
         return self.resolve(os.path.join(os.getcwd(), path))
 
-    # -- executables ---------------------------------------------------------------------
-
-    @property
-    def is_used(self) -> bool:
-        """True if the test or a program in the interpreter has changed a file."""
-        return bool(self._root)
-
     def _content_there(self, path: str) -> bytes | Sequence[str] | None:
         """Return what the executables have at a path; None if the answer is here."""
-        if self.executables is None or (self._waits(path) and not os.path.isdir(self.real(path))):
-            return None
-        content = self.executables.content(path)
-        if content is None and self._is_decided_there(path):
+        content = self.handover.content_there(path)
+        if content is None and self.handover.is_decided_there(path):
             raise os_error(errno.ENOENT, path)
         return content
-
-    def _is_decided_there(self, path: str) -> bool:
-        """Return whether the executables have been given a path, or have changed it themselves."""
-        if self.executables is None or self._waits(path):
-            return False
-        is_given = self.owns(path) and path not in _GIVEN and os.path.lexists(self._root + path)
-        return is_given or self.executables.has_changed(path)
-
-    def _waits(self, path: str) -> bool:
-        """Return whether a path has yet to be handed over, by itself or with a folder above it."""
-        if not (waiting := self._not_handed_over) or not self.owns(path):
-            return False
-        is_in_folder = any(str(parent) in waiting for parent in Path(path).parents)
-        return path in waiting or (is_in_folder and os.path.lexists(self._root + path))
-
-    @on_machine()
-    def differs_there(self, path: str) -> bool:
-        """Return whether the executables find something else at a path than the interpreter."""
-        if self.executables is None or not self._is_decided_there(path):
-            return False
-        content, real = self.executables.content(path), self.real(path)
-        if isinstance(content, bytes):
-            return not os.path.isfile(real) or read_bytes(real) != content
-        return os.path.exists(real) if content is None else not os.path.isdir(real)
 
     @on_machine()
     def names_on_either_side(self, path: str) -> Sequence[str]:
@@ -249,36 +194,12 @@ class HostFiles:
         here = self.scan(path) if os.path.isdir(self.real(path)) else ()
         return sorted({*(there if isinstance(there, list) else ()), *(one.name for one in here)})
 
-    @on_machine()
-    def take_changes(self) -> tuple[Change, ...]:
-        """Return what has changed since the last call, parents first; it is durable now."""
-        self.refresh()
-        paths, self._not_handed_over = sorted(filter(self.owns, self._not_handed_over)), {}
-        if paths:
-            self.mirror.write_back(everything=True)
-        folders, self._wanted_folders = self._wanted_folders, {}
-        changes = [Change(path, stat.S_IFDIR) for path in folders if os.path.isdir(self.real(path))]
-        changes += (change for path in paths for change in self._changes_at(path))
-        return tuple(dict.fromkeys(changes))
-
-    def _changes_at(self, path: str) -> Iterator[Change]:
-        if not os.path.lexists(real := self._root + path):
-            if os.path.isdir(os.path.dirname(real)):  # or else it has gone with its folder
-                yield Change(path)
-            return
-        mode = os.lstat(real).st_mode
-        if os.path.lexists(path) and stat.S_IFMT(os.lstat(path).st_mode) != stat.S_IFMT(mode):
-            yield Change(path)  # what the machine has there is in the way
-        if stat.S_ISLNK(mode):
-            yield Change(path, mode, os.fsencode(os.readlink(real)))
-        elif stat.S_ISREG(mode):
-            yield Change(path, mode, read_bytes(real))
-        elif stat.S_ISDIR(mode):
-            yield Change(path, mode)
-            for name in sorted(os.listdir(real)):  # it may have been renamed with these
-                yield from self._changes_at(f"{path}/{name}")
-
     # -- names; all paths are absolute and resolved --------------------------------------
+
+    @property
+    def root(self) -> str:
+        """The folder with the host's own paths; empty as long as it has none."""
+        return self._root
 
     def owns(self, path: str) -> bool:
         """Return whether the host has changed a path, or created or removed a folder above it."""
@@ -395,7 +316,7 @@ class HostFiles:
     def _note_claim(self, path: str) -> None:
         for attempt in self.attempts:
             attempt.note_claim(path)
-        self._not_handed_over[path] = None
+        self.handover.note_change(path)
 
     def _move_readers(self, path: str) -> None:
         """Let the descriptors that read a file of the machine read the host's copy instead."""
@@ -603,8 +524,7 @@ class HostFiles:
         if self._wipes != self._disk.wipes:
             self._wipes, self._outdated = self._disk.wipes, bool(self._root)
             self._own.clear()
-            self._not_handed_over.clear()
-            self._wanted_folders.clear()
+            self.handover.clear()
             self.mirror = self._new_mirror()
         if self._outdated:
             self._outdated = False

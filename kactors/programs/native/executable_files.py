@@ -18,7 +18,8 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from kactors.programs.files.host_files import Change, HostFiles
+from kactors.programs.files.handover import Change
+from kactors.programs.files.host_files import HostFiles
 from kactors.programs.files.open_files import on_machine
 from kactors.programs.native.disk_copy import DiskCopy
 from kactors.programs.native.journal import Journal
@@ -65,7 +66,7 @@ class ExecutableFiles:
 
     def _close(self) -> None:
         folder, self._has_ended = self._folder, True
-        if folder is not None and not folder.copied and (self.is_kept or self._files.is_used):
+        if folder is not None and not folder.copied and (self.is_kept or self._files.root):
             self._last = DiskCopy.of(folder.path, "")
         elif folder is not None:
             self._is_lost = True
@@ -133,7 +134,7 @@ class ExecutableFiles:
     def update(self) -> None:
         """Take over what `HostFiles` has, unless that has to wait for the first executable."""
         if (folder := self._folder) is not None:
-            self.apply(folder, self._files.take_changes())
+            self.apply(folder, self._files.handover.take_changes())
 
     def apply(self, folder: HostFolder, changes: Iterable[Change]) -> None:
         """Make changes in the folder of the executables."""
@@ -178,7 +179,7 @@ class ExecutableFiles:
                 if (
                     counts
                     and self._files.shares(str(path))
-                    and self._files.differs_there(str(path))
+                    and self._files.handover.differs_there(str(path))
                 ):
                     yield path
 

@@ -19,7 +19,8 @@ from typing import Any, Final
 from kactors.evidence.notice import Notice
 from kactors.programs.command import CommandLine, CommandText, read_command, strings_of
 from kactors.programs.errors import ProgramError
-from kactors.programs.files.host_files import Change, HostFiles
+from kactors.programs.files.handover import Change
+from kactors.programs.files.host_files import HostFiles
 from kactors.programs.lives import ProgramHost
 from kactors.programs.native.disk_copy import DiskCopy
 from kactors.programs.native.executable_files import ExecutableFiles
@@ -65,7 +66,7 @@ def prepare_disk(
     place = host.name, disk.start, line.directory
     check_available()
     ExecutableFiles.of(host.machine)
-    changes = HostFiles.of(host.machine).take_changes()
+    changes = HostFiles.of(host.machine).handover.take_changes()
     key = (disk.prepared_by, place, line.words, *variables.items(), versions, changes)
     if key not in PREPARED:
         PREPARED[key] = _run_alone(host.name, disk, line, environment, changes)
