@@ -213,6 +213,23 @@ def test_the_test_reads_and_writes_the_files_of_executables(
             host.files.read("/var/lib/app/gone")
 
 
+@pytest.mark.parametrize("path", ["/var/lib/settings", "settings"])
+@pytest.mark.parametrize("has_existed", [True, False])
+def test_a_file_that_the_test_replaces_has_a_new_time_and_is_synced(
+    world: World, host: WorldHost, shell: Run, path: str, has_existed: bool
+) -> None:
+    machine: Any = host.machine
+    machine.disk.faults.loses_all_unsynced = True
+    host.files.write(path if has_existed else "/var/lib/other", "old")
+    before = shell(f"echo program > {path}; stat -c %Y {path}; sleep 9")
+
+    host.files.write(path, "test")
+
+    assert int(shell(f"stat -c %Y {path}")) == int(before) + 1
+    world.crash("a")
+    assert host.files.read(path) == b"test"
+
+
 def test_a_module_that_is_carried_over_has_the_time_of_its_host(
     host: WorldHost, python: Run
 ) -> None:

@@ -196,6 +196,7 @@ def _replace(folder: HostFolder, path: Path, mode: int, data: bytes, now_ns: int
             file.flush()
             os.utime(file.fileno(), ns=(now_ns, now_ns))  # Python sees the real time of a module
             os.fchmod(file.fileno(), stat.S_IMODE(mode))
+            folder.note_replaced(os.fstat(file.fileno()), now_ns)
         return
     if stat.S_ISDIR(mode):
         os.close(_open(folder, str(path), "folder"))

@@ -96,6 +96,33 @@ static void date_foreign_file(struct inode *inode, dev_t device, mode_t mode) {
     inode->accessed = inode->modified = inode->changed = wall_time();
 }
 
+/* The keeper's request TABLE FOLDER DEVICE NUMBER WALL_NS: kactors has replaced the content of a
+ * file. If programs know it, it gets that time, and no power failure takes back their changes. */
+int note_replaced_file(char **words) {
+  struct stat about;
+  int file = open(words[0], O_RDWR | O_CLOEXEC);
+  if (file < 0)
+    return errno == ENOENT ? 0 : -1; /* no program has run yet */
+  struct table *table = MAP_FAILED;
+  if (!fstat(file, &about))
+    table = mmap(NULL, sizeof *table, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_NORESERVE, file, 0);
+  close(file);
+  if (table == MAP_FAILED)
+    return -1;
+  madvise(table, sizeof *table, MADV_RANDOM);
+  base_device = about.st_dev;
+  host_number = strtoull(words[1], NULL, 10);
+  uint64_t device = shared_device(strtoull(words[2], NULL, 10));
+  struct inode *inode =
+      about.st_size ? known_inode(table, device, strtoull(words[3], NULL, 10)) : NULL;
+  if (inode) {
+    int64_t now = strtoll(words[4], NULL, 10);
+    inode->modified = inode->changed = (struct timespec){now / SECOND, now % SECOND};
+    inode->synced = ++table->changes;
+  }
+  return munmap(table, sizeof *table);
+}
+
 /* Returns the entry of a file that was just made: its real number may have been another file's. */
 struct inode *new_inode(const struct stat *about) {
   struct inode *inode = find_inode(about, true);

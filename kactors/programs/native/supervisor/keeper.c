@@ -138,7 +138,7 @@ static void serve(char *request, size_t size) {
   static const struct { const char *name; int (*run)(char **); } requests[] = {
     {"namespaces", use_namespaces}, {"landlock", has_landlock}, {"sandbox", make_sandbox}, {"root", make_root}, {"overlay", mount_overlay},
     {"bind", mount_bind}, {"tmpfs", mount_tmpfs}, {"seal", seal_root}, {"open", open_host_file},
-    {"remove", remove_folder}, {"clear", clear_folder}, {"leftover", remove_leftover}};
+    {"remove", remove_folder}, {"clear", clear_folder}, {"leftover", remove_leftover}, {"replaced", note_replaced_file}};
   char *words[8] = {0};
   int count = 0, result = -1;
   for (char *word = request; word < request + size && count < 8; word += strlen(word) + 1) words[count++] = word;
