@@ -42,7 +42,7 @@ class NeedsProcess(ProgramError):
 
 
 def report_refusal(reason: str) -> None:
-    """Tell the running program, if there is one, that the interpreter cannot do what it needs.
+    """Report a refusal to the running program, if any: the interpreter cannot do what it needs.
 
     For a command this usually does not return, see `kactors.programs.placement`.
     """

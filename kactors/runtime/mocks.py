@@ -41,7 +41,7 @@ _exchanged: Final[list[tuple[ModuleType, str, Any]]] = []
 """The variables of kactors' modules that hold copies, with their real values."""
 _latest_copies: Final[dict[int, Any]] = {}
 _blocks: Final[list[ExitStack]] = []
-"""What the running `without_mocks` does at its end; empty outside of it."""
+"""The last steps of the running `without_mocks`; empty outside of it."""
 
 
 @contextmanager
@@ -133,8 +133,8 @@ def _variables_in(modules: list[ModuleType], hidden: "list[_Undoing]") -> dict[A
     """Return the variables of modules and their classes, as they are without these mocks."""
 
     def variables_of(owner: Any) -> dict[str, Any]:
-        found = dict(vars(owner)) | {one.name: one.value for one in hidden if one.owner is owner}
-        return {name: value for name, value in found.items() if value is not _ABSENT}
+        values = dict(vars(owner)) | {one.name: one.value for one in hidden if one.owner is owner}
+        return {name: value for name, value in values.items() if value is not _ABSENT}
 
     new: dict[Any, dict[str, Any]] = {module: variables_of(module) for module in modules}
     for value in [value for variables in new.values() for value in variables.values()]:
@@ -182,7 +182,7 @@ def _redirect(holders: list[Any], original: Any, patch: Any) -> None:
 
 
 class _Undoing(NamedTuple):
-    """What a patcher of `unittest.mock`, or pytest's ``monkeypatch``, will put back."""
+    """A value that a patcher of `unittest.mock`, or pytest's ``monkeypatch``, will put back."""
 
     owner: Any
     name: str
@@ -212,7 +212,7 @@ def _undoings() -> Iterator[_Undoing]:
 
 
 class _Copy:
-    """The functions, classes and constants of a module; its variables are the module's own."""
+    """A copy of a module's functions, classes and constants; variables stay the module's own."""
 
     __slots__ = ("__dict__", "_module")
 

@@ -127,7 +127,7 @@ def hang_up(server: socket.socket) -> None:
 
 async def use_everything() -> list[Any]:
     """Use files, sockets, threads, clocks and chance; return what depends on the host."""
-    os.remove("real.txt")  # noqa: PTH107
+    os.remove("real.txt")  # noqa: PTH107 - tests mock this function
     Path("folder").mkdir()
     Path("folder/new.txt").write_text("new")
     shutil.copy2("folder/new.txt", "other.txt")

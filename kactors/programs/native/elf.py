@@ -114,7 +114,7 @@ def _symbols_with_hash_of(
     buckets = table + _HASH_TABLE.size + 8 * filter_words
     index = word_at(buckets + 4 * (wanted % bucket_count)) if bucket_count else 0
     while index:
-        found = word_at(buckets + 4 * (bucket_count + index - first_index))
-        if found | 1 == wanted | 1:
+        symbol_hash = word_at(buckets + 4 * (bucket_count + index - first_index))
+        if symbol_hash | 1 == wanted | 1:
             yield index
-        index = 0 if found & 1 else index + 1  # the lowest bit marks the last of a bucket
+        index = 0 if symbol_hash & 1 else index + 1  # the lowest bit marks the last of a bucket

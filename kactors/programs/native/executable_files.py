@@ -147,8 +147,8 @@ class ExecutableFiles:
 
     def shared_paths(self, texts: Iterable[str]) -> list[Path]:
         """Return the paths in some texts that are real for programs in the interpreter."""
-        found = (re.sub("^/+", "/", path) for text in texts for path in _PATH.findall(text))
-        paths = dict.fromkeys(Path(os.path.normpath(path)) for path in found)
+        mentions = (re.sub("^/+", "/", path) for text in texts for path in _PATH.findall(text))
+        paths = dict.fromkeys(Path(os.path.normpath(path)) for path in mentions)
         return [path for path in paths if self._is_shared(path if path.is_dir() else path.parent)]
 
     def _is_shared(self, folder: Path) -> bool:

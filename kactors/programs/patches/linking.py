@@ -161,7 +161,8 @@ class Library(NamedTuple):
     def slots(self) -> Iterator[tuple[str, int]]:
         """Yield the names of the symbols that it takes from other files, each with its slot."""
         entries = (tuple((c_size_t * 2).from_address(at)) for at in count(self.dynamic, 16))
-        tags = {tag: value for tag, value in takewhile(lambda entry: entry[0], entries)}  # noqa: C416
+        in_use = takewhile(lambda entry: entry[0], entries)
+        tags = {tag: value for tag, value in in_use}  # noqa: C416 - mypy cannot see the pairs
 
         def table(tag: int) -> int:  # glibc has added the base, and musl has not
             return int(tags.get(tag, 0) + (self.base if tags.get(tag, 0) < self.base else 0))
@@ -180,9 +181,9 @@ class Library(NamedTuple):
 
 def libraries() -> list[Library]:
     """Return all files that are loaded, or that another thread is loading."""
-    found, address = [], _libc._handle  # the loader's entry for the executable is the first
+    loaded, address = [], _libc._handle  # the loader's entry for the executable is the first
     while address:
         link = _Link.from_buffer_copy(_Link.from_address(address))
-        found.append(Library(link.path or b"", link.base, link.dynamic))
+        loaded.append(Library(link.path or b"", link.base, link.dynamic))
         address = link.next
-    return found
+    return loaded
