@@ -11,7 +11,7 @@ from itertools import pairwise, zip_longest
 from operator import attrgetter
 from typing import Final, NamedTuple
 
-from kactors.testing.sweeps.aims import Targets, Trial, grouped, in_turns, typical_first
+from kactors.testing.sweeps.aims import PARTIAL, Targets, Trial, grouped, in_turns, typical_first
 from kactors.testing.sweeps.effects import Effect, effects_in
 from kactors.testing.sweeps.run import Outcome
 from kactors.testing.sweeps.timeline import CLIENT, Event
@@ -60,8 +60,9 @@ def order_of(targets: Targets, calm: Outcome, ahead: Outcome) -> Order:
     others = [trial for trial in trials if _kind_and_target(trial) not in struck]
     each_kind = [alike[0] for alike in grouped(others, _kind_and_target)]
     unanswered = [trial for trial in _unanswered(trials, effects) if trial not in each_kind]
+    torn = [trial for trial in _torn(trials) if trial not in each_kind]
     # They take turns, because a bug in a reconnection needs no effect, and would come late.
-    core = list(in_turns((first_tier, each_kind + unanswered)))
+    core = list(in_turns((first_tier, each_kind + unanswered + torn)))
     in_core = {trial.aims for trial in core}
     return Order(core, [trial for trial in trials if trial.aims not in in_core])
 
@@ -108,6 +109,13 @@ def _unanswered(trials: Iterable[Trial], effects: Iterable[Effect]) -> list[Tria
     answers = {effect.point for effect in effects}
     fitting.sort(key=lambda trial: trial.point not in answers)
     return [alike[0] for alike in grouped(fitting, lambda one: (one.point.host, one.point.peer))]
+
+
+def _torn(trials: Iterable[Trial]) -> list[Trial]:
+    """Return a power failure that keeps a part of the unsynced changes, for each host."""
+    fitting = [trial for trial in trials if trial.aims[0].fault == PARTIAL]
+    fitting.sort(key=lambda trial: trial.point.kind != "sync")  # before which there are some
+    return [alike[0] for alike in grouped(fitting, _kind_and_target)]
 
 
 def _around(effects: Iterable[Effect], trials: Iterable[Trial]) -> list[Trial]:

@@ -162,7 +162,7 @@ def test_no_fault_is_added_or_dropped_and_the_core_has_each_kind_on_each_target(
     core, rest = ordered(run)
 
     def kinds(trials):
-        return {(trial.aims[0].class_name, trial.aims[0].target) for trial in trials}
+        return {(trial.aims[0].fault, trial.aims[0].target) for trial in trials}
 
     assert sorted(trial.aims for trial in core + rest) == sorted(trial.aims for trial in trials)
     assert kinds(core) == kinds(trials)
