@@ -249,6 +249,10 @@ class LinkRules:
         """The seed of the rules that are set from now on."""
         return self._seed
 
+    def is_plain(self, source: str, target: str) -> bool:
+        """Return whether a link has neither a rule nor a latency that the user has chosen."""
+        return self._has_ticks and not self.link(source, target).rules
+
     def link(self, source: str, target: str) -> Link:
         """Return the link from one host to another; always the same object."""
         link = self._links.get((source, target))

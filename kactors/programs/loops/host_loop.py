@@ -30,6 +30,7 @@ from kactors.programs.errors import NotSimulated, ProgramError
 from kactors.programs.imports.modules import ModuleGlobals
 from kactors.programs.loops.loop import ProgramLoop, ProgramPolicy, ProgramTask
 from kactors.programs.processes.background_errors import unraisable_hook
+from kactors.programs.processes.clock import lateness_ns, latest_ns
 from kactors.programs.processes.garbage import COLLECT_SECONDS, own_garbage
 from kactors.programs.processes.process import Process, ProcessGlobals
 from kactors.programs.processes.thread import ProgramThread, swap_running
@@ -69,7 +70,7 @@ class _HostLoop(ProgramLoop):
     def __init__(self, process: _ActorProcess) -> None:
         super().__init__(process)
         self.set_debug(False)  # the debug mode refuses calls from other threads
-        self._collect_at = self.time() + COLLECT_SECONDS
+        self._collect_at = process.monotonic() + COLLECT_SECONDS
         note_leftovers(self)
 
     def next_hash(self) -> int:
@@ -79,15 +80,15 @@ class _HostLoop(ProgramLoop):
     def select(self, timeout: float | None) -> list[Any]:
         """Wait for a timer or an event, and collect garbage at reproducible times."""
         # Not with a timer of its own, which would keep an idle world from coming to rest.
-        if self.time() >= self._collect_at:
-            self._collect_at = self.time() + COLLECT_SECONDS
+        if (now := self.process.monotonic()) >= self._collect_at:
+            self._collect_at = now + COLLECT_SECONDS
             gc.collect()
         return super().select(timeout)
 
     def _longest_delay(self) -> float:
         # A message calls its plain handler at once, and must not overtake what is ready.
-        kernel = self.process.host.kernel
-        return (kernel.quiet_until_ns() - kernel.now_ns) / NANOSECONDS
+        host = self.process.host
+        return (host.kernel.quiet_until_ns() - host.kernel.now_ns - lateness_ns(host)) / NANOSECONDS
 
     def _call_soon(self, callback: Any, args: Any, context: Any) -> Any:
         if current.thread is not self._strand:
@@ -140,7 +141,7 @@ class _HostRuntime(AsyncioRuntime):
 
     def current_time_ns(self) -> int:
         """Return the host's monotonic time in nanoseconds."""
-        return self._process.host.clock.monotonic_ns()
+        return latest_ns(self._process.host)
 
 
 class _ActorGlobals(ProcessGlobals):

@@ -6,7 +6,6 @@ import asyncio
 import ctypes
 import math
 import warnings
-from asyncio.unix_events import _UnixSelectorEventLoop
 from collections.abc import Callable
 from contextvars import Context
 from functools import partial
@@ -18,6 +17,7 @@ from kactors.programs.errors import ProgramError
 from kactors.programs.loops.late_turns import LateTurns
 from kactors.programs.network.network_loop import NetworkLoop
 from kactors.programs.processes.background_errors import NETWORK_ERRORS
+from kactors.programs.processes.clock import read_ns
 from kactors.programs.processes.signals import LoopDescriptor
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.sim.coroutine_cleanup import CLOSINGS_MAX
@@ -27,7 +27,6 @@ if TYPE_CHECKING:
     from kactors.programs.processes.thread import ProgramThread
 
 
-_Unix: Final[Any] = _UnixSelectorEventLoop
 _Task: Final[Any] = asyncio.Task
 _run_handle: Final = asyncio.Handle._run
 _NO_DESCRIPTOR: Final = 2**30
@@ -75,7 +74,9 @@ class ProgramLoop(NetworkLoop):
 
     def time(self) -> float:
         """Return the host's monotonic time."""
-        return self.process.host.clock.monotonic_ns() / NANOSECONDS
+        if current.thread is None:  # the test, which must not change the run by looking
+            return self.process.monotonic()
+        return read_ns(self.process.host) / NANOSECONDS
 
     def select(self, timeout: float | None) -> list[Any]:
         """Wait for a timer or an external event."""
@@ -181,21 +182,15 @@ class ProgramLoop(NetworkLoop):
 
     # -- signals -------------------------------------------------------------------------
 
-    add_signal_handler = _Unix.add_signal_handler
-    remove_signal_handler = _Unix.remove_signal_handler
-    _check_signal = _Unix._check_signal
-    _handle_signal = _Unix._handle_signal
-
     def _on_signal(self, data: bytes) -> None:
         if not self.is_closed():
-            self.call_soon_threadsafe(_Unix._process_self_data, self, data, context=Context())
+            self.call_soon_threadsafe(self._process_self_data, data, context=Context())  # type: ignore[attr-defined]  # private
 
     def close(self) -> None:
         """Close the loop, and give its signals their default actions."""
+        if self.process.dead:
+            self._signal_handlers.clear()
         super().close()
-        for number in () if self.process.dead else tuple(self._signal_handlers):
-            self.remove_signal_handler(number)
-        self._signal_handlers.clear()
         # The end of the process has to close the tasks and transports that are left.
         has_transports = any(transport._sock for transport in self._transports.values())
         if not (self.process.dead or has_transports or asyncio.all_tasks(self)):

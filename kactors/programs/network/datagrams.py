@@ -31,6 +31,7 @@ class Datagram(NamedTuple):
     Attributes:
         hops: the time to live; a multicast with 0 stays on its host.
         loops: whether a multicast also reaches the sender's host.
+        prompt: whether it arrives at the sender's host within the call that sends it.
     """
 
     sender: tuple[str, int]
@@ -39,6 +40,7 @@ class Datagram(NamedTuple):
     hops: int = 64
     traffic_class: int = 0
     loops: bool = True
+    prompt: bool = False
 
 
 @attrs.define(eq=False)
@@ -49,11 +51,13 @@ class DatagramSocket:
         receive: takes a datagram.
         refused: called when a datagram to the connected peer has found no socket.
         groups: the multicast groups that it has joined.
+        prompt: whether it can receive within a call of another program.
     """
 
     receive: Callable[[Datagram], None]
     refused: Callable[[], None] | None = None
     groups: frozenset[str] = frozenset()
+    prompt: bool = False
 
 
 @lru_cache(maxsize=4096)
@@ -179,7 +183,10 @@ class Datagrams:
         if was_up and source.node.host is not None and not source.node.host.up:
             return
         arrival = target, arriving, (source, sent)
-        self._send_over_link(source, target, len(sent.data), self._deliver_datagram, arrival)
+        if sent.prompt:
+            self._deliver_datagram(arrival)
+        else:
+            self._send_over_link(source, target, len(sent.data), self._deliver_datagram, arrival)
 
     def _neighbours(self, source: TcpStack, datagram: Datagram) -> list[TcpStack]:
         """Return the hosts that a multicast or broadcast reaches; a pod's reaches only the pod."""
@@ -219,6 +226,8 @@ class Datagrams:
         if receiver is not None:
             target.datagrams += 1
             receiver.receive(datagram)
+        elif origin is not None and datagram.prompt:
+            _report_refusal(origin)
         elif origin is not None:  # ICMP: port unreachable
             self._send_over_link(target, origin[0], 0, _report_refusal, origin)
 

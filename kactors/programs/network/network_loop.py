@@ -6,7 +6,7 @@ import select
 import selectors
 import sys
 from abc import ABC, abstractmethod
-from asyncio import base_events, selector_events, unix_events
+from asyncio import base_events, unix_events
 from typing import TYPE_CHECKING, Any, Final
 from weakref import WeakValueDictionary
 
@@ -94,14 +94,14 @@ class _AddressInfo(tuple[Any, ...]):
         return 0
 
 
-class NetworkLoop(selector_events.BaseSelectorEventLoop, ABC):
+class NetworkLoop(unix_events._UnixSelectorEventLoop, ABC):
     """An event loop with the names and the sockets of a simulated host.
 
     Its servers and transports are asyncio's own.
     """
 
     def __init__(self, process: Process) -> None:
-        base_events.BaseEventLoop.__init__(self)  # the direct base would open a real socket pair
+        base_events.BaseEventLoop.__init__(self)  # the other bases would open a real socket pair
         self.process = process
         self._selector = _Selector(self)
         self._transports: WeakValueDictionary[int, Any] = WeakValueDictionary()
@@ -169,8 +169,3 @@ for _name, _instead in {
     "subprocess_shell": _NO_PROCESSES,
 }.items():
     setattr(NetworkLoop, _name, _unsupported_method(_name, _instead))
-
-# As on Linux: asyncio's fallback for `sendfile` resumes protocols that it has never paused.
-for _name, _method in vars(unix_events._UnixSelectorEventLoop).items():
-    if _name.startswith("_sock_"):
-        setattr(NetworkLoop, _name, _method)

@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from kactors.programs.network.connection import Connection
     from kactors.runtime.sim import SimHost
     from kactors.transport.streams.sim.endpoint import Endpoint
+    from kactors.transport.streams.sim.ports import Ports
     from kactors.transport.streams.sim.tcp_stack import TcpStack
 
 Address = tuple[str, int]
@@ -153,6 +154,15 @@ class SocketRules:
             return "::1" if ":" in target else "127.0.0.1"
         return self.stack.network.names.address(self.stack.name)
 
+    def is_prompt(self, ports: Ports[Any], own: Address, target: Address) -> bool:
+        """Return whether the packets of a Python program arrive within the call that sends them."""
+        stack = self.stack
+        if not (self._host.kernel.strict_hosts and stack.owns(target[0])):
+            return False
+        receiver = ports.find(*target, own)
+        is_ready = receiver is None or receiver.prompt
+        return is_ready and stack.network.rules.is_plain(stack.name, stack.name)
+
     def local_receiver(self, own: Address, target: Address) -> Any:
         """Return the socket of this host that would receive a datagram, if there is one.
 
@@ -167,12 +177,21 @@ class SocketRules:
 
     # -- connections ---------------------------------------------------------------------
 
-    def dial(self, own: Address, target: Address) -> Endpoint:
-        """Begin a connection; from any free port if that of ``own`` is 0."""
-        address, port = target
+    def dial(self, own: Address, target: Address, *, prompt: bool = False) -> Endpoint:
+        """Begin a connection; from any free port if that of ``own`` is 0.
+
+        Args:
+            prompt: whether it stays on this host and takes no time; see `is_prompt`.
+        """
+        (address, port), stack = target, self.stack
         self.check_route(address)
         try:
-            endpoint = self.stack.dial(LOCAL if is_loopback(address) else address, port)
+            if prompt:
+                endpoint = stack.network.open(stack, stack, port, sends=False)
+                endpoint.prompt = True
+                endpoint.connect()
+            else:
+                endpoint = stack.dial(LOCAL if is_loopback(address) else address, port)
         except AddressInUse:
             raise system_error(errno.EADDRNOTAVAIL) from None
         endpoint.dialed, endpoint.address = target, own[0]

@@ -54,6 +54,8 @@ _KNOWN_FLAGS: Final = int(
 )
 _ANY: Final = frozenset({ANY_V4, ANY_V6})
 _MANY_DESCRIPTORS: Final = 200
+_WAITS_PER_PAUSE: Final = 100
+_PAUSE_SECONDS: Final = 0.001
 _fstat: Final = (os.fstat,)  # in a tuple, where the patches do not find it
 
 _DESCRIPTORS: Final[dict[int, Descriptor]] = {}
@@ -132,6 +134,7 @@ class Sockets:
         self.descriptors: dict[int, Descriptor] = {}
         self.has_talked = False
         self._waiting: dict[ProgramThread, Socket | None] = {}
+        self._instant_ns = self._waits_at_instant = 0
 
     def _report_limit(self, predicate: Notice) -> None:
         host, name = self.process.host, self.process.name
@@ -147,7 +150,7 @@ class Sockets:
 
     def changed(self, simulated: Socket | None = None) -> None:
         """Wake the threads that wait for a socket, and those that wait for any change."""
-        for thread, awaited in self._waiting.items():
+        for thread, awaited in tuple(self._waiting.items()):  # a thread may switch within `wake`
             if awaited is None or awaited is simulated:
                 thread.wake()
 
@@ -188,11 +191,22 @@ class Sockets:
         thread = current.thread
         if thread is None:
             raise ProgramError(f"only {self.process!r} can wait for its socket: let it do that")
+        if self._has_stopped_time():
+            thread.sleep(_PAUSE_SECONDS)
+            return
         self._waiting[thread] = awaited
         try:
             thread.wait(seconds)
         finally:
             del self._waiting[thread]
+
+    def _has_stopped_time(self) -> bool:
+        """Count a wait; threads that answer each other at once would never let a timer fire."""
+        kernel = self.process.host.kernel
+        if kernel.now_ns != self._instant_ns:
+            self._instant_ns, self._waits_at_instant = kernel.now_ns, 0
+        self._waits_at_instant += 1
+        return kernel.strict_hosts and self._waits_at_instant >= _WAITS_PER_PAUSE
 
     def end(self) -> None:
         """Close all sockets, as the operating system does at the end of a process."""

@@ -69,6 +69,10 @@ class TcpSocket(Socket):
         if endpoint.opened and "SO_RCVBUF" in self.options.values:
             endpoint.resize_window(self.options["SO_RCVBUF"])
 
+    def _deliver(self) -> None:
+        """End a call that may have sent segments to this host."""
+        self.rules.stack.loopback.deliver()
+
     def setsockopt(self, sock: Any, level: int, option: int, value: Any, *size: int) -> None:
         """Set an option, also for the present connection."""
         super().setsockopt(sock, level, option, value, *size)
@@ -125,6 +129,7 @@ class TcpSocket(Socket):
         self._is_connecting = False
         if self.binding is None:
             self.own = self._unbound
+        self._deliver()
 
     # -- connecting ----------------------------------------------------------------------
 
@@ -140,7 +145,7 @@ class TcpSocket(Socket):
             raise system_error(errno.EINVAL)
         binding, size = self.binding or self._bind(self.own), max(0, min(size, _BACKLOG_MAX))
         self.backlog = self.rules.listen(binding, self._claim(self.own), size)
-        self.backlog.changed = self._on_arrival
+        self.backlog.changed, self.backlog.prompt = self._on_arrival, True
 
     def _on_arrival(self) -> None:
         self.table.has_talked = True
@@ -174,11 +179,16 @@ class TcpSocket(Socket):
             if self.connection is not None or self.backlog is not None:
                 raise system_error(errno.EISCONN)
             self._check_source(source, target[0])
-            endpoint = self.rules.dial((source, self.own[1] if self.binding else 0), target)
+            own = source, self.own[1] if self.binding else 0
+            prompt = self.rules.is_prompt(self.rules.stack.ports, own, target)
+            endpoint = self.rules.dial(own, target, prompt=prompt)
             self.own, self.peer = (source, endpoint.port), target
             self._is_connecting, waiting = True, errno.EINPROGRESS
             self._adopt(endpoint)
             self.changed()
+            self._deliver()
+            if sock.gettimeout() == 0:  # even if the answer has come already
+                raise system_error(waiting)
 
         def check_opened() -> None:
             endpoint = self.connection and self.connection.endpoint
@@ -225,6 +235,7 @@ class TcpSocket(Socket):
         connection.endpoint.shut_read = self.shut_read
         if self.shut_write:
             connection.end()
+            self._deliver()
 
     # -- data ----------------------------------------------------------------------------
 
@@ -242,8 +253,9 @@ class TcpSocket(Socket):
         """Send data, whether there is room or not."""
         assert self.connection is not None, "there was room"
         self.table.has_talked = True
-        self.connection.send(data)
         endpoint = self.connection.endpoint
+        self.connection.send(data)
+        self._deliver()
         if endpoint.ended and endpoint.peer.closed and endpoint.peer.stack is endpoint.stack:
             endpoint.on_reset()  # on one host, that arrives before the call returns
 
@@ -302,7 +314,9 @@ class TcpSocket(Socket):
             raise system_error(errno.ENOTCONN)
         endpoint = self.connection.endpoint
         if endpoint.unread:
-            return endpoint.peek(size) if flags & PEEK else endpoint.pull(size)
+            data = endpoint.peek(size) if flags & PEEK else endpoint.pull(size)
+            self._deliver()
+            return data
         if not endpoint.ended:
             self._raise_error()
             if endpoint.error is None and not self.shut_read:

@@ -38,7 +38,7 @@ class UdpSocket(Socket):
 
     def __init__(self, table: Sockets, family: int, kind: int) -> None:
         super().__init__(table, family, kind)
-        self._receiver = DatagramSocket(self._arrive, self._refuse)
+        self._receiver = DatagramSocket(self._arrive, self._refuse, prompt=True)
         self._queue: deque[Datagram] = deque()
         self._queued = self._error = 0
 
@@ -128,6 +128,8 @@ class UdpSocket(Socket):
             hops = self.options["IPV6_MULTICAST_HOPS" if is_v6 else "IP_MULTICAST_TTL"]
             loops = self.options["IPV6_MULTICAST_LOOP" if is_v6 else "IP_MULTICAST_LOOP"]
             datagram = datagram._replace(hops=hops, loops=bool(loops))
+        elif self.rules.is_prompt(self.rules.stack.datagram_ports, own, target):
+            datagram = datagram._replace(prompt=True)
         elif target == self.peer and self.rules.datagrams.carrier is None:
             try:
                 self.rules.local_receiver(own, target)

@@ -25,6 +25,8 @@ from kactors.programs.patches.in_place import (
     with_originals,
 )
 from kactors.programs.patches.replacing import Replacement, for_all_code, replacements_in
+from kactors.programs.plain_code import PlainCode
+from kactors.programs.processes.clock import read_ns
 from kactors.runtime.clock import NANOSECONDS
 
 if TYPE_CHECKING:
@@ -35,18 +37,24 @@ _WALL_CLOCKS: Final = (0, 5, 8, 11) if IS_LINUX else (time.CLOCK_REALTIME,)
 _sleep: Final = copy_of(time.sleep)
 
 
+def _read_ns(thread: "ProgramThread | PlainCode") -> int:
+    host = thread.process.host
+    # Plain code waits with the kernel's timers, which know nothing of readings.
+    return host.clock.monotonic_ns() if isinstance(thread, PlainCode) else read_ns(host)
+
+
 def wall_ns(thread: "ProgramThread") -> int:
     """Return the host's wall time in nanoseconds since the epoch."""
     thread.ask_time()
     note_callers(thread.process.host)
-    return thread.process.host.clock.wall_ns()
+    return _read_ns(thread) + thread.process.host.clock.offset_ns
 
 
 def monotonic_ns(thread: "ProgramThread") -> int:
     """Return the host's monotonic time in nanoseconds."""
     thread.ask_time()
     note_callers(thread.process.host)
-    return thread.process.host.clock.monotonic_ns()
+    return _read_ns(thread)
 
 
 def wall(thread: "ProgramThread") -> float:

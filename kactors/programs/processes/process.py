@@ -22,6 +22,7 @@ from kactors.programs.loops.loop import ProgramLoop, close_standard_loop
 from kactors.programs.network.sockets import Sockets
 from kactors.programs.patches import library_sockets
 from kactors.programs.processes.background_errors import BackgroundErrors
+from kactors.programs.processes.clock import latest_ns
 from kactors.programs.processes.interpreter import Interpreter
 from kactors.programs.processes.preemption import Preemption
 from kactors.programs.processes.signals import Signals
@@ -187,7 +188,7 @@ class Process:
 
     def monotonic(self) -> float:
         """Return the host's monotonic time in seconds."""
-        return self.host.clock.monotonic_ns() / NANOSECONDS
+        return latest_ns(self.host) / NANOSECONDS
 
     def next_hash(self) -> int:
         """Return a reproducible hash for an object that would otherwise use its address."""

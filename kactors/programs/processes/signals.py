@@ -14,6 +14,7 @@ from collections.abc import Callable, Collection
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final
 
+from kactors.programs.processes.clock import latest_ns
 from kactors.runtime import Waiter, waiter
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.frames import calling
@@ -165,13 +166,13 @@ class Signals:
 
     def timer(self) -> tuple[float, float]:
         """Return the seconds until the next SIGALRM, and between the later ones."""
-        left_ns = self._due_ns and max(self._due_ns - self._process.host.clock.monotonic_ns(), 1000)
+        left_ns = self._due_ns and max(self._due_ns - latest_ns(self._process.host), 1000)
         return left_ns / NANOSECONDS, self._interval_ns / NANOSECONDS
 
     def set_timer(self, seconds: float, interval: float = 0.0) -> None:
         """Send SIGALRM after some seconds and then at an interval; 0 means never."""
         host = self._process.host
-        self._due_ns = host.clock.monotonic_ns() + round(seconds * NANOSECONDS) if seconds else 0
+        self._due_ns = latest_ns(host) + round(seconds * NANOSECONDS) if seconds else 0
         self._interval_ns = round(interval * NANOSECONDS) if seconds else 0
         if self._waiter is not None:
             self._waiter.wake(None)

@@ -26,6 +26,7 @@ from greenlet import GreenletExit, getcurrent, greenlet
 
 from kactors.programs.current import current
 from kactors.programs.processes.blocked import watch
+from kactors.programs.processes.clock import SLACK_NS, lateness_ns, read_ns
 from kactors.runtime import Waiter, sleep, waiter
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.frames import awaiting, calling, is_from_below_python, raising_module
@@ -155,7 +156,8 @@ class ProgramThread:
         """True if it has no reason to wait any longer."""
         if self._ending or self._seconds is None:
             return self.is_woken
-        waited_ns = self.process.host.clock.monotonic_ns() - self._since_ns
+        host = self.process.host
+        waited_ns = host.clock.monotonic_ns() - self._since_ns + SLACK_NS * host.kernel.strict_hosts
         is_due = not self._seconds or 0 < waited_ns > self._seconds * NANOSECONDS - 0.5
         return is_due or self.is_woken
 
@@ -383,6 +385,9 @@ class ProgramThread:
                 seconds = max(seconds, process.observer.timer_slack)
                 if seconds and asyncio._get_running_loop() is None:
                     seconds += _LATE_SECONDS
+        if seconds and process.host.kernel.strict_hosts:
+            read_ns(process.host)  # so that the next equal wait ends later
+            seconds += lateness_ns(process.host) / NANOSECONDS
         if process.preemption.has_threads:
             process.preemption.waits(self)
         self._suspend(seconds, deaf=deaf)

@@ -69,6 +69,9 @@ class Kernel(EventQueue):
         on_return: called at the end of each `run`.
         cancel_scope: creates a cancel scope, see `kactors.runtime.cancel_scope`.
         waiter: creates a waiter, see `kactors.runtime.waiter`.
+        strict_hosts: whether the clocks of Python programs advance with each reading, and their
+            loopback takes no time. Harnesses whose stored replays rely on the contrary clear it.
+        read_ns: the true time that the latest of these readings has shown.
     """
 
     def __init__(
@@ -82,7 +85,8 @@ class Kernel(EventQueue):
         super().__init__(seed, timing)
         self.batch = Batch()
         self.unhandled = UnhandledErrors()
-        self.steps = 0
+        self.strict_hosts = timing not in {"ideal", "varied"}  # these promise exact times
+        self.read_ns = self.steps = 0
         self.ready: list[Task] = []
         self.awaited: Task | None = None
         self._last_in_batch: Task | None = None

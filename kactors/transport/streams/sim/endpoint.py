@@ -55,6 +55,7 @@ class Endpoint:
         changed: called after each change of these.
         unsent: the data of a program that wait for room.
         sending: whether this side's segments are sent again if they get lost.
+        prompt: whether the connection that this side has dialed uses `TcpStack.loopback`.
         opaque: whether the bytes are encrypted, and so differ from run to run.
         dialed: the address and port to which this side has connected, such as a Service's.
         route: the latest route of this side's first segment.
@@ -74,7 +75,7 @@ class Endpoint:
         self.opened = self.ended = self.closed = False
         self.sent_end = self.shut_read = False
         self.sending = True
-        self.opaque = False
+        self.prompt = self.opaque = False
         self.dialed: tuple[str, int] | None = None
         self.route: Route | None = None
         self.address = ""
@@ -342,6 +343,7 @@ class Backlog:
         port: the listening port.
         local: whether only the host itself may connect.
         size: the number of connections that may wait.
+        prompt: whether its owner can handle segments within a call of another program.
         held: the number of connections that wait elsewhere, having been taken with `next`.
         changed: called when a connection has come.
 
@@ -363,6 +365,7 @@ class Backlog:
         self.local = local
         self.size = BACKLOG
         self.held = 0
+        self.prompt = False
         self.changed: Callable[[], None] = ignore_change
         self.stack = stack
         self.port = port.port
