@@ -104,7 +104,7 @@ def accept(sockets, index):
 
 def renew(sockets, index):
     with sockets[index] as old:
-        sockets[index] = socket.socket(old.family)
+        sockets[index] = socket.socket(old.family, old.type)
         sockets[index].settimeout(old.gettimeout())
 
 
@@ -206,7 +206,7 @@ async def evaluate(line, names):
         return failure(error)
 
 
-def runners(connect, names, rounds=4):
+def runners(connect, names, rounds=4, **settings):
     """Return the `RUNNERS` for a function like `connect`, and the further names of the lines."""
 
     async def execute(lines):
@@ -226,13 +226,14 @@ def runners(connect, names, rounds=4):
         for end in filter(None, [known["server"], *known["s"].values()]):
             end.close()
         await settle()
+        known.get("end", bool)()
         return results
 
     def real(lines, _seed):
         return asyncio.run(execute(lines))
 
     def simulated(lines, seed):
-        return on_host(execute, lines, seed)
+        return on_host(execute, lines, seed, **settings)
 
     return [real, simulated]
 

@@ -29,17 +29,18 @@ def receive_ancillary_data() -> None:
         ours.recvmsg(1)
 
 
-def connect_locally() -> None:
-    """Use a socket in the file system."""
-    with socket.socket(socket.AF_UNIX) as ours:
-        ours.connect("/dev/null/socket")
+def address_from_a_pair() -> None:
+    """Let an end of a pair send to a socket in the file system."""
+    one, other = socket.socketpair(type=socket.SOCK_DGRAM)
+    with one, other:
+        one.sendmsg([b"x"], [], 0, "/dev/null/socket")
 
 
 @pytest.mark.parametrize(
     ("action", "advice"),
     [
         (receive_ancillary_data, "use `recv` or `recvfrom`"),
-        (connect_locally, "only TCP and UDP are simulated"),
+        (address_from_a_pair, "use `send`"),
         (lambda: subprocess.run(["true"], check=False), "as a command"),
         (lambda: os.system("true"), "as a command"),
         (lambda: os.fork(), "as a command"),  # noqa: PLW0108 - replaced later
@@ -62,7 +63,6 @@ def test_a_program_cannot_leave(world: World, action: Callable[[], Any], advice:
     ("call", "advice"),
     [
         (lambda loop: loop.add_reader(0, print), "use streams"),
-        (lambda loop: loop.create_unix_connection(asyncio.Protocol, "x"), "only TCP"),
         (lambda loop: loop.subprocess_exec(asyncio.SubprocessProtocol, "true"), "run_program"),
         (lambda loop: loop.connect_read_pipe(asyncio.Protocol, None), "use streams"),
     ],

@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 import os
+import socket
+import stat
 import sys
 import tempfile
 from _thread import _local
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from io import FileIO
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 from weakref import WeakSet
 
+from kactors import platforms
 from kactors.programs.current import current
 
 if TYPE_CHECKING:
@@ -56,6 +60,16 @@ def write_bytes(path: str, data: bytes | bytearray) -> None:
         rest = memoryview(data)
         while rest:
             rest = rest[file.write(rest) :]
+
+
+@on_machine()
+def create_socket_file(path: str) -> None:
+    """Create the file of a Unix socket, at which nothing listens."""
+    if platforms.IS_LINUX:
+        os.mknod(path, stat.S_IFSOCK | 0o777)
+    else:  # there, `mknod` is only for root
+        with platforms.unix_address(Path(path)) as address, socket.socket(socket.AF_UNIX) as sock:
+            sock.bind(address)
 
 
 class OpenFiles:

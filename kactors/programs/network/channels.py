@@ -20,9 +20,11 @@ from weakref import WeakKeyDictionary, WeakSet
 
 from kactors.platforms import IS_LINUX, epoll_interests
 from kactors.programs.current import outside_of_programs
+from kactors.programs.network.sockets import Descriptor
 
 if TYPE_CHECKING:
     from kactors.programs.processes.process import Process
+    from kactors.runtime.sim import SimHost
 
 Opener = Callable[[], Sequence[int]]
 """Returns the descriptors of the two ends of a new pipe or pair."""
@@ -35,13 +37,13 @@ _Content = list[bytes | None]
 POLLERS: Final[WeakSet[Any]] = WeakSet()
 """The epoll objects of programs."""
 _BYTES: Final = 1 << 20
-_channels: Final[WeakKeyDictionary[Process, _Table]] = WeakKeyDictionary()
+_channels: Final[WeakKeyDictionary[SimHost, _Table]] = WeakKeyDictionary()
 _renewals: Final[list[Callable[[], None]]] = []
 
 
 def note_channel(process: Process, numbers: Sequence[int], opener: Opener) -> None:
-    """Take note of a new pipe or pair."""
-    _channels.setdefault(process, {})[tuple(map(_end_of, numbers))] = opener
+    """Take note of a new pipe or pair, an end of which may outlive the process."""
+    _channels.setdefault(process.host, {})[tuple(map(_end_of, numbers))] = opener
 
 
 def _end_of(number: int) -> _End:
@@ -50,7 +52,7 @@ def _end_of(number: int) -> _End:
 
 
 def _empty_all() -> None:
-    tables = [table for process, table in _channels.items() if table and not process.dead]
+    tables = [table for host, table in _channels.items() if table and host.up]
     numbers: defaultdict[_End, list[int]] = defaultdict(list)
     for number in map(int, os.listdir("/dev/fd")) if tables else ():
         with suppress(OSError):  # that of the listing itself
@@ -66,7 +68,8 @@ def _empty_all() -> None:
 
 
 def _socket_at(number: int) -> closing[_socket.socket]:
-    return closing(_socket.socket(fileno=os.dup(number)))
+    """Do without `os.dup`, whose result would count as a descriptor of the program."""
+    return closing(_socket.socket(fileno=fcntl.fcntl(number, fcntl.F_DUPFD_CLOEXEC, 0)))
 
 
 def _empty(number: int) -> _Content:
@@ -116,6 +119,7 @@ def _renew_channel(
         for target in old:
             os.set_blocking(number, os.get_blocking(target))
             os.dup2(number, target, os.get_inheritable(target))
+            Descriptor.renew(target)
         os.close(number)
 
 

@@ -39,8 +39,7 @@ class _Selector(selectors.SelectSelector):
         if (socket := simulate_descriptor(self._loop.process, number)) is None:
             raise NotSimulated(
                 f"a loop on a simulated host cannot wait for descriptor {number}, which is no "
-                "TCP or UDP socket of the program: use streams"
-                + or_as_executable(self._loop.process)
+                "socket of the program: use streams" + or_as_executable(self._loop.process)
             )
         key = super().register(fileobj, events, data)
         self._sockets[number] = socket
@@ -80,7 +79,7 @@ class _Selector(selectors.SelectSelector):
                 if wanted := events & key.events:
                     ready.append((key, wanted))
                     is_idle = False
-            if is_idle:
+            if is_idle and not (socket.is_pair and socket in self._numbers):
                 del self._candidates[socket]
         return ready
 
@@ -104,6 +103,7 @@ class NetworkLoop(unix_events._UnixSelectorEventLoop, ABC):
         base_events.BaseEventLoop.__init__(self)  # the other bases would open a real socket pair
         self.process = process
         self._selector = _Selector(self)
+        self._unix_server_sockets: dict[Any, int] = {}  # from Python 3.13 on
         self._transports: WeakValueDictionary[int, Any] = WeakValueDictionary()
 
     @abstractmethod
@@ -128,10 +128,23 @@ class NetworkLoop(unix_events._UnixSelectorEventLoop, ABC):
 
     # -- connections ---------------------------------------------------------------------
 
-    async def _ensure_resolved(self, *arguments: Any, **options: Any) -> Any:
+    def _check_program_runs(self) -> None:
         """Precede each `connect` and `bind`, which would be real outside of a program's thread."""
         if current.thread is None or self.process.dead:
             raise ProgramError(f"{self!r} can only open sockets while its program runs")
+
+    async def sock_connect(self, sock: Any, address: Any) -> None:
+        """Connect a socket to an address."""
+        self._check_program_runs()
+        await super().sock_connect(sock, address)
+
+    async def create_unix_server(self, *arguments: Any, **options: Any) -> Any:
+        """Listen at a Unix socket."""
+        self._check_program_runs()
+        return await super().create_unix_server(*arguments, **options)
+
+    async def _ensure_resolved(self, *arguments: Any, **options: Any) -> Any:
+        self._check_program_runs()
         return await super()._ensure_resolved(*arguments, **options)  # type: ignore[misc]  # private, so not in the stubs
 
     async def _create_server_getaddrinfo(self, *arguments: Any, **options: Any) -> Any:
@@ -158,13 +171,10 @@ def _unsupported_method(name: str, instead: str) -> Any:
 
 
 _NO_FILES: Final = "there are no pipes to wait for; use streams or `create_connection`"
-_NO_UNIX: Final = "only TCP and UDP are simulated; use `create_connection`"
 _NO_PROCESSES: Final = "run the other program on the host, too, with `run_program`"
 for _name, _instead in {
     "connect_read_pipe": _NO_FILES,
     "connect_write_pipe": _NO_FILES,
-    "create_unix_connection": _NO_UNIX,
-    "create_unix_server": _NO_UNIX,
     "subprocess_exec": _NO_PROCESSES,
     "subprocess_shell": _NO_PROCESSES,
 }.items():

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 from kactors.programs.network.sockets import Descriptor, Socket
 from kactors.programs.network.tcp import TcpSocket
 from kactors.programs.network.udp import UdpSocket
+from kactors.programs.network.unix import UnixDatagrams, UnixStream
 
 if TYPE_CHECKING:
     from kactors.programs.processes.process import Process
@@ -23,18 +24,36 @@ def is_of_tcp_or_udp(sock: Any) -> bool:
     return family in {_socket.AF_INET, _socket.AF_INET6} and kind in _KINDS
 
 
-def simulate(process: Process, sock: Any, *, holds: bool = True) -> Socket | None:
-    """Make a socket of TCP or UDP a simulated one; return None for others, and if it is bound.
+def simulate(process: Process, sock: Any, *, for_loop: bool = False) -> Socket | None:
+    """Make a new socket a simulated one; return None if it has an address, or for other kinds.
 
     Args:
-        holds: whether the socket is closed with this object.
+        for_loop: whether a loop is to watch it, which knows only its descriptor.
     """
-    if not is_of_tcp_or_udp(sock) or _Real.getsockname(sock)[1]:
-        return None
-    kind = _Real.type.__get__(sock)
-    simulated = _KINDS[kind](process.sockets, _Real.family.__get__(sock), kind)
-    Descriptor(sock.fileno(), simulated, sock if holds else None)
+    family, kind = _Real.family.__get__(sock), _Real.type.__get__(sock)
+    simulated: Socket | None = None
+    if family == _socket.AF_UNIX:
+        simulated = _unix_socket(process, sock, kind, for_loop=for_loop)
+    elif is_of_tcp_or_udp(sock) and not _Real.getsockname(sock)[1]:
+        simulated = _KINDS[kind](process.sockets, family, kind)
+    if simulated is not None:
+        Descriptor(sock.fileno(), simulated, None if for_loop else sock)
     return simulated
+
+
+def _unix_socket(process: Process, sock: Any, kind: int, *, for_loop: bool) -> Socket | None:
+    try:
+        peer = _Real.getpeername(sock)
+    except OSError:
+        peer = None
+    if peer or _Real.getsockname(sock):
+        return None
+    if peer is not None:
+        return UnixStream(process.sockets, sock.family, kind, is_pair=True) if for_loop else None
+    if process.is_command:  # as an executable, it can also reach the sockets of executables
+        return None
+    new = UnixDatagrams if kind == _socket.SOCK_DGRAM else UnixStream
+    return new(process.sockets, _socket.AF_UNIX, kind)
 
 
 def simulate_descriptor(process: Process, number: int) -> Socket | None:
@@ -48,6 +67,6 @@ def simulate_descriptor(process: Process, number: int) -> Socket | None:
             raise
         return None
     try:
-        return simulate(process, sock, holds=False)
+        return simulate(process, sock, for_loop=True)
     finally:
         sock.detach()

@@ -79,6 +79,7 @@ class Descriptor:
         self.hold(holder)
         _DESCRIPTORS[number] = simulated.table.descriptors[number] = self
         simulated.descriptors += 1
+        simulated.numbers[number] = None
 
     def hold(self, holder: Any) -> None:
         """Let a socket object own the descriptor; with None, the program has only its number."""
@@ -103,6 +104,12 @@ class Descriptor:
         return None
 
     @staticmethod
+    def renew(number: int) -> None:
+        """Take note that another socket of the kernel has been put in the place of a number."""
+        if (descriptor := _DESCRIPTORS.get(number)) is not None and descriptor._holder is None:
+            descriptor.hold(None)
+
+    @staticmethod
     def socket_of(sock: Any) -> Socket | None:
         """Return the simulated socket of a socket object, if it has one."""
         descriptor = _DESCRIPTORS.get(sock.fileno())
@@ -117,6 +124,7 @@ class Descriptor:
         self._holder = None
         if _DESCRIPTORS.get(self.number) is self:
             del _DESCRIPTORS[self.number], self.socket.table.descriptors[self.number]
+            del self.socket.numbers[self.number]
             self.socket.release()
 
 
@@ -125,6 +133,7 @@ class Sockets:
 
     Attributes:
         descriptors: those that are open, in the order of their creation.
+        pairs: the ends of `socket.socketpair` that loops have watched.
         has_talked: whether it has sent data, or data or a connection has arrived.
     """
 
@@ -132,6 +141,7 @@ class Sockets:
         self.process = process
         self.rules = SocketRules(process.host, process.stack, self._report_limit)
         self.descriptors: dict[int, Descriptor] = {}
+        self.pairs: dict[Socket, None] = {}
         self.has_talked = False
         self._waiting: dict[ProgramThread, Socket | None] = {}
         self._instant_ns = self._waits_at_instant = 0
@@ -140,6 +150,11 @@ class Sockets:
         host, name = self.process.host, self.process.name
         text = f"{name} on {host.name} {predicate}"
         host.report_limit(Notice(predicate.code, text, **predicate.fields, of=name))
+
+    def refuse(self, feature: str) -> NoReturn:
+        """Raise the error for a feature of sockets that is not simulated."""
+        process = self.process
+        raise NotSimulated(f"{process!r} uses a socket with {feature}{or_as_executable(process)}")
 
     @property
     def local_ports(self) -> list[int]:
@@ -153,6 +168,8 @@ class Sockets:
         for thread, awaited in tuple(self._waiting.items()):  # a thread may switch within `wake`
             if awaited is None or awaited is simulated:
                 thread.wake()
+        for pair in tuple(self.pairs) if simulated is None else ():
+            pair.changed()
 
     def attempt(
         self,
@@ -221,12 +238,14 @@ class Sockets:
 
 
 class Socket:
-    """The base class of TCP and UDP sockets.
+    """The base class of TCP, UDP and Unix sockets.
 
     Methods with the names of `socket.socket` take the socket object, for its timeout.
 
     Attributes:
         descriptors: the number of descriptors that stand for it, and of calls that block on it.
+        numbers: those of the descriptors.
+        is_pair: whether it is an end of a `socket.socketpair`, which can change unnoticed.
         binding: its claim to a port.
         own: its address, with the port 0 until it has one.
         peer: the address to which it is connected.
@@ -234,7 +253,7 @@ class Socket:
         watchers: called with the socket after each event.
     """
 
-    datagrams = False
+    datagrams = is_pair = False
 
     def __init__(self, table: Sockets, family: int, kind: int) -> None:
         if table.process.dead:
@@ -246,6 +265,7 @@ class Socket:
         self.family = family
         self.options = Options(family, kind)
         self.descriptors = self.changes = 0
+        self.numbers: dict[int, None] = {}
         self.binding: Binding[Any] | None = None
         self._unbound: Address = (ANY_V6 if family == socket.AF_INET6 else ANY_V4, 0)
         self.own = self._unbound
@@ -256,7 +276,7 @@ class Socket:
     def changed(self) -> None:
         """Let those who wait look at this socket again."""
         self.changes += 1
-        for watcher in self.watchers:
+        for watcher in tuple(self.watchers):
             watcher(self)
         self.table.changed(self)
 
@@ -289,16 +309,12 @@ class Socket:
         if number := self.take_error():
             raise system_error(number)
 
-    def _refuse_feature(self, text: str) -> NoReturn:
-        process = self.table.process
-        raise NotSimulated(f"{process!r} uses a socket with {text}{or_as_executable(process)}")
-
     def _blocking(
         self, sock: Any, action: Callable[[], T], flags: int = 0, *, sends: bool = False
     ) -> T:
         """Call a function, and repeat that as long as the socket object would block."""
         if flags & ~_KNOWN_FLAGS:
-            self._refuse_feature(f"{socket.MsgFlag(flags)!r}: leave it out")
+            self.table.refuse(f"{socket.MsgFlag(flags)!r}: leave it out")
         timeout = sock.gettimeout()
         if timeout == 0 or (timeout is None and flags & DONT_WAIT):
             return action()
@@ -379,11 +395,11 @@ class Socket:
         return 0
 
     def listen(self, _: Any, __: int = 0) -> None:
-        """Fail, unless the socket is one of TCP."""
+        """Fail, unless the socket is one for streams."""
         raise system_error(errno.EOPNOTSUPP)
 
     def accept(self, _: Any) -> Any:
-        """Fail, unless the socket is one of TCP."""
+        """Fail, unless the socket is one for streams."""
         raise system_error(errno.EOPNOTSUPP)
 
     def shutdown(self, _: Any, how: int) -> None:
@@ -435,7 +451,7 @@ class Socket:
     ) -> int:
         """Send several buffers, as transports do from Python 3.12 on."""
         if ancillary:
-            self._refuse_feature("ancillary data: use `sendto`")
+            self.table.refuse("ancillary data: use `sendto`")
         return self.sendto(sock, self._joined(sock, buffers), flags, address)
 
     def _joined(self, _: Any, buffers: Any) -> bytes:
@@ -443,7 +459,7 @@ class Socket:
 
     def recvmsg_into(self, *_: Any) -> NoReturn:
         """Refuse, as `recvmsg` does."""
-        self._refuse_feature("ancillary data: use `recv_into` or `recvfrom_into`")
+        self.table.refuse("ancillary data: use `recv_into` or `recvfrom_into`")
 
     def recvfrom(self, sock: Any, size: int, flags: int = 0) -> tuple[bytes, Any]:
         """Return data and their sender."""

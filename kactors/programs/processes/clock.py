@@ -27,7 +27,7 @@ SLACK_NS: Final = 50_000
 def latest_ns(host: SimHost) -> int:
     """Return a host's monotonic time, which is not before any reading so far."""
     kernel = host.kernel
-    true_ns = kernel.read_ns if kernel.read_ns > kernel.now_ns else kernel.now_ns
+    true_ns = max(kernel.now_ns, kernel.read_ns)
     return host.clock.local_ns(true_ns) if kernel.skewed else true_ns
 
 

@@ -1,0 +1,249 @@
+"""Socket pairs and Unix sockets of Python programs; `tests.differential.one_host` has more."""
+
+import asyncio
+import errno
+import os
+import socket
+import ssl
+import stat
+import tempfile
+import threading
+import time
+
+import anyio
+import pytest
+import trustme
+
+from kactors import platforms
+from kactors.forks.forked_process import in_copy
+from tests.programs.running import run
+from tests.programs.test_network import echo
+
+PATH = "/run/service"
+
+
+def serve(path=PATH):
+    async def main():
+        server = await asyncio.start_unix_server(echo, path)
+        await server.serve_forever()
+
+    return main
+
+
+async def ask(path=PATH):
+    reader, writer = await asyncio.open_unix_connection(path)
+    writer.write(b"ping")
+    writer.write_eof()
+    answer = await reader.read()
+    writer.close()
+    return answer
+
+
+def error_of(path):
+    with socket.socket(socket.AF_UNIX) as sock:
+        return sock.connect_ex(path)
+
+
+def contexts():
+    authority, server = trustme.CA(), ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+    authority.issue_cert("a").configure_cert(server)
+    authority.configure_trust(client := ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT))
+    return server, client
+
+
+@pytest.mark.parametrize("path", [PATH, *["\0service"] * platforms.IS_LINUX])
+def test_a_socket_is_reached_by_the_programs_of_its_host_only(world, path):
+    world.hosts["a"].run_program(serve(path))
+    world.run_for(1)
+
+    assert run(world, lambda: ask(path)) == b"ping"
+    with pytest.raises(FileNotFoundError if path == PATH else ConnectionRefusedError):
+        run(world, lambda: ask(path), host="b")
+    assert not os.path.exists(PATH)
+
+
+def test_the_file_of_a_socket_outlives_it_and_keeps_others_from_its_name(world):
+    async def main():
+        with socket.socket(socket.AF_UNIX) as sock:
+            sock.bind(PATH)
+        with socket.socket(socket.AF_UNIX) as sock, pytest.raises(OSError, match="in use"):
+            sock.bind(PATH)
+        is_socket, stale = stat.S_ISSOCK(os.stat(PATH).st_mode), error_of(PATH)
+        os.unlink(PATH)
+        return is_socket, stale, error_of(PATH)
+
+    assert run(world, main) == (True, errno.ECONNREFUSED, errno.ENOENT)
+
+
+@pytest.mark.live
+def test_a_socket_of_the_machine_is_never_reached(world):
+    async def main():
+        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as sock:
+            with pytest.raises(ConnectionRefusedError):
+                sock.sendto(b"x", f"{folder}/datagrams")
+            with pytest.raises(ConnectionRefusedError):
+                sock.sendmsg([b"x"], [], 0, f"{folder}/datagrams")
+        return error_of(f"{folder}/streams")
+
+    with (
+        tempfile.TemporaryDirectory(dir="/tmp") as folder,
+        socket.socket(socket.AF_UNIX) as listener,
+        socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as receiver,
+    ):
+        listener.bind(f"{folder}/streams")
+        listener.listen()
+        receiver.bind(f"{folder}/datagrams")
+
+        assert run(world, main) == errno.ECONNREFUSED
+
+
+def test_a_client_reads_the_end_when_the_server_is_killed(world):
+    async def main():
+        reader, writer = await asyncio.open_unix_connection(PATH)
+        await asyncio.sleep(1)
+        world.simulation.kernel.call_at(0, server.signal, 9)
+        try:
+            return await reader.read(), error_of(PATH)
+        finally:
+            writer.close()
+
+    server = world.hosts["a"].run_program(serve())
+    world.run_for(1)
+
+    assert run(world, main) == (b"", errno.ECONNREFUSED)
+
+
+def test_a_blocking_client_waits_for_room_in_the_backlog(world):
+    async def main():
+        one, other, listener = (socket.socket(socket.AF_UNIX) for _ in range(3))
+        with one, other, listener:
+            listener.bind(PATH)
+            listener.listen(0)
+            one.connect(PATH)
+            threading.Timer(5, lambda: listener.accept()[0].close()).start()
+            other.connect(PATH)
+            return time.monotonic()
+
+    assert run(world, main) == pytest.approx(5, abs=0.01)
+
+
+def test_a_writer_waits_until_a_thread_reads_from_the_pair(world):
+    def read_late(sock):
+        time.sleep(5)
+        with sock, sock.makefile("rb") as file:
+            return len(file.read())
+
+    async def main():
+        one, other = socket.socketpair()
+        reading = asyncio.create_task(asyncio.to_thread(read_late, other))
+        _, writer = await asyncio.open_connection(sock=one)
+        writer.write(bytes(1_000_000))
+        await writer.drain()
+        drained = time.monotonic()
+        writer.close()
+        return drained > 5, await reading
+
+    assert run(world, main) == (True, 1_000_000)
+
+
+def test_streams_over_a_pair_can_start_tls(world):
+    server, client = contexts()
+
+    async def main():
+        one, other = socket.socketpair()
+        accepted = asyncio.Queue()
+        reader = asyncio.StreamReader()
+        protocol = asyncio.StreamReaderProtocol(reader, lambda _, end: accepted.put_nowait(end))
+        await asyncio.get_running_loop().connect_accepted_socket(lambda: protocol, one)
+        _, writer = await asyncio.open_connection(sock=other)
+        served = await accepted.get()
+        await asyncio.gather(
+            served.start_tls(server), writer.start_tls(client, server_hostname="a")
+        )
+        writer.write(b"secret\n")
+        line = await reader.readline()
+        writer.close()
+        served.close()
+        await asyncio.gather(writer.wait_closed(), served.wait_closed())
+        return line
+
+    assert run(world, main) == b"secret\n"
+
+
+def test_time_passes_while_both_ends_of_a_tls_pair_wait(world):
+    server, client = contexts()
+
+    def wait_in_vain(context, sock, **options):
+        sock.settimeout(5)
+        with context.wrap_socket(sock, **options) as secured:
+            with pytest.raises(TimeoutError):
+                secured.recv(1)
+            time.sleep(1)
+
+    async def main():
+        one, other = socket.socketpair()
+        await asyncio.gather(
+            asyncio.to_thread(wait_in_vain, server, one, server_side=True),
+            asyncio.to_thread(wait_in_vain, client, other, server_hostname="a"),
+        )
+
+    run(world, main)
+
+
+def test_anyio_has_unix_streams_and_datagrams(world):
+    async def main():
+        async with (
+            await anyio.create_unix_listener(PATH, mode=0o600) as listener,
+            await anyio.connect_unix(PATH) as client,
+            await listener.accept() as served,
+            await anyio.create_unix_datagram_socket(local_path="/run/one") as one,
+            await anyio.create_connected_unix_datagram_socket(
+                "/run/one", local_path="/run/2"
+            ) as two,
+        ):
+            await client.send(b"stream")
+            await two.send(b"datagram")
+            return await served.receive(), await one.receive()
+
+    assert run(world, main) == (b"stream", (b"datagram", "/run/2"))
+
+
+@pytest.mark.slow
+def test_aiohttp_serves_at_a_unix_socket(world):
+    from aiohttp import ClientSession, UnixConnector, web
+
+    async def answer(_):
+        return web.Response(text="pong")
+
+    async def main():
+        await (runner := web.ServerRunner(web.Server(answer))).setup()
+        await web.UnixSite(runner, PATH).start()
+        async with ClientSession(connector=UnixConnector(PATH)) as session:
+            text = await (await session.get("http://a/")).text()
+        await runner.cleanup()
+        return text
+
+    assert run(world, main) == "pong"
+
+
+@pytest.mark.live
+def test_the_copies_of_a_run_share_no_unix_socket(world):
+    heard = []
+
+    async def client():
+        await asyncio.sleep(0.5)
+        with socket.socket(socket.AF_UNIX) as sock:
+            sock.connect(PATH)
+            sock.send(b"before")
+            await asyncio.sleep(2)
+            heard.extend([sock.recv(9), await ask()])
+
+    def go_on():
+        world.run_for(5)
+        return heard
+
+    world.hosts["a"].run_program(serve(), name="server")
+    world.hosts["a"].run_program(client)
+    world.run_for(1)
+
+    assert in_copy(go_on) == in_copy(go_on) == go_on() == [b"before", b"ping"]
