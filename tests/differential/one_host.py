@@ -1,12 +1,12 @@
 """One host with stalls: strict clocks, loopback without delay, socket pairs and Unix sockets."""
 
 import asyncio
-import datetime
+import datetime as dt
 import os
 import select
 import socket
 import tempfile
-import threading
+import threading  # noqa: TID251 - the programs wait as threads do
 import time  # noqa: TID251 - only comparisons that always hold are results
 
 from tests.differential import net
@@ -15,7 +15,7 @@ CLOCKS = {
     "time": time.time,
     "monotonic": time.monotonic,
     "loop": lambda: asyncio.get_running_loop().time(),
-    "datetime": lambda: datetime.datetime.now(datetime.UTC).timestamp(),
+    "datetime": lambda: dt.datetime.now(dt.UTC).timestamp(),  # noqa: TID251
 }
 WORDS = net.WORDS | {
     "CLOCK": list(map(repr, CLOCKS)),

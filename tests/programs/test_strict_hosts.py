@@ -1,7 +1,7 @@
 """With stalls, clocks advance strictly and loopback takes no time."""
 
 import asyncio
-import datetime
+import datetime as dt
 import select
 import signal
 import socket
@@ -25,7 +25,7 @@ def on_host(main, seed=0, timing="stalls", rule=None, **settings):
 
 
 def now():
-    return datetime.datetime.now(datetime.UTC).timestamp()
+    return dt.datetime.now(dt.UTC).timestamp()
 
 
 def ring(seconds):
@@ -149,6 +149,26 @@ def test_loopback_delivers_within_the_call(address):
 )
 def test_loopback_keeps_a_latency_that_the_test_may_rely_on(settings):
     assert not on_host(arrives_at_once, **settings)
+
+
+def test_loopback_works_after_a_crash_has_closed_its_connections():
+    sizes = []
+
+    def main():
+        one, other = connection()
+        with one, other:
+            threading.Timer(0, one.sendall, [bytes(4_000_000)]).start()
+            sizes.append(len(other.recv(4_000_000, socket.MSG_WAITALL)))
+            time.sleep(9)
+
+    with World(timing="stalls") as world:
+        world.add_host("a").run_program(main)
+        world.run_for(1)
+        world.crash("a", power=False)
+        world.hosts["a"].machine.restart()
+        world.run_for(1)
+
+    assert sizes == [4_000_000] * 2
 
 
 def test_threads_that_answer_each_other_over_loopback_let_time_pass():

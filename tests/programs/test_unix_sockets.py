@@ -2,13 +2,12 @@
 
 import asyncio
 import errno
-import os
 import socket
 import ssl
-import stat
 import tempfile
 import threading
 import time
+from pathlib import Path
 
 import anyio
 import pytest
@@ -59,7 +58,7 @@ def test_a_socket_is_reached_by_the_programs_of_its_host_only(world, path):
     assert run(world, lambda: ask(path)) == b"ping"
     with pytest.raises(FileNotFoundError if path == PATH else ConnectionRefusedError):
         run(world, lambda: ask(path), host="b")
-    assert not os.path.exists(PATH)
+    assert not Path(PATH).exists()
 
 
 def test_the_file_of_a_socket_outlives_it_and_keeps_others_from_its_name(world):
@@ -68,8 +67,8 @@ def test_the_file_of_a_socket_outlives_it_and_keeps_others_from_its_name(world):
             sock.bind(PATH)
         with socket.socket(socket.AF_UNIX) as sock, pytest.raises(OSError, match="in use"):
             sock.bind(PATH)
-        is_socket, stale = stat.S_ISSOCK(os.stat(PATH).st_mode), error_of(PATH)
-        os.unlink(PATH)
+        is_socket, stale = Path(PATH).is_socket(), error_of(PATH)
+        Path(PATH).unlink()
         return is_socket, stale, error_of(PATH)
 
     assert run(world, main) == (True, errno.ECONNREFUSED, errno.ENOENT)
@@ -114,13 +113,16 @@ def test_a_client_reads_the_end_when_the_server_is_killed(world):
 
 
 def test_a_blocking_client_waits_for_room_in_the_backlog(world):
+    def accept_one(listener):
+        listener.accept()[0].close()
+
     async def main():
         one, other, listener = (socket.socket(socket.AF_UNIX) for _ in range(3))
         with one, other, listener:
             listener.bind(PATH)
             listener.listen(0)
             one.connect(PATH)
-            threading.Timer(5, lambda: listener.accept()[0].close()).start()
+            threading.Timer(5, accept_one, [listener]).start()
             other.connect(PATH)
             return time.monotonic()
 

@@ -72,7 +72,7 @@ class UnixSocket(Socket):
         self._kind = kind
         self._name: str | bytes = ""
         self._key: object = None
-        self._other: Self | None = None
+        self._other: Any = None  # of the same class
         self._of_host = _bound.setdefault(table.process.host, WeakValueDictionary())
 
     def _key_of(self, name: str | bytes) -> object:
@@ -192,12 +192,12 @@ def events_of(number: int) -> int:
 
 
 class UnixStream(UnixSocket):
-    """A socket that listens, is connected, or is neither yet; or an end of a `socket.socketpair`."""
+    """A socket that listens, is connected or is neither yet, or an end of a `socketpair`."""
 
     def __init__(self, table: Sockets, family: int, kind: int, *, is_pair: bool = False) -> None:
         super().__init__(table, family, kind)
         self.is_pair = is_pair
-        self._backlog: deque[tuple[Self, Any]] | None = None
+        self._backlog: deque[tuple[UnixStream, Any]] | None = None
         self._backlog_size = 0
         self._settings: list[tuple[Any, ...]] = []
         self._clients: dict[Sockets, None] = {}  # that wait for room in the backlog
@@ -224,7 +224,6 @@ class UnixStream(UnixSocket):
         self.table.pairs.pop(self, None)
         waiting, self._backlog = self._backlog or (), None
         for simulated, end in waiting:
-            assert simulated._other is not None, "it has a client"
             with closing(end), suppress(OSError):
                 for number in simulated._other.numbers:
                     os.write(number, b"unread data make it a reset")
@@ -288,7 +287,7 @@ class UnixStream(UnixSocket):
         """Return the name of the other side."""
         return "" if self.is_pair else super().getpeername(sock)
 
-    def setsockopt(self, sock: Any, *setting: Any) -> None:  # type: ignore[override]  # the kernel checks it
+    def setsockopt(self, sock: Any, *setting: Any) -> None:
         """Set an option, also for a later connection."""
         _Real.setsockopt(sock, *setting)
         if self._other is None:

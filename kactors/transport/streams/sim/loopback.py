@@ -20,14 +20,14 @@ class Loopback:
     def __init__(self, scheduler: EventScheduler) -> None:
         self._scheduler = scheduler
         self._arrivals: deque[Callable[[], None]] = deque()
-        self._has_event = False
+        self._event_ns = -1  # not a flag, because the cleanup after a crash discards its events
 
     def send(self, arrive: Callable[[], None]) -> None:
         """Queue the arrival of a segment."""
         self._arrivals.append(arrive)
-        if not self._has_event:
-            self._has_event = True
-            self._scheduler.call_at(self._scheduler.now_ns, Loopback._on_event, self)
+        if self._event_ns != self._scheduler.now_ns:
+            self._event_ns = self._scheduler.now_ns
+            self._scheduler.call_at(self._event_ns, Loopback._on_event, self)
 
     def deliver(self) -> None:
         """Let all segments arrive, and the answers to them."""
@@ -36,4 +36,4 @@ class Loopback:
 
     def _on_event(self) -> None:
         self.deliver()
-        self._has_event = False
+        self._event_ns = -1
