@@ -49,7 +49,9 @@ class Random(random.Random):
 
 def derive_seed(seed: int, *key: str | int) -> int:
     """Hash ``seed`` and ``key`` to 64 bits, with the same result in every process and release."""
-    text = "\x1f".join((str(seed), *(f"{type(part).__name__}:{part}" for part in key)))
+    text = str(seed)
+    for part in key:
+        text += f"\x1f{type(part).__name__}:{part}"
     return int.from_bytes(hashlib.blake2b(text.encode(), digest_size=8).digest(), "big")
 
 

@@ -30,7 +30,7 @@ from kactors.actors import (
 from kactors.actors.live_world import LiveWorld
 from kactors.errors import UntestedWarning
 from kactors.faults import At, Cut, For
-from kactors.programs.processes.garbage import own_garbage
+from kactors.programs.processes.garbage import own_garbage, series_of_worlds
 from kactors.runtime import sleep, sleep_forever
 from kactors.runtime.live import start_guest_run
 from kactors.runtime.sim import DeadlockError
@@ -423,3 +423,19 @@ def test_closed_worlds_are_collected_when_memory_has_grown(monkeypatch: pytest.M
     run()
 
     assert first() is None
+
+
+@pytest.mark.ordinary_way("it sends no request")
+def test_in_a_series_each_world_is_collected_when_the_next_one_begins() -> None:
+    def run() -> Any:
+        with small_world() as world:
+            world.call("a", lambda _: asyncio.sleep(1))
+            return weakref.ref(world)
+
+    with series_of_worlds():
+        run()  # its imports may be exempted, and the next world with them
+        run()
+        world = run()
+        run()
+        assert world() is None
+    assert not gc.get_freeze_count()

@@ -13,7 +13,7 @@ from typing import Any, Final
 import attrs
 
 
-@attrs.frozen
+@attrs.frozen(eq=False)
 class Own:
     """A global variable with a separate value for each process.
 
@@ -49,6 +49,7 @@ _OWN: Final = (
         )
     ),
 )
+_MODULES: Final = {own: own.module for own in _OWN}
 
 HIDDEN: Final = ("uvloop",)
 """Modules whose event loops ignore virtual time; programs get replacements."""
@@ -67,7 +68,7 @@ class ModuleGlobals:
         self._places: list[tuple[Any, str]] = []
         self._values: list[Any] = []
         self._environment = environment
-        self._missing = list(_OWN)
+        self._missing = dict(_MODULES)
         # Scripts have the stand-ins among their own modules.
         self._hidden: dict[str, Any] = {} if script else stand_ins()
 
@@ -79,17 +80,15 @@ class ModuleGlobals:
             for part in path:
                 owner = getattr(owner, part, None)
             if owner is not None and name in vars(owner):
-                self._missing.remove(own)
+                del self._missing[own]
                 self._places.append((owner, name))
                 self._values.append(own.value(self._environment))
 
     def exchange(self) -> None:
         """Exchange the values of the process with those that are installed."""
         modules: Any = sys.modules
-        for own in self._missing:
-            if own.module in modules:
-                self._find_places()
-                break
+        if not modules.keys().isdisjoint(self._missing.values()):
+            self._find_places()
         if self._places:
             for index, (owner, name) in enumerate(self._places):
                 value = getattr(owner, name)

@@ -19,9 +19,10 @@ import asyncio
 import gc
 import os
 import sys
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Callable, Coroutine, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from contextvars import Context
+from functools import lru_cache
 from typing import Any, Final, NoReturn, TypeVar
 
 from kactors.programs import patches
@@ -144,6 +145,13 @@ class _HostRuntime(AsyncioRuntime):
         return latest_ns(self._process.host)
 
 
+@lru_cache(maxsize=1)
+def _without_proxies(variables: tuple[tuple[bytes, bytes], ...]) -> Mapping[str, str]:
+    """Decode the environment; a proxy of this machine does not exist on the simulated network."""
+    kept = (variable for variable in variables if not variable[0].lower().endswith(b"_proxy"))
+    return {os.fsdecode(name): os.fsdecode(value) for name, value in kept}
+
+
 class _ActorGlobals(ProcessGlobals):
     """The globals of the actors' process, which include the current runtime.
 
@@ -152,10 +160,7 @@ class _ActorGlobals(ProcessGlobals):
     """
 
     def __init__(self) -> None:
-        # A proxy of this machine does not exist on the simulated network.
-        environ = {
-            name: value for name, value in os.environ.items() if not name.lower().endswith("_proxy")
-        }
+        environ = _without_proxies(tuple(vars(os.environ)["_data"].items()))
         modules = ModuleGlobals(environ, script=False)
         super().__init__(environ, list(sys.argv), ProgramPolicy(), modules)
         self.variables.append((sys, "unraisablehook", unraisable_hook()))

@@ -47,6 +47,8 @@ class LateTurns:
         self._draws += 2
         self._sequence = self._kernel.sequence
         delay = (timing.length_ns(timing.number(now_ns, self._draws, "turn")) or 0) / NANOSECONDS
+        if not self._loop._scheduled:
+            return delay
         # Without stalls, a turn is late only to meet a close timer. All others are exactly on time.
         now = self._loop.process.monotonic()
         gap = self._next_timer(now + self._loop._clock_resolution) - now

@@ -165,7 +165,8 @@ class Sockets:
 
     def changed(self, simulated: Socket | None = None) -> None:
         """Wake the threads that wait for a socket, and those that wait for any change."""
-        for thread, awaited in tuple(self._waiting.items()):  # a thread may switch within `wake`
+        # Copies, because the thread may switch within `wake`.
+        for thread, awaited in tuple(self._waiting.items()) if self._waiting else ():
             if awaited is None or awaited is simulated:
                 thread.wake()
         for pair in tuple(self.pairs) if simulated is None else ():

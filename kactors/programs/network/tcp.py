@@ -69,10 +69,6 @@ class TcpSocket(Socket):
         if endpoint.opened and "SO_RCVBUF" in self.options.values:
             endpoint.resize_window(self.options["SO_RCVBUF"])
 
-    def _deliver(self) -> None:
-        """End a call that may have sent segments to this host."""
-        self.rules.stack.loopback.deliver()
-
     def setsockopt(self, sock: Any, level: int, option: int, value: Any, *size: int) -> None:
         """Set an option, also for the present connection."""
         super().setsockopt(sock, level, option, value, *size)
@@ -129,7 +125,7 @@ class TcpSocket(Socket):
         self._is_connecting = False
         if self.binding is None:
             self.own = self._unbound
-        self._deliver()
+        self.rules.stack.loopback.deliver()
 
     # -- connecting ----------------------------------------------------------------------
 
@@ -186,7 +182,7 @@ class TcpSocket(Socket):
             self._is_connecting, waiting = True, errno.EINPROGRESS
             self._adopt(endpoint)
             self.changed()
-            self._deliver()
+            self.rules.stack.loopback.deliver()
             if sock.gettimeout() == 0:  # even if the answer has come already
                 raise system_error(waiting)
 
@@ -235,7 +231,7 @@ class TcpSocket(Socket):
         connection.endpoint.shut_read = self.shut_read
         if self.shut_write:
             connection.end()
-            self._deliver()
+            self.rules.stack.loopback.deliver()
 
     # -- data ----------------------------------------------------------------------------
 
@@ -255,7 +251,7 @@ class TcpSocket(Socket):
         self.table.has_talked = True
         endpoint = self.connection.endpoint
         self.connection.send(data)
-        self._deliver()
+        self.rules.stack.loopback.deliver()
         if endpoint.ended and endpoint.peer.closed and endpoint.peer.stack is endpoint.stack:
             endpoint.on_reset()  # on one host, that arrives before the call returns
 
@@ -315,7 +311,7 @@ class TcpSocket(Socket):
         endpoint = self.connection.endpoint
         if endpoint.unread:
             data = endpoint.peek(size) if flags & PEEK else endpoint.pull(size)
-            self._deliver()
+            self.rules.stack.loopback.deliver()
             return data
         if not endpoint.ended:
             self._raise_error()

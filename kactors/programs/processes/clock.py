@@ -34,8 +34,10 @@ def latest_ns(host: SimHost) -> int:
 def read_ns(host: SimHost) -> int:
     """Return a host's monotonic time for a program that asks for it."""
     kernel = host.kernel
+    if not kernel.strict_hosts:
+        return host.clock.local_ns(kernel.now_ns) if kernel.skewed else kernel.now_ns
     # Only the first run in a process imports a shared module, and must not differ from the others.
-    if kernel.strict_hosts and not running_imports():
+    if not running_imports():
         kernel.read_ns = max(kernel.read_ns, kernel.now_ns) + _READING_NS
     return latest_ns(host)
 

@@ -14,12 +14,14 @@ from kactors.garbage import paused_collector
 from kactors.runtime import sleep
 
 COLLECT_SECONDS: Final = 60.0
+_SURVIVORS_MAX: Final = 5_000
+"""Several times the objects of a new world."""
 
 
 class _Garbage:
     """The number of running programs, and the pause of the garbage collector that they share."""
 
-    programs = 0
+    programs = series = 0
     pause = ExitStack()
     blocks = 0  # of memory, after the latest collection of everything
 
@@ -38,6 +40,18 @@ def _collect_if_grown() -> None:
         _Garbage.blocks = blocks
 
 
+def _exempt_old_objects() -> None:
+    if gc.isenabled():
+        _collect_if_grown()
+    gc.freeze()
+
+
+def _collect_previous_world() -> None:
+    gc.collect()
+    if len(gc.get_objects()) > _SURVIVORS_MAX:  # such as modules, which a run has imported
+        gc.freeze()
+
+
 def accept_growth() -> None:
     """Let the present size of the memory cause no collection, because its objects are to stay."""
     _Garbage.blocks = sys.getallocatedblocks()
@@ -47,18 +61,37 @@ def accept_growth() -> None:
 def own_garbage() -> Iterator[None]:
     """Disable automatic garbage collection, and exempt objects that are older than the programs."""
     if not _Garbage.programs:
-        if gc.isenabled():
-            _collect_if_grown()
+        if _Garbage.series:
+            _collect_previous_world()
+        else:
+            _exempt_old_objects()
         _Garbage.pause.enter_context(paused_collector())
-        gc.freeze()
     _Garbage.programs += 1
     try:
         yield
     finally:
         _Garbage.programs -= 1
         if not _Garbage.programs:
-            gc.unfreeze()
+            if not _Garbage.series:
+                gc.unfreeze()
             _Garbage.pause.close()
+
+
+@contextmanager
+def series_of_worlds() -> Iterator[None]:
+    """Exempt the present objects once for many short worlds, each of which is then collected soon.
+
+    Otherwise each world is exempted with them, and only a search of the whole memory frees it.
+    """
+    if not (_Garbage.programs or _Garbage.series):
+        _exempt_old_objects()
+    _Garbage.series += 1
+    try:
+        yield
+    finally:
+        _Garbage.series -= 1
+        if not (_Garbage.programs or _Garbage.series):
+            gc.unfreeze()
 
 
 async def collect_now_and_then() -> None:

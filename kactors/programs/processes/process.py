@@ -10,6 +10,7 @@ import sys
 import warnings
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, nullcontext
+from functools import lru_cache
 from typing import TYPE_CHECKING, Any, NoReturn, Protocol
 from weakref import WeakKeyDictionary
 
@@ -55,6 +56,12 @@ class ProcessObserver(Protocol):
         """Take note of an exception that has ended a thread, a task or a callback."""
 
 
+@lru_cache(maxsize=16)
+def _encoded(variables: tuple[tuple[str, str], ...]) -> Mapping[bytes, bytes]:
+    """Encode an environment, which is usually the same for all seeds."""
+    return {os.fsencode(name): os.fsencode(value) for name, value in variables}
+
+
 class ProcessGlobals:
     """Global variables of Python that are separate for each process.
 
@@ -76,7 +83,7 @@ class ProcessGlobals:
         modules: ModuleGlobals,
         space: ModuleSpace | None = None,
     ) -> None:
-        self.environ = {os.fsencode(key): os.fsencode(value) for key, value in environ.items()}
+        self.environ = dict(_encoded(tuple(environ.items())))
         self.arguments = arguments
         self.policy = policy
         self.modules = modules

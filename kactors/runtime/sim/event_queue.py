@@ -64,7 +64,7 @@ class EventQueue:
 
     def __init__(self, seed: int, timing: TimingName = "ideal") -> None:
         self.timing = Timing(seed, timing)
-        self.reseed(seed)
+        self._use_seed(seed)
         self.now_ns = 0
         self.sequence = 0
         self.called_off = 0
@@ -85,9 +85,12 @@ class EventQueue:
 
     def reseed(self, seed: int) -> None:
         """Use another seed from now on."""
+        self.timing.reseed(seed)
+        self._use_seed(seed)
+
+    def _use_seed(self, seed: int) -> None:
         self.seed = seed
         self.shown_seed = seed  # for messages; a harness that derives seeds puts the user's here
-        self.timing.reseed(seed)
         self.tie_key = derive_seed(seed, "ties") & TIE_MASK | 1
 
     def call_at(self, true_ns: int, callback: Callable[[Any], object], argument: Any) -> Entry:

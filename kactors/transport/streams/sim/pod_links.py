@@ -47,7 +47,7 @@ class PodLinks:
         self.active = False
         self._scheduler = scheduler
         self._host_rules = host_rules
-        self._rules = LinkRules(host_rules.seed, lambda _source, _target: Constant(0))
+        self._rules = LinkRules(host_rules.seed, lambda *_: Constant(0), host_rules.timing)
         self._named: dict[str, frozenset[str]] = {}  # by owner
 
     def set(
