@@ -86,6 +86,14 @@ def test_equal_sleeps_of_tasks_end_in_the_order_of_their_beginning(seed):
     assert on_host(main, seed) == list(range(100))
 
 
+def test_equal_sleeps_of_tasks_end_in_one_turn():
+    async def main():
+        sleeps = [asyncio.create_task(asyncio.sleep(0.01)) for _ in range(20)]
+        return (await asyncio.wait(sleeps, return_when=asyncio.FIRST_COMPLETED))[1]
+
+    assert not on_host(main)
+
+
 def test_equal_sleeps_of_threads_end_in_order_unless_the_seed_switches_between_them():
     async def main():
         began, ended = [], []

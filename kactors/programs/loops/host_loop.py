@@ -31,7 +31,7 @@ from kactors.programs.errors import NotSimulated, ProgramError
 from kactors.programs.imports.modules import ModuleGlobals
 from kactors.programs.loops.loop import ProgramLoop, ProgramPolicy, ProgramTask
 from kactors.programs.processes.background_errors import unraisable_hook
-from kactors.programs.processes.clock import lateness_ns, latest_ns
+from kactors.programs.processes.clock import SLACK_NS, latest_ns, lead_ns
 from kactors.programs.processes.garbage import COLLECT_SECONDS, own_garbage
 from kactors.programs.processes.process import Process, ProcessGlobals
 from kactors.programs.processes.thread import ProgramThread, swap_running
@@ -89,7 +89,8 @@ class _HostLoop(ProgramLoop):
     def _longest_delay(self) -> float:
         # A message calls its plain handler at once, and must not overtake what is ready.
         host = self.process.host
-        return (host.kernel.quiet_until_ns() - host.kernel.now_ns - lateness_ns(host)) / NANOSECONDS
+        added_ns = lead_ns(host) + SLACK_NS if host.kernel.strict_hosts else 0
+        return (host.kernel.quiet_until_ns() - host.kernel.now_ns - added_ns) / NANOSECONDS
 
     def _call_soon(self, callback: Any, args: Any, context: Any) -> Any:
         if current.thread is not self._strand:

@@ -6,6 +6,7 @@ import asyncio
 import math
 from typing import TYPE_CHECKING, Any, Final
 
+from kactors.programs.processes.clock import SLACK_NS
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.sim.timing import TOGETHER_NS
 
@@ -14,6 +15,8 @@ if TYPE_CHECKING:
 
 _RESOLUTION_SECONDS: Final = 0.000_99
 """A real loop waits for whole milliseconds, so timers that are closer often fire in one turn."""
+
+_SLACK_SECONDS: Final = SLACK_NS / NANOSECONDS
 
 _MEETING_CHANCE: Final = 0.3
 """Low enough for a timer to meet any of the first few steps that another one has caused."""
@@ -38,6 +41,14 @@ class LateTurns:
     def has_effects(self) -> bool:
         """Return whether the latest turn may have sent a message that arrives without latency."""
         return bool(self._kernel.timing.intensity) and self._kernel.sequence != self._sequence
+
+    def slack(self) -> float:
+        """Return how much longer the loop waits, so that equal sleeps end in the same turn."""
+        heap = self._loop._scheduled
+        if not self._kernel.strict_hosts or self._loop.process.preemption.has_threads:
+            return 0.0  # with threads, each wait has the slack
+        is_close = any(timer.when() < heap[0].when() + _SLACK_SECONDS for timer in heap[1:3])
+        return _SLACK_SECONDS if is_close else 0.0
 
     def next_delay(self) -> float:
         """Return the seconds by which the coming turn is late."""

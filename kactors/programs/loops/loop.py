@@ -87,7 +87,7 @@ class ProgramLoop(NetworkLoop):
         if timeout != 0:
             self._turns = 0
             self._strand = thread
-            thread.wait(timeout)
+            thread.wait(timeout and timeout + self._late_turns.slack())
         else:
             self._turns += 1
             thread.clear_wake()

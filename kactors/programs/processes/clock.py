@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 _READING_NS: Final = 1_000
 """The resolution of `datetime`, and more than the rounding errors of `time.time`."""
 SLACK_NS: Final = 50_000
-"""The default timer slack of Linux. Threads whose waits end within it can race with each other."""
+"""The default timer slack of Linux, within which threads can race, and timers share a turn."""
 
 
 def latest_ns(host: SimHost) -> int:
@@ -42,8 +42,6 @@ def read_ns(host: SimHost) -> int:
     return latest_ns(host)
 
 
-def lateness_ns(host: SimHost) -> int:
-    """Return how much longer than its timeout a wait takes that begins now."""
-    if not host.kernel.strict_hosts:
-        return 0
-    return latest_ns(host) - host.clock.monotonic_ns() + SLACK_NS
+def lead_ns(host: SimHost) -> int:
+    """Return by how much the latest reading is ahead of the kernel's time."""
+    return latest_ns(host) - host.clock.monotonic_ns()

@@ -26,7 +26,7 @@ from greenlet import GreenletExit, getcurrent, greenlet
 
 from kactors.programs.current import current
 from kactors.programs.processes.blocked import watch
-from kactors.programs.processes.clock import SLACK_NS, lateness_ns, read_ns
+from kactors.programs.processes.clock import SLACK_NS, lead_ns, read_ns
 from kactors.runtime import Waiter, sleep, waiter
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.frames import awaiting, calling, is_from_below_python, raising_module
@@ -117,6 +117,7 @@ class ProgramThread:
         self._hooks = _NO_HOOKS
         self._seconds: float | None = 0.0  # the limit of its latest wait
         self._since_ns = 0
+        self._slack_ns = 0  # by so much that wait may end before its limit
         self._is_ahead = False  # another task has run it up to that wait
 
     def _run_function(self) -> None:
@@ -156,8 +157,7 @@ class ProgramThread:
         """True if it has no reason to wait any longer."""
         if self._ending or self._seconds is None:
             return self.is_woken
-        host = self.process.host
-        waited_ns = host.clock.monotonic_ns() - self._since_ns + SLACK_NS * host.kernel.strict_hosts
+        waited_ns = self.process.host.clock.monotonic_ns() - self._since_ns + self._slack_ns
         is_due = not self._seconds or 0 < waited_ns > self._seconds * NANOSECONDS - 0.5
         return is_due or self.is_woken
 
@@ -387,7 +387,8 @@ class ProgramThread:
                     seconds += _LATE_SECONDS
         if seconds and process.host.kernel.strict_hosts:
             read_ns(process.host)  # so that the next equal wait ends later
-            seconds += lateness_ns(process.host) / NANOSECONDS
+            self._slack_ns = SLACK_NS if process.preemption.has_threads else 0
+            seconds += (lead_ns(process.host) + self._slack_ns) / NANOSECONDS
         if process.preemption.has_threads:
             process.preemption.waits(self)
         self._suspend(seconds, deaf=deaf)

@@ -216,7 +216,7 @@ def test_only_stalls_delay_a_timer_that_has_no_other_within_a_millisecond(sleep)
         async with runtime.open_nursery() as nursery:
             for milliseconds in range(1, 4):
                 nursery.start_soon(measure, system, milliseconds / 1000, delays)
-        return max(delays) > 0.000_1  # more than the timer slack of a strict host
+        return max(delays) > 0.000_05
 
     async def on_loop(system):
         asyncio.get_running_loop()
