@@ -19,9 +19,10 @@ import asyncio
 import gc
 import os
 import sys
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Callable, Coroutine, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from contextvars import Context
+from functools import lru_cache
 from typing import Any, Final, NoReturn, TypeVar
 
 from kactors.programs import patches
@@ -30,6 +31,7 @@ from kactors.programs.errors import NotSimulated, ProgramError
 from kactors.programs.imports.modules import ModuleGlobals
 from kactors.programs.loops.loop import ProgramLoop, ProgramPolicy, ProgramTask
 from kactors.programs.processes.background_errors import unraisable_hook
+from kactors.programs.processes.clock import SLACK_NS, latest_ns, lead_ns
 from kactors.programs.processes.garbage import COLLECT_SECONDS, own_garbage
 from kactors.programs.processes.process import Process, ProcessGlobals
 from kactors.programs.processes.thread import ProgramThread, swap_running
@@ -69,7 +71,7 @@ class _HostLoop(ProgramLoop):
     def __init__(self, process: _ActorProcess) -> None:
         super().__init__(process)
         self.set_debug(False)  # the debug mode refuses calls from other threads
-        self._collect_at = self.time() + COLLECT_SECONDS
+        self._collect_at = process.monotonic() + COLLECT_SECONDS
         note_leftovers(self)
 
     def next_hash(self) -> int:
@@ -79,15 +81,16 @@ class _HostLoop(ProgramLoop):
     def select(self, timeout: float | None) -> list[Any]:
         """Wait for a timer or an event, and collect garbage at reproducible times."""
         # Not with a timer of its own, which would keep an idle world from coming to rest.
-        if self.time() >= self._collect_at:
-            self._collect_at = self.time() + COLLECT_SECONDS
+        if (now := self.process.monotonic()) >= self._collect_at:
+            self._collect_at = now + COLLECT_SECONDS
             gc.collect()
         return super().select(timeout)
 
     def _longest_delay(self) -> float:
         # A message calls its plain handler at once, and must not overtake what is ready.
-        kernel = self.process.host.kernel
-        return (kernel.quiet_until_ns() - kernel.now_ns) / NANOSECONDS
+        host = self.process.host
+        added_ns = lead_ns(host) + SLACK_NS if host.kernel.strict_hosts else 0
+        return (host.kernel.quiet_until_ns() - host.kernel.now_ns - added_ns) / NANOSECONDS
 
     def _call_soon(self, callback: Any, args: Any, context: Any) -> Any:
         if current.thread is not self._strand:
@@ -140,7 +143,14 @@ class _HostRuntime(AsyncioRuntime):
 
     def current_time_ns(self) -> int:
         """Return the host's monotonic time in nanoseconds."""
-        return self._process.host.clock.monotonic_ns()
+        return latest_ns(self._process.host)
+
+
+@lru_cache(maxsize=1)
+def _without_proxies(variables: tuple[tuple[bytes, bytes], ...]) -> Mapping[str, str]:
+    """Decode the environment; a proxy of this machine does not exist on the simulated network."""
+    kept = (variable for variable in variables if not variable[0].lower().endswith(b"_proxy"))
+    return {os.fsdecode(name): os.fsdecode(value) for name, value in kept}
 
 
 class _ActorGlobals(ProcessGlobals):
@@ -151,10 +161,7 @@ class _ActorGlobals(ProcessGlobals):
     """
 
     def __init__(self) -> None:
-        # A proxy of this machine does not exist on the simulated network.
-        environ = {
-            name: value for name, value in os.environ.items() if not name.lower().endswith("_proxy")
-        }
+        environ = _without_proxies(tuple(vars(os.environ)["_data"].items()))
         modules = ModuleGlobals(environ, script=False)
         super().__init__(environ, list(sys.argv), ProgramPolicy(), modules)
         self.variables.append((sys, "unraisablehook", unraisable_hook()))

@@ -6,6 +6,7 @@ import asyncio
 import math
 from typing import TYPE_CHECKING, Any, Final
 
+from kactors.programs.processes.clock import SLACK_NS
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.sim.timing import TOGETHER_NS
 
@@ -14,6 +15,8 @@ if TYPE_CHECKING:
 
 _RESOLUTION_SECONDS: Final = 0.000_99
 """A real loop waits for whole milliseconds, so timers that are closer often fire in one turn."""
+
+_SLACK_SECONDS: Final = SLACK_NS / NANOSECONDS
 
 _MEETING_CHANCE: Final = 0.3
 """Low enough for a timer to meet any of the first few steps that another one has caused."""
@@ -39,6 +42,14 @@ class LateTurns:
         """Return whether the latest turn may have sent a message that arrives without latency."""
         return bool(self._kernel.timing.intensity) and self._kernel.sequence != self._sequence
 
+    def slack(self) -> float:
+        """Return how much longer the loop waits, so that equal sleeps end in the same turn."""
+        heap = self._loop._scheduled
+        if not self._kernel.strict_hosts or self._loop.process.preemption.has_threads:
+            return 0.0  # with threads, each wait has the slack
+        is_close = any(timer.when() < heap[0].when() + _SLACK_SECONDS for timer in heap[1:3])
+        return _SLACK_SECONDS if is_close else 0.0
+
     def next_delay(self) -> float:
         """Return the seconds by which the coming turn is late."""
         timing, now_ns = self._kernel.timing, self._kernel.now_ns
@@ -47,8 +58,10 @@ class LateTurns:
         self._draws += 2
         self._sequence = self._kernel.sequence
         delay = (timing.length_ns(timing.number(now_ns, self._draws, "turn")) or 0) / NANOSECONDS
+        if not self._loop._scheduled:
+            return delay
         # Without stalls, a turn is late only to meet a close timer. All others are exactly on time.
-        now = self._loop.time()
+        now = self._loop.process.monotonic()
         gap = self._next_timer(now + self._loop._clock_resolution) - now
         if (
             gap < _RESOLUTION_SECONDS
