@@ -3,6 +3,7 @@
 import gc
 import sys
 from collections.abc import Callable, Iterable
+from functools import lru_cache
 from types import FrameType, FunctionType, ModuleType
 from typing import Any, Final
 
@@ -76,4 +77,9 @@ def _is_users(module: object) -> bool:
 
 def users_modules() -> list[ModuleType]:
     """Return the loaded modules that are not of kactors, Python or an installed package."""
+    return _users_modules(len(sys.modules))
+
+
+@lru_cache(maxsize=1)
+def _users_modules(_count: int) -> list[ModuleType]:
     return list(filter(_is_users, tuple(sys.modules.values())))

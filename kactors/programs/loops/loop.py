@@ -116,7 +116,7 @@ class ProgramLoop(NetworkLoop):
 
     def _check_closed(self) -> None:
         """Accept work after a kill, because code may retry at once after an error."""
-        if self.is_closed() and not self.process.dead:
+        if self._closed and not self.process.dead:  # type: ignore[attr-defined]  # as in asyncio
             raise RuntimeError("Event loop is closed")
 
     def close_tasks(self, run: Callable[[Callable[[], None]], None]) -> None:

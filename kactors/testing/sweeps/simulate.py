@@ -20,6 +20,7 @@ from kactors.evidence.verdict import Coverage
 from kactors.faults.checks import is_number
 from kactors.plain_text import counted, listed
 from kactors.programs.loops.loop import Handle
+from kactors.programs.processes.garbage import series_of_worlds
 from kactors.runtime.frames import awaiting, is_users
 from kactors.runtime.sim.timing import TOGETHER_NS, Purpose, TimingName, timing_named
 from kactors.search import Subject, items_of
@@ -261,9 +262,9 @@ def simulate(
 ) -> Any:
     """Run an ``async def`` test in virtual time, with the races of many seeds; a decorator.
 
-    The test runs on the host ``client`` of a new `World` each time. It gets that ``world`` and the
-    host's actor ``system`` if it has parameters with these names; pytest's fixtures run there, too.
-    A failure is reduced to the delays that it needs; see docs/guides/races.md.
+    The test runs with its fixtures on the host ``client`` of a new `World` each time. It gets that
+    ``world`` and the host's actor ``system`` if it has parameters with these names. A failure is
+    reduced to the delays that it needs; see docs/guides/races.md.
 
     Args:
         seeds: their number; ``--kactors-runs`` wins.
@@ -306,7 +307,10 @@ def search_seeds(test: SeededTest, settings: Settings, name: str) -> None:
     caller = test.caller
     if text := settings.replay or caller.replay:
         _replay(test, Token.parse(text), caller, name)
-    elif (error := _search(test, caller, caller.runs or settings.seeds, name)) is not None:
+        return
+    with series_of_worlds():
+        error = _search(test, caller, caller.runs or settings.seeds, name)
+    if error is not None:
         raise error
 
 
