@@ -51,7 +51,7 @@ TEMPLATES = {
     "stream names": """s[$L].bind($PATH); s[$L].listen(); listen(s[$L], $PATH); listen(s[0], at[0])
         s[$C].connect($PATH); s[$J].connect(at[0]); s[$C].bind($PATH); take(s, $L); renew(s, $J)
         events(s[$J]); s[$J].getsockname() in at; s[$J].getpeername() in at; s[$J].send(b'x')
-        s[$C].recv(1); os.unlink(at[0]); os.path.exists(at[0]); s[$L].listen(0)
+        s[$J].recv(1); os.unlink(at[0]); os.path.exists(at[0]); s[$L].listen(0)
         s[$J].getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN); s[$J].shutdown($HOW)""",
     "datagram names": """s[$J].bind($PATH); s[0].bind(at[0]); s[1].bind(at[1]); renew(s, $J)
         s[$J].connect($PATH); s[$J].sendto($DATA, $PATH); s[$J].sendto($DATA, at[$I])

@@ -303,7 +303,10 @@ class UnixStream(UnixSocket):
         return _Real.getsockopt(sock, level, option, size)
 
     def _in_kernel(self, name: str, sock: Any, *arguments: Any, **options: Any) -> Any:
-        return call_on_pair(self.table, name, sock, *arguments, **options)
+        call = partial(call_on_pair, self.table, name, sock, *arguments, **options)
+        if self._backlog is not None and name != "shutdown":  # with a timeout, Python polls first
+            return self._blocking(sock, call, sends=name.startswith("send"))
+        return call()
 
 
 for _method in (
