@@ -33,7 +33,13 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from kactors.evidence.notice import Notice
 from kactors.platforms import KERNEL_FOLDERS
 from kactors.programs.files.handover import Executables, Handover
-from kactors.programs.files.open_files import on_machine, read_bytes, temporary_folder, write_bytes
+from kactors.programs.files.open_files import (
+    create_socket_file,
+    on_machine,
+    read_bytes,
+    temporary_folder,
+    write_bytes,
+)
 from kactors.storage.medium import Content
 from kactors.storage.mirror import Mirror
 from kactors.storage.sim_disk import SimDisk
@@ -556,7 +562,11 @@ class HostFiles:
             elif content in built:
                 os.link(built[content], real)
             else:
-                write_bytes(built.setdefault(content, real), content.cache)
+                built[content] = real
+                if (about := self._about.get(content)) and stat.S_ISSOCK(about.st_mode):
+                    create_socket_file(real)
+                else:
+                    write_bytes(real, content.cache)
                 now = os.stat(real)
                 self._by_inode[now.st_dev, now.st_ino] = content
                 self.touch(real)
