@@ -5,6 +5,7 @@ pass and change none of the user's objects. The process of pytest makes only the
 result is reported, and which leaves for later tests what a real run would.
 """
 
+import errno
 import re
 import socket
 from collections.abc import Sequence
@@ -96,7 +97,7 @@ class IsolatedTest(SeededTest):
         """Make a run, and those of the next seeds that pass; or return why that is impossible."""
         go_unseen()
         began, first = monotonic(), super().explore(seed, kept, longest_ns)
-        if reason := need_of(first):
+        if reason := _need_of(first) or (self.last_seed is None and _real_server_of(first)):
             return reason
         if first.findings or kept is not None:
             return [_portable(first)]
@@ -105,7 +106,7 @@ class IsolatedTest(SeededTest):
             if monotonic() - began > _FORK_S or self.state.has_changed():
                 break
             outcome = super().explore(later)
-            if outcome.findings or need_of(outcome):  # which a new fork has to confirm
+            if outcome.findings or _need_of(outcome):  # which a new fork has to confirm
                 break
             outcomes.append(outcome)
         return [attrs.evolve(one, schedule=Token(one.schedule.seed)) for one in outcomes]
@@ -119,16 +120,32 @@ def _portable(outcome: SeedOutcome) -> SeedOutcome:
     return attrs.evolve(outcome, violation=kind(finding_of(outcome.violation)))
 
 
-def need_of(outcome: SeedOutcome) -> str:
+def _need_of(outcome: SeedOutcome) -> str:
     """Return what a run has needed that is not simulated; empty if there is nothing."""
     for error in _with_causes(outcome.violation):
         if isinstance(error, NotSimulated):
             return _reason_in(str(error))
         if isinstance(error, socket.gaierror):
             return f"it looks up a name that the simulated network does not have: {error}"
+        if isinstance(error, OSError) and error.errno in {errno.EHOSTUNREACH, errno.ENETUNREACH}:
+            return f"it uses an address that the simulated network does not have: {error}"
     # The test may have caught the refusal, and gone another way than on a real machine.
     refusals = (one for one in outcome.warnings if one.fields.get("feature") == "refusal")
     return _reason_in(next(refusals, ""))
+
+
+def _real_server_of(outcome: SeedOutcome) -> str:
+    """Return a clause if a failed run has missed a server that the real machine has."""
+    for port in outcome.refused_ports if outcome.violation is not None else ():
+        # The port is only tried, because a connection could disturb that server.
+        with socket.socket() as probe:
+            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            try:
+                probe.bind(("127.0.0.1", port))
+            except OSError as error:
+                if error.errno == errno.EADDRINUSE:
+                    return f"it connects to port {port}, whose server runs on the real machine"
+    return ""
 
 
 def _reason_in(refusal: str) -> str:

@@ -326,6 +326,18 @@ UNSIMULATED = """
     def test_skips_a_name_of_the_internet():
         socket.getaddrinfo("example.invalid", 80)
 
+    def test_skips_an_address_of_the_internet():
+        socket.create_connection(("192.0.2.1", 80))
+
+    SERVER = socket.create_server(("127.0.0.1", 0))
+    ADDRESS = SERVER.getsockname()
+
+    def teardown_module():
+        SERVER.close()
+
+    def test_skips_a_real_server():
+        socket.create_connection(ADDRESS)
+
     def test_skips_a_crash():
         import ctypes
         ctypes.CDLL(None).abort()
@@ -348,6 +360,7 @@ def test_a_test_that_needs_the_machine_is_listed_with_the_reason(run):
         [
             "  warning: The test was not simulated: it calls subprocess.Popen*use threads [[]not-simulated:*",
             "  warning: The test was not simulated: it looks up a name *",
+            "  warning: The test was not simulated: it connects to port *",
             "  warning: The test was not simulated: * was killed by SIGABRT*",
             "  warning: The test was not simulated: it is no Python function*",
         ]
@@ -373,6 +386,16 @@ def test_an_endless_test_ends_the_session_neither_in_virtual_nor_in_real_time(ru
 
         def test_passes_without_its_mocks():
             assert not hasattr(asyncio, "patched")
+
+        @pytest.mark.asyncio
+        @pytest.mark.kactors_simulate(seeds=1)
+        async def test_passes_while_it_turns():
+            timer = asyncio.create_task(asyncio.sleep(1))
+            turns = 0
+            while not timer.done():
+                turns += 1
+                await asyncio.sleep(0)
+            assert turns < 20_000
 
         def test_skips_a_loop_in_c():
             sum(range(10**18))

@@ -33,6 +33,10 @@ _NO_DESCRIPTOR: Final = 2**30
 _TURNS: Final = 10
 _TURN_SECONDS: Final = 0.000_001
 """The time that a turn of the loop takes: a program that turns until a time comes gets there."""
+_BUSY_TURNS: Final = 100
+"""On a strict host, turns take that much longer after each so many without a wait."""
+_BUSY_TURN_SECONDS_MAX: Final = 0.000_2
+"""A slow real turn; at a microsecond each, to turn for a second would take real minutes."""
 
 
 class Handle(asyncio.Handle):
@@ -62,7 +66,7 @@ class ProgramLoop(NetworkLoop):
             process = current.thread.process
         super().__init__(process)
         self._clock_resolution = 1e-9
-        self._turns = 0
+        self._turns = self._busy_turns = 0
         self._late_turns = LateTurns(self, process.host.kernel)
         self._strand: ProgramThread | None = None  # the thread that has last waited in `select`
         self._signal_handlers: dict[int, asyncio.Handle] = {}
@@ -85,7 +89,7 @@ class ProgramLoop(NetworkLoop):
         if self.process.dead:
             thread.unwind()
         if timeout != 0:
-            self._turns = 0
+            self._turns = self._busy_turns = 0
             self._strand = thread
             thread.wait(timeout and timeout + self._late_turns.slack())
         else:
@@ -93,8 +97,9 @@ class ProgramLoop(NetworkLoop):
             thread.clear_wake()
             # While time passes, a message of the latest turn could overtake what is ready.
             if self._turns >= (_TURNS * _TURNS if self._late_turns.has_effects() else _TURNS):
+                self._busy_turns += self._turns
                 self._turns = 0
-                thread.wait(_TURNS * _TURN_SECONDS)
+                thread.wait(_TURNS * self._turn_seconds())
             elif self._late_turns.has_company():
                 thread.sleep(0.0)
             elif self.process.observer is not None:
@@ -102,6 +107,11 @@ class ProgramLoop(NetworkLoop):
         if (delay := self._late_turns.next_delay()) and delay < self._longest_delay():
             thread.sleep(delay)
         return []
+
+    def _turn_seconds(self) -> float:
+        if not self.process.host.kernel.strict_hosts:
+            return _TURN_SECONDS
+        return min(_TURN_SECONDS * (1 + self._busy_turns // _BUSY_TURNS), _BUSY_TURN_SECONDS_MAX)
 
     def _longest_delay(self) -> float:
         """Return the seconds that the coming turn may be late."""

@@ -97,6 +97,7 @@ class SeedOutcome:
         violation: the first error that is not accepted.
         findings: those of the accepted errors before it, and its own.
         stall_ns: the longest time that a turn was given.
+        refused_ports: those of the test's host at which it has found no listener.
     """
 
     schedule: Token
@@ -104,6 +105,7 @@ class SeedOutcome:
     findings: list[Notice]
     warnings: tuple[Notice, ...]
     stall_ns: int
+    refused_ports: list[int]
 
 
 @attrs.define
@@ -187,10 +189,10 @@ class SeededTest(Subject[Token, SeedOutcome]):
 
     def _outcome(self, world: World, delays: Delays) -> SeedOutcome:
         def run() -> None:
-            world.add_host(CLIENT)
             Call(world, "test", self.function).wait(self.timeout).require_success()
 
         seed = world.seed
+        client: Any = world.add_host(CLIENT).machine
         with self.around():
             errors, untested = run_to_end(world, run)
         violation, findings = None, []
@@ -200,7 +202,8 @@ class SeededTest(Subject[Token, SeedOutcome]):
                 violation = error
                 break
         schedule = Token(seed, tuple(delays.made))
-        return SeedOutcome(schedule, violation, findings, untested, delays.stall_ns)
+        refused = sorted(client.network.stack.refused_ports)
+        return SeedOutcome(schedule, violation, findings, untested, delays.stall_ns, refused)
 
 
 @contextmanager
