@@ -127,16 +127,18 @@ def _need_of(outcome: SeedOutcome) -> str:
             return _reason_in(str(error))
         if isinstance(error, socket.gaierror):
             return f"it looks up a name that the simulated network does not have: {error}"
-        if isinstance(error, OSError) and error.errno in {errno.EHOSTUNREACH, errno.ENETUNREACH}:
-            return f"it uses an address that the simulated network does not have: {error}"
     # The test may have caught the refusal, and gone another way than on a real machine.
     refusals = (one for one in outcome.warnings if one.fields.get("feature") == "refusal")
     return _reason_in(next(refusals, ""))
 
 
 def _real_server_of(outcome: SeedOutcome) -> str:
-    """Return a clause if a failed run has missed a server that the real machine has."""
-    for port in outcome.refused_ports if outcome.violation is not None else ():
+    """Return a clause if a failed run has missed a server that the real machine may reach."""
+    if outcome.violation is None:
+        return ""
+    if outcome.missing_hosts:
+        return f"it connects to {outcome.missing_hosts[0]}, which the simulated network lacks"
+    for port in outcome.refused_ports:
         # The port is only tried, because a connection could disturb that server.
         with socket.socket() as probe:
             probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)

@@ -1,4 +1,4 @@
-"""``--kactors-simulate``, its marker and `simulate` run tests with their fixtures, for many seeds."""
+"""``--kactors-simulate``, its marker and `simulate` run tests with their fixtures in a world."""
 
 import json
 import os
@@ -160,7 +160,7 @@ def test_the_tests_of_each_plugin_run_with_their_fixtures_in_virtual_time(run):
     "header",
     [
         "pytestmark = pytest.mark.anyio; anyio_backend = pytest.fixture(lambda: 'asyncio')",
-        "pytest_plugins = 'aiohttp.pytest_plugin'",
+        "pytestmark = pytest.mark.usefixtures('loop'); pytest_plugins = 'aiohttp.pytest_plugin'",
     ],
     ids=["anyio", "aiohttp"],
 )
@@ -216,7 +216,7 @@ STATE = """
         asyncio.run(race(named))
 
     {decorator}
-    def test_passes_with_the_fixtures_of_pytest(tmp_path, tmp_path_factory, caplog, capsys, monkeypatch):
+    def test_passes_with_those_of_pytest(tmp_path, tmp_path_factory, caplog, capsys, monkeypatch):
         assert not [*tmp_path.iterdir(), *caplog.records] and "LEFT" not in os.environ
         (tmp_path / "file").touch()
         tmp_path_factory.mktemp("fixed", numbered=False)
@@ -358,11 +358,12 @@ def test_a_test_that_needs_the_machine_is_listed_with_the_reason(run):
     assert result.ret == 0
     result.stdout.fnmatch_lines_random(
         [
-            "  warning: The test was not simulated: it calls subprocess.Popen*use threads [[]not-simulated:*",
-            "  warning: The test was not simulated: it looks up a name *",
-            "  warning: The test was not simulated: it connects to port *",
-            "  warning: The test was not simulated: * was killed by SIGABRT*",
-            "  warning: The test was not simulated: it is no Python function*",
+            "* was not simulated: it calls subprocess.Popen*use threads [[]not-simulated:*",
+            "* was not simulated: it looks up a name *",
+            "* was not simulated: it connects to port *",
+            "* was not simulated: it connects to 192.0.2.1, *",
+            "* was not simulated: * was killed by SIGABRT*",
+            "* was not simulated: it is no Python function*",
         ]
     )
     assert run(UNSIMULATED, "--kactors-simulate", "--kactors-strict", "-k", "process").ret == 3

@@ -97,7 +97,7 @@ class SeedOutcome:
         violation: the first error that is not accepted.
         findings: those of the accepted errors before it, and its own.
         stall_ns: the longest time that a turn was given.
-        refused_ports: those of the test's host at which it has found no listener.
+        refused_ports, missing_hosts: those of the `TcpStack` of the test's host.
     """
 
     schedule: Token
@@ -106,6 +106,7 @@ class SeedOutcome:
     warnings: tuple[Notice, ...]
     stall_ns: int
     refused_ports: list[int]
+    missing_hosts: list[str]
 
 
 @attrs.define
@@ -202,8 +203,9 @@ class SeededTest(Subject[Token, SeedOutcome]):
                 violation = error
                 break
         schedule = Token(seed, tuple(delays.made))
-        refused = sorted(client.network.stack.refused_ports)
-        return SeedOutcome(schedule, violation, findings, untested, delays.stall_ns, refused)
+        stack = client.network.stack
+        unreached = sorted(stack.refused_ports), sorted(stack.missing_hosts)
+        return SeedOutcome(schedule, violation, findings, untested, delays.stall_ns, *unreached)
 
 
 @contextmanager

@@ -58,6 +58,8 @@ def dial(source: TcpStack, address: str, port: int, route: Route | None = None) 
     if source.node.router is not None:
         source.node.router.count(source, route)
     if route.target is not None:
+        if route.target.host is None:
+            source.missing_hosts.add(address)
         endpoint = source.network.open(source, route.target, route.port)
     else:
         endpoint = source.network.open(source, source.network.nowhere, port, sends=False)
