@@ -51,7 +51,14 @@ def _start_thread(thread: "ProgramThread", new: Any) -> None:
     if context is None:
         context = copy_context() if inherits else Context()
 
+    # CPython waits for the new thread, which then usually goes on first.
+    is_awaited = process.host.kernel.strict_hosts and process.preemption.may_wait(thread)
+
     def run_thread() -> None:
+        nonlocal is_awaited
+        if is_awaited:
+            is_awaited = False
+            thread.wake()
         try:
             context.run(new.run)
         except GreenletExit:
@@ -73,6 +80,8 @@ def _start_thread(thread: "ProgramThread", new: Any) -> None:
     new._ident = new._native_id = started.number
     new._is_simulated, new._copies_of_locals = True, {}
     new._started.set()
+    if is_awaited:
+        thread.wait_until(lambda: not is_awaited, -1)
 
 
 def _is_hook_of_test() -> bool:

@@ -170,6 +170,14 @@ class Preemption:
         if self._turns and self._holder is None and self._is_real_lock_held():
             self._holder = thread
 
+    def may_wait(self, thread: ProgramThread) -> bool:
+        """Return whether other threads can run at the place where the running one is."""
+        return (
+            thread.is_running_in(self._process)
+            and not self._is_real_lock_held()
+            and not any(map(_is_uninterrupted, calling(sys._getframe())))
+        )
+
     def is_unsettled(self) -> bool:
         """Return whether a thread other than the running one may be in the middle of its work."""
         others = (*self._parked, *self._deferred, *self._woken()) if self._turns else ()
