@@ -10,6 +10,7 @@ import sys
 import warnings
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, nullcontext
+from functools import lru_cache
 from typing import TYPE_CHECKING, Any, NoReturn, Protocol
 from weakref import WeakKeyDictionary
 
@@ -22,6 +23,7 @@ from kactors.programs.loops.loop import ProgramLoop, close_standard_loop
 from kactors.programs.network.sockets import Sockets
 from kactors.programs.patches import library_sockets
 from kactors.programs.processes.background_errors import BackgroundErrors
+from kactors.programs.processes.clock import latest_ns
 from kactors.programs.processes.interpreter import Interpreter
 from kactors.programs.processes.preemption import Preemption
 from kactors.programs.processes.signals import Signals
@@ -54,6 +56,12 @@ class ProcessObserver(Protocol):
         """Take note of an exception that has ended a thread, a task or a callback."""
 
 
+@lru_cache(maxsize=16)
+def _encoded(variables: tuple[tuple[str, str], ...]) -> Mapping[bytes, bytes]:
+    """Encode an environment, which is usually the same for all seeds."""
+    return {os.fsencode(name): os.fsencode(value) for name, value in variables}
+
+
 class ProcessGlobals:
     """Global variables of Python that are separate for each process.
 
@@ -75,7 +83,7 @@ class ProcessGlobals:
         modules: ModuleGlobals,
         space: ModuleSpace | None = None,
     ) -> None:
-        self.environ = {os.fsencode(key): os.fsencode(value) for key, value in environ.items()}
+        self.environ = dict(_encoded(tuple(environ.items())))
         self.arguments = arguments
         self.policy = policy
         self.modules = modules
@@ -187,7 +195,7 @@ class Process:
 
     def monotonic(self) -> float:
         """Return the host's monotonic time in seconds."""
-        return self.host.clock.monotonic_ns() / NANOSECONDS
+        return latest_ns(self.host) / NANOSECONDS
 
     def next_hash(self) -> int:
         """Return a reproducible hash for an object that would otherwise use its address."""
