@@ -15,6 +15,7 @@ import trustme
 
 from kactors import platforms
 from kactors.forks.forked_process import in_copy
+from kactors.programs.errors import NotSimulated
 from tests.programs.running import run
 from tests.programs.test_network import echo
 
@@ -94,6 +95,25 @@ def test_a_socket_of_the_machine_is_never_reached(world):
         receiver.bind(f"{folder}/datagrams")
 
         assert run(world, main) == errno.ECONNREFUSED
+
+
+@pytest.mark.live
+def test_actors_neither_delete_nor_create_the_files_of_sockets(world):
+    async def main(_):
+        loop = asyncio.get_running_loop()
+        with pytest.raises(NotSimulated, match="use TCP"):
+            await asyncio.start_unix_server(echo, path)
+        with pytest.raises(NotSimulated, match="use TCP"):
+            await loop.create_datagram_endpoint(asyncio.Protocol, str(path), family=socket.AF_UNIX)
+        with socket.socket(socket.AF_UNIX) as sock, pytest.raises(NotSimulated, match="use TCP"):
+            sock.bind(f"{folder}/new")
+
+    with tempfile.TemporaryDirectory(dir="/tmp") as folder, socket.socket(socket.AF_UNIX) as real:
+        real.bind(str(path := Path(folder, "real")))
+
+        world.call("a", main)
+
+        assert list(Path(folder).iterdir()) == [path]
 
 
 def test_a_client_reads_the_end_when_the_server_is_killed(world):

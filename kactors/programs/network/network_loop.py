@@ -7,6 +7,7 @@ import selectors
 import sys
 from abc import ABC, abstractmethod
 from asyncio import base_events, unix_events
+from socket import AF_UNIX
 from typing import TYPE_CHECKING, Any, Final
 from weakref import WeakValueDictionary
 
@@ -15,6 +16,7 @@ from kactors.programs.errors import NotSimulated, ProgramError, or_as_executable
 from kactors.programs.network.new_sockets import simulate_descriptor
 from kactors.programs.network.resolver import name_info
 from kactors.programs.network.sockets import READABLE, WRITABLE, Socket
+from kactors.programs.network.unix import check_own_files
 
 if TYPE_CHECKING:
     from kactors.programs.processes.process import Process
@@ -138,10 +140,28 @@ class NetworkLoop(unix_events._UnixSelectorEventLoop, ABC):
         self._check_program_runs()
         await super().sock_connect(sock, address)
 
-    async def create_unix_server(self, *arguments: Any, **options: Any) -> Any:
-        """Listen at a Unix socket."""
+    def _check_may_bind(self, path: Any) -> None:
+        """Precede the `bind` of a Unix socket, before which asyncio deletes the file."""
         self._check_program_runs()
-        return await super().create_unix_server(*arguments, **options)
+        if path:
+            check_own_files(self.process.sockets, path)
+
+    async def create_unix_server(
+        self, protocol_factory: Any, path: Any = None, **options: Any
+    ) -> Any:
+        """Listen at a Unix socket."""
+        self._check_may_bind(path)
+        return await super().create_unix_server(protocol_factory, path, **options)
+
+    async def create_datagram_endpoint(
+        self, protocol_factory: Any, local_addr: Any = None, remote_addr: Any = None, **options: Any
+    ) -> Any:
+        """Open a socket for datagrams."""
+        if options.get("family") == AF_UNIX:
+            self._check_may_bind(local_addr)
+        return await super().create_datagram_endpoint(
+            protocol_factory, local_addr, remote_addr, **options
+        )
 
     async def _ensure_resolved(self, *arguments: Any, **options: Any) -> Any:
         self._check_program_runs()

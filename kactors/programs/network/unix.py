@@ -64,6 +64,12 @@ def _name_of(address: Any) -> str | bytes:
     return name if is_abstract else os.fsdecode(name.partition(b"\0")[0])
 
 
+def check_own_files(sockets: Sockets, address: str | bytes | os.PathLike[str]) -> None:
+    """Refuse a path to actors: all hosts and runs would share its file with the real machine."""
+    if sockets.process.files.host is None and isinstance(_name_of(os.fspath(address)), str):
+        sockets.refuse("a path, whose file would be a real one for actors: use TCP")
+
+
 class UnixSocket(Socket):
     """The base class of Unix sockets, which has their names."""
 
@@ -106,12 +112,11 @@ class UnixSocket(Socket):
         self._of_host[self._key] = self
 
     def _create_file(self, path: str) -> None:
+        check_own_files(self.table, path)
         files = self.table.process.files
+        assert files.host is not None, "that was checked"
         try:
-            if files.host is None:
-                create_socket_file(path)
-            else:
-                file_names.create(Call(create_socket_file, files, files.host), path)
+            file_names.create(Call(create_socket_file, files, files.host), path)
         except OSError as error:
             number = errno.EADDRINUSE if error.errno == errno.EEXIST else error.errno
             raise (system_error(number) if number else error) from None
