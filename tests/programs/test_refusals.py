@@ -36,10 +36,17 @@ def address_from_a_pair() -> None:
         one.sendmsg([b"x"], [], 0, "/dev/null/socket")
 
 
+def address_from_a_stream() -> None:
+    """Give an address to a socket of another kind than ``SOCK_DGRAM``."""
+    with socket.socket(socket.AF_UNIX) as ours:
+        ours.sendto(b"x", "/dev/null/socket")
+
+
 @pytest.mark.parametrize(
     ("action", "advice"),
     [
         (receive_ancillary_data, "use `recv` or `recvfrom`"),
+        (address_from_a_stream, "use `send`"),
         (address_from_a_pair, "use `send`"),
         (lambda: subprocess.run(["true"], check=False), "as a command"),
         (lambda: os.system("true"), "as a command"),

@@ -178,9 +178,9 @@ def call_on_pair(sockets: Sockets, name: str, sock: Any, *arguments: Any, **opti
         while rest := rest[call_on_pair(sockets, "send", sock, rest, *arguments[1:]) :]:
             pass
         return None
-    names_peer = name == "sendto" or (name == "sendmsg" and any(arguments[3:]))
-    if names_peer and sock.type == socket.SOCK_DGRAM:  # the kernel would deliver that
-        sockets.refuse("an address for an end of a pair: use `send`")
+    if name == "sendto" or (name == "sendmsg" and any(arguments[3:])):
+        # The kernel may look it up on the real machine, as Linux does for `SOCK_RAW`.
+        sockets.refuse("an address for a stream or an end of a pair: use `send`")
     call = partial(getattr(_Real, name), sock, *arguments, **options)
     flags = arguments[1] if name in {"send", "recv", "recvfrom"} and len(arguments) > 1 else 0
     timeout = (sock.gettimeout() or 0) if flags & DONT_WAIT else sock.gettimeout()
