@@ -75,6 +75,28 @@ def test_the_file_of_a_socket_outlives_it_and_keeps_others_from_its_name(world):
     assert run(world, main) == (True, errno.ECONNREFUSED, errno.ENOENT)
 
 
+@pytest.mark.parametrize("is_socket", [False, True])
+def test_a_new_file_with_the_inode_of_a_deleted_one_leads_to_no_socket(world, is_socket):
+    async def replace():
+        path.unlink()
+        with socket.socket(socket.AF_UNIX) as sock:
+            sock.bind(str(path)) if is_socket else path.touch()
+
+    async def connect():
+        return error_of(str(path))
+
+    with tempfile.TemporaryDirectory(dir="/tmp") as folder:
+        path = Path(folder, "service")
+        for host in "ab":
+            world.hosts[host].files.shared.append(folder)
+        world.hosts["a"].run_program(serve(path))
+        world.run_for(1)
+
+        run(world, replace, host="b")
+
+        assert run(world, connect) == errno.ECONNREFUSED
+
+
 @pytest.mark.live
 def test_a_socket_of_the_machine_is_never_reached(world):
     async def main():

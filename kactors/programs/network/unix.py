@@ -18,6 +18,7 @@ import errno
 import os
 import select
 import socket
+import stat
 from collections import deque
 from collections.abc import Callable
 from contextlib import closing, suppress
@@ -86,10 +87,10 @@ class UnixSocket(Socket):
             return self._kind, name
         try:
             about = os.stat(name)
-        except OSError as error:
-            raise (
-                system_error(error.errno) if error.errno else error
-            ) from None  # without the path
+        except OSError as error:  # the errors of sockets name no path
+            raise (system_error(error.errno) if error.errno else error) from None
+        if not stat.S_ISSOCK(about.st_mode):  # it may have the inode of a socket's deleted file
+            raise system_error(errno.ECONNREFUSED)
         files = self.table.process.files.host  # its inodes are new in each fork of the run
         return (files and files.content_of(about)) or (about.st_dev, about.st_ino)
 
@@ -109,6 +110,9 @@ class UnixSocket(Socket):
         elif self._key_of(name) in self._of_host:
             raise system_error(errno.EADDRINUSE)
         self._name, self._key = name, self._key_of(name)
+        if isinstance(name, str):  # in a shared folder, another host's may have had this inode
+            for sockets in _bound.values():
+                sockets.pop(self._key, None)
         self._of_host[self._key] = self
 
     def _create_file(self, path: str) -> None:
