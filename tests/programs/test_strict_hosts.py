@@ -2,6 +2,7 @@
 
 import asyncio
 import datetime as dt
+import logging
 import select
 import signal
 import socket
@@ -132,6 +133,18 @@ def test_readings_during_an_import_leave_no_trace(tmp_path, monkeypatch):
         return time.monotonic_ns()
 
     assert on_host(main) == on_host(main)
+
+
+def test_the_level_of_logging_does_not_change_a_run(caplog):
+    async def main():
+        logging.getLogger("service").debug("started")
+        return time.monotonic_ns()
+
+    quiet = on_host(main)
+    caplog.set_level(logging.DEBUG, "service")
+
+    assert on_host(main) == quiet
+    assert caplog.messages == ["started"]
 
 
 @pytest.mark.parametrize("address", ["127.0.0.1", "::1", "a"])

@@ -26,7 +26,7 @@ from kactors.programs.patches.in_place import (
 )
 from kactors.programs.patches.replacing import Replacement, for_all_code, replacements_in
 from kactors.programs.plain_code import PlainCode
-from kactors.programs.processes.clock import read_ns
+from kactors.programs.processes.clock import latest_ns, read_ns
 from kactors.runtime.clock import NANOSECONDS
 
 if TYPE_CHECKING:
@@ -37,17 +37,21 @@ _WALL_CLOCKS: Final = (0, 5, 8, 11) if IS_LINUX else (time.CLOCK_REALTIME,)
 _sleep: Final = copy_of(time.sleep)
 
 
-def _read_ns(thread: "ProgramThread | PlainCode") -> int:
+def _read_ns(thread: "ProgramThread | PlainCode", *, advance: bool = True) -> int:
     host = thread.process.host
     # Plain code waits with the kernel's timers, which know nothing of readings.
-    return host.clock.monotonic_ns() if isinstance(thread, PlainCode) else read_ns(host)
+    if isinstance(thread, PlainCode):
+        return host.clock.monotonic_ns()
+    return read_ns(host) if advance else latest_ns(host)
 
 
 def wall_ns(thread: "ProgramThread") -> int:
     """Return the host's wall time in nanoseconds since the epoch."""
     thread.ask_time()
-    note_callers(thread.process.host)
-    return _read_ns(thread) + thread.process.host.clock.offset_ns
+    host = thread.process.host
+    # A replay with another level of logging must take the same course.
+    is_for_log = note_callers(host) == "logging.LogRecord.__init__"
+    return _read_ns(thread, advance=not is_for_log) + host.clock.offset_ns
 
 
 def monotonic_ns(thread: "ProgramThread") -> int:
