@@ -154,6 +154,17 @@ def test_a_client_reads_the_end_when_the_server_is_killed(world):
     assert run(world, main) == (b"", errno.ECONNREFUSED)
 
 
+def test_a_server_replaces_the_file_that_it_had_before_a_power_failure(world):
+    server = world.hosts["a"].run_program(serve())
+    world.run_for(60)  # until the disk has written the name
+    world.crash("a")
+    world.hosts["a"].machine.restart()
+    world.run_for(1)
+
+    assert not any(ending.error for ending in server.exits)
+    assert run(world, ask) == b"ping"
+
+
 def test_a_blocking_client_waits_for_room_in_the_backlog(world):
     def accept_one(listener):
         listener.accept()[0].close()

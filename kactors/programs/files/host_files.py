@@ -33,7 +33,13 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from kactors.evidence.notice import Notice
 from kactors.platforms import KERNEL_FOLDERS
 from kactors.programs.files.handover import Executables, Handover
-from kactors.programs.files.open_files import on_machine, read_bytes, temporary_folder, write_bytes
+from kactors.programs.files.open_files import (
+    create_socket_file,
+    on_machine,
+    read_bytes,
+    temporary_folder,
+    write_bytes,
+)
 from kactors.storage.medium import Content
 from kactors.storage.mirror import Mirror
 from kactors.storage.sim_disk import SimDisk
@@ -107,6 +113,7 @@ class HostFiles:
         self._base = self._root = ""
         self._own: set[str] = set()
         self._links: set[Content] = set()
+        self._sockets: set[Content] = set()
         self._by_inode: dict[tuple[int, int], Content] = {}
         self._about: dict[Content | str, os.stat_result] = {}
         self._unobserved: dict[str, None] = {}
@@ -414,7 +421,9 @@ class HostFiles:
         content = self.content_of(about) if about.st_nlink > 1 else None
         if content is None and not stat.S_ISDIR(about.st_mode):
             content = self._by_inode[about.st_dev, about.st_ino] = Content()
-            if stat.S_ISLNK(about.st_mode):
+            if stat.S_ISSOCK(about.st_mode):
+                self._sockets.add(content)
+            elif stat.S_ISLNK(about.st_mode):
                 self._links.add(content)
                 content.write(0, os.fsencode(os.readlink(self._root + path)))
                 content.settle(content.last_number)
@@ -556,7 +565,11 @@ class HostFiles:
             elif content in built:
                 os.link(built[content], real)
             else:
-                write_bytes(built.setdefault(content, real), content.cache)
+                built[content] = real
+                if content in self._sockets:  # servers replace only a file of that kind
+                    create_socket_file(real)
+                else:
+                    write_bytes(real, content.cache)
                 now = os.stat(real)
                 self._by_inode[now.st_dev, now.st_ino] = content
                 self.touch(real)
