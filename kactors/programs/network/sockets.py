@@ -254,7 +254,8 @@ class Socket:
         watchers: called with the socket after each event.
     """
 
-    datagrams = is_pair = False
+    datagrams = False
+    is_pair = False
 
     def __init__(self, table: Sockets, family: int, kind: int) -> None:
         if table.process.dead:

@@ -21,7 +21,8 @@ _SURVIVORS_MAX: Final = 5_000
 class _Garbage:
     """The number of running programs, and the pause of the garbage collector that they share."""
 
-    programs = series = 0
+    programs = 0
+    series = 0  # the number of open `series_of_worlds`
     pause = ExitStack()
     blocks = 0  # of memory, after the latest collection of everything
 

@@ -86,7 +86,8 @@ class Kernel(EventQueue):
         self.batch = Batch()
         self.unhandled = UnhandledErrors()
         self.strict_hosts = timing not in {"ideal", "varied"}  # these promise exact times
-        self.read_ns = self.steps = 0
+        self.read_ns = 0
+        self.steps = 0
         self.ready: list[Task] = []
         self.awaited: Task | None = None
         self._last_in_batch: Task | None = None

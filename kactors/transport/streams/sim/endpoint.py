@@ -75,7 +75,8 @@ class Endpoint:
         self.opened = self.ended = self.closed = False
         self.sent_end = self.shut_read = False
         self.sending = True
-        self.prompt = self.opaque = False
+        self.prompt = False
+        self.opaque = False
         self.dialed: tuple[str, int] | None = None
         self.route: Route | None = None
         self.address = ""
