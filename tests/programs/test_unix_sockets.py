@@ -15,6 +15,7 @@ import trustme
 
 from kactors import platforms
 from kactors.forks.forked_process import in_copy
+from kactors.programs.errors import NotSimulated
 from tests.programs.running import run
 from tests.programs.test_network import echo
 
@@ -74,6 +75,28 @@ def test_the_file_of_a_socket_outlives_it_and_keeps_others_from_its_name(world):
     assert run(world, main) == (True, errno.ECONNREFUSED, errno.ENOENT)
 
 
+@pytest.mark.parametrize("is_socket", [False, True])
+def test_a_new_file_with_the_inode_of_a_deleted_one_leads_to_no_socket(world, is_socket):
+    async def replace():
+        path.unlink()
+        with socket.socket(socket.AF_UNIX) as sock:
+            sock.bind(str(path)) if is_socket else path.touch()
+
+    async def connect():
+        return error_of(str(path))
+
+    with tempfile.TemporaryDirectory(dir="/tmp") as folder:
+        path = Path(folder, "service")
+        for host in "ab":
+            world.hosts[host].files.shared.append(folder)
+        world.hosts["a"].run_program(serve(path))
+        world.run_for(1)
+
+        run(world, replace, host="b")
+
+        assert run(world, connect) == errno.ECONNREFUSED
+
+
 @pytest.mark.live
 def test_a_socket_of_the_machine_is_never_reached(world):
     async def main():
@@ -96,6 +119,25 @@ def test_a_socket_of_the_machine_is_never_reached(world):
         assert run(world, main) == errno.ECONNREFUSED
 
 
+@pytest.mark.live
+def test_actors_neither_delete_nor_create_the_files_of_sockets(world):
+    async def main(_):
+        loop = asyncio.get_running_loop()
+        with pytest.raises(NotSimulated, match="use TCP"):
+            await asyncio.start_unix_server(echo, path)
+        with pytest.raises(NotSimulated, match="use TCP"):
+            await loop.create_datagram_endpoint(asyncio.Protocol, str(path), family=socket.AF_UNIX)
+        with socket.socket(socket.AF_UNIX) as sock, pytest.raises(NotSimulated, match="use TCP"):
+            sock.bind(f"{folder}/new")
+
+    with tempfile.TemporaryDirectory(dir="/tmp") as folder, socket.socket(socket.AF_UNIX) as real:
+        real.bind(str(path := Path(folder, "real")))
+
+        world.call("a", main)
+
+        assert list(Path(folder).iterdir()) == [path]
+
+
 def test_a_client_reads_the_end_when_the_server_is_killed(world):
     async def main():
         reader, writer = await asyncio.open_unix_connection(PATH)
@@ -112,13 +154,14 @@ def test_a_client_reads_the_end_when_the_server_is_killed(world):
     assert run(world, main) == (b"", errno.ECONNREFUSED)
 
 
-def test_a_server_replaces_its_stale_socket_after_a_power_failure(world):
-    world.hosts["a"].run_program(serve())
-    world.run_for(60)
+def test_a_server_replaces_the_file_that_it_had_before_a_power_failure(world):
+    server = world.hosts["a"].run_program(serve())
+    world.run_for(60)  # until the disk has written the name
     world.crash("a")
     world.hosts["a"].machine.restart()
     world.run_for(1)
 
+    assert not any(ending.error for ending in server.exits)
     assert run(world, ask) == b"ping"
 
 

@@ -113,6 +113,7 @@ class HostFiles:
         self._base = self._root = ""
         self._own: set[str] = set()
         self._links: set[Content] = set()
+        self._sockets: set[Content] = set()
         self._by_inode: dict[tuple[int, int], Content] = {}
         self._about: dict[Content | str, os.stat_result] = {}
         self._unobserved: dict[str, None] = {}
@@ -420,7 +421,9 @@ class HostFiles:
         content = self.content_of(about) if about.st_nlink > 1 else None
         if content is None and not stat.S_ISDIR(about.st_mode):
             content = self._by_inode[about.st_dev, about.st_ino] = Content()
-            if stat.S_ISLNK(about.st_mode):
+            if stat.S_ISSOCK(about.st_mode):
+                self._sockets.add(content)
+            elif stat.S_ISLNK(about.st_mode):
                 self._links.add(content)
                 content.write(0, os.fsencode(os.readlink(self._root + path)))
                 content.settle(content.last_number)
@@ -563,7 +566,7 @@ class HostFiles:
                 os.link(built[content], real)
             else:
                 built[content] = real
-                if (about := self._about.get(content)) and stat.S_ISSOCK(about.st_mode):
+                if content in self._sockets:  # servers replace only a file of that kind
                     create_socket_file(real)
                 else:
                     write_bytes(real, content.cache)

@@ -18,6 +18,7 @@ import errno
 import os
 import select
 import socket
+import stat
 from collections import deque
 from collections.abc import Callable
 from contextlib import closing, suppress
@@ -64,6 +65,12 @@ def _name_of(address: Any) -> str | bytes:
     return name if is_abstract else os.fsdecode(name.partition(b"\0")[0])
 
 
+def check_own_files(sockets: Sockets, address: str | bytes | os.PathLike[str]) -> None:
+    """Refuse a path to actors: all hosts and runs would share its file with the real machine."""
+    if sockets.process.files.host is None and isinstance(_name_of(os.fspath(address)), str):
+        sockets.refuse("a path, whose file would be a real one for actors: use TCP")
+
+
 class UnixSocket(Socket):
     """The base class of Unix sockets, which has their names."""
 
@@ -80,10 +87,10 @@ class UnixSocket(Socket):
             return self._kind, name
         try:
             about = os.stat(name)
-        except OSError as error:
-            raise (
-                system_error(error.errno) if error.errno else error
-            ) from None  # without the path
+        except OSError as error:  # the errors of sockets name no path
+            raise (system_error(error.errno) if error.errno else error) from None
+        if not stat.S_ISSOCK(about.st_mode):  # it may have the inode of a socket's deleted file
+            raise system_error(errno.ECONNREFUSED)
         files = self.table.process.files.host  # its inodes are new in each fork of the run
         return (files and files.content_of(about)) or (about.st_dev, about.st_ino)
 
@@ -103,15 +110,17 @@ class UnixSocket(Socket):
         elif self._key_of(name) in self._of_host:
             raise system_error(errno.EADDRINUSE)
         self._name, self._key = name, self._key_of(name)
+        if isinstance(name, str):  # in a shared folder, another host's may have had this inode
+            for sockets in _bound.values():
+                sockets.pop(self._key, None)
         self._of_host[self._key] = self
 
     def _create_file(self, path: str) -> None:
+        check_own_files(self.table, path)
         files = self.table.process.files
+        assert files.host is not None, "that was checked"
         try:
-            if files.host is None:
-                create_socket_file(path)
-            else:
-                file_names.create(Call(create_socket_file, files, files.host), path)
+            file_names.create(Call(create_socket_file, files, files.host), path)
         except OSError as error:
             number = errno.EADDRINUSE if error.errno == errno.EEXIST else error.errno
             raise (system_error(number) if number else error) from None
@@ -173,9 +182,9 @@ def call_on_pair(sockets: Sockets, name: str, sock: Any, *arguments: Any, **opti
         while rest := rest[call_on_pair(sockets, "send", sock, rest, *arguments[1:]) :]:
             pass
         return None
-    names_peer = name == "sendto" or (name == "sendmsg" and any(arguments[3:]))
-    if names_peer and sock.type == socket.SOCK_DGRAM:  # the kernel would deliver that
-        sockets.refuse("an address for an end of a pair: use `send`")
+    if name == "sendto" or (name == "sendmsg" and any(arguments[3:])):
+        # The kernel may look it up on the real machine, as Linux does for `SOCK_RAW`.
+        sockets.refuse("an address for a stream or an end of a pair: use `send`")
     call = partial(getattr(_Real, name), sock, *arguments, **options)
     flags = arguments[1] if name in {"send", "recv", "recvfrom"} and len(arguments) > 1 else 0
     timeout = (sock.gettimeout() or 0) if flags & DONT_WAIT else sock.gettimeout()
