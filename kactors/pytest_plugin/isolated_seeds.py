@@ -10,6 +10,7 @@ import re
 import socket
 from collections.abc import Sequence
 from functools import partial
+from mmap import mmap
 from time import monotonic  # noqa: TID251 - how long a fork works, which no run sees
 from typing import Final
 from unittest import SkipTest
@@ -55,6 +56,8 @@ class IsolatedTest(SeededTest):
     state: SharedState
     last_seed: int | None = None
     _passed: dict[int, SeedOutcome] = attrs.field(factory=dict)
+    _has_failed: bool = False
+    _forks_go_on: bool = True
 
     def search(self, settings: Settings, name: str) -> None:
         """Do the same as `search_seeds`; unless that fails, repeat a run in this process."""
@@ -75,33 +78,42 @@ class IsolatedTest(SeededTest):
         """Return the outcome of a run in a fork; its error is a stand-in with the same cause.
 
         Raises:
-            NeedsMachine: the run was refused something, or the first one has not ended.
+            NeedsMachine: the first run has not ended, or one was refused something before any had
+                failed.
             KactorsError: a later run has not ended.
         """
         if kept is None and seed in self._passed:
             return self._passed[seed]
-        outcomes = in_copy(partial(self._in_a_row, seed, kept, longest_ns), _FORK_S + _RUN_S)
+        with mmap(-1, 1) as has_gone_on:  # shared memory, which outlives the fork
+            runs = partial(self._in_a_row, seed, kept, longest_ns, has_gone_on)
+            outcomes = in_copy(runs, _FORK_S + _RUN_S)
+            if isinstance(outcomes, Death) and has_gone_on[0]:
+                self._forks_go_on = False  # which shows the seed that is to blame
+                return self.explore(seed)
         is_first, self.last_seed = self.last_seed is None, seed
         if isinstance(outcomes, Death):
-            text = f"the process that ran seed {seed} or one of the next {outcomes.why}"
+            text = f"the process that ran seed {seed} {outcomes.why}"
             raise NeedsMachine(text) if is_first else KactorsError(text)
         if isinstance(outcomes, str):
             raise NeedsMachine(outcomes)
         if kept is None:
             self._passed |= {one.schedule.seed: one for one in outcomes if not one.findings}
+        error = outcomes[0].violation
+        self._has_failed |= error is not None and not is_skip(error)
         return outcomes[0]
 
     def _in_a_row(
-        self, seed: int, kept: Sequence[str] | None, longest_ns: int | None
+        self, seed: int, kept: Sequence[str] | None, longest_ns: int | None, has_gone_on: mmap
     ) -> list[SeedOutcome] | str:
         """Make a run, and those of the next seeds that pass; or return why that is impossible."""
         go_unseen()
         began, first = monotonic(), super().explore(seed, kept, longest_ns)
-        if reason := _need_of(first) or (self.last_seed is None and _real_server_of(first)):
+        reason = _need_of(first) or (self.last_seed is None and _real_server_of(first))
+        if reason and not self._has_failed:  # a skip would hide that failure
             return reason
-        if first.findings or kept is not None:
+        if first.findings or kept is not None or not self._forks_go_on:
             return [_portable(first)]
-        outcomes = [first]
+        outcomes, has_gone_on[0] = [first], True
         for later in range(seed + 1, self.seeds.stop):
             if monotonic() - began > _FORK_S or self.state.has_changed():
                 break

@@ -17,6 +17,10 @@ OLDEST = Path(sys.prefix, "oldest_pytest")
 PLUGINS = ("kactors.pytest_plugin", "pytest_asyncio.plugin", "anyio.pytest_plugin")
 RACE = """
 import asyncio, pytest
+from kactors.testing.sweeps.calls import RUNNING_CALL
+
+def seed():
+    return RUNNING_CALL.get()._world.seed
 
 async def race(notify):
     async def work():
@@ -314,7 +318,8 @@ def test_a_fixture_of_the_session_is_made_once_unless_it_holds_a_thread(run, pyt
 
 
 UNSIMULATED = """
-    import os, socket, subprocess, pytest
+    import ctypes, socket, subprocess, pytest
+    from races import seed
 
     def test_skips_a_process():
         subprocess.run(["true"])
@@ -339,8 +344,16 @@ UNSIMULATED = """
         socket.create_connection(ADDRESS)
 
     def test_skips_a_crash():
-        import ctypes
         ctypes.CDLL(None).abort()
+
+    def test_fails_with_a_later_crash():
+        if seed() == 2:
+            ctypes.CDLL(None).abort()
+
+    def test_fails_before_a_refusal():
+        assert seed() != 1
+        if seed() == 2:
+            subprocess.run(["true"])
 
     def test_passes_after_them():
         '''
@@ -351,11 +364,12 @@ UNSIMULATED = """
 
 
 def test_a_test_that_needs_the_machine_is_listed_with_the_reason(run):
-    result = run(UNSIMULATED, "--kactors-simulate", "--doctest-modules", "-p", "no:faulthandler")
+    words = ("--kactors-keep-going", "--doctest-modules", "-p", "no:faulthandler")
+    result = run(UNSIMULATED, "--kactors-simulate", *words)
 
     assert result.outcomes.pop("test_it.test_passes_after_them") == "skipped"
     assert are_as_named(result.outcomes)
-    assert result.ret == 0
+    assert "seed 2 was killed by SIGABRT" in result.texts["test_fails_with_a_later_crash"]
     result.stdout.fnmatch_lines_random(
         [
             "* was not simulated: it calls subprocess.Popen*use threads [[]not-simulated:*",
