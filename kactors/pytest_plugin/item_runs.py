@@ -78,7 +78,7 @@ class ItemRuns:
             else:
                 shutil.rmtree(path, ignore_errors=True)
         verdicts = item.config.stash[VERDICTS]
-        has_failed = verdicts.has_failed
+        verdicts.is_within_run = True
         # Subtests report by themselves, which would show each of them for each seed.
         listeners = item.config.hook.pytest_runtest_logreport._hookimpls
         earlier, listeners[:] = listeners.copy(), []
@@ -90,7 +90,7 @@ class ItemRuns:
             with self._fixtures.within_run() as self._made, _attributes(item, brief):
                 yield
         finally:
-            listeners[:], verdicts.has_failed, self._errors = earlier, has_failed, None
+            listeners[:], verdicts.is_within_run, self._errors = earlier, False, None
 
     def run(self) -> None:
         """Set the test up, call it and tear it down; raise its first error."""

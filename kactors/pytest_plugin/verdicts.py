@@ -99,7 +99,7 @@ class Verdicts:
 
     Attributes:
         pending: the verdicts of the running test that no report has yet.
-        has_failed: whether a phase of the running test has not passed.
+        is_within_run: whether reports are those of one seed, which nobody gets to see.
     """
 
     def __init__(self, config: pytest.Config) -> None:
@@ -112,7 +112,7 @@ class Verdicts:
         }
         self._inconclusive = 0
         self._untested: list[Notice] = []
-        self.has_failed = False
+        self._has_failed = self.is_within_run = False
         self._of_session: Judgement | None = None
         self._unused_ids = None
         if config.getoption("--kactors-accept") or config.getoption("--kactors-accept-file"):
@@ -140,7 +140,7 @@ class Verdicts:
     @pytest.hookimpl(wrapper=True, trylast=True)
     def pytest_runtest_protocol(self) -> Generator[None, object, object]:
         """Collect the warnings of a test about faults without an effect."""
-        self.has_failed = False
+        self._has_failed = False
         with warnings.catch_warnings():
             filters: Any = warnings.filters
             own_filters = [rule for rule in filters if rule[2] is UntestedWarning]
@@ -183,7 +183,9 @@ class Verdicts:
     ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
         """Add the verdicts of searches to a report, and the warnings of a test that has passed."""
         report = yield
-        self.has_failed |= not report.passed
+        if self.is_within_run:
+            return report
+        self._has_failed |= not report.passed
         caller = sys.modules.get(_CALLER)
         if (
             caller
@@ -193,7 +195,7 @@ class Verdicts:
             self.pending.append(error.judgement)
         if report.when != "setup" and self._untested:
             untested, self._untested = self._untested, []
-            if not self.has_failed:
+            if not self._has_failed:
                 scope = scope_of(item)
                 self.pending.append(self._judge([notice.within(**scope) for notice in untested]))
         for judgement in self.pending:

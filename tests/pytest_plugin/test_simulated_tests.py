@@ -318,7 +318,7 @@ def test_a_fixture_of_the_session_is_made_once_unless_it_holds_a_thread(run, pyt
 
 
 UNSIMULATED = """
-    import ctypes, socket, subprocess, pytest
+    import asyncio, ctypes, socket, subprocess, pytest
     from races import seed
 
     def test_skips_a_process():
@@ -355,6 +355,12 @@ UNSIMULATED = """
         if seed() == 2:
             subprocess.run(["true"])
 
+    def test_passes_with_a_warning():
+        loop = asyncio.new_event_loop()
+        loop.call_soon(lambda: 1 / 0)
+        loop.run_until_complete(asyncio.sleep(1))
+        loop.close()
+
     def test_passes_after_them():
         '''
         >>> 1
@@ -380,7 +386,8 @@ def test_a_test_that_needs_the_machine_is_listed_with_the_reason(run):
             "* was not simulated: it is no Python function*",
         ]
     )
-    assert run(UNSIMULATED, "--kactors-simulate", "--kactors-strict", "-k", "process").ret == 3
+    strict = run(UNSIMULATED, "--kactors-simulate", "--kactors-strict", "-k", "process or warning")
+    assert (strict.ret, [*strict.outcomes.values()]) == (3, ["failure", "failure"])
 
 
 def test_an_endless_test_ends_the_session_neither_in_virtual_nor_in_real_time(run, pytester):
