@@ -18,13 +18,18 @@ import pytest
 from _pytest.logging import caplog_records_key
 from greenlet import GreenletExit, getcurrent
 
-from kactors.pytest_plugin.shared_fixtures import OUTCOMES, Definition, SharedFixtures
+from kactors.pytest_plugin.shared_fixtures import Definition, SharedFixtures
 from kactors.pytest_plugin.verdicts import VERDICTS
 from kactors.runtime.sim.watchdog import StepTooLong
 from kactors.testing.sweeps.calls import is_skip
 
 Phase = Literal["setup", "call", "teardown"]
 _ENDS_RUN: Final = (GreenletExit, KeyboardInterrupt, StepTooLong)
+#: pytest's plugins for the errors that Python only prints, with the functions that warn of them.
+_COLLECTORS: Final = {
+    "threadexception": "collect_thread_exception",
+    "unraisableexception": "collect_unraisable",
+}
 
 
 class ItemRuns:
@@ -143,7 +148,7 @@ class ItemRuns:
     def _end(self, finalizers: list[Callable[[], object]]) -> None:
         """Call all finalizers, even if the program is being killed: they undo its mocks."""
         __tracebackhide__ = True
-        errors = []
+        errors: list[BaseException] = []
         while finalizers or self._made:
             try:
                 if finalizers:
@@ -151,10 +156,17 @@ class ItemRuns:
                 else:
                     definition, request = self._made.pop()
                     definition.finish(request)
-            except (*OUTCOMES, BaseExceptionGroup, GreenletExit) as error:
+            except (KeyboardInterrupt, StepTooLong):
+                raise
+            except BaseException as error:  # noqa: BLE001 - raised below
                 errors.append(error)
         if errors:
             raise errors[0]
+        # Filters may turn these warnings into errors, and pytest would not see those of a fork.
+        config = self._item.config
+        for plugin, name in _COLLECTORS.items():
+            if collect := getattr(config.pluginmanager.get_plugin(plugin), name, None):  # from 8.4
+                collect(config)
 
 
 @contextmanager

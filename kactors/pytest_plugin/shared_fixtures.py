@@ -19,7 +19,7 @@ from kactors import platforms
 from kactors.pytest_plugin.shared_state import SharedState
 
 #: What pytest takes for the result of a fixture or a test, unlike Ctrl-C.
-OUTCOMES: Final = (Exception, pytest.fail.Exception, pytest.skip.Exception)
+_OUTCOMES: Final = (Exception, pytest.fail.Exception, pytest.skip.Exception)
 Definition = pytest.FixtureDef[Any]
 
 
@@ -64,7 +64,7 @@ class SharedFixtures:
             if not self._belongs_to_world(name, item):
                 try:
                     item._request.getfixturevalue(name)
-                except OUTCOMES:  # it may need one that belongs to a world; if not, the run fails
+                except _OUTCOMES:  # it may need one that belongs to a world; if not, the run fails
                     self._of_worlds.add(definition)
         of_world = [wide[name] for name in wide if self._belongs_to_world(name, item)]
         functions = [item.obj, *(one.func for alike in definitions.values() for one in alike)]

@@ -396,6 +396,7 @@ def test_an_endless_test_ends_the_session_neither_in_virtual_nor_in_real_time(ru
     )
     source = """
         import asyncio, os, pytest, threading
+        from races import seed
 
         @pytest.fixture
         def patched(monkeypatch):
@@ -405,6 +406,19 @@ def test_an_endless_test_ends_the_session_neither_in_virtual_nor_in_real_time(ru
         @pytest.mark.asyncio
         async def test_fails_with_a_deadlock(patched):
             await asyncio.Event().wait()
+
+        def test_fails_with_a_cancelled_teardown(patched, request):
+            def cancel():
+                raise asyncio.CancelledError
+            request.addfinalizer(cancel)
+
+        def test_fails_with_a_warning_of_a_later_seed():
+            if seed() == 2:
+                asyncio.sleep(1)
+
+        def test_fails_with_a_thread_of_a_later_seed():
+            (thread := threading.Thread(target=divmod, args=(1, seed() - 2))).start()
+            thread.join()
 
         def test_passes_without_its_mocks():
             assert not hasattr(asyncio, "patched")
