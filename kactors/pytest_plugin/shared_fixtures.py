@@ -72,8 +72,11 @@ class SharedFixtures:
             of_world += (one for one in self._requests if _is_async(one.func) or _is_runner(one))
         for definition in of_world:
             self._end(definition)
-        self._states = {one: SharedState() for one in wide.values() if one.cached_result}
-        return [one.cached_result[0] for one in wide.values() if one.cached_result]
+        # A test can also reach one that it has overridden, and through `request` any other.
+        names = item.fixturenames
+        shared = [one for one in self._requests if one.argname in names or "request" in names]
+        self._states = {one: SharedState() for one in shared if one.cached_result}
+        return [one.cached_result[0] for one in shared if one.cached_result]
 
     def watch(self) -> None:
         """Note the state of the fixtures of the latest `prepare`."""

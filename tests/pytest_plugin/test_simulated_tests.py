@@ -219,6 +219,12 @@ STATE = """
     def test_fails_with_a_shared_fixture(named):
         asyncio.run(race(named))
 
+    def test_passes_and_makes_a_fixture(of_module): pass
+
+    {decorator}
+    def test_fails_with_a_fixture_that_it_requests(request):
+        asyncio.run(race(request.getfixturevalue("of_module")))
+
     {decorator}
     def test_passes_with_those_of_pytest(tmp_path, tmp_path_factory, caplog, capsys, monkeypatch):
         assert not [*tmp_path.iterdir(), *caplog.records] and "LEFT" not in os.environ
