@@ -110,7 +110,7 @@ def pytest_collection_finish(session: pytest.Session) -> None:
         if item.get_closest_marker(MARKER) is None
         and (is_asked_for or item.get_closest_marker(SIMULATE) or SETTINGS in item.keywords)
     ]
-    if items:
+    if items and not session.config.getoption("setuponly", False):  # which would call no search
         from kactors.pytest_plugin.simulated_tests import SimulatedTests
 
         session.config.pluginmanager.register(SimulatedTests(session.config, items))
