@@ -100,6 +100,19 @@ class ItemRuns:
     def run(self) -> None:
         """Set the test up, call it and tear it down; raise its first error."""
         __tracebackhide__ = True
+        with self.with_fixtures():
+            self._passes("call", self._call)
+
+    def call(self) -> None:
+        """Call a test that `with_fixtures` has set up; raise its first error."""
+        __tracebackhide__ = True
+        self._passes("call", self._call)
+        self._raise_first_error()
+
+    @contextmanager
+    def with_fixtures(self) -> Iterator[None]:
+        """Set the test up and tear it down; raise the first error that has not been raised."""
+        __tracebackhide__ = True
         item, function = self._item, self._item.obj
         for variable, value in self._context.items():
             variable.set(value)
@@ -108,17 +121,22 @@ class ItemRuns:
             item._instance = item._getinstance()
             item.obj = MethodType(function.__func__, item._instance)
         own = {"_obj": item.obj, "_instance": item.instance}
-        errors = self._errors = []
+        self._errors = []
         finalizers: list[Callable[[], object]] = [self._teardown]
         try:
             with _attributes(item, {"addfinalizer": finalizers.append}):
                 try:
                     if self._passes("setup", self._setup):
-                        self._passes("call", self._call)
+                        yield
                 finally:
                     self._passes("teardown", partial(self._end, finalizers))
         finally:
             vars(item).update(own, _excinfo=None)  # the teardown of a `TestCase` removes them
+        self._raise_first_error()
+
+    def _raise_first_error(self) -> None:
+        __tracebackhide__ = True
+        errors, self._errors = self._errors or [], []
         if failures := [one for one in errors if not is_skip(one[1])] or errors:
             self.phase, error = failures[0]
             raise error

@@ -5,12 +5,14 @@ run of that takes the test through its setup, call and teardown within a world. 
 anyio, aiohttp and unittest create their loops as always, and get simulated ones.
 """
 
+import inspect
 import warnings
 from collections.abc import Generator, Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext, suppress
 from types import ModuleType
 from typing import Any, Final, NoReturn
 
+import attrs
 import pytest
 
 from kactors.errors import KactorsError, UntestedWarning
@@ -26,12 +28,16 @@ from kactors.pytest_plugin.shared_fixtures import SharedFixtures
 from kactors.pytest_plugin.shared_state import SharedState, users_modules
 from kactors.search_options import SETTINGS
 from kactors.testing.sweeps.caller import Caller
-from kactors.testing.sweeps.calls import RUNNING_CALL, is_skip
+from kactors.testing.sweeps.calls import RUNNING_CALL, is_beside_actors, is_skip
 from kactors.testing.sweeps.simulate import SeededTest, Settings, search_seeds
 
 _MARKER: Final = "kactors_simulate"
 #: The decorator has made a plain function of the test, which runs on the loop of its fixtures.
 _NOT_ASYNC: Final = "ignore:.* is marked with '@pytest.mark.asyncio' but it is not an async"
+_SHARES_FIXTURES: Final = (
+    "The fixtures of this test do not work on a simulated host, so all seeds have shared them, and "
+    "one may have hidden the failure of another"
+)
 
 
 @contextmanager
@@ -94,7 +100,7 @@ class SimulatedTests:
         # The limit of pytest-timeout is meant for one run, in real time.
         if cancel := getattr(item.config.hook, "pytest_timeout_cancel_timer", None):
             cancel(item=item)
-        values = self._prepare(item, runs)
+        values = _prepare(item, runs, self._fixtures)
         if self._watched[0] is not item.module:
             self._watched = item.module, SharedState()
         modules = [one for one in users_modules() if one not in self._test_modules]
@@ -113,54 +119,78 @@ class SimulatedTests:
         """Search the seeds of a test with `simulate`, whose global variables last through them."""
         __tracebackhide__ = True
         caller, settings = Caller.current(), getattr(item.obj, SETTINGS)
-        failed_setups: list[BaseException | None] = []
+        test = _DecoratedRuns(item, runs, self._fixtures, settings)
+        timing = caller.timing or settings.timing
+        seeded = SeededTest(test.run, timing, settings.timeout, caller, test.around)
+        with suppress(NeedsMachine):
+            search_seeds(seeded, settings, item.name)
+        if test.obstacle:
+            with runs.around():
+                runs.run()  # on the real machine, where the decorator searches by itself
+            text = f"{_SHARES_FIXTURES}: {test.obstacle}"
+            warnings.warn(Notice("not-simulated", text, feature="fixtures"), UntestedWarning, 1)
 
-        @contextmanager
-        def around() -> Iterator[None]:
-            if not failed_setups or self._fixtures.end_changed():
-                self._prepare(item, runs)
-                self._fixtures.watch()
-            failed_setups.append(None)
-            try:
-                with runs.around():
-                    yield
-            finally:
-                settings.call = None
-            if (error := failed_setups[0]) is not None:
-                raise NeedsMachine(f"{type(error).__name__}: {error}")
 
-        def run() -> None:
-            __tracebackhide__ = True
-            settings.call = RUNNING_CALL.get()
-            try:
-                runs.run()
-            except Exception as error:
-                is_of_setup = runs.phase == "setup" and not is_skip(error)
-                if is_of_setup or (runs.phase == "teardown" and isinstance(error, NotSimulated)):
-                    failed_setups[-1] = error
-                raise
+@attrs.define
+class _DecoratedRuns:
+    """The runs of a test with `simulate`, which all take place in this process.
 
-        test = SeededTest(run, caller.timing or settings.timing, settings.timeout, caller, around)
+    Attributes:
+        obstacle: the error that has kept the fixtures from working in the first world.
+    """
+
+    _item: Any
+    _runs: ItemRuns
+    _fixtures: SharedFixtures
+    _settings: Settings
+    obstacle: str = ""
+    _is_first: bool = True
+    _is_beside_actors: bool = attrs.field(init=False)
+
+    def __attrs_post_init__(self) -> None:
+        self._is_beside_actors = is_beside_actors(inspect.unwrap(self._item.obj))
+
+    @contextmanager
+    def around(self) -> Iterator[None]:
+        """Return the context of a run; raise `NeedsMachine` after one that has met an obstacle."""
+        __tracebackhide__ = True
+        if self._is_first or self._fixtures.end_changed():
+            _prepare(self._item, self._runs, self._fixtures)
+            self._fixtures.watch()
+        # Beside actors, a test would see neither the files nor the environment of a program.
+        outside = self._runs.with_fixtures() if self._is_beside_actors else nullcontext()
         try:
-            search_seeds(test, settings, item.name)
-        except NeedsMachine as need:
-            text = (
-                "The fixtures of this test do not work on a simulated host, so all seeds have "
-                f"shared them, and one may have hidden the failure of another: {need}"
-            )
-        else:
-            return
-        with runs.around():
-            runs.run()
-        warnings.warn(Notice("not-simulated", text, feature="fixtures"), UntestedWarning, 1)
+            with self._runs.around(), outside:
+                yield
+        finally:
+            self._settings.call, self._is_first = None, False
+        if self.obstacle:
+            raise NeedsMachine(self.obstacle)
 
-    def _prepare(self, item: pytest.Function, runs: ItemRuns) -> list[object]:
-        """Make the shared fixtures of a test, and return their values."""
-        item._initrequest()
-        with simulated_locks():
-            values = self._fixtures.prepare(item)
-        runs.begin()
-        return values
+    def run(self) -> None:
+        """Run the test, as the program of a `Call`."""
+        __tracebackhide__ = True
+        self._settings.call = RUNNING_CALL.get()
+        try:
+            if self._is_beside_actors:
+                self._runs.call()
+            else:
+                self._runs.run()
+        except Exception as error:
+            is_of_setup = self._runs.phase == "setup" and not is_skip(error)
+            is_refused_end = self._runs.phase == "teardown" and isinstance(error, NotSimulated)
+            if self._is_first and (is_of_setup or is_refused_end):
+                self.obstacle = f"{type(error).__name__}: {error}"
+            raise
+
+
+def _prepare(item: pytest.Function, runs: ItemRuns, fixtures: SharedFixtures) -> list[object]:
+    """Make the shared fixtures of a test, and return their values."""
+    item._initrequest()
+    with simulated_locks():
+        values = fixtures.prepare(item)
+    runs.begin()
+    return values
 
 
 def _settings_of(item: pytest.Item) -> Settings:

@@ -569,7 +569,7 @@ def test_workers_and_coverage_see_what_a_real_run_shows_them(run, pytester):
 @pytest.mark.usefixtures("any_pytest")
 def test_the_decorator_shares_the_loop_of_fixtures_or_says_that_seeds_share_them(run):
     source = """
-        import asyncio, pytest, pytest_asyncio, subprocess, unittest
+        import asyncio, os, pytest, pytest_asyncio, subprocess, tempfile, unittest
         from kactors.testing import simulate
         SEEDS = []
 
@@ -590,8 +590,16 @@ def test_the_decorator_shares_the_loop_of_fixtures_or_says_that_seeds_share_them
         async def test_passes_with_a_real_fixture(real):
             await asyncio.sleep(1000)
 
+        @pytest.fixture
+        def configured(monkeypatch):
+            with tempfile.NamedTemporaryFile() as file:
+                monkeypatch.setenv("SETTINGS", file.name)
+                yield []
+
         @simulate
-        async def test_fails_beside_actors(system, world, tmp_path):
+        async def test_fails_beside_actors(system, world, configured):
+            assert os.path.exists(os.environ["SETTINGS"]) and not configured
+            configured.append(world.seed)
             assert world.seed != 2
 
         class TestCase(unittest.IsolatedAsyncioTestCase):

@@ -82,7 +82,7 @@ class Call:
         self._world, self._simulation = world, world.simulation
         self._part, self._timeout = part, 0.0
         arguments = self._arguments_of(function)
-        if _is_beside_actors(function, arguments):
+        if is_beside_actors(function):
             self._spawn(function, arguments, self._recorded())
         else:
             main = partial(self._call, partial(function, **arguments))
@@ -93,7 +93,7 @@ class Call:
     def nest(self, function: Callable[..., Any]) -> None:
         """Call a further function in the same way, from within the program of this call."""
         arguments = self._arguments_of(function)
-        if not _is_beside_actors(function, arguments):
+        if not is_beside_actors(function):
             self._run(partial(function, **arguments))
             self._refuse_generator()
             return
@@ -204,8 +204,10 @@ class Call:
             self._simulation.kernel.halt()
 
 
-def _is_beside_actors(function: Callable[..., Any], arguments: dict[str, Any]) -> bool:
-    return "system" in arguments and inspect.iscoroutinefunction(function)
+def is_beside_actors(function: Callable[..., Any]) -> bool:
+    """Return whether a `Call` runs a function as a task of its host, outside of any program."""
+    is_async = inspect.iscoroutinefunction(function)
+    return is_async and "system" in inspect.signature(function).parameters
 
 
 def _loop_of_fixtures() -> asyncio.AbstractEventLoop | None:
