@@ -100,8 +100,10 @@ class ItemRuns:
     def run(self) -> None:
         """Set the test up, call it and tear it down; raise its first error."""
         __tracebackhide__ = True
-        with self.with_fixtures():
-            self._passes("call", self._call)
+        with self._set_up() as is_ready:
+            if is_ready:
+                self._passes("call", self._call)
+        self._raise_first_error()
 
     def call(self) -> None:
         """Call a test that `with_fixtures` has set up; raise its first error."""
@@ -112,6 +114,15 @@ class ItemRuns:
     @contextmanager
     def with_fixtures(self) -> Iterator[None]:
         """Set the test up and tear it down; raise the first error that has not been raised."""
+        __tracebackhide__ = True
+        with self._set_up() as is_ready:
+            if is_ready:
+                yield
+        self._raise_first_error()
+
+    @contextmanager
+    def _set_up(self) -> Iterator[bool]:
+        """Yield whether the setup has passed, and then tear the test down; only note errors."""
         __tracebackhide__ = True
         item, function = self._item, self._item.obj
         for variable, value in self._context.items():
@@ -126,13 +137,11 @@ class ItemRuns:
         try:
             with _attributes(item, {"addfinalizer": finalizers.append}):
                 try:
-                    if self._passes("setup", self._setup):
-                        yield
+                    yield self._passes("setup", self._setup)
                 finally:
                     self._passes("teardown", partial(self._end, finalizers))
         finally:
             vars(item).update(own, _excinfo=None)  # the teardown of a `TestCase` removes them
-        self._raise_first_error()
 
     def _raise_first_error(self) -> None:
         __tracebackhide__ = True
