@@ -82,20 +82,23 @@ class ItemRuns:
                 path.unlink()
             else:
                 shutil.rmtree(path, ignore_errors=True)
-        verdicts = item.config.stash[VERDICTS]
-        verdicts.is_within_run = True
-        # Subtests report by themselves, which would show each of them for each seed.
-        listeners = item.config.hook.pytest_runtest_logreport._hookimpls
-        earlier, listeners[:] = listeners.copy(), []
+        verdicts, hooks = item.config.stash[VERDICTS], item.config.hook
         # To format a traceback takes longer than most runs, and only the last one is shown.
         brief = dict.fromkeys(
             ("repr_failure", "_repr_failure_py"), lambda *_, **__: "It has failed."
         )
+        verdicts.is_within_run = True
         try:
-            with self._fixtures.within_run() as self._made, _attributes(item, brief):
+            with (
+                self._fixtures.within_run() as self._made,
+                _attributes(item, brief),
+                # Subtests would report by themselves and start the debugger, for each seed.
+                _silenced(hooks.pytest_runtest_logreport),
+                _silenced(hooks.pytest_exception_interact),
+            ):
                 yield
         finally:
-            listeners[:], verdicts.is_within_run, self._errors = earlier, False, None
+            verdicts.is_within_run, self._errors = False, None
 
     def run(self) -> None:
         """Set the test up, call it and tear it down; raise its first error."""
@@ -194,6 +197,17 @@ class ItemRuns:
         for plugin, name in _COLLECTORS.items():
             if collect := getattr(config.pluginmanager.get_plugin(plugin), name, None):  # from 8.4
                 collect(config)
+
+
+@contextmanager
+def _silenced(hook: Any) -> Iterator[None]:
+    """Let a hook of pytest call no plugin for a while."""
+    listeners = hook._hookimpls
+    earlier, listeners[:] = listeners.copy(), []
+    try:
+        yield
+    finally:
+        listeners[:] = earlier
 
 
 @contextmanager
