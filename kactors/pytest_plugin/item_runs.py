@@ -18,13 +18,18 @@ import pytest
 from _pytest.logging import caplog_records_key
 from greenlet import GreenletExit, getcurrent
 
-from kactors.pytest_plugin.shared_fixtures import OUTCOMES, Definition, SharedFixtures
+from kactors.pytest_plugin.shared_fixtures import Definition, SharedFixtures
 from kactors.pytest_plugin.verdicts import VERDICTS
 from kactors.runtime.sim.watchdog import StepTooLong
 from kactors.testing.sweeps.calls import is_skip
 
 Phase = Literal["setup", "call", "teardown"]
 _ENDS_RUN: Final = (GreenletExit, KeyboardInterrupt, StepTooLong)
+#: pytest's plugins for the errors that Python only prints, with the functions that warn of them.
+_COLLECTORS: Final = {
+    "threadexception": "collect_thread_exception",
+    "unraisableexception": "collect_unraisable",
+}
 
 
 class ItemRuns:
@@ -77,23 +82,50 @@ class ItemRuns:
                 path.unlink()
             else:
                 shutil.rmtree(path, ignore_errors=True)
-        verdicts = item.config.stash[VERDICTS]
-        has_failed = verdicts.has_failed
-        # Subtests report by themselves, which would show each of them for each seed.
-        listeners = item.config.hook.pytest_runtest_logreport._hookimpls
-        earlier, listeners[:] = listeners.copy(), []
+        verdicts, hooks = item.config.stash[VERDICTS], item.config.hook
         # To format a traceback takes longer than most runs, and only the last one is shown.
         brief = dict.fromkeys(
             ("repr_failure", "_repr_failure_py"), lambda *_, **__: "It has failed."
         )
+        verdicts.is_within_run = True
         try:
-            with self._fixtures.within_run() as self._made, _attributes(item, brief):
+            with (
+                self._fixtures.within_run() as self._made,
+                _attributes(item, brief),
+                # Subtests would report by themselves and start the debugger, for each seed.
+                _silenced(hooks.pytest_runtest_logreport),
+                _silenced(hooks.pytest_exception_interact),
+            ):
                 yield
         finally:
-            listeners[:], verdicts.has_failed, self._errors = earlier, has_failed, None
+            verdicts.is_within_run, self._errors = False, None
 
     def run(self) -> None:
         """Set the test up, call it and tear it down; raise its first error."""
+        __tracebackhide__ = True
+        with self._set_up() as is_ready:
+            if is_ready:
+                self._passes("call", self._call)
+        self._raise_first_error()
+
+    def call(self) -> None:
+        """Call a test that `with_fixtures` has set up; raise its first error."""
+        __tracebackhide__ = True
+        self._passes("call", self._call)
+        self._raise_first_error()
+
+    @contextmanager
+    def with_fixtures(self) -> Iterator[None]:
+        """Set the test up and tear it down; raise the first error that has not been raised."""
+        __tracebackhide__ = True
+        with self._set_up() as is_ready:
+            if is_ready:
+                yield
+        self._raise_first_error()
+
+    @contextmanager
+    def _set_up(self) -> Iterator[bool]:
+        """Yield whether the setup has passed, and then tear the test down; only note errors."""
         __tracebackhide__ = True
         item, function = self._item, self._item.obj
         for variable, value in self._context.items():
@@ -103,17 +135,20 @@ class ItemRuns:
             item._instance = item._getinstance()
             item.obj = MethodType(function.__func__, item._instance)
         own = {"_obj": item.obj, "_instance": item.instance}
-        errors = self._errors = []
+        self._errors = []
         finalizers: list[Callable[[], object]] = [self._teardown]
         try:
             with _attributes(item, {"addfinalizer": finalizers.append}):
                 try:
-                    if self._passes("setup", self._setup):
-                        self._passes("call", self._call)
+                    yield self._passes("setup", self._setup)
                 finally:
                     self._passes("teardown", partial(self._end, finalizers))
         finally:
             vars(item).update(own, _excinfo=None)  # the teardown of a `TestCase` removes them
+
+    def _raise_first_error(self) -> None:
+        __tracebackhide__ = True
+        errors, self._errors = self._errors or [], []
         if failures := [one for one in errors if not is_skip(one[1])] or errors:
             self.phase, error = failures[0]
             raise error
@@ -143,7 +178,7 @@ class ItemRuns:
     def _end(self, finalizers: list[Callable[[], object]]) -> None:
         """Call all finalizers, even if the program is being killed: they undo its mocks."""
         __tracebackhide__ = True
-        errors = []
+        errors: list[BaseException] = []
         while finalizers or self._made:
             try:
                 if finalizers:
@@ -151,10 +186,28 @@ class ItemRuns:
                 else:
                     definition, request = self._made.pop()
                     definition.finish(request)
-            except (*OUTCOMES, BaseExceptionGroup, GreenletExit) as error:
+            except (KeyboardInterrupt, StepTooLong):
+                raise
+            except BaseException as error:  # noqa: BLE001 - raised below
                 errors.append(error)
         if errors:
             raise errors[0]
+        # Filters may turn these warnings into errors, and pytest would not see those of a fork.
+        config = self._item.config
+        for plugin, name in _COLLECTORS.items():
+            if collect := getattr(config.pluginmanager.get_plugin(plugin), name, None):  # from 8.4
+                collect(config)
+
+
+@contextmanager
+def _silenced(hook: Any) -> Iterator[None]:
+    """Let a hook of pytest call no plugin for a while."""
+    listeners = hook._hookimpls
+    earlier, listeners[:] = listeners.copy(), []
+    try:
+        yield
+    finally:
+        listeners[:] = earlier
 
 
 @contextmanager

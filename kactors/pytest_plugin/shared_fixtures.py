@@ -19,7 +19,7 @@ from kactors import platforms
 from kactors.pytest_plugin.shared_state import SharedState
 
 #: What pytest takes for the result of a fixture or a test, unlike Ctrl-C.
-OUTCOMES: Final = (Exception, pytest.fail.Exception, pytest.skip.Exception)
+_OUTCOMES: Final = (Exception, pytest.fail.Exception, pytest.skip.Exception)
 Definition = pytest.FixtureDef[Any]
 
 
@@ -64,7 +64,7 @@ class SharedFixtures:
             if not self._belongs_to_world(name, item):
                 try:
                     item._request.getfixturevalue(name)
-                except OUTCOMES:  # it may need one that belongs to a world; if not, the run fails
+                except _OUTCOMES:  # it may need one that belongs to a world; if not, the run fails
                     self._of_worlds.add(definition)
         of_world = [wide[name] for name in wide if self._belongs_to_world(name, item)]
         functions = [item.obj, *(one.func for alike in definitions.values() for one in alike)]
@@ -72,8 +72,11 @@ class SharedFixtures:
             of_world += (one for one in self._requests if _is_async(one.func) or _is_runner(one))
         for definition in of_world:
             self._end(definition)
-        self._states = {one: SharedState() for one in wide.values() if one.cached_result}
-        return [one.cached_result[0] for one in wide.values() if one.cached_result]
+        # A test can also reach one that it has overridden, and through `request` any other.
+        names = item.fixturenames
+        shared = [one for one in self._requests if one.argname in names or "request" in names]
+        self._states = {one: SharedState() for one in shared if one.cached_result}
+        return [one.cached_result[0] for one in shared if one.cached_result]
 
     def watch(self) -> None:
         """Note the state of the fixtures of the latest `prepare`."""

@@ -17,6 +17,10 @@ OLDEST = Path(sys.prefix, "oldest_pytest")
 PLUGINS = ("kactors.pytest_plugin", "pytest_asyncio.plugin", "anyio.pytest_plugin")
 RACE = """
 import asyncio, pytest
+from kactors.testing.sweeps.calls import RUNNING_CALL
+
+def seed():
+    return RUNNING_CALL.get()._world.seed
 
 async def race(notify):
     async def work():
@@ -215,6 +219,12 @@ STATE = """
     def test_fails_with_a_shared_fixture(named):
         asyncio.run(race(named))
 
+    def test_passes_and_makes_a_fixture(of_module): pass
+
+    {decorator}
+    def test_fails_with_a_fixture_that_it_requests(request):
+        asyncio.run(race(request.getfixturevalue("of_module")))
+
     {decorator}
     def test_passes_with_those_of_pytest(tmp_path, tmp_path_factory, caplog, capsys, monkeypatch):
         assert not [*tmp_path.iterdir(), *caplog.records] and "LEFT" not in os.environ
@@ -314,7 +324,8 @@ def test_a_fixture_of_the_session_is_made_once_unless_it_holds_a_thread(run, pyt
 
 
 UNSIMULATED = """
-    import os, socket, subprocess, pytest
+    import asyncio, ctypes, socket, subprocess, pytest
+    from races import seed
 
     def test_skips_a_process():
         subprocess.run(["true"])
@@ -339,8 +350,22 @@ UNSIMULATED = """
         socket.create_connection(ADDRESS)
 
     def test_skips_a_crash():
-        import ctypes
         ctypes.CDLL(None).abort()
+
+    def test_fails_with_a_later_crash():
+        if seed() == 2:
+            ctypes.CDLL(None).abort()
+
+    def test_fails_before_a_refusal():
+        assert seed() != 1
+        if seed() == 2:
+            subprocess.run(["true"])
+
+    def test_passes_with_a_warning():
+        loop = asyncio.new_event_loop()
+        loop.call_soon(lambda: 1 / 0)
+        loop.run_until_complete(asyncio.sleep(1))
+        loop.close()
 
     def test_passes_after_them():
         '''
@@ -351,11 +376,12 @@ UNSIMULATED = """
 
 
 def test_a_test_that_needs_the_machine_is_listed_with_the_reason(run):
-    result = run(UNSIMULATED, "--kactors-simulate", "--doctest-modules", "-p", "no:faulthandler")
+    words = ("--kactors-keep-going", "--doctest-modules", "-p", "no:faulthandler")
+    result = run(UNSIMULATED, "--kactors-simulate", *words)
 
     assert result.outcomes.pop("test_it.test_passes_after_them") == "skipped"
     assert are_as_named(result.outcomes)
-    assert result.ret == 0
+    assert "seed 2 was killed by SIGABRT" in result.texts["test_fails_with_a_later_crash"]
     result.stdout.fnmatch_lines_random(
         [
             "* was not simulated: it calls subprocess.Popen*use threads [[]not-simulated:*",
@@ -366,7 +392,8 @@ def test_a_test_that_needs_the_machine_is_listed_with_the_reason(run):
             "* was not simulated: it is no Python function*",
         ]
     )
-    assert run(UNSIMULATED, "--kactors-simulate", "--kactors-strict", "-k", "process").ret == 3
+    strict = run(UNSIMULATED, "--kactors-simulate", "--kactors-strict", "-k", "process or warning")
+    assert (strict.ret, [*strict.outcomes.values()]) == (3, ["failure", "failure"])
 
 
 def test_an_endless_test_ends_the_session_neither_in_virtual_nor_in_real_time(run, pytester):
@@ -375,6 +402,7 @@ def test_an_endless_test_ends_the_session_neither_in_virtual_nor_in_real_time(ru
     )
     source = """
         import asyncio, os, pytest, threading
+        from races import seed
 
         @pytest.fixture
         def patched(monkeypatch):
@@ -384,6 +412,19 @@ def test_an_endless_test_ends_the_session_neither_in_virtual_nor_in_real_time(ru
         @pytest.mark.asyncio
         async def test_fails_with_a_deadlock(patched):
             await asyncio.Event().wait()
+
+        def test_fails_with_a_cancelled_teardown(patched, request):
+            def cancel():
+                raise asyncio.CancelledError
+            request.addfinalizer(cancel)
+
+        def test_fails_with_a_warning_of_a_later_seed():
+            if seed() == 2:
+                asyncio.sleep(1)
+
+        def test_fails_with_a_thread_of_a_later_seed():
+            (thread := threading.Thread(target=divmod, args=(1, seed() - 2))).start()
+            thread.join()
 
         def test_passes_without_its_mocks():
             assert not hasattr(asyncio, "patched")
@@ -528,7 +569,7 @@ def test_workers_and_coverage_see_what_a_real_run_shows_them(run, pytester):
 @pytest.mark.usefixtures("any_pytest")
 def test_the_decorator_shares_the_loop_of_fixtures_or_says_that_seeds_share_them(run):
     source = """
-        import asyncio, pytest, pytest_asyncio, subprocess, unittest
+        import asyncio, os, pytest, pytest_asyncio, subprocess, tempfile, unittest
         from kactors.testing import simulate
         SEEDS = []
 
@@ -549,8 +590,16 @@ def test_the_decorator_shares_the_loop_of_fixtures_or_says_that_seeds_share_them
         async def test_passes_with_a_real_fixture(real):
             await asyncio.sleep(1000)
 
+        @pytest.fixture
+        def configured(monkeypatch):
+            with tempfile.NamedTemporaryFile() as file:
+                monkeypatch.setenv("SETTINGS", file.name)
+                yield []
+
         @simulate
-        async def test_fails_beside_actors(system, world, tmp_path):
+        async def test_fails_beside_actors(system, world, configured):
+            assert os.path.exists(os.environ["SETTINGS"]) and not configured
+            configured.append(world.seed)
             assert world.seed != 2
 
         class TestCase(unittest.IsolatedAsyncioTestCase):
