@@ -6,9 +6,12 @@ anyio, aiohttp and unittest create their loops as always, and get simulated ones
 """
 
 import inspect
+import json
 import warnings
 from collections.abc import Generator, Iterable, Iterator
 from contextlib import contextmanager, nullcontext, suppress
+from importlib.metadata import distributions
+from pathlib import Path
 from types import ModuleType
 from typing import Any, Final, NoReturn
 
@@ -26,6 +29,7 @@ from kactors.pytest_plugin.isolated_seeds import IsolatedTest, NeedsMachine
 from kactors.pytest_plugin.item_runs import ItemRuns
 from kactors.pytest_plugin.shared_fixtures import SharedFixtures
 from kactors.pytest_plugin.shared_state import SharedState, users_modules
+from kactors.runtime.frames import OWN_PACKAGES
 from kactors.search_options import SETTINGS
 from kactors.testing.sweeps.caller import Caller
 from kactors.testing.sweeps.calls import RUNNING_CALL, is_beside_actors, is_skip
@@ -52,6 +56,17 @@ def simulated_locks() -> Iterator[None]:
         current.simulates_locks = before
 
 
+def _packages_of_project(folder: Path) -> set[str]:
+    """Return the packages that were installed from within a folder, as tox installs a project."""
+    packages = set()
+    for distribution in distributions():
+        url = json.loads(distribution.read_text("direct_url.json") or "{}").get("url", "")
+        if f"{url}/".startswith(f"{folder.resolve().as_uri()}/"):
+            modules = (file for file in distribution.files or () if file.suffix == ".py")
+            packages |= {file.parts[0].removesuffix(".py") for file in modules}
+    return packages
+
+
 class SimulatedTests:
     """A pytest plugin for the tests that the option, the marker or the decorator has chosen."""
 
@@ -62,6 +77,10 @@ class SimulatedTests:
         self._test_modules = {getattr(item, "module", None) for item in self._items}
         self._watched: tuple[ModuleType | None, SharedState] = None, SharedState()
         config.pluginmanager.register(self._fixtures)
+        # Not for the decorator alone, whose stored replays and ids would change.
+        if any(SETTINGS not in item.keywords for item in self._items):
+            OWN_PACKAGES.update(_packages_of_project(config.rootpath))
+            config.add_cleanup(OWN_PACKAGES.clear)
         for item in self._items:
             if SETTINGS in item.keywords and item.get_closest_marker("asyncio"):
                 item.add_marker(pytest.mark.filterwarnings(_NOT_ASYNC))

@@ -8,6 +8,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from types import FrameType, TracebackType
 from typing import Any, Final
 
+OWN_PACKAGES: Final[set[str]] = set()
+"""Installed packages that count as the user's code, because they are those under test."""
 _RUNTIMES: Final = ("kactors.runtime.", "trio.", "asyncio.")
 #: These awaitables drive a coroutine or an asynchronous generator, but have no attribute for it.
 _WRAPPERS: Final = (
@@ -26,7 +28,7 @@ def is_users_module(namespace: Mapping[str, Any]) -> bool:
     file = str(namespace.get("__file__"))
     if package == "kactors" or package in sys.stdlib_module_names:
         return False
-    return "site-packages" not in file and "dist-packages" not in file
+    return package in OWN_PACKAGES or ("site-packages" not in file and "dist-packages" not in file)
 
 
 def awaiting(coroutine: Any) -> Iterator[FrameType]:

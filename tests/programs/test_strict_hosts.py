@@ -207,3 +207,16 @@ def test_threads_that_answer_each_other_over_loopback_let_time_pass():
     stop = threading.Event()
 
     on_host(main)
+
+
+@pytest.mark.parametrize(("timing", "first"), [("varied", "starter"), ("stalls", "new")])
+def test_a_new_thread_goes_on_before_its_starter_only_with_stalls(timing, first):
+    async def main():
+        order = []
+        thread = threading.Thread(target=order.append, args=("new",))
+        thread.start()
+        order.append("starter")
+        thread.join()
+        return order[0]
+
+    assert on_host(main, timing=timing) == first

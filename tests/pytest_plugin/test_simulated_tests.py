@@ -323,6 +323,37 @@ def test_a_fixture_of_the_session_is_made_once_unless_it_holds_a_thread(run, pyt
     assert (pytester.path / "log").read_text().split() == ["made", "ended"]
 
 
+def test_threads_switch_in_a_package_that_was_installed_from_the_project(
+    run, pytester, monkeypatch
+):
+    library = "def fill(cache):\n    if not len(cache):\n        cache.append(None)"
+    site = pytester.mkdir("site-packages")
+    for name, origin in (("own", pytester.path / "dist/own.whl"), ("other", pytester.path.parent)):
+        (site / f"{name}.py").write_text(library)
+        (about := site / f"{name}-1.dist-info").mkdir()
+        (about / "METADATA").write_text(f"Name: {name}")
+        (about / "RECORD").write_text(f"{name}.py,,")
+        (about / "direct_url.json").write_text(json.dumps({"url": origin.as_uri()}))
+    monkeypatch.setenv("PYTHONPATH", str(site), prepend=os.pathsep)
+    source = """
+        import other, own, threading
+
+        def fill_twice(library):
+            cache = []
+            threads = [threading.Thread(target=library.fill, args=(cache,)) for _ in range(2)]
+            for thread in threads:
+                thread.start()
+            for thread in threads:
+                thread.join()
+            assert len(cache) == 1
+
+        def test_fails_in_the_project(): fill_twice(own)
+        def test_passes_in_another_package(): fill_twice(other)
+    """
+
+    assert are_as_named(run(source, "--kactors-simulate", "--kactors-runs=100").outcomes)
+
+
 UNSIMULATED = """
     import asyncio, ctypes, socket, subprocess, pytest
     from races import seed

@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import asyncio
 import inspect
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import AbstractContextManager, contextmanager, nullcontext
+from collections.abc import Callable, Sequence
+from contextlib import AbstractContextManager, nullcontext
+from copy import copy
 from functools import partial, wraps
-from types import FrameType
 from typing import Any, Final, overload
-from unittest import mock
 
 import attrs
 
@@ -19,9 +17,7 @@ from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage
 from kactors.faults.checks import is_number
 from kactors.plain_text import counted, listed
-from kactors.programs.loops.loop import Handle
 from kactors.programs.processes.garbage import series_of_worlds
-from kactors.runtime.frames import awaiting, is_users
 from kactors.runtime.sim.timing import TOGETHER_NS, Purpose, TimingName, timing_named
 from kactors.search import Subject, items_of
 from kactors.search.overruns import in_time
@@ -41,6 +37,7 @@ from kactors.testing.sweeps.calls import (
 from kactors.testing.sweeps.causes import finding_of
 from kactors.testing.sweeps.delays import TICKS, Delays
 from kactors.testing.sweeps.report import Report
+from kactors.testing.sweeps.steps import steps_recorded
 from kactors.testing.sweeps.timeline import CLIENT, Timeline
 
 _SHRINKING_RUNS: Final = 1000
@@ -48,6 +45,9 @@ _SHRINKING_S: Final = 20.0
 _DELAYS_NAMED: Final = 2
 _STALL_PRECISION: Final = 0.02
 _USAGE: Final = "give positive numbers for `seeds` and `timeout`, as in @simulate(seeds=500)"
+_NOT_SMALLEST: Final = (
+    "The reduction was ended early, so the failure may not need all of its delays."
+)
 _HAS_STATE: Final = (
     "The same seed does not always have the same result. Does the test keep state from one seed to "
     "the next, in a fixture or in a global variable?"
@@ -58,7 +58,6 @@ _DELAYS: Final[dict[Purpose, str]] = {
     "timers": "two close timers of {host} fired in one turn",
     "tick": "a message arrived at the other of its two nearest ticks",
     "split": "TCP split a write",
-    "thread": "the threads of {host} changed their order",
 }
 
 
@@ -169,14 +168,18 @@ class SeededTest(Subject[Token, SeedOutcome]):
         kernel, timeline = world.simulation.kernel, Timeline(world)
         causes: dict[int, str] = {}
 
-        def note(purpose: Purpose, number: float) -> None:
-            late_ms = (kernel.timing.length_ns(number) or 0) / 1e6
-            host = kernel.task.host.name if kernel.task else CLIENT
-            text = _DELAYS[purpose].format(milliseconds=late_ms, host=host)
+        def add_cause(host: str, text: str) -> None:
             causes[len(timeline.events)] = text
             timeline.remark(host, text)
 
-        with _steps_recorded(world, timeline):
+        def note(purpose: Purpose, number: float) -> None:
+            late_ms = (kernel.timing.length_ns(number) or 0) / 1e6
+            host = kernel.task.host.name if kernel.task else CLIENT
+            # Several numbers decide one switch of threads, which is noted where it happens.
+            if purpose != "thread" and (purpose != "turn" or late_ms):
+                add_cause(host, _DELAYS[purpose].format(milliseconds=late_ms, host=host))
+
+        with steps_recorded(world, timeline, add_cause):
             outcome = self._outcome(world, Delays(world, schedule.kept, note))
         if (error := outcome.violation) is None:
             return outcome, None
@@ -206,48 +209,6 @@ class SeededTest(Subject[Token, SeedOutcome]):
         stack = client.network.stack
         unreached = sorted(stack.refused_ports), sorted(stack.missing_hosts)
         return SeedOutcome(schedule, violation, findings, untested, delays.stall_ns, *unreached)
-
-
-@contextmanager
-def _steps_recorded(world: World, timeline: Timeline) -> Iterator[None]:
-    """Add each step of an asyncio task to a timeline, with the line at which it has stopped."""
-    run, kernel = Handle._run, world.simulation.kernel
-    expire = vars(asyncio.Timeout)["_on_timeout"]
-
-    def run_and_record(self: Any) -> None:
-        task = getattr(self._callback, "__self__", None)
-        run(self)
-        if isinstance(task, asyncio.Task):
-            if frames := [*filter(is_users, awaiting(task.get_coro()))]:
-                record(task.get_name(), frames)
-            elif task.done() and not _is_of_loop(task):
-                record(f"{task.get_name()} {_ending_of(task)}")
-
-    def expire_and_record(self: Any) -> None:
-        record(f"the timeout of {self._task.get_name()}")
-        expire(self)
-
-    def record(subject: str, frames: Sequence[FrameType] = ()) -> None:
-        timeline.add_step(kernel.running().host.name, subject, frames)
-
-    # Only for this run: a hook would cost each callback of all others.
-    with (
-        mock.patch.object(Handle, "_run", run_and_record),
-        mock.patch.object(asyncio.Timeout, "_on_timeout", expire_and_record),
-    ):
-        yield
-
-
-def _is_of_loop(task: Any) -> bool:
-    """Return whether a task is one with which `asyncio.run` shuts its loop down."""
-    return getattr(task.get_coro(), "__qualname__", "").startswith("BaseEventLoop.")
-
-
-def _ending_of(task: Any) -> str:
-    if task.cancelled():
-        return "up to its cancellation"
-    error = task._exception  # `exception` would mark it as read
-    return "up to its end" if error is None else f"until it raised {type(error).__name__}"
 
 
 @overload
@@ -377,12 +338,15 @@ def _reduced(
         with in_time(runner, "the reduction of a failure"):
             has_state = any(test.explore(seed).violation for seed in controls)
     if not has_state and not runner.interrupted:
-        shrinking = Runner(display=caller.display, until=runner.until)
+        display = copy(caller.display)
+        vars(display)["say"] = lambda _text: None  # the report says what has ended the reduction
+        shrinking = Runner(display=display, until=runner.until)
         shrinking.limit(_SHRINKING_S)
         schedule, smallest = shrink_in_time(shrinking, test, failed, _SHRINKING_RUNS)
         runner.interrupted = shrinking.shrinking_cut_short and not shrinking.is_late()
         with in_time(runner, "the report of a failure"):
-            outcome, report = test.explain(schedule, test.needed_stall(smallest))
+            remark = _NOT_SMALLEST if shrinking.shrinking_cut_short else test.needed_stall(smallest)
+            outcome, report = test.explain(schedule, remark)
             has_state = test.signature(outcome) != test.signature(failed)
             if not has_state and outcome.violation is not None and report is not None:
                 return caller.annotated(outcome.violation, name, schedule, report, heading)

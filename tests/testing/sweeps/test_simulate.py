@@ -5,6 +5,7 @@ import inspect
 import re
 import runpy
 import sys
+import threading
 import warnings
 from contextlib import suppress
 from pathlib import Path
@@ -314,6 +315,26 @@ def test_a_report_says_how_each_task_has_ended():
         assert f"ran the {step}\n" in report
 
 
+def test_a_report_names_the_thread_that_was_interrupted_and_its_line():
+    def test():
+        def fill():
+            if not len(cache):
+                cache.append(None)
+
+        cache = []
+        threads = [threading.Thread(target=fill, name=name) for name in ("first", "second")]
+        for thread in threads:
+            thread.start()
+        for thread in threads:
+            thread.join()
+        assert len(cache) == 1
+
+    report = failure_of(test).value.__notes__[-1]
+
+    assert re.search(r"\*\*\* (first|second) was interrupted at test_simulate.py:\d+", report)
+    assert "up to `if not len(cache):`" in report
+
+
 def test_a_replay_can_skip_itself():
     async def test():
         pytest.skip("not today")
@@ -369,11 +390,11 @@ def test_the_search_and_the_reduction_have_limits_and_only_ctrl_c_is_an_interrup
 
 @pytest.mark.parametrize(
     ("count", "words"),
-    [(2, "client changed their order and TCP split a write"), (3, "the 3 delays")],
+    [(2, "client fired in one turn and TCP split a write"), (3, "the 3 delays")],
 )
 def test_two_delays_are_named_and_more_are_counted(count, words, monkeypatch):
     def delays(_world, _kept, note):
-        for purpose in ("thread", "split", "event")[:count]:
+        for purpose in ("timers", "split", "event")[:count]:
             note(purpose, 0.5)
         return Mock(made=[])
 
