@@ -323,9 +323,7 @@ def test_a_fixture_of_the_session_is_made_once_unless_it_holds_a_thread(run, pyt
     assert (pytester.path / "log").read_text().split() == ["made", "ended"]
 
 
-def test_threads_switch_in_a_package_that_was_installed_from_the_project(
-    run, pytester, monkeypatch
-):
+def test_threads_switch_in_a_package_installed_from_the_project(run, pytester, monkeypatch):
     library = "def fill(cache):\n    if not len(cache):\n        cache.append(None)"
     site = pytester.mkdir("site-packages")
     for name, origin in (("own", pytester.path / "dist/own.whl"), ("other", pytester.path.parent)):

@@ -45,9 +45,7 @@ _SHRINKING_S: Final = 20.0
 _DELAYS_NAMED: Final = 2
 _STALL_PRECISION: Final = 0.02
 _USAGE: Final = "give positive numbers for `seeds` and `timeout`, as in @simulate(seeds=500)"
-_NOT_SMALLEST: Final = (
-    "The reduction was ended early, so the failure may not need all of its delays."
-)
+_NOT_SMALLEST: Final = "The reduction has ended early, so the failure may not need all delays."
 _HAS_STATE: Final = (
     "The same seed does not always have the same result. Does the test keep state from one seed to "
     "the next, in a fixture or in a global variable?"

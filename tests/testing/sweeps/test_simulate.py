@@ -5,7 +5,7 @@ import inspect
 import re
 import runpy
 import sys
-import threading
+import threading  # noqa: TID251 - for the simulated threads of a test
 import warnings
 from contextlib import suppress
 from pathlib import Path
@@ -66,7 +66,7 @@ def test_a_race_is_reduced_to_one_delay_and_shown_among_the_steps_of_tasks():
     assert re.search(
         r"ran the test up to `await asyncio.sleep\(0.0105\)` +\(test_simulate.py", report
     )
-    assert [entry.name for entry in raised.traceback][-2:] == ["searching", "trust_a_sleep"]
+    assert [entry.name for entry in raised.traceback][-2:] == ["search_seeds", "trust_a_sleep"]
 
 
 def test_a_replay_fails_in_the_same_way_and_passes_without_its_delay():
