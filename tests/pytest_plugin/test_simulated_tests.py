@@ -75,6 +75,7 @@ def are_as_named(outcomes):
 
 
 @pytest.mark.usefixtures("any_pytest")
+@pytest.mark.slow
 def test_the_tests_of_each_plugin_run_with_their_fixtures_in_virtual_time(run):
     source = """
         import asyncio, socket, threading, time, unittest
@@ -168,6 +169,7 @@ def test_the_tests_of_each_plugin_run_with_their_fixtures_in_virtual_time(run):
     ],
     ids=["anyio", "aiohttp"],
 )
+@pytest.mark.slow
 def test_plain_async_fixtures_run_on_the_loop_of_their_test(run, monkeypatch, header):
     source = f"""
         import asyncio, socket, pytest
@@ -245,6 +247,7 @@ STATE = """
 
 @pytest.mark.usefixtures("any_pytest")
 @pytest.mark.parametrize("decorator", ["@simulate(seeds=20)", "@pytest.mark.kactors_simulate"])
+@pytest.mark.slow
 def test_no_seed_sees_the_fixtures_of_another(run, decorator):
     assert are_as_named(run(STATE.format(decorator=decorator)).outcomes)
 
@@ -284,6 +287,7 @@ def test_no_seed_sees_the_variables_of_another_and_later_tests_see_those_of_one(
 
 @pytest.mark.usefixtures("any_pytest")
 @pytest.mark.parametrize("decorator", ["@simulate(seeds=3)", "@pytest.mark.kactors_simulate"])
+@pytest.mark.slow
 def test_a_fixture_of_the_session_is_made_once_unless_it_holds_a_thread(run, pytester, decorator):
     source = f"""
         import pytest, socket, subprocess, threading
@@ -323,6 +327,7 @@ def test_a_fixture_of_the_session_is_made_once_unless_it_holds_a_thread(run, pyt
     assert (pytester.path / "log").read_text().split() == ["made", "ended"]
 
 
+@pytest.mark.slow
 def test_threads_switch_in_a_package_installed_from_the_project(run, pytester, monkeypatch):
     library = "def fill(cache):\n    if not len(cache):\n        cache.append(None)"
     site = pytester.mkdir("site-packages")
@@ -425,6 +430,7 @@ def test_a_test_that_needs_the_machine_is_listed_with_the_reason(run):
     assert (strict.ret, [*strict.outcomes.values()]) == (3, ["failure", "failure"])
 
 
+@pytest.mark.slow
 def test_an_endless_test_ends_the_session_neither_in_virtual_nor_in_real_time(run, pytester):
     pytester.makeconftest(
         "from kactors.pytest_plugin import isolated_seeds\nisolated_seeds._RUN_S = 3"
@@ -479,6 +485,7 @@ def test_an_endless_test_ends_the_session_neither_in_virtual_nor_in_real_time(ru
 
 
 @pytest.mark.usefixtures("any_pytest")
+@pytest.mark.slow
 def test_skips_expected_failures_and_errors_of_fixtures_count_as_in_pytest(run, pytester):
     pytester.makeconftest("""
         import pytest
@@ -542,6 +549,7 @@ TIGHT = """
 """
 
 
+@pytest.mark.slow
 def test_a_failure_on_an_overloaded_machine_names_its_stall_and_is_repeated(run, pytester):
     assert run(TIGHT, "--kactors-simulate").outcomes == {"test_it": "passed"}
 

@@ -29,6 +29,7 @@ from kactors.programs.patches.replacing import (
     replace,
     replacements_in,
 )
+from kactors.programs.patches.trio_runs import simulate_trio
 from kactors.programs.plain_code import NEEDS_LOOP
 
 if TYPE_CHECKING:
@@ -46,7 +47,6 @@ _PROCESSES: Final = "a real process would run outside of the simulated world: us
 _POOLS: Final = "the pools of multiprocessing are not simulated: use a `ThreadPoolExecutor`"
 _ZMQ: Final = "it is written in C and would reach real addresses: use sockets or asyncio"
 
-_TRIO: Final = "its loop is not simulated: use asyncio or threads"
 _NOT_FOR_EXECUTABLES: Final = (_CLOCK, _NAMESPACES, NEEDS_LOOP)
 
 
@@ -153,11 +153,6 @@ def _refuse_interpreters(module: ModuleType) -> None:
         _refuse_method("Interpreter", method, _INTERPRETERS, for_all_code, module)
 
 
-def _refuse_trio(module: ModuleType) -> None:
-    refusing = _refuse_functions(module, "trio's ", ("setup_runner",), _TRIO, for_programs)
-    replace(list(refusing), in_place=False)
-
-
 def unknown_grpcio(module: ModuleType, problem: str) -> NotSimulated:
     """Return the error for a release of grpcio whose private interface is not the expected one."""
     return NotSimulated(
@@ -210,7 +205,7 @@ def refuse_in_libraries() -> None:
     when_imported("pycares", simulate_channels)
     when_imported("grpc", _replace_core_of_grpcio)
     when_imported("google.protobuf.descriptor_pool", _explain_clashes_of_protobuf)
-    when_imported("trio._core._run", _refuse_trio)
+    when_imported("trio._core._run", simulate_trio)
     when_imported("concurrent.interpreters", _refuse_interpreters)
     # The workers of a pool that was created outside of the simulation may be running already.
     for name, kind, method, instead, dispatch in (

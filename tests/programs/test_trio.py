@@ -1,0 +1,56 @@
+"""A function that calls `trio.run` gets virtual time, simulated sockets and the seed's order."""
+
+import sys
+import time
+
+import pytest
+import trio
+
+from kactors.actors import World
+
+pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="only epoll is simulated for trio")
+
+
+async def echo(stream):
+    async for data in stream:
+        await stream.send_all(data)
+
+
+async def main(log):
+    async def job(number):
+        await trio.to_thread.run_sync(time.sleep, 50)
+        log.append(number)
+
+    async with trio.open_nursery() as nursery:
+        await nursery.start(trio.serve_tcp, echo, 8000)
+        async with await trio.open_tcp_stream("localhost", 8000) as stream:
+            await stream.send_all(b"x")
+            log.append(await stream.receive_some())
+        async with trio.open_nursery() as jobs:
+            for number in range(5):
+                jobs.start_soon(job, number)
+        nursery.cancel_scope.cancel()
+
+
+def log_of(seed, timing):
+    log = []
+    with World(seed, timing=timing) as world:
+        program = world.add_host("a").run_program(lambda: trio.run(main, log))
+        world.run_for(100)
+        assert 50 < program.exits[0].at < 52
+    return tuple(log)
+
+
+@pytest.mark.parametrize("timing", ["ideal", "stalls"])
+def test_the_seed_alone_decides_the_order_of_tasks(timing):
+    logs = [log_of(seed, timing) for seed in range(3)]
+
+    assert [log_of(seed, timing) for seed in range(3)] == logs
+    assert len(set(logs)) > 1
+    assert all(log[0] == b"x" and sorted(log[1:]) == [*range(5)] for log in logs)
+
+
+def test_a_real_run_is_not_given_the_threads_of_a_world():
+    log_of(0, "ideal")
+
+    assert trio.run(trio.to_thread.run_sync, abs, -1) == 1
