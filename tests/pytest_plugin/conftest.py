@@ -6,6 +6,7 @@ import pytest
 from _pytest.pytester import SysModulesSnapshot
 
 from kactors.preloading import installed_modules
+from kactors.programs import patches
 
 
 class _Snapshot(SysModulesSnapshot):
@@ -27,3 +28,4 @@ def _installed_modules_stay(monkeypatch):
     it with ``from package import module``, and a second copy with other classes by its full name.
     """
     monkeypatch.setattr("_pytest.pytester.SysModulesSnapshot", _Snapshot)
+    patches.install()  # or else pytester would remove their finder of imports with its own

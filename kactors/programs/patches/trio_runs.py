@@ -38,7 +38,7 @@ def simulate_trio(module: ModuleType) -> None:
             _with_trio.add(process)
             _use_patched_sockets()
             threads = sys.modules["trio._core._thread_cache"]
-            own = (
+            own: tuple[tuple[Any, str, Any], ...] = (
                 (module, "_ALLOW_DETERMINISTIC_SCHEDULING", True),
                 (module, "_r", process.host.random("trio", process.name, process.life)),
                 (threads.THREAD_CACHE, "_idle_workers", {}),

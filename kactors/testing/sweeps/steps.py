@@ -14,7 +14,8 @@ from kactors.plain_text import file_and_line
 from kactors.programs.loops.loop import Handle
 from kactors.programs.processes.preemption import Preemption
 from kactors.runtime.frames import awaiting, calling, is_users
-from kactors.testing.sweeps.timeline import Timeline, lines_of
+from kactors.search.user_code import lines_of
+from kactors.testing.sweeps.timeline import Timeline
 
 if TYPE_CHECKING:
     from kactors.actors import World
