@@ -1,5 +1,6 @@
 """With stalls, clocks advance strictly and loopback takes no time."""
 
+import _thread
 import asyncio
 import datetime as dt
 import logging
@@ -220,3 +221,14 @@ def test_a_new_thread_goes_on_before_its_starter_only_with_stalls(timing, first)
         return order[0]
 
     assert on_host(main, timing=timing) == first
+
+
+def test_the_module_thread_does_not_wait_for_a_new_thread():
+    async def main():
+        order = []
+        _thread.start_new_thread(order.append, ("new",))
+        order.append("starter")
+        await asyncio.sleep(1)
+        return order
+
+    assert on_host(main) == ["starter", "new"]

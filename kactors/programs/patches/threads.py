@@ -52,7 +52,8 @@ def _start_thread(thread: "ProgramThread", new: Any) -> None:
         context = copy_context() if inherits else Context()
 
     # CPython waits for the new thread, which then usually goes on first.
-    is_awaited = process.host.kernel.strict_hosts and process.preemption.may_wait(thread)
+    is_awaited = process.host.kernel.strict_hosts and not hasattr(new, "_is_plain")
+    is_awaited = is_awaited and process.preemption.may_wait(thread)
 
     def run_thread() -> None:
         nonlocal is_awaited
@@ -94,6 +95,7 @@ def _start_plain_thread(
     thread: "ProgramThread", function: Any, args: Any, kwargs: Any = None
 ) -> int:
     new = threading.Thread(target=function, args=args, kwargs=kwargs, name="Dummy", daemon=True)
+    vars(new)["_is_plain"] = True  # `_thread` does not wait for it
     new.start()
     return thread.process.interpreter.threads.pop(new).number  # `threading` does not list it
 
