@@ -20,6 +20,23 @@ if TYPE_CHECKING:
     from kactors.programs.processes.thread import ProgramThread
 
 _with_trio: Final["WeakSet[Process]"] = WeakSet()
+_with_locals: Final["WeakSet[Process]"] = WeakSet()
+
+
+class _Local:
+    """Presents the running thread's values in a `threading.local` as one variable."""
+
+    def __init__(self, local: object) -> None:
+        self._values = vars(local)
+
+    @property
+    def values(self) -> dict[str, Any]:
+        return dict(self._values)
+
+    @values.setter
+    def values(self, values: dict[str, Any]) -> None:
+        self._values.clear()
+        self._values.update(values)
 
 
 def simulate_trio(module: ModuleType) -> None:
@@ -34,19 +51,25 @@ def simulate_trio(module: ModuleType) -> None:
                 f"{process!r} calls trio's setup_runner: its loop is not simulated here: use "
                 f"asyncio or threads{or_as_executable(process)}"
             )
+        own: list[tuple[Any, str, Any]] = []
         if process not in _with_trio:
             _with_trio.add(process)
             _use_patched_sockets()
             threads = sys.modules["trio._core._thread_cache"]
-            own: tuple[tuple[Any, str, Any], ...] = (
+            own += (
                 (module, "_ALLOW_DETERMINISTIC_SCHEDULING", True),
                 (module, "_r", process.host.random("trio", process.name, process.life)),
                 (threads.THREAD_CACHE, "_idle_workers", {}),
                 (threads, "set_os_thread_name", None),  # C would take the ID for an address
             )
-            for owner, name, value in own:  # the process is running, so its values are installed
-                process.globals.variables.append((owner, name, getattr(owner, name)))
-                setattr(owner, name, value)
+        # The main threads of all processes share their local values with the real thread.
+        if thread.is_main and process not in _with_locals:
+            _with_locals.add(process)
+            for local in (module.GLOBAL_RUN_CONTEXT, sys.modules["sniffio"].thread_local):
+                own.append((_Local(local), "values", {}))
+        for owner, name, value in own:  # the process is running, so its values are installed
+            process.globals.variables.append((owner, name, getattr(owner, name)))
+            setattr(owner, name, value)
         return setup_runner(*arguments, **options)
 
     replace([(module, "setup_runner", for_programs(setup_runner, set_up))], in_place=False)
