@@ -4,6 +4,7 @@ import sys
 import time
 
 import pytest
+import sniffio
 import trio
 
 from kactors.actors import World
@@ -50,7 +51,21 @@ def test_the_seed_alone_decides_the_order_of_tasks(timing):
     assert all(log[0] == b"x" and sorted(log[1:]) == [*range(5)] for log in logs)
 
 
-def test_a_real_run_is_not_given_the_threads_of_a_world():
+def test_a_world_leaves_neither_threads_nor_the_name_of_trio():
+    trio.run(trio.sleep, 0)
     log_of(0, "ideal")
 
+    assert sniffio.thread_local.name is None
     assert trio.run(trio.to_thread.run_sync, abs, -1) == 1
+
+
+def test_each_process_has_a_run_of_its_own():
+    with World(0) as world:
+        hosts = map(world.add_host, "ab")
+        programs = [host.run_program(lambda: trio.run(trio.sleep, 2)) for host in hosts]
+        world.run_for(1)
+        assert sniffio.thread_local.name is None
+        assert trio.run(trio.to_thread.run_sync, abs, -1) == 1
+        world.run_for(2)
+
+        assert [program.exits[0].status for program in programs] == [0, 0]

@@ -39,6 +39,8 @@ _KERNEL: Final = vars(kernel)
 """Beyond its frames is the test."""
 _PASSING_ON: Final = ("kactors", "os", "platform", "random", "secrets", "tempfile", "uuid")
 """The modules that return such values to their callers, unlike `logging` or `queue`."""
+_NO_CACHES: Final = ("kactors", "trio")
+"""trio stores only that it is running, which a reset would declare again after the world."""
 
 
 class _Stores(NamedTuple):
@@ -104,7 +106,7 @@ def shared_import() -> str | None:
 def _describe(frame: FrameType) -> _Caller:
     code, module = frame.f_code, str(frame.f_globals.get("__name__"))
     top, of_user = module.partition(".")[0], is_users(frame)
-    is_ignored = top == "kactors" or top in sys.stdlib_module_names or is_imported_afresh(module)
+    is_ignored = top in _NO_CACHES or top in sys.stdlib_module_names or is_imported_afresh(module)
     stores = None if is_ignored else _read_stores(frame)
     name = "" if of_user and stores is None else f"{module}.{code.co_qualname}"
     if len(_known) > _KNOWN_MAX:
