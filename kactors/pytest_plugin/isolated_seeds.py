@@ -21,6 +21,7 @@ from kactors.errors import KactorsError
 from kactors.forks.forked_process import Death, in_copy
 from kactors.programs.errors import NotSimulated, or_as_executable
 from kactors.pytest_plugin.shared_state import SharedState
+from kactors.runtime.sim.errors import NeverAwaitsError
 from kactors.search.pytest_runs import Token
 from kactors.testing.sweeps.caller import with_note
 from kactors.testing.sweeps.calls import is_skip
@@ -108,7 +109,7 @@ class IsolatedTest(SeededTest):
         """Make a run, and those of the next seeds that pass; or return why that is impossible."""
         go_unseen()
         began, first = monotonic(), super().explore(seed, kept, longest_ns)
-        reason = _need_of(first) or (self.last_seed is None and _real_server_of(first))
+        reason = _need_of(first) or (self.last_seed is None and _first_need_of(first))
         if reason and not self._has_failed:  # a skip would hide that failure
             return reason
         if first.findings or kept is not None or not self._forks_go_on:
@@ -144,10 +145,12 @@ def _need_of(outcome: SeedOutcome) -> str:
     return _reason_in(next(refusals, ""))
 
 
-def _real_server_of(outcome: SeedOutcome) -> str:
-    """Return a clause if a failed run has missed a server that the real machine may reach."""
+def _first_need_of(outcome: SeedOutcome) -> str:
+    """Return a need of the first run, which in a later one would be the result of a race."""
     if outcome.violation is None:
         return ""
+    if any(isinstance(error, NeverAwaitsError) for error in _with_causes(outcome.violation)):
+        return "a thread keeps running without a wait, so no other thread or timer gets its turn"
     if outcome.missing_hosts:
         return f"it connects to {outcome.missing_hosts[0]}, which the simulated network lacks"
     for port in outcome.refused_ports:

@@ -171,8 +171,8 @@ class Scenario:
             not, so that only safety is checked, and not liveness.
         core: the part of the cluster that is healed when the faults end: ``everything``, or a
             ``random`` quorum with some nodes.
-        timing: the races that the seed explores: ``ideal``, ``varied`` or ``stalls``. By default
-            the seeds 0 to 9 are ideal, and all others have stalls.
+        timing: the races that the seed explores: ``ideal``, ``varied``, ``stalls`` or
+            ``overloaded``. By default the seeds 0 to 9 are ideal, and all others have stalls.
         later_seeds: pairs of a time in whole seconds and a seed. From that time on, the seed
             replaces the previous one, including for the later faults of a storm.
         is_drawn: whether a storm has drawn the faults; `drawn` sets it.

@@ -538,6 +538,32 @@ def test_skips_expected_failures_and_errors_of_fixtures_count_as_in_pytest(run, 
     assert "takes only the keywords seeds," in result.texts["test_fails_with_a_wrong_marker"]
 
 
+@pytest.mark.slow
+def test_a_thread_that_spins_is_not_simulated(run, pytester):
+    pytester.makeconftest("""
+        import functools, sys
+        from kactors.testing import simulate
+
+        module = sys.modules[simulate.__module__]
+        module.World = functools.partial(module.World, step_seconds_max=1)
+    """)
+    source = """
+        import threading, time
+
+        def test_skips_a_spinning_thread():
+            def spin():
+                while not is_done:
+                    pass
+
+            is_done = False
+            threading.Thread(target=spin, daemon=True).start()
+            time.sleep(1)
+            is_done = True
+    """
+
+    assert are_as_named(run(source, "--kactors-simulate").outcomes)
+
+
 TIGHT = """
     import asyncio, pytest
 
