@@ -53,7 +53,7 @@ def test_pytest_lists_the_warnings_and_fails_only_in_strict_mode(pytester, optio
     pytester.makeconftest(WITHOUT_LITERALS)
 
     # In this process kactors is already imported, of which pytest would warn.
-    words = ("-p", "no:randomly", "-W", "error", "--junit-xml=j.xml", *options)
+    words = ("-p", "no:randomly", "-p", "no:asyncio", "-W", "error", "--junit-xml=j.xml", *options)
     result = pytester.runpytest_subprocess(*words)
 
     result.assert_outcomes(passed=4 - failed, failed=failed)
