@@ -26,7 +26,7 @@ from kactors.search.pytest_runs import Token
 from kactors.testing.sweeps.caller import with_note
 from kactors.testing.sweeps.calls import is_skip
 from kactors.testing.sweeps.causes import finding_of, parts_of
-from kactors.testing.sweeps.simulate import SeededTest, SeedOutcome, Settings, search_seeds
+from kactors.testing.sweeps.simulate import SeededTest, SeedOutcome, search_seeds
 from kactors.testing.sweeps.start import go_unseen
 
 _RUN_S: Final = 60.0
@@ -48,24 +48,22 @@ class IsolatedTest(SeededTest):
     """A test whose runs take place in forks, except for `explain`.
 
     Attributes:
-        seeds: those that the search is going to ask for.
         state: the objects that the runs would share.
         last_seed: that of the latest run.
     """
 
-    seeds: range
     state: SharedState
     last_seed: int | None = None
     _passed: dict[int, SeedOutcome] = attrs.field(factory=dict)
     _has_failed: bool = False
     _forks_go_on: bool = True
 
-    def search(self, settings: Settings, name: str) -> None:
+    def search(self, name: str) -> None:
         """Do the same as `search_seeds`; unless that fails, repeat a run in this process."""
         __tracebackhide__ = True
         seed = self.seeds.start
         try:
-            search_seeds(self, settings, name)
+            search_seeds(self, name)
         except SkipTest:
             if self.last_seed is None:  # of a replay, and so the test's own
                 raise

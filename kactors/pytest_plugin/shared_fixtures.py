@@ -2,7 +2,7 @@
 
 Such a fixture is made once, outside of the simulation. One that is asynchronous, or that holds a
 loop, a socket, a thread or a process, could not be used from within a world. It *belongs to a
-world*: each run makes it again there, as it does the fixtures of functions.
+world*: each run recreates it there, as it does the fixtures of functions.
 """
 
 import inspect
@@ -10,12 +10,13 @@ import os
 import stat
 import threading  # noqa: TID251 - it only lists the real threads
 from collections.abc import Generator, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from typing import Any, Final
 
 import pytest
 
 from kactors import platforms
+from kactors.programs.files.open_files import open_descriptors
 from kactors.pytest_plugin.shared_state import SharedState
 
 #: What pytest takes for the result of a fixture or a test, unlike Ctrl-C.
@@ -130,8 +131,7 @@ def _is_runner(definition: Definition) -> bool:
 def _resources() -> set[object]:
     """Return the threads, the sockets and the children of this process; each loop has sockets."""
     resources: set[object] = {*threading.enumerate(), *platforms.with_descendants([os.getpid()])}
-    for number in map(int, os.listdir("/dev/fd")):  # noqa: PTH208 - only the names
-        with suppress(OSError):
-            if stat.S_ISSOCK((status := os.fstat(number)).st_mode):
-                resources.add((number, status.st_ino))
+    for number, status in open_descriptors().items():
+        if stat.S_ISSOCK(status.st_mode):
+            resources.add((number, status.st_ino))
     return resources

@@ -77,9 +77,9 @@ def _is_users(module: object) -> bool:
 
 def users_modules() -> list[ModuleType]:
     """Return the loaded modules that are not of kactors, Python or an installed package."""
-    return _users_modules(len(sys.modules))
+    return _users_modules(tuple(map(id, sys.modules.values())))
 
 
 @lru_cache(maxsize=1)
-def _users_modules(_count: int) -> list[ModuleType]:
+def _users_modules(_loaded: tuple[int, ...]) -> list[ModuleType]:
     return list(filter(_is_users, tuple(sys.modules.values())))

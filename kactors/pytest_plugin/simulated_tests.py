@@ -126,11 +126,8 @@ class SimulatedTests:
         parameters = item.callspec.params.values() if hasattr(item, "callspec") else ()
         state = self._watched[1]
         state.watch([*map(vars, (item.module, *modules)), item.cls, *values, *parameters])
-        seeds = range(caller.seed, caller.seed + (caller.runs or settings.seeds))
-        timing = caller.timing or settings.timing
-        test = IsolatedTest(runs.run, timing, settings.timeout, caller, runs.around, seeds, state)
         try:
-            test.search(settings, item.name)
+            IsolatedTest(runs.run, settings, caller, runs.around, state).search(item.name)
         except NeedsMachine as need:
             _leave_out(item, caller, str(need))
 
@@ -139,10 +136,8 @@ class SimulatedTests:
         __tracebackhide__ = True
         caller, settings = Caller.current(), getattr(item.obj, SETTINGS)
         test = _DecoratedRuns(item, runs, self._fixtures, settings)
-        timing = caller.timing or settings.timing
-        seeded = SeededTest(test.run, timing, settings.timeout, caller, test.around)
         with suppress(NeedsMachine):
-            search_seeds(seeded, settings, item.name)
+            search_seeds(SeededTest(test.run, settings, caller, test.around), item.name)
         if test.obstacle:
             with runs.around():
                 runs.run()  # on the real machine, where the decorator searches by itself

@@ -15,7 +15,7 @@ CLOCKS = {
     "time": time.time,
     "monotonic": time.monotonic,
     "loop": lambda: asyncio.get_running_loop().time(),
-    "datetime": lambda: dt.datetime.now(dt.UTC).timestamp(),  # noqa: TID251
+    "datetime": lambda: dt.datetime.now(dt.UTC).timestamp(),  # noqa: TID251 - as above
 }
 WORDS = net.WORDS | {
     "CLOCK": list(map(repr, CLOCKS)),

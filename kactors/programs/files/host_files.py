@@ -36,6 +36,7 @@ from kactors.programs.files.handover import Executables, Handover
 from kactors.programs.files.open_files import (
     create_socket_file,
     on_machine,
+    open_descriptors,
     read_bytes,
     temporary_folder,
     write_bytes,
@@ -594,9 +595,9 @@ class HostFiles:
     def _before_fork(self) -> None:
         self._unobserved |= self.adopt_changes()
         self._descriptors.clear()
-        for number in map(int, os.listdir("/dev/fd")):
-            with suppress(OSError):
-                if content := self.content_of(os.fstat(number)):
+        for number, about in open_descriptors().items():
+            if content := self.content_of(about):
+                with suppress(OSError):  # a FIFO has no offset
                     flags = fcntl.fcntl(number, fcntl.F_GETFL)
                     offset = os.lseek(number, 0, os.SEEK_CUR)
                     self._descriptors.append((number, content, flags, offset))

@@ -62,6 +62,15 @@ def write_bytes(path: str, data: bytes | bytearray) -> None:
             rest = rest[file.write(rest) :]
 
 
+def open_descriptors() -> dict[int, os.stat_result]:
+    """Return the descriptors of the real process, each with the status of its file."""
+    statuses = {}
+    for number in map(int, os.listdir("/dev/fd")):
+        with suppress(OSError):  # that of the listing itself is closed by now
+            statuses[number] = os.fstat(number)
+    return statuses
+
+
 @on_machine()
 def create_socket_file(path: str) -> None:
     """Create the file of a Unix socket, at which nothing listens."""

@@ -20,6 +20,7 @@ from weakref import WeakKeyDictionary, WeakSet
 
 from kactors.platforms import IS_LINUX, epoll_interests
 from kactors.programs.current import outside_of_programs
+from kactors.programs.files.open_files import open_descriptors
 from kactors.programs.network.sockets import Descriptor
 
 if TYPE_CHECKING:
@@ -54,8 +55,8 @@ def _end_of(number: int) -> _End:
 def _empty_all() -> None:
     tables = [table for host, table in _channels.items() if table and host.up]
     numbers: defaultdict[_End, list[int]] = defaultdict(list)
-    for number in map(int, os.listdir("/dev/fd")) if tables else ():
-        with suppress(OSError):  # that of the listing itself
+    for number in open_descriptors() if tables else ():
+        with suppress(OSError):  # a real thread has closed it
             numbers[_end_of(number)].append(number)
     for table in tables:
         for ends, opener in table.items():

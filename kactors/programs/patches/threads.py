@@ -37,7 +37,7 @@ _print_error: Final = threading.__excepthook__
 _submit, _shut_down = _Pool.submit, _Pool.shutdown
 
 
-def _start_thread(thread: "ProgramThread", new: Any) -> None:
+def _start_thread(thread: "ProgramThread", new: Any, *, waits: bool = True) -> None:
     process = thread.process
     if not getattr(new, "_initialized", False):
         raise RuntimeError("thread.__init__() not called")
@@ -52,8 +52,7 @@ def _start_thread(thread: "ProgramThread", new: Any) -> None:
         context = copy_context() if inherits else Context()
 
     # CPython waits for the new thread, which then usually goes on first.
-    is_awaited = process.host.kernel.strict_hosts and not hasattr(new, "_is_plain")
-    is_awaited = is_awaited and process.preemption.may_wait(thread)
+    is_awaited = waits and process.host.kernel.strict_hosts and process.preemption.may_wait(thread)
 
     def run_thread() -> None:
         nonlocal is_awaited
@@ -95,8 +94,7 @@ def _start_plain_thread(
     thread: "ProgramThread", function: Any, args: Any, kwargs: Any = None
 ) -> int:
     new = threading.Thread(target=function, args=args, kwargs=kwargs, name="Dummy", daemon=True)
-    vars(new)["_is_plain"] = True  # `_thread` does not wait for it
-    new.start()
+    _start_thread(thread, new, waits=False)  # unlike `threading`
     return thread.process.interpreter.threads.pop(new).number  # `threading` does not list it
 
 
@@ -193,9 +191,8 @@ def replacements() -> Iterator[Replacement]:
             "_counter": _next_number,
         },
     )
-    yield from replacements_in(
-        _thread, {"start_new_thread": _start_plain_thread, "start_new": _start_plain_thread}
-    )
+    plain_starts = dict.fromkeys(("start_new_thread", "start_new"), _start_plain_thread)
+    yield from replacements_in(_thread, plain_starts, unless_killed)
     yield from replacements_in(_Pool, {"submit": _submit_job}, unless_killed)
     yield from replacements_in(_Pool, {"shutdown": _shut_down_pool})
     counter = for_programs(_Pool._counter, lambda thread: _next_number(thread, "pool") - 1)

@@ -70,7 +70,8 @@ class Kernel(EventQueue):
         cancel_scope: creates a cancel scope, see `kactors.runtime.cancel_scope`.
         waiter: creates a waiter, see `kactors.runtime.waiter`.
         strict_hosts: whether the clocks of Python programs advance with each reading, and their
-            loopback takes no time. Harnesses whose stored replays rely on the contrary clear it.
+            loopback takes no time. It needs a timing with stalls. Harnesses whose stored replays
+            rely on the contrary pass False.
         read_ns: the true time that the latest of these readings has shown.
     """
 
@@ -81,11 +82,13 @@ class Kernel(EventQueue):
         timing: TimingName = "ideal",
         steps_at_one_instant_max: int = 1_000_000,
         step_seconds_max: float = 30.0,
+        strict_hosts: bool = True,
     ) -> None:
         super().__init__(seed, timing)
         self.batch = Batch()
         self.unhandled = UnhandledErrors()
-        self.strict_hosts = timing not in {"ideal", "varied"}  # these promise exact times
+        has_exact_times = timing in {"ideal", "varied"}
+        self.strict_hosts = strict_hosts and not has_exact_times
         self.read_ns = 0
         self.steps = 0
         self.ready: list[Task] = []

@@ -147,8 +147,8 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
         for step in schedule.steps:
             if step.operation not in store.operations or {step.member, step.ask} - {*store.members}:
                 raise StoreError(f"the store lacks the operation or a member of the step {step}")
-        with redirect_stderr(io.StringIO()), World(schedule.seed, timing=schedule.timing) as world:
-            world.simulation.kernel.strict_hosts = False
+        world = World(schedule.seed, timing=schedule.timing, strict_hosts=False)
+        with redirect_stderr(io.StringIO()), world:
             world.simulation.unhandled.silence()
             programs = dict(self._start_members(world, schedule.processors))
             world.run_for(store.start)

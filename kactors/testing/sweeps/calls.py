@@ -6,12 +6,12 @@ import asyncio
 import inspect
 import linecache
 import os
-import threading  # noqa: TID251 - its locks are simulated within a program
+import queue
 import traceback
 import warnings
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterator, Sequence
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import contextmanager
 from contextvars import ContextVar
 from functools import partial
 from pathlib import Path
@@ -39,6 +39,7 @@ RUNNING_CALL: Final[ContextVar[Call]] = ContextVar("RUNNING_CALL")
 """In the main thread of a program that a `Call` has started, that call."""
 _WAITS_SHOWN: Final = 8
 _IN_KACTORS: Final = f" at {Path(__file__).parents[2]}/"
+_OnEnd = Callable[[BaseException | None], None]
 
 
 def refuse_generator(part: str, function: object) -> None:
@@ -83,7 +84,7 @@ class Call:
         self._part, self._timeout = part, 0.0
         arguments = self._arguments_of(function)
         if is_beside_actors(function):
-            self._spawn(function, arguments, self._recorded())
+            self._spawn(function, arguments, self._record)
         else:
             main = partial(self._call, partial(function, **arguments))
             # Python's own variables have had their effect on this interpreter.
@@ -97,23 +98,10 @@ class Call:
             self._run(partial(function, **arguments))
             self._refuse_generator()
             return
-        errors: list[BaseException] = []
-        ended = threading.Event()
-
-        @contextmanager
-        def passed_on() -> Iterator[None]:
-            try:
-                yield
-            except BaseException as error:
-                if not _is_of_test(error):
-                    raise
-                errors.append(error)
-            ended.set()
-
-        self._spawn(function, arguments, passed_on())
-        ended.wait()
-        if errors:
-            raise errors[0]
+        ending = queue.Queue[BaseException | None]()
+        self._spawn(function, arguments, ending.put)
+        if (error := ending.get()) is not None:
+            raise error
 
     def _arguments_of(self, function: Callable[..., Any]) -> dict[str, Any]:
         parameters = inspect.signature(function).parameters
@@ -121,13 +109,10 @@ class Call:
         return {name: value for name, value in given if name in parameters}
 
     def _spawn(
-        self,
-        function: Callable[..., Any],
-        arguments: dict[str, Any],
-        around: AbstractContextManager[None],
+        self, function: Callable[..., Any], arguments: dict[str, Any], on_end: _OnEnd
     ) -> None:
         async def run(_: System, function: Callable[..., Any]) -> None:
-            with around:
+            with _ending_with(on_end):
                 self.result = function(**arguments)  # which shows where it waits
                 self.result = await self.result
 
@@ -174,7 +159,7 @@ class Call:
 
     def _call(self, function: Callable[[], Any]) -> None:
         RUNNING_CALL.set(self)
-        with self._recorded():
+        with _ending_with(self._record):
             self._run(function)
 
     def _run(self, function: Callable[[], Any]) -> None:
@@ -188,20 +173,27 @@ class Call:
         cast("asyncio.Task[object]", asyncio.current_task()).set_name(f"the {self._part}")
         return await coroutine
 
-    @contextmanager
-    def _recorded(self) -> Iterator[None]:
-        try:
-            yield
-        except BaseException as error:
-            if not _is_of_test(error):
-                raise
-            self.error = error
-        self.is_done, kernel = True, self._simulation.kernel
+    def _record(self, error: BaseException | None) -> None:
+        self.is_done, self.error = True, error
+        kernel = self._simulation.kernel
         kernel.call_at(kernel.now_ns, self._end_wait, None)
 
     def _end_wait(self, _: None) -> None:
         if self._is_awaited:
             self._simulation.kernel.halt()
+
+
+@contextmanager
+def _ending_with(on_end: _OnEnd) -> Iterator[None]:
+    """Call a function with the error of a test, or with None if it has passed."""
+    try:
+        yield
+    except BaseException as error:
+        if not _is_of_test(error):
+            raise
+        on_end(error)
+    else:
+        on_end(None)
 
 
 def is_beside_actors(function: Callable[..., Any]) -> bool:

@@ -117,10 +117,20 @@ class SeededTest(Subject[Token, SeedOutcome]):
     parts = (items_of("kept"),)
 
     function: Callable[..., Any]
-    timing: TimingName
-    timeout: float
+    settings: Settings
     caller: Caller
     around: Callable[[], AbstractContextManager[None]]
+
+    @property
+    def seeds(self) -> range:
+        """The seeds of the search."""
+        count = self.caller.runs or int(self.settings.seeds)
+        return range(self.caller.seed, self.caller.seed + count)
+
+    @property
+    def timing(self) -> TimingName:
+        """The timing of its worlds."""
+        return self.caller.timing or self.settings.timing
 
     def draw(self, seed: int, number: int) -> Token:
         """Return the seed of a run, without any decisions."""
@@ -191,7 +201,7 @@ class SeededTest(Subject[Token, SeedOutcome]):
 
     def _outcome(self, world: World, delays: Delays) -> SeedOutcome:
         def run() -> None:
-            Call(world, "test", self.function).wait(self.timeout).require_success()
+            Call(world, "test", self.function).wait(self.settings.timeout).require_success()
 
         seed = world.seed
         client: Any = world.add_host(CLIENT).machine
@@ -254,9 +264,7 @@ def simulate(
         if settings.call is not None:
             settings.call.nest(function)
             return
-        caller = Caller.current()
-        subject = SeededTest(function, caller.timing or timing, timeout, caller, nullcontext)
-        search_seeds(subject, settings, test.__name__)
+        search_seeds(SeededTest(function, settings, Caller.current(), nullcontext), test.__name__)
 
     signature = inspect.signature(test)
     fixtures = [parameter for name, parameter in signature.parameters.items() if name not in GIVEN]
@@ -265,30 +273,30 @@ def simulate(
     return searching
 
 
-def search_seeds(test: SeededTest, settings: Settings, name: str) -> None:
+def search_seeds(test: SeededTest, name: str) -> None:
     """Run the seeds of a test or its replay, and raise the error with which it ends."""
     __tracebackhide__ = True
-    caller = test.caller
-    if text := settings.replay or caller.replay:
-        _replay(test, Token.parse(text), caller, name)
+    if text := test.settings.replay or test.caller.replay:
+        _replay(test, Token.parse(text), name)
         return
     with series_of_worlds():
-        error = _search(test, caller, caller.runs or settings.seeds, name)
+        error = _search(test, name)
     if error is not None:
         raise error
 
 
-def _search(test: SeededTest, caller: Caller, seeds: int, name: str) -> BaseException | None:
+def _search(test: SeededTest, name: str) -> BaseException | None:
     """Run the seeds; return the error with which the test fails or is skipped."""
     __tracebackhide__ = True
-    runner, done = Runner(display=caller.display, wanted=seeds), 0
+    caller, seeds = test.caller, test.seeds
+    runner, done = Runner(display=caller.display, wanted=len(seeds)), 0
     runner.limit(caller.max_time_s)
     causes = caller.causes()
     passed: list[int] = []
     untested: dict[str, Notice] = {}
-    with runner.searching(), caller.display.progress("trying seeds", seeds) as advance:
-        while done < seeds and not runner.out_of_time and not causes.ends_search:
-            seed = caller.seed + done
+    with runner.searching(), caller.display.progress("trying seeds", len(seeds)) as advance:
+        while done < len(seeds) and not runner.out_of_time and not causes.ends_search:
+            seed = seeds[done]
             runner.begin(f"seed {seed}")
             outcome = test.explore(seed)
             runner.end(f"seed {seed}")
@@ -354,9 +362,10 @@ def _reduced(
     return with_note(failed.violation, f"{note}\n{caller.accept_line(failed.findings[-1])}")
 
 
-def _replay(test: SeededTest, schedule: Token, caller: Caller, name: str) -> None:
+def _replay(test: SeededTest, schedule: Token, name: str) -> None:
     """Run one schedule, and raise its error with the report."""
     __tracebackhide__ = True
+    caller = test.caller
     outcome, report = test.explain(schedule)
     if (error := outcome.violation) is not None and is_skip(error):
         raise error

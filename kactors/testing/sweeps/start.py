@@ -24,7 +24,6 @@ import sys
 import threading  # noqa: TID251 - it only counts the real threads
 import warnings
 from collections.abc import Callable
-from contextlib import suppress
 from functools import partial
 from importlib import import_module
 from time import monotonic  # noqa: TID251 - how long a run takes, which it does not see
@@ -38,6 +37,7 @@ from kactors.programs import patches
 from kactors.programs.bytecode import Bytecode, Compiled
 from kactors.programs.command import console_scripts
 from kactors.programs.errors import NeedsProcess
+from kactors.programs.files.open_files import open_descriptors
 from kactors.programs.program import Program
 from kactors.testing.spare_modules import Imports, Spares, imports_of, offering, spares_for
 from kactors.testing.sweeps.calls import programs_of
@@ -211,12 +211,8 @@ class Start:
 
 def _open_files() -> set[int]:
     """Return the descriptors of regular files in this process."""
-    numbers = set()
-    for number in map(int, os.listdir("/dev/fd")):  # noqa: PTH208 - only the names
-        with suppress(OSError):
-            if stat.S_ISREG(os.fstat(number).st_mode):
-                numbers.add(number)
-    return numbers
+    statuses = open_descriptors()
+    return {number for number, status in statuses.items() if stat.S_ISREG(status.st_mode)}
 
 
 def _warn_of_shared_files(world: World, _failed: bool) -> None:

@@ -132,9 +132,9 @@ class HostedWorld(World):
             timing=timing,
             step_seconds_max=_STEP_SECONDS_MAX,
             steps_at_one_instant_max=_STEPS_MAX,
+            strict_hosts=False,
         )
         self._kernel = self.machines.simulation.kernel
-        self._kernel.strict_hosts = False
         self.timeout_ns = implementation.timeout_ms * 1_000_000
         tick_ms = max(1, implementation.timeout_ms // Knobs().election_ticks)
         knobs = attrs.evolve(knobs, tick_ms=tick_ms, election_ticks=10, heartbeat_ticks=1)
