@@ -3,6 +3,7 @@
 import io
 import os
 import re
+from collections.abc import Iterator
 from functools import cache
 from importlib.machinery import (
     EXTENSION_SUFFIXES,
@@ -37,11 +38,24 @@ def is_tied_to_c(location: str) -> bool:
     if not os.path.isdir(location):
         return location.endswith(_ENDINGS)
     return any(
-        _may_import(Path(folder, file), Path(location))
-        for folder, _, files in os.walk(location)
-        for file in files
-        if file.endswith(_ENDINGS) and not _has_source(Path(folder, file))
+        _may_import(extension, Path(location))
+        for extension in _extensions_in(location)
+        if not _has_source(extension)
     )
+
+
+def _extensions_in(folder: str) -> Iterator[Path]:
+    """Do without `os.walk`, whose iterator in C a test may have mocked, as blockbuster does."""
+    try:
+        names = os.listdir(folder)
+    except OSError:  # it is a file, or unreadable
+        return
+    for name in names:
+        path = os.path.join(folder, name)
+        if name.endswith(_ENDINGS):
+            yield Path(path)
+        elif not name.endswith((".py", ".pyc")) and not os.path.islink(path):
+            yield from _extensions_in(path)
 
 
 def _source_of(extension: Path) -> Path:

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 from kactors.programs.current import current
 from kactors.programs.patches.replacing import Replacement, for_programs
 from kactors.programs.processes import real_locks
+from kactors.programs.processes.real_locks import acquire_real
 
 if TYPE_CHECKING:
     from kactors.programs.processes.thread import ProgramThread
@@ -34,11 +35,10 @@ class ProgramLock:
         """Acquire the lock; return whether that succeeded."""
         thread = current.thread
         if thread is None:
-            taken: bool = self._lock.acquire(blocking, timeout)
-            return taken
+            return acquire_real(self._lock, blocking, timeout)
         if timeout != -1:
-            _allocate().acquire(blocking, timeout)  # raises what Python does for a wrong timeout
-        if self._lock.acquire(False) or (blocking and self._wait(thread, timeout)):
+            acquire_real(_allocate(), blocking, timeout)  # raises Python's error for a wrong value
+        if acquire_real(self._lock, False) or (blocking and self._wait(thread, timeout)):
             self._owner = thread.number
             return True
         return False
@@ -48,7 +48,7 @@ class ProgramLock:
         before = thread.wanted, thread.gives_up  # a signal's handler may wait within a wait
         thread.wanted, thread.gives_up = self, timeout >= 0
         try:
-            return thread.wait_until(lambda: self._lock.acquire(False), timeout)
+            return thread.wait_until(lambda: acquire_real(self._lock, False), timeout)
         finally:
             thread.wanted, thread.gives_up = before
             self._waiting.remove(thread)
@@ -93,7 +93,7 @@ class _ProgramRLock(threading._RLock):  # type: ignore[misc]  # final only in th
 
     def acquire(self, blocking: bool = True, timeout: float = -1) -> bool:
         if timeout != -1:
-            _allocate().acquire(blocking, timeout)
+            acquire_real(_allocate(), blocking, timeout)
         return bool(super().acquire(blocking, timeout))
 
 

@@ -17,6 +17,7 @@ from kactors import platforms
 from kactors.programs.current import current
 from kactors.programs.errors import NotSimulated, or_as_executable
 from kactors.programs.plain_code import DEBUGGERS
+from kactors.programs.processes.real_locks import acquire_real
 from kactors.runtime.frames import calling, place
 
 _LOOK_SECONDS: Final = 0.25
@@ -45,7 +46,7 @@ class _Watch:
         """Watch the main thread for blocking calls until the lock `stop` is released."""
         self.native_id = _ORIGINALS["native_id"]()
         turn, asleep = -1, 0
-        while not self.stop.acquire(True, _LOOK_SECONDS):
+        while not acquire_real(self.stop, True, _LOOK_SECONDS):
             if running.get("thread") is None or running["turn"] != turn:
                 turn, asleep = running.get("turn", -1), 0
                 continue
@@ -59,7 +60,7 @@ class _Watch:
         """Stop the thread before a fork; the next running program starts another."""
         if self.running:
             self.stop.release()
-            self.ended.acquire()
+            acquire_real(self.ended)
             platforms.wait_for_end_of_thread(self.native_id)
             self.running = False
 
@@ -75,8 +76,8 @@ def watch() -> None:
         signal.signal(_SIGNAL, _interrupt)
     except ValueError:  # no signals are delivered here
         return
-    _WATCH.stop.acquire(False)
-    _WATCH.ended.acquire(False)
+    acquire_real(_WATCH.stop, False)
+    acquire_real(_WATCH.ended, False)
     _WATCH.running = True
     is_asleep = platforms.sleep_detector(_thread.get_native_id())
     _thread.start_new_thread(_WATCH.look_on, (is_asleep, _thread.get_ident(), vars(current)))

@@ -91,13 +91,20 @@ class _Copier(nullcontext[Any]):
     def __init__(self, target: Any, kept: deque[str], descriptor: int) -> None:
         super().__init__(self)
         self.fileno = lambda: descriptor
+        self._name = "stdout" if descriptor == 1 else "stderr"
         self.target = target
         self.kept = kept
 
     def write(self, text: str) -> Any:
         if ending.files is not None or (current.thread and current.thread.process.dead):
             return len(text)  # a killed process would not have come so far
-        count = self.target.write(text)
+        # Mocks of the class of files, as blockbuster's, tell the standard streams by these names.
+        name, installed = self._name, getattr(sys, self._name)
+        setattr(sys, name, self.target)
+        try:
+            count = self.target.write(text)
+        finally:
+            setattr(sys, name, installed)
         self.kept.append(text)
         return count
 

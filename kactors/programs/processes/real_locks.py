@@ -6,12 +6,15 @@ A ``with`` statement takes such a lock without any trace, so all of them are kno
 import _thread
 import gc
 import weakref
+from collections.abc import Callable
 from typing import Any, Final, TypeVar
 
 T = TypeVar("T")
 
 _REENTRANT: Final[Any] = _thread.RLock
 _KINDS: Final = (_thread.LockType, _REENTRANT)
+acquire_real: Final[Callable[..., bool]] = _thread.LockType.acquire
+"""The method without mocks, such as blockbuster's, which may themselves need a simulated lock."""
 _known: Final[set[weakref.ref[Any]]] = set()
 
 

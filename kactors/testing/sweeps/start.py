@@ -17,6 +17,7 @@ have compiled. That changes their system calls, so only the runs after it repeat
 from __future__ import annotations
 
 import gc
+import io
 import os
 import ssl
 import stat
@@ -232,7 +233,8 @@ def go_unseen() -> None:
     """Keep a fork's output from appearing twice, and its breakpoints from stopping it."""
     sys.settrace(None)
     sys.breakpointhook = lambda *_, **__: None
-    sys.stdout = sys.stderr = open(os.devnull, "w")  # noqa: PTH123, SIM115 - until the fork ends
+    # Without a buffer, as pytest's own streams, because blockbuster takes its flush for blocking.
+    sys.stdout = sys.stderr = io.TextIOWrapper(io.FileIO(os.devnull, "w"), write_through=True)
 
 
 def _abandoned_at_end(world: World) -> World:
