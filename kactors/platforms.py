@@ -61,8 +61,10 @@ _ASLEEP_SECONDS: Final = 0.001
 _YIELDS_MAX: Final = 100_000
 #: Stored in a dict, where the patches for simulated programs do not find them.
 _ORIGINALS: Final[dict[str, Any]] = {
+    "close": os.close,
     "kill": os.kill,
     "open": os.open,
+    "read": os.read,
     "process_time": time.process_time,
     "thread_time": time.thread_time,
 }
@@ -257,6 +259,11 @@ def process_state(pid: int) -> ProcessState | None:
     )
 
 
+def is_of_process(path: str, pid: int) -> bool:
+    """Return whether a path is the folder in which Linux describes a process, or lies in it."""
+    return IS_LINUX and f"{path}/".startswith(f"/proc/{pid}/")
+
+
 def all_processes() -> dict[int, ProcessState]:
     """Return the states of all processes that may be inspected, by their IDs."""
     if IS_LINUX:
@@ -300,9 +307,9 @@ def sleep_detector(native_id: int) -> Callable[[], bool]:
         except OSError:
             return has_used_no_time()
         try:
-            return os.read(file, 1000).rpartition(b") ")[2][:1] == b"S"
+            return _ORIGINALS["read"](file, 1000).rpartition(b") ")[2][:1] == b"S"
         finally:
-            os.close(file)
+            _ORIGINALS["close"](file)
 
     def has_used_no_time() -> bool:
         nonlocal used_before

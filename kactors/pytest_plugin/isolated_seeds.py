@@ -17,6 +17,7 @@ from unittest import SkipTest
 
 import attrs
 
+from kactors.actors import World, WorldHost
 from kactors.errors import KactorsError
 from kactors.forks.forked_process import Death, in_copy
 from kactors.programs.errors import NotSimulated, or_as_executable
@@ -28,7 +29,9 @@ from kactors.testing.sweeps.calls import is_skip
 from kactors.testing.sweeps.causes import finding_of, parts_of
 from kactors.testing.sweeps.simulate import SeededTest, SeedOutcome, search_seeds
 from kactors.testing.sweeps.start import go_unseen
+from kactors.testing.sweeps.timeline import CLIENT
 
+_HOSTNAME: Final = socket.gethostname()
 _RUN_S: Final = 60.0
 """The real seconds after which a run is taken for endless."""
 _FORK_S: Final = 1.0
@@ -101,6 +104,12 @@ class IsolatedTest(SeededTest):
         self._has_failed |= error is not None and not is_skip(error)
         return outcomes[0]
 
+    def _add_client(self, world: World) -> WorldHost:
+        """Give it the machine's name, which modules and shared fixtures may have stored."""
+        host = world.add_host(CLIENT, aliases=[_HOSTNAME])
+        host.machine.hostname = _HOSTNAME
+        return host
+
     def _in_a_row(
         self, seed: int, kept: Sequence[str] | None, longest_ns: int | None, has_gone_on: mmap
     ) -> list[SeedOutcome] | str:
@@ -149,6 +158,8 @@ def _first_need_of(outcome: SeedOutcome) -> str:
         return ""
     if any(isinstance(error, NeverAwaitsError) for error in _with_causes(outcome.violation)):
         return "a thread keeps running without a wait, so no other thread or timer gets its turn"
+    if outcome.file_of_process:
+        return f"it reads {outcome.file_of_process}, which does not describe a simulated process"
     if outcome.missing_hosts:
         return f"it connects to {outcome.missing_hosts[0]}, which the simulated network lacks"
     for port in outcome.refused_ports:

@@ -10,6 +10,9 @@ from xml.etree import ElementTree as ET
 
 import pytest
 
+from kactors.platforms import IS_LINUX
+from kactors.runtime.sim.timing import TIMINGS
+
 pytest_plugins = "pytester"
 
 #: Where tox installs the oldest pytest that kactors supports, with a pytest-asyncio of its time.
@@ -431,6 +434,68 @@ def test_a_test_that_needs_the_machine_is_listed_with_the_reason(run):
 
 
 @pytest.mark.slow
+@pytest.mark.skipif(not IS_LINUX, reason="it reads /proc")
+def test_a_test_has_the_name_of_the_machine_but_not_its_processes(run):
+    source = """
+        import os, pathlib, platform, socket
+        NAME = socket.gethostname()
+
+        def test_passes_with_the_name_from_its_import():
+            assert socket.gethostname() == platform.node() == NAME
+            with socket.create_server((NAME, 80)):
+                socket.create_connection((NAME, 80)).close()
+
+        def test_skips_its_own_process():
+            assert "pytest" in pathlib.Path(f"/proc/{os.getpid()}/cmdline").read_text()
+
+        def test_passes_without_its_own_process():
+            os.path.exists(f"/proc/{os.getpid()}")
+
+        def test_fails_after_another_file_of_the_kernel():
+            assert not os.path.exists("/proc/uptime")
+    """
+    result = run(source, "--kactors-simulate")
+
+    assert are_as_named(result.outcomes)
+    result.stdout.fnmatch_lines(["* was not simulated: it reads /proc/*/cmdline, which *"])
+
+
+@pytest.mark.slow
+def test_blockbuster_sees_the_blocking_calls_of_a_test_and_none_of_kactors(run):
+    source = """
+        import asyncio, blockbuster, importlib, pytest, sys, threading, time
+        pytestmark = pytest.mark.asyncio
+
+        @pytest.fixture(autouse=True)
+        def without_blocking():
+            with blockbuster.blockbuster_ctx():
+                yield
+
+        async def test_passes_with_output():
+            print("output")
+            print("error", file=sys.stderr)
+
+        async def test_passes_with_a_flush():
+            print("output", flush=True)
+
+        async def test_passes_with_an_import():
+            importlib.import_module("sortedcontainers")
+
+        async def test_passes_with_threads():
+            local = threading.local()
+            local.sleep = time.sleep
+            await asyncio.gather(*(asyncio.to_thread(local.sleep, 1) for _ in range(3)))
+
+        async def test_fails_with_a_sleep():
+            time.sleep(1)
+    """
+    result = run(source, "--kactors-simulate", "--kactors-runs=3")
+
+    assert are_as_named(result.outcomes)
+    assert "Blocking call to time.sleep" in result.texts["test_fails_with_a_sleep"]
+
+
+@pytest.mark.slow
 def test_an_endless_test_ends_the_session_neither_in_virtual_nor_in_real_time(run, pytester):
     pytester.makeconftest(
         "from kactors.pytest_plugin import isolated_seeds\nisolated_seeds._RUN_S = 3"
@@ -562,6 +627,13 @@ def test_a_thread_that_spins_is_not_simulated(run, pytester):
     """
 
     assert are_as_named(run(source, "--kactors-simulate").outcomes)
+
+
+@pytest.mark.slow
+def test_the_option_offers_every_timing(pytester):
+    help_text = pytester.runpytest_subprocess("--help").stdout.str()
+
+    assert f"{{{','.join(TIMINGS)}}}" in help_text
 
 
 TIGHT = """

@@ -94,6 +94,8 @@ class HostFiles:
         shared_files: the devices and inodes of the shared files that were opened for writing.
         readers: for descriptors that read a file of the machine, its path and a function that
             tells whether the descriptor is still open.
+        file_of_process: the latest path under a program's own ID in the machine's ``/proc`` that
+            it has used; empty if there is none.
     """
 
     def __init__(self, host: SimHost) -> None:
@@ -107,6 +109,7 @@ class HostFiles:
         self.handover = Handover(self, _GIVEN)
         self.shared_files: set[tuple[int, int]] = set()
         self.readers: dict[int, tuple[str, Callable[[], bool]]] = {}
+        self.file_of_process = ""
         self._folders = {*_GIVEN, *map(os.path.dirname, _GIVEN)}  # known not to be links
         self._host: Any = host
         self._disk = host.disk if isinstance(host.disk, SimDisk) else SimDisk(seed=host.seed)

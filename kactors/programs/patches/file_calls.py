@@ -11,7 +11,7 @@ from typing import Any, Final, NamedTuple
 
 from greenlet import GreenletExit
 
-from kactors.platforms import KERNEL_FOLDERS
+from kactors.platforms import KERNEL_FOLDERS, is_of_process
 from kactors.programs.current import current
 from kactors.programs.files.host_files import HostFiles, named
 from kactors.programs.files.open_files import OpenFiles, on_machine
@@ -54,6 +54,8 @@ class Call(NamedTuple):
         name = self.host.resolve(absolute, follow=follow)
         is_memory = name.startswith("/dev/shm/")  # noqa: S108 - the host's
         if name.startswith(KERNEL_FOLDERS) and not is_memory:
+            if current.thread is not None and is_of_process(name, current.thread.process.number):
+                self.host.file_of_process = name
             return ""
         if self.files.attempt is not None and not self.files.lost:
             self.files.attempt.note_look(name)

@@ -38,7 +38,7 @@ def _ignore_environment_change(_strand: "ProgramThread", *_arguments: Any) -> No
 
 def _gethostname(thread: "ProgramThread") -> str:
     note_callers(thread.process.host)
-    return thread.process.host.name
+    return thread.process.host.hostname
 
 
 def _uname(thread: "ProgramThread") -> os.uname_result:

@@ -28,6 +28,7 @@ class SimHost(HostState):
     """A simulated machine; implements `kactors.runtime.Host`.
 
     Attributes:
+        hostname: the name that its Python programs see; at first its own.
         tasks: the running tasks in the order of their creation.
         on_pause: called before each pause.
         limits_met: the sentences of `report_limit`, in the order of their first report.
@@ -42,6 +43,7 @@ class SimHost(HostState):
         self.kernel = kernel
         super().__init__(name, zone, disk)
         self.clock = clock
+        self.hostname = name
         self.tasks: dict[Task, None] = {}
         self.limits_met: dict[Notice, None] = {}
         self.on_pause: list[Hook] = []

@@ -11,7 +11,7 @@ from typing import Any, Final, overload
 
 import attrs
 
-from kactors.actors import World
+from kactors.actors import World, WorldHost
 from kactors.errors import KactorsError
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage
@@ -95,6 +95,7 @@ class SeedOutcome:
         findings: those of the accepted errors before it, and its own.
         stall_ns: the longest time that a turn was given.
         refused_ports, missing_hosts: those of the `TcpStack` of the test's host.
+        file_of_process: that of its `HostFiles`.
     """
 
     schedule: Token
@@ -104,6 +105,7 @@ class SeedOutcome:
     stall_ns: int
     refused_ports: list[int]
     missing_hosts: list[str]
+    file_of_process: str
 
 
 @attrs.define
@@ -199,12 +201,15 @@ class SeededTest(Subject[Token, SeedOutcome]):
         failure = failure_of("test", error, timeline.events, world)
         return outcome, Report(failure, f"With seed {schedule.seed}{opening}", causes, remark)
 
+    def _add_client(self, world: World) -> WorldHost:
+        return world.add_host(CLIENT)
+
     def _outcome(self, world: World, delays: Delays) -> SeedOutcome:
         def run() -> None:
             Call(world, "test", self.function).wait(self.settings.timeout).require_success()
 
         seed = world.seed
-        client: Any = world.add_host(CLIENT).machine
+        host = self._add_client(world)
         with self.around():
             errors, untested = run_to_end(world, run)
         violation, findings = None, []
@@ -214,9 +219,17 @@ class SeededTest(Subject[Token, SeedOutcome]):
                 violation = error
                 break
         schedule = Token(seed, tuple(delays.made))
-        stack = client.network.stack
-        unreached = sorted(stack.refused_ports), sorted(stack.missing_hosts)
-        return SeedOutcome(schedule, violation, findings, untested, delays.stall_ns, *unreached)
+        stack = world.network.tcp.stack(CLIENT)
+        return SeedOutcome(
+            schedule,
+            violation,
+            findings,
+            untested,
+            delays.stall_ns,
+            sorted(stack.refused_ports),
+            sorted(stack.missing_hosts),
+            host.files.file_of_process,
+        )
 
 
 @overload
