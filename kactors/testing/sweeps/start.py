@@ -234,7 +234,9 @@ def go_unseen() -> None:
     sys.settrace(None)
     sys.breakpointhook = lambda *_, **__: None
     # Without a buffer, as pytest's own streams, because blockbuster takes its flush for blocking.
-    sys.stdout = sys.stderr = io.TextIOWrapper(io.FileIO(os.devnull, "w"), write_through=True)
+    stream = io.TextIOWrapper(io.FileIO(os.devnull, "w"), write_through=True)
+    vars(stream)["mode"] = "w"  # which only `open` sets
+    sys.stdout = sys.stderr = stream
 
 
 def _abandoned_at_end(world: World) -> World:

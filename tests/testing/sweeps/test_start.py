@@ -244,6 +244,11 @@ def test_closing_is_silent_and_leaves_nothing():
     assert gc.isenabled()
 
 
+def test_the_silent_streams_of_a_fork_have_a_mode():
+    with closing(Start(World)) as start:
+        assert start.in_copy(lambda _: (sys.stdout.mode, sys.stderr.mode)) == ("w", "w")
+
+
 def test_a_fork_is_silent_and_stops_at_no_breakpoint(monkeypatch, capfd):
     tracers = []
     monkeypatch.setattr(sys, "settrace", tracers.append)
