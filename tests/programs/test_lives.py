@@ -6,12 +6,14 @@ import os
 import socket
 import subprocess
 import sys
+import threading
 import time
 import warnings
 from concurrent.futures import thread as executors
+from contextlib import redirect_stdout
 from importlib.metadata import EntryPoint
 from pathlib import Path
-from types import ModuleType
+from types import ModuleType, SimpleNamespace
 
 import pytest
 import yaml
@@ -223,6 +225,18 @@ def test_a_script_may_have_any_name(world: World, tmp_path: Path, line: str) -> 
     world.run_for(1)
 
     assert program.output == "ran\n"
+
+
+def test_all_output_is_kept_while_the_stream_of_the_test_waits(world: World) -> None:
+    def main() -> None:
+        for _ in range(3):
+            threading.Thread(target=lambda: sys.stdout.write("x")).start()
+
+    with redirect_stdout(SimpleNamespace(write=lambda _: time.sleep(0.1))):
+        program = world.hosts["a"].run_program(main)
+        world.run_for(1)
+
+    assert program.output == "xxx"
 
 
 def test_an_import_that_waits_holds_up_no_other_program(world: World, tmp_path: Path) -> None:

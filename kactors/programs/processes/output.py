@@ -98,15 +98,20 @@ class _Copier(nullcontext[Any]):
     def write(self, text: str) -> Any:
         if ending.files is not None or (current.thread and current.thread.process.dead):
             return len(text)  # a killed process would not have come so far
-        # Mocks of the class of files, as blockbuster's, tell the standard streams by these names.
-        name, installed = self._name, getattr(sys, self._name)
-        setattr(sys, name, self.target)
-        try:
-            count = self.target.write(text)
-        finally:
-            setattr(sys, name, installed)
+        # Any other stream may wait, and the threads that run meanwhile need their own `sys.stdout`.
+        is_file = isinstance(self.target, io.TextIOWrapper)
+        count = self._write_to_file(text) if is_file else self.target.write(text)
         self.kept.append(text)
         return count
+
+    def _write_to_file(self, text: str) -> Any:
+        """Install the file while it is written to, or blockbuster would take that for blocking."""
+        installed = getattr(sys, self._name)
+        setattr(sys, self._name, self.target)
+        try:
+            return self.target.write(text)
+        finally:
+            setattr(sys, self._name, installed)
 
     def writelines(self, lines: Iterable[str]) -> None:
         self.write("".join(lines))
