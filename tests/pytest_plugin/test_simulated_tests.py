@@ -445,6 +445,12 @@ def test_a_test_has_the_name_of_the_machine_but_not_its_processes(run):
             with socket.create_server((NAME, 80)):
                 socket.create_connection((NAME, 80)).close()
 
+        def test_passes_with_the_name_of_its_address():
+            address = socket.gethostbyname(NAME)
+            if address not in {NAME, "127.0.0.1"}:
+                assert socket.gethostbyaddr(address)[0] == NAME
+                assert socket.getnameinfo((address, 80), 0)[0] == NAME
+
         def test_skips_its_own_process():
             assert "pytest" in pathlib.Path(f"/proc/{os.getpid()}/cmdline").read_text()
 

@@ -96,10 +96,16 @@ def resolve(
     return infos
 
 
+def name_at(process: Process, address: str) -> str:
+    """Return the name of the host with an address, as a program sees it."""
+    name = process.stack.network.names.host(address)
+    return process.host.hostname if name == process.host.name else name
+
+
 def name_info(process: Process, address: Any, flags: int) -> tuple[str, str]:
     """Implement `socket.getnameinfo` for simulated hosts."""
-    host, names = address[0], process.stack.network.names
-    return host if flags & socket.NI_NUMERICHOST else names.host(host), str(address[1])
+    host = address[0]
+    return host if flags & socket.NI_NUMERICHOST else name_at(process, host), str(address[1])
 
 
 def family_of(address: str) -> socket.AddressFamily:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 from weakref import WeakSet
 
 from kactors.programs.files.open_files import on_machine
-from kactors.programs.network.resolver import addresses_of, name_info, resolve
+from kactors.programs.network.resolver import addresses_of, name_at, name_info, resolve
 from kactors.programs.patches.caches import note_callers
 from kactors.programs.patches.importing import when_imported
 from kactors.programs.patches.replacing import Replacement, for_programs, replacements_in
@@ -66,7 +66,7 @@ def _gethostbyname(thread: "ProgramThread", host: str) -> str:
 
 def _gethostbyname_ex(thread: "ProgramThread", host: str) -> tuple[str, list[str], list[str]]:
     addresses = addresses_of(thread.process, host)
-    return thread.process.stack.network.names.host(addresses[0]), [], addresses
+    return name_at(thread.process, addresses[0]), [], addresses
 
 
 def _getfqdn(thread: "ProgramThread", name: str = "") -> str:
