@@ -307,7 +307,8 @@ def sleep_detector(native_id: int) -> Callable[[], bool]:
         except OSError:
             return has_used_no_time()
         try:
-            return _ORIGINALS["read"](file, 1000).rpartition(b") ")[2][:1] == b"S"
+            status: bytes = _ORIGINALS["read"](file, 1000)
+            return status.rpartition(b") ")[2][:1] == b"S"
         finally:
             _ORIGINALS["close"](file)
 
