@@ -107,7 +107,7 @@ class IsolatedTest(SeededTest):
     def _add_client(self, world: World) -> WorldHost:
         """Give it the machine's name, which modules and shared fixtures may have stored."""
         host = world.add_host(CLIENT, aliases=[_HOSTNAME])
-        host.machine.hostname = _HOSTNAME
+        world.simulation.hosts[CLIENT].hostname = _HOSTNAME
         return host
 
     def _in_a_row(
