@@ -98,9 +98,9 @@ class _Copier(nullcontext[Any]):
     def write(self, text: str) -> Any:
         if ending.files is not None or (current.thread and current.thread.process.dead):
             return len(text)  # a killed process would not have come so far
-        # Any other stream may wait, and the threads that run meanwhile need their own `sys.stdout`.
-        is_file = isinstance(self.target, io.TextIOWrapper)
-        count = self._write_to_file(text) if is_file else self.target.write(text)
+        # Other programs could run while a real thread writes, or a stream that is no file waits.
+        is_alone = current.thread is not None and isinstance(self.target, io.TextIOWrapper)
+        count = self._write_to_file(text) if is_alone else self.target.write(text)
         self.kept.append(text)
         return count
 
