@@ -25,6 +25,9 @@ from kactors.testing.sweeps.calls import RUNNING_CALL
 def seed():
     return RUNNING_CALL.get()._world.seed
 
+def is_simulated():
+    return RUNNING_CALL.get(None) is not None
+
 async def race(notify):
     async def work():
         await asyncio.sleep(0.005)
@@ -81,14 +84,14 @@ def are_as_named(outcomes):
 @pytest.mark.slow
 def test_the_tests_of_each_plugin_run_with_their_fixtures_in_virtual_time(run):
     source = """
-        import asyncio, socket, threading, time, unittest
+        import asyncio, threading, time, unittest
         from unittest import mock
         import pytest, pytest_asyncio
         from aiohttp import web
-        from races import race
+        from races import is_simulated, race
 
         async def serve():
-            assert socket.gethostname() == "client"
+            assert is_simulated()
             return await asyncio.start_server(lambda _, out: out.close(), "127.0.0.1", 8000)
 
         async def visit():
@@ -293,8 +296,9 @@ def test_no_seed_sees_the_variables_of_another_and_later_tests_see_those_of_one(
 @pytest.mark.slow
 def test_a_fixture_of_the_session_is_made_once_unless_it_holds_a_thread(run, pytester, decorator):
     source = f"""
-        import pytest, socket, subprocess, threading
+        import pytest, subprocess, threading
         from kactors.testing import simulate
+        from races import is_simulated
 
         @pytest.fixture(scope="session")
         def expensive():
@@ -306,7 +310,7 @@ def test_a_fixture_of_the_session_is_made_once_unless_it_holds_a_thread(run, pyt
         def worker(expensive):
             stop = threading.Event()
             (thread := threading.Thread(target=stop.wait)).start()
-            yield socket.gethostname()
+            yield "client" if is_simulated() else "machine"
             stop.set()
             thread.join()
 
@@ -315,7 +319,7 @@ def test_a_fixture_of_the_session_is_made_once_unless_it_holds_a_thread(run, pyt
             return worker
 
         def test_passes_before(host):
-            assert host != "client"
+            assert host == "machine"
 
         @pytest.mark.parametrize("_", range(2))
         {decorator}
@@ -323,7 +327,7 @@ def test_a_fixture_of_the_session_is_made_once_unless_it_holds_a_thread(run, pyt
             assert (expensive, host) == ({{"rows": [1, 2]}}, "client")
 
         def test_passes_after(host):
-            assert host != "client"
+            assert host == "machine"
     """
 
     assert are_as_named(run(source).outcomes)
