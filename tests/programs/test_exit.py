@@ -1,5 +1,6 @@
 """A process ends as CPython does, and its end leaves the test's own interpreter alone."""
 
+import _thread
 import asyncio
 import atexit
 import logging
@@ -14,6 +15,8 @@ import weakref
 from contextlib import suppress
 
 import pytest
+
+from kactors.programs.processes.blocked import _WATCH
 
 
 def test_a_process_lives_until_its_last_thread_has_ended(world):
@@ -240,6 +243,37 @@ def test_finalizers_and_plain_tasks_are_killed_on_their_own_host(world):
     world.crash("a")
 
     assert seen == ["a", "a"]
+
+
+def test_a_finalizer_of_a_killed_program_starts_no_real_thread(world):
+    deleted, started = [], threading.Event()
+
+    class Client:
+        def __del__(self):
+            deleted.append(True)
+            _thread.start_new_thread(started.set, ())
+
+    def main():
+        _client = Client()
+        time.sleep(9)
+
+    world.hosts["a"].run_program(main)
+    world.run_for(1)
+    world.crash("a")
+
+    assert deleted
+    assert not started.wait(0.05)
+
+
+def test_the_detector_of_blocked_programs_can_start_during_a_kill(world):
+    world.hosts["a"].run_program(lambda: time.sleep(9))
+    world.run_for(1)
+    _WATCH.end()  # as before a fork
+    signal.signal(signal.SIGURG, signal.SIG_DFL)
+    world.crash("a")
+
+    assert callable(signal.getsignal(signal.SIGURG))
+    _WATCH.end()  # which would wait forever for a thread that has not started
 
 
 def test_a_failure_without_stderr_runs_the_exit_functions(world):

@@ -191,9 +191,8 @@ def replacements() -> Iterator[Replacement]:
             "_counter": _next_number,
         },
     )
-    yield from replacements_in(
-        _thread, {"start_new_thread": _start_plain_thread, "start_new": _start_plain_thread}
-    )
+    plain_starts = dict.fromkeys(("start_new_thread", "start_new"), _start_plain_thread)
+    yield from replacements_in(_thread, plain_starts, unless_killed)
     yield from replacements_in(_Pool, {"submit": _submit_job}, unless_killed)
     yield from replacements_in(_Pool, {"shutdown": _shut_down_pool})
     counter = for_programs(_Pool._counter, lambda thread: _next_number(thread, "pool") - 1)

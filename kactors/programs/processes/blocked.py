@@ -16,6 +16,7 @@ from typing import Any, Final
 from kactors import platforms
 from kactors.programs.current import current
 from kactors.programs.errors import NotSimulated, or_as_executable
+from kactors.programs.files.open_files import on_machine
 from kactors.programs.plain_code import DEBUGGERS
 from kactors.programs.processes.real_locks import acquire_real
 from kactors.runtime.frames import calling, place
@@ -70,8 +71,12 @@ _WATCH: Final = _Watch()
 
 def watch() -> None:
     """Start the thread, if this is the main thread and it is not running."""
-    if _WATCH.running:
-        return
+    if not _WATCH.running:
+        _start_watching()
+
+
+@on_machine()  # during a kill, these calls would be taken for those of a finalizer, and ignored
+def _start_watching() -> None:
     try:
         signal.signal(_SIGNAL, _interrupt)
     except ValueError:  # no signals are delivered here
