@@ -14,7 +14,8 @@ Source: ``pkg/serviceaccount/claims.go`` and ``jwt.go`` of Kubernetes.
 import hashlib
 import json
 from base64 import urlsafe_b64encode
-from typing import Any, Final
+from functools import cached_property
+from typing import TYPE_CHECKING, Any, Final
 
 import attrs
 from cryptography.hazmat.primitives.asymmetric.ec import SECP256R1, EllipticCurvePrivateKey
@@ -24,6 +25,9 @@ from kactors import classes
 from kactors.api.objects import Object
 from kactors.apiserver.authentication.user import User
 from kactors.apiserver.errors import BadServerConfig, TokenRefused
+
+if TYPE_CHECKING:
+    from jwt import PyJWK
 
 DEFAULT_ISSUER: Final = "https://kubernetes.default.svc.cluster.local"
 _PRIVATE: Final = "kubernetes.io"
@@ -152,7 +156,7 @@ class TokenAuthority:
         if not isinstance(self._key, Ed25519PrivateKey):
             import jwt
 
-            return jwt.encode(claims, self._key, algorithm=self._algorithm, headers=self._headers)
+            return jwt.encode(claims, self._signing_jwk, self._algorithm, self._headers)
         # PyJWT gives the same token, but loading it takes longer than all tokens of a simulation.
         header = {"alg": self._algorithm, **self._headers, "typ": "JWT"}
         parts = [json.dumps(part, separators=(",", ":")).encode() for part in (header, claims)]
@@ -164,10 +168,25 @@ class TokenAuthority:
 
     def public_keys(self) -> Object:
         """Return the keys that verify the tokens, as a JSON Web Key Set."""
+        jwk = self._as_jwk(self._public)
+        return {"keys": [{"use": "sig", **jwk, **self._headers, "alg": self._algorithm}]}
+
+    def _as_jwk(self, key: object) -> dict[str, Any]:
         import jwt
 
-        jwk = jwt.get_algorithm_by_name(self._algorithm).to_jwk(self._public, as_dict=True)
-        return {"keys": [{"use": "sig", **jwk, **self._headers, "alg": self._algorithm}]}
+        return jwt.get_algorithm_by_name(self._algorithm).to_jwk(key, as_dict=True)
+
+    @cached_property
+    def _signing_jwk(self) -> "PyJWK":
+        import jwt
+
+        return jwt.PyJWK(self._as_jwk(self._key), self._algorithm)
+
+    @cached_property
+    def _verifying_jwk(self) -> "PyJWK":
+        import jwt
+
+        return jwt.PyJWK(self._as_jwk(self._public), self._algorithm)
 
     # Reading ----------------------------------------------------------------------------------
 
@@ -189,7 +208,7 @@ class TokenAuthority:
         import jwt
 
         try:  # Only the signature is checked: times count by the host's clock, not the machine's.
-            payload: bytes = jwt.api_jws.decode(token, self._public, algorithms=[self._algorithm])
+            payload: bytes = jwt.api_jws.decode(token, self._verifying_jwk, [self._algorithm])
         except jwt.PyJWTError as problem:
             raise TokenRefused(f"the token is not valid: {problem}") from problem
         return payload

@@ -213,9 +213,11 @@ def test_nodes_are_known_by_name_and_group() -> None:
 def test_a_simulated_token_is_that_of_pyjwt_and_another_replica_reads_it():
     key, user = Ed25519PrivateKey.from_private_bytes(bytes(32)), User("zoë", ("a", "b"))
     token = TokenAuthority(key).for_user(user)
-    signed = jwt.decode(token, key.public_key(), ["EdDSA"])
+    to_jwk = jwt.get_algorithm_by_name("EdDSA").to_jwk
+    private, public = (jwt.PyJWK.from_json(to_jwk(one)) for one in (key, key.public_key()))
+    signed = jwt.decode(token, public, ["EdDSA"])
 
-    assert token == jwt.encode(signed, key, "EdDSA", jwt.get_unverified_header(token))
+    assert token == jwt.encode(signed, private, "EdDSA", jwt.get_unverified_header(token))
     assert TokenAuthority(key).read(token) == user
 
 
