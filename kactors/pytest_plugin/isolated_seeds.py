@@ -27,6 +27,7 @@ from kactors.search.pytest_runs import Token
 from kactors.testing.sweeps.caller import with_note
 from kactors.testing.sweeps.calls import is_skip
 from kactors.testing.sweeps.causes import finding_of, parts_of
+from kactors.testing.sweeps.report import Report
 from kactors.testing.sweeps.simulate import SeededTest, SeedOutcome, search_seeds
 from kactors.testing.sweeps.start import go_unseen
 from kactors.testing.sweeps.timeline import CLIENT
@@ -39,6 +40,15 @@ _FORK_S: Final = 1.0
 _DIFFERS: Final = (
     "Seed {seed} has had another result before. Does the test depend on something outside of the "
     "simulation, such as a file in a shared folder?"
+)
+_FROM_OUTSIDE: Final = (
+    "If the test passes without the simulation, look at what it takes from an import, a shared "
+    "fixture or an earlier test. Their threads do not run here, and the clocks of each run begin "
+    "anew, with the date 2026-01-01."
+)
+_NO_LAST_RUN: Final = (
+    "This test cannot run again after the threads that it leaves have ended. To spare later tests, "
+    "it has only run in forks, and so has no output or coverage."
 )
 
 
@@ -59,6 +69,7 @@ class IsolatedTest(SeededTest):
     last_seed: int | None = None
     _passed: dict[int, SeedOutcome] = attrs.field(factory=dict)
     _has_failed: bool = False
+    _has_left_threads: bool = False
     _forks_go_on: bool = True
 
     def search(self, name: str) -> None:
@@ -71,7 +82,11 @@ class IsolatedTest(SeededTest):
             if self.last_seed is None:  # of a replay, and so the test's own
                 raise
             seed = self.last_seed
-        if self.last_seed is not None and (error := super().explore(seed).violation) is not None:
+        if self.last_seed is None:
+            return
+        if self._has_left_threads and not self._can_repeat(seed):
+            self.caller.display.say(_NO_LAST_RUN)
+        elif (error := super().explore(seed).violation) is not None:
             raise error if is_skip(error) else with_note(error, _DIFFERS.format(seed=seed))
 
     def explore(
@@ -85,7 +100,7 @@ class IsolatedTest(SeededTest):
             KactorsError: a later run has not ended.
         """
         if kept is None and seed in self._passed:
-            return self._passed[seed]
+            return self._passed.pop(seed)  # a second call asks whether it still passes
         with mmap(-1, 1) as has_gone_on:  # shared memory, which outlives the fork
             runs = partial(self._in_a_row, seed, kept, longest_ns, has_gone_on)
             outcomes = in_copy(runs, _FORK_S + _RUN_S)
@@ -99,10 +114,31 @@ class IsolatedTest(SeededTest):
         if isinstance(outcomes, str):
             raise NeedsMachine(outcomes)
         if kept is None:
-            self._passed |= {one.schedule.seed: one for one in outcomes if not one.findings}
+            self._passed |= {one.schedule.seed: one for one in outcomes[1:]}
         error = outcomes[0].violation
         self._has_failed |= error is not None and not is_skip(error)
+        self._has_left_threads |= error is None and outcomes[0].has_left_threads
         return outcomes[0]
+
+    def explain(self, schedule: Token, remark: str = "") -> tuple[SeedOutcome, Report | None]:
+        """Run the test in this process; a failure without any delay may be none in a real run."""
+        if schedule.seed == self.seeds.start and not schedule.kept:
+            remark = remark or _FROM_OUTSIDE
+        return super().explain(schedule, remark)
+
+    def _can_repeat(self, seed: int) -> bool:
+        """Return whether a seed passes twice in one process.
+
+        A library that starts a thread at its first use would not know that this has ended with
+        its world, and would let all later tests wait for it.
+        """
+        explore = partial(super().explore, seed)
+
+        def passes_twice() -> bool:
+            go_unseen()
+            return explore().violation is None and explore().violation is None
+
+        return in_copy(passes_twice, 2 * _RUN_S) is True
 
     def _add_client(self, world: World) -> WorldHost:
         """Give it the machine's name, which modules and shared fixtures may have stored."""
@@ -158,6 +194,8 @@ def _first_need_of(outcome: SeedOutcome) -> str:
         return ""
     if any(isinstance(error, NeverAwaitsError) for error in _with_causes(outcome.violation)):
         return "a thread keeps running without a wait, so no other thread or timer gets its turn"
+    if any(one.fields.get("feature") == "time-machine" for one in outcome.warnings):
+        return "it sets the time with time-machine, which simulated clocks ignore; freezegun works"
     if outcome.file_of_process:
         return f"it reads {outcome.file_of_process}, which does not describe a simulated process"
     if outcome.missing_hosts:

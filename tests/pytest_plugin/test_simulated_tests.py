@@ -614,6 +614,71 @@ def test_skips_expected_failures_and_errors_of_fixtures_count_as_in_pytest(run, 
 
 
 @pytest.mark.slow
+def test_a_thread_that_starts_at_its_first_use_works_in_all_tests(run):
+    source = """
+        import pytest, queue, threading, time
+        jobs, workers, calls = queue.Queue(), [], []
+
+        def work():
+            while True:
+                jobs.get().set()
+
+        def submit():
+            if not workers:
+                workers.append(threading.Thread(target=work, daemon=True))
+                workers[0].start()
+            jobs.put(done := threading.Event())
+            assert done.wait(10)
+
+        @pytest.mark.kactors_simulate(seeds=2)
+        def test_passes_with_a_thread_that_nobody_needs():
+            threading.Thread(target=time.sleep, args=[100], daemon=True).start()
+            calls.append(None)
+
+        @pytest.mark.kactors_simulate(seeds=2)
+        @pytest.mark.parametrize("_", range(2))
+        def test_passes_in_the_simulation(_): submit()
+
+        def test_passes_on_the_machine():
+            submit()
+            assert calls == [None]
+    """
+    result = run(source)
+
+    assert are_as_named(result.outcomes)
+    assert str(result.stdout).count("has no output or coverage") == 2
+
+
+@pytest.mark.slow
+def test_a_failure_that_comes_from_outside_of_its_run_says_where_to_look(run):
+    source = """
+        import pytest, time, time_machine
+        from races import seed
+
+        @pytest.fixture(scope="module")
+        def folder(tmp_path_factory): return tmp_path_factory.mktemp("shared")
+
+        @pytest.fixture(scope="module")
+        def issued(): return time.time()
+
+        def test_fails_with_a_file(folder): (folder / "new").mkdir()
+        def test_fails_with_a_time(issued): assert issued <= time.time()
+        def test_fails_by_its_seed(): assert seed() != 3
+
+        @time_machine.travel(0, tick=False)
+        def test_skips_a_travel(): assert time.time() == 0
+    """
+    result = run(source, "--kactors-simulate")
+
+    assert are_as_named(result.outcomes)
+    assert "a global variable or a file?" in result.texts["test_fails_with_a_file"]
+    assert "clocks of each run begin anew" in result.texts["test_fails_with_a_time"]
+    assert "With seed 3" in result.texts["test_fails_by_its_seed"]
+    assert "begin anew" not in result.texts["test_fails_by_its_seed"]
+    assert "time-machine" in result.texts["test_skips_a_travel"]
+
+
+@pytest.mark.slow
 def test_a_thread_that_spins_is_not_simulated(run, pytester):
     pytester.makeconftest("""
         import functools, sys

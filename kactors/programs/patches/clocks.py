@@ -8,12 +8,14 @@ import calendar
 import gc
 import math
 import os
+import sys
 import time
 from collections.abc import Iterator
 from datetime import UTC, date, datetime, tzinfo
 from functools import partial, wraps
 from typing import TYPE_CHECKING, Any, Final
 
+from kactors.evidence.notice import Notice
 from kactors.platforms import IS_LINUX
 from kactors.programs.patches.caches import note_callers
 from kactors.programs.patches.importing import when_imported
@@ -35,6 +37,7 @@ if TYPE_CHECKING:
 _WALL_CLOCKS: Final = (0, 5, 8, 11) if IS_LINUX else (time.CLOCK_REALTIME,)
 """``CLOCK_REALTIME``, its coarse and alarm forms, which Python does not name, and ``CLOCK_TAI``."""
 _sleep: Final = copy_of(time.sleep)
+_TRAVEL: Final = "time-machine has set the time, but simulated clocks ignore it: use freezegun."
 
 
 def _read_ns(thread: "ProgramThread | PlainCode", *, advance: bool = True) -> int:
@@ -51,6 +54,9 @@ def wall_ns(thread: "ProgramThread") -> int:
     host = thread.process.host
     # A replay with another level of logging must take the same course.
     is_for_log = note_callers(host) == "logging.LogRecord.__init__"
+    hatch = getattr(sys.modules.get("time_machine"), "escape_hatch", None)
+    if hatch is not None and not is_for_log and hatch.is_travelling():
+        host.report_limit(Notice("not-simulated", _TRAVEL, feature="time-machine"))
     return _read_ns(thread, advance=not is_for_log) + host.clock.offset_ns
 
 

@@ -20,6 +20,7 @@ from unittest import SkipTest
 
 from kactors.errors import KactorsError, UntestedWarning
 from kactors.evidence.notice import Notice, as_warning
+from kactors.programs.current import current
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.frames import awaiting, is_users
 from kactors.runtime.sim.unhandled import Unhandled, assertion_in, is_outcome_of
@@ -74,10 +75,11 @@ class Call:
 
     Attributes:
         result, error: what it has returned or raised, once it `is_done`.
+        has_left_threads: whether daemon threads of its program were running when it returned.
     """
 
     def __init__(self, world: World, part: str, function: Callable[..., Any]) -> None:
-        self.is_done = self._is_awaited = False
+        self.is_done = self.has_left_threads = self._is_awaited = False
         self.result: Any = None
         self.error: BaseException | None = None
         self._world, self._simulation = world, world.simulation
@@ -161,6 +163,9 @@ class Call:
         RUNNING_CALL.set(self)
         with _ending_with(self._record):
             self._run(function)
+            assert current.thread is not None, "this is a program"
+            threads = current.thread.process.interpreter.threads
+            self.has_left_threads = any(thread.daemon for thread in threads)
 
     def _run(self, function: Callable[[], Any]) -> None:
         self.result = function()

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from copy import copy
 from functools import partial, wraps
@@ -48,7 +48,7 @@ _USAGE: Final = "give positive numbers for `seeds` and `timeout`, as in @simulat
 _NOT_SMALLEST: Final = "The reduction has ended early, so the failure may not need all delays."
 _HAS_STATE: Final = (
     "The same seed does not always have the same result. Does the test keep state from one seed to "
-    "the next, in a fixture or in a global variable?"
+    "the next, in a fixture, a global variable or a file?"
 )
 _DELAYS: Final[dict[Purpose, str]] = {
     "turn": "the event loop of {host} was {milliseconds:.3g} ms late",
@@ -96,6 +96,7 @@ class SeedOutcome:
         stall_ns: the longest time that a turn was given.
         refused_ports, missing_hosts: those of the `TcpStack` of the test's host.
         file_of_process: that of its `HostFiles`.
+        has_left_threads: that of its `Call`.
     """
 
     schedule: Token
@@ -106,6 +107,7 @@ class SeedOutcome:
     refused_ports: list[int]
     missing_hosts: list[str]
     file_of_process: str
+    has_left_threads: bool
 
 
 @attrs.define
@@ -205,8 +207,13 @@ class SeededTest(Subject[Token, SeedOutcome]):
         return world.add_host(CLIENT)
 
     def _outcome(self, world: World, delays: Delays) -> SeedOutcome:
+        has_left_threads = False
+
         def run() -> None:
-            Call(world, "test", self.function).wait(self.settings.timeout).require_success()
+            nonlocal has_left_threads
+            call = Call(world, "test", self.function).wait(self.settings.timeout)
+            has_left_threads = call.has_left_threads
+            call.require_success()
 
         seed = world.seed
         host = self._add_client(world)
@@ -229,6 +236,7 @@ class SeededTest(Subject[Token, SeedOutcome]):
             sorted(stack.refused_ports),
             sorted(stack.missing_hosts),
             host.files.file_of_process,
+            has_left_threads,
         )
 
 
@@ -306,6 +314,7 @@ def _search(test: SeededTest, name: str) -> BaseException | None:
     runner.limit(caller.max_time_s)
     causes = caller.causes()
     passed: list[int] = []
+    skipped: list[SeedOutcome] = []
     untested: dict[str, Notice] = {}
     with runner.searching(), caller.display.progress("trying seeds", len(seeds)) as advance:
         while done < len(seeds) and not runner.out_of_time and not causes.ends_search:
@@ -319,12 +328,16 @@ def _search(test: SeededTest, name: str) -> BaseException | None:
                 for finding in outcome.findings:
                     causes.add_failure(finding, outcome, len(outcome.schedule.kept))
                     caller.announce(finding, outcome.schedule)
-            elif not causes.new_failures:
-                return outcome.violation
+            elif not done and is_skip(test.explore(seed, kept=()).violation):
+                return outcome.violation  # which no delay has caused, so a real run skips too
+            else:
+                skipped.append(outcome)
             for warning in outcome.warnings:
                 untested.setdefault(warning.id, warning)
             done, runner.out_of_time = done + 1, runner.is_late()
             advance(1, None)
+    if skipped and len(skipped) == done and not runner.interrupted:
+        return skipped[-1].violation
     errors = [
         _reduced(test, failed, runner, name, heading, controls=passed[:1])
         for heading, failed in causes.with_headings()
@@ -332,10 +345,21 @@ def _search(test: SeededTest, name: str) -> BaseException | None:
     summary = "1 seed has passed." if done == 1 else f"{done:,} seeds have passed."
     if len(passed) < done:
         summary = f"{len(passed):,} of {counted(done, 'seed')} passed."
-    coverage = Coverage(runs=done, limits=(*runner.unfinished(done), *untested.values()))
+    limits = (*runner.unfinished(done), *_skips_warning(skipped, done), *untested.values())
+    coverage = Coverage(runs=done, limits=limits)
     if not caller.conclude(runner, summary, coverage, causes.findings).findings:
         return None
     return errors[0] if len(errors) == 1 else BaseExceptionGroup("the test has failed", errors)
+
+
+def _skips_warning(skipped: list[SeedOutcome], runs: int) -> Iterator[Notice]:
+    """Yield a warning if some seeds have ended the test without a verdict."""
+    if skipped:
+        text = (
+            f"the test has skipped itself with {len(skipped):,} of {counted(runs, 'seed')}, so "
+            f"their schedules were not checked; the first one is seed {skipped[0].schedule.seed}"
+        )
+        yield Notice("seeds-skipped", text)
 
 
 def _reduced(

@@ -165,6 +165,25 @@ def test_a_test_can_skip_itself():
     failure_of(test, pytest.skip.Exception)
 
 
+async def skip_if_late(world):
+    assert world.seed != 99
+    try:
+        await trust_a_sleep()
+    except AssertionError:
+        pytest.skip("the machine is busy")
+
+
+@pytest.mark.reports("seeds-skipped")
+def test_seeds_that_skip_are_counted_and_hide_no_later_failure():
+    with pytest.warns(UntestedWarning, match=r"skipped itself with \d+ of 50 seeds") as caught:
+        simulate(seeds=50)(skip_if_late)()
+    late = int(str(caught[0].message).rpartition("seed ")[2].split()[0])
+
+    with called_with(seed=late):
+        failure_of(skip_if_late, pytest.skip.Exception, seeds=1)
+        assert "seed 99" in failure_of(skip_if_late).value.__notes__[-1]
+
+
 @pytest.mark.parametrize(
     "options", [{"seeds": 0}, {"seeds": "5"}, {"timeout": -1}, {"timeout": "1s"}]
 )
