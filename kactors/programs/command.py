@@ -5,7 +5,8 @@ import re
 import shlex
 import shutil
 import sys
-from collections.abc import Callable, Iterator, Mapping, Sequence
+import sysconfig
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import cache
 from importlib.metadata import EntryPoint, entry_points
 from itertools import dropwhile, takewhile
@@ -192,9 +193,38 @@ def is_python(line: CommandText | CommandLine) -> bool:
     return not is_found or first in console_scripts()
 
 
+def _command_folders(main_file: str) -> set[str]:
+    """Return the folders of installed commands, except that of a user's own main script."""
+    # Debian's own packages use "posix_prefix", which is not its default.
+    schemes = (
+        sysconfig.get_default_scheme(),
+        sysconfig.get_preferred_scheme("user"),
+        "posix_prefix",
+    )
+    named = {sysconfig.get_path("scripts", scheme) for scheme in schemes}
+    folders = named | set(map(os.path.realpath, named))
+    if main_file.endswith(".py"):
+        folders.discard(os.path.dirname(os.path.realpath(main_file)))
+    return folders
+
+
+#: Not simply the folder of this process' script, because workers inherit their parent's path.
+_COMMAND_FOLDERS: Final = _command_folders(
+    getattr(sys.modules.get("__main__"), "__file__", "") or ""
+)
+
+
+def path_for_commands(search_path: Iterable[str]) -> list[str]:
+    """Return the test's search path without the folder of a command such as ``pytest``.
+
+    Python puts that folder first, where a script such as ``bottle.py`` would hide its library.
+    """
+    return [folder for folder in search_path if folder not in _COMMAND_FOLDERS]
+
+
 def added_search_path() -> list[str]:
     """Return the folders from which the test imports, and a new interpreter might not."""
-    folders = dict.fromkeys(Path(os.getcwd(), folder) for folder in sys.path)
+    folders = dict.fromkeys(Path(os.getcwd(), folder) for folder in path_for_commands(sys.path))
     return [
         str(folder)
         for folder in folders

@@ -33,6 +33,7 @@ from types import FunctionType, ModuleType
 from typing import Any, Final, NamedTuple
 
 from kactors.evidence.notice import Notice
+from kactors.programs.command import path_for_commands
 from kactors.programs.current import current
 from kactors.programs.files.open_files import on_machine
 from kactors.programs.imports import shared_state
@@ -275,7 +276,7 @@ class ModuleSpace:
     ) -> None:
         self._shared = shared
         self._report = report
-        self._path = list(sys.path if _TABLE.owner is None else _TABLE.path)
+        self._path = path_for_commands(sys.path if _TABLE.owner is None else _TABLE.path)
         self._modules: Names = {}
         self._loggers: Any = None
         self._warnings: list[Any] = list(_WARNINGS)
@@ -480,6 +481,19 @@ def _importing_for_programs() -> Iterator[None]:
         random.setstate(state)
 
 
+@contextmanager
+def _with_path_of_commands() -> Iterator[None]:
+    """Let imports search where those of a command do; folders that they add stay in the path."""
+    kept = path_for_commands(sys.path)
+    hidden = [(index, folder) for index, folder in enumerate(sys.path) if folder not in kept]
+    sys.path[:] = kept
+    try:
+        yield
+    finally:
+        for index, folder in hidden:
+            sys.path.insert(index, folder)
+
+
 def _import_sets(load: Callable[[], object], sets: int) -> None:
     """Import several sets of private modules in advance, each by a call of ``load()``.
 
@@ -488,7 +502,7 @@ def _import_sets(load: Callable[[], object], sets: int) -> None:
     """
     outside = _pop_private_modules()
     try:
-        with _importing_for_programs():
+        with _importing_for_programs(), _with_path_of_commands():
             for _ in range(sets):
                 sys.modules.update({_MAIN: ModuleType(_MAIN), **stand_ins()})
                 load()
@@ -511,9 +525,10 @@ def stock(names: Collection[str], sets: int) -> None:
     leave()
     _look_for_needed()
     tops: dict[str, bool] = {}
-    for name in names:
-        top = name.partition(".")[0]
-        tops.setdefault(top, _is_installed(top))
+    with _with_path_of_commands():
+        for name in names:
+            top = name.partition(".")[0]
+            tops.setdefault(top, _is_installed(top))
     wanted = [name for name in names if tops[name.partition(".")[0]]]
 
     def import_wanted() -> None:
