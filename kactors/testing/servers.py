@@ -14,6 +14,7 @@ from urllib.parse import quote
 
 from kactors.programs.command import added_search_path
 from kactors.programs.errors import ProgramError
+from kactors.programs.native.prepared_disks import NEXT_STEP, prepare_disk
 
 if TYPE_CHECKING:
     from kactors.actors import World
@@ -69,23 +70,28 @@ def add_postgres(
     url = f"postgresql://{quote(user, safe='')}@{_address(name, server)}/{quote(database, safe='')}"
     options = [f"--{setting}={value}" for setting, value in server.items()]
     initdb = (*_AS_NOBODY, f"{programs}/initdb", "--auth=trust", "--no-sync", f"--username={user}")
-    steps = [
+    lines = [
         f"install -d -o 65534 -g 65534 -m 700 {_POSTGRES_DATA}",
         shlex.join((*initdb, _POSTGRES_DATA)),
         f"echo host all all all trust >> {_POSTGRES_DATA}/pg_hba.conf",
     ]
     host = world.add_host(name)
-    host.prepare_disk(["sh", "-ec", "\n".join(steps)], directory="/")
-    steps = [shlex.join(("createdb", "--", database))] if database != "postgres" else []
+    ours = f"the initialization of PostgreSQL on {name} has failed:"
+    prepare_disk(host, ["sh", "-ec", "\n".join(lines)], {}, "/", [f"{ours} initdb"])
+    commands: dict[str, str] = {}  # by the beginning of their errors
+    if database != "postgres":
+        commands[f"{ours} createdb"] = shlex.join(("createdb", "--", database))
     if migrate:
-        steps.append(migrate if isinstance(migrate, str) else shlex.join(migrate))
-    if steps:
+        command = migrate if isinstance(migrate, str) else shlex.join(migrate)
+        commands[f"the migration of {name} has failed: {command!r}"] = command
+    if commands:
         variables = {"DATABASE_URL": url, "PGHOST": name, "PGUSER": user, "PGDATABASE": database}
         variables["PGPORT"] = str(server.get("port", _POSTGRES_PORT))
         variables["PYTHONPATH"] = os.pathsep.join(added_search_path())
-        script = _beside_postgres(programs, options, steps)
+        script = _beside_postgres(programs, options, list(commands.values()))
         variables.update(environment or {})
-        host.prepare_disk(["sh", "-ec", script], environment=variables, directory=directory)
+        steps = [f"{ours} pg_ctl", *commands]
+        prepare_disk(host, ["sh", "-ec", script], variables, directory, steps)
     postgres = (*_AS_NOBODY, f"{programs}/postgres", "-D", _POSTGRES_DATA, *options)
     _start(world, name, "postgres", postgres)
     return url
@@ -127,7 +133,7 @@ def _beside_postgres(programs: Path, options: Sequence[str], commands: Sequence[
         f'python() {{ {shlex.quote(sys.executable)} "$@"; }}',
         f"(cd / && {pg_ctl} start -o {shlex.quote(shlex.join(options))})",
         # In a subshell, the failure of `a` in `a && b` ends the script, too.
-        *(f"(\n{command}\n)" for command in commands),
+        *(f"echo {NEXT_STEP}\n(\n{command}\n)" for command in commands),
         f"cd / && {pg_ctl} stop",
     )
     return "\n".join(lines)

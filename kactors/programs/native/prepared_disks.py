@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 import re
 import shlex
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing, suppress
 from pathlib import Path
 from stat import S_ISREG
@@ -18,6 +18,7 @@ from typing import Any, Final
 
 from kactors.evidence.notice import Notice
 from kactors.programs.command import CommandLine, CommandText, read_command, strings_of
+from kactors.programs.endings import last_output
 from kactors.programs.errors import ProgramError
 from kactors.programs.files.handover import Change
 from kactors.programs.files.host_files import HostFiles
@@ -35,6 +36,9 @@ from kactors.transport.sim import SimNetwork
 PREPARED: Final[dict[object, tuple[DiskCopy, list[Notice]]]] = {}
 """The disks and the limits that their commands have met, by all that they depend on."""
 
+NEXT_STEP: Final = "kactors: next step"
+"""The line that a script prints between its steps."""
+
 _SECONDS_MAX: Final = 600
 _WORD: Final = re.compile(r"[\w./+@-]+")
 
@@ -44,8 +48,14 @@ def prepare_disk(
     command: CommandText,
     environment: Mapping[str, str],
     directory: str | os.PathLike[str] = "",
+    steps: Sequence[str] = (),
 ) -> None:
-    """Let a host begin with the files that a command leaves; see `WorldHost.prepare_disk`."""
+    """Let a host begin with the files that a command leaves; see `WorldHost.prepare_disk`.
+
+    Args:
+        steps: for a script that the user has not written, the words with which the error of each
+            step begins, in the place of the command. It prints `NEXT_STEP` between them.
+    """
     if not isinstance(host.machine, SimHost):
         raise ProgramError(f"{host.name} is a live host: run the command yourself")
     environment = strings_of(environment, "prepare_disk")
@@ -69,7 +79,7 @@ def prepare_disk(
     changes = HostFiles.of(host.machine).handover.take_changes()
     key = (disk.prepared_by, place, line.words, *variables.items(), versions, changes)
     if key not in PREPARED:
-        PREPARED[key] = _run_alone(host.name, disk, line, environment, changes)
+        PREPARED[key] = _run_alone(host.name, disk, line, environment, changes, steps)
     disk.prepared_by, (disk.prepared, limits) = key, PREPARED[key]
     for limit in limits:
         host.machine.report_limit(limit)
@@ -89,6 +99,7 @@ def _run_alone(
     line: CommandLine,
     environment: Mapping[str, str],
     changes: tuple[Change, ...],
+    steps: Sequence[str],
 ) -> tuple[DiskCopy, list[Notice]]:
     """Run a command on a host without neighbors; return its disk and the limits that it has met."""
     with closing(Simulation(0, timing="ideal")) as simulation:
@@ -105,16 +116,18 @@ def _run_alone(
         files, address = ExecutableFiles.of(machine), network.tcp.names.address(name)
         files.apply(disk.boot(machine, address, 0), changes)
         machine.spawn(program.live)
-        subject = f"{shlex.join(line.words)!r}, which prepares the disk of {name},"
-        if not simulation.run_until(lambda: bool(program.exits), timeout=_SECONDS_MAX):
+        has_ended = simulation.run_until(lambda: bool(program.exits), timeout=_SECONDS_MAX)
+        steps = steps or [f"{shlex.join(line.words)!r}, which prepares the disk of {name},"]
+        *finished, output = program.output.split(f"{NEXT_STEP}\n", len(steps) - 1)
+        subject = steps[len(finished)]
+        if not has_ended:
             raise ProgramError(
                 f"{subject} has not ended within {_SECONDS_MAX} virtual seconds: it has to stop "
-                f"the servers that it starts, and cannot reach other hosts.\n{program.output}"
+                f"the servers that it starts, and cannot reach other hosts.\n{output}"
             )
         if (end := program.exits[0]).status:
-            raise ProgramError(
-                f"{subject} has exited with status {end.status}:\n{end.error or end.output}"
-            )
+            details = end.error or last_output(output)
+            raise ProgramError(f"{subject} has exited with status {end.status}:\n{details}")
         disk.end_tracers()
         folder = disk.folders[-1]
         if changed := folder.changed_mounts():
