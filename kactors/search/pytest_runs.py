@@ -14,6 +14,7 @@ from xml.etree import ElementTree as ET
 import attrs
 
 from kactors.errors import KactorsError
+from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage, Evidence
 from kactors.safe_output import replace_file, shell_command
@@ -134,6 +135,14 @@ class _InPytest(Subject[Any, PytestOutcome]):
     def signature(self, outcome: PytestOutcome) -> str | None:
         """Return the phase, the exception and the line of the failure."""
         return outcome.signature
+
+    def finding(self, outcome: PytestOutcome) -> Notice:
+        """Return the finding that pytest has reported, so that one id works in both."""
+        # Earlier versions have advised this id, which only `kactors replay` knows.
+        earlier = super().finding(outcome)
+        if Acceptance.of(self._accepted).accepts(earlier):
+            return earlier
+        return outcome.violation if isinstance(outcome.violation, Notice) else earlier
 
 
 def _verdicts_in(junit: Path) -> list[dict[str, Any]]:

@@ -10,6 +10,9 @@ from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage, judge
 from kactors.search.pytest_runs import PytestFails, Token, TokenSource
+from kactors.search.replay_file import SavedFailure
+from kactors.search.runner import Runner
+from kactors.search.saved_runs import replay_saved
 
 STAND_IN = """#!/bin/sh
 for word; do case $word in --kactors-replays=*) cp -R files/. "${word#*=}";; esac; done
@@ -66,3 +69,29 @@ def test_a_failure_has_the_id_of_the_first_new_finding(replay, files, page):
 
     assert (outcome.violation.with_id, outcome.page) == ("it is down [down:new]", page)
     assert [finding.id for finding in outcome.accepted_findings] == ["down:known"]
+
+
+@pytest.fixture
+def replay_file(replay, tmp_path):
+    """Return a function that gives the verdict of ``kactors replay`` for a failure ``down:new``."""
+    fields = {"subject": "test", "signature": "call", "text": "it is down"}
+    failed = judge(Coverage(), findings=[Notice("down", "", name="new")])
+    replay(1, failed, [("it.json", json.dumps(fields))])
+
+    def run(*accepted):
+        runner = Runner(acceptance=Acceptance.of(accepted))
+        saved, source = SavedFailure(tmp_path, fields), TokenSource("test_it.py::test_it", tmp_path)
+        return runner.judge(replay_saved(saved, source, Token(0), runner).campaign)
+
+    return run
+
+
+def test_a_replay_advises_the_id_that_pytest_accepts(replay_file):
+    assert list(replay_file().accept_lines()) == ["To accept it as known: --accept down:new"]
+
+
+@pytest.mark.parametrize("earlier", ["violation:test_it.py-test_it-889b50:call", "violation"])
+def test_a_replay_accepts_the_id_of_earlier_versions(replay_file, earlier):
+    judgement = replay_file(earlier)
+
+    assert (judgement.verdict, judgement.warnings) == ("held", ())
