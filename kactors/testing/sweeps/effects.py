@@ -98,6 +98,36 @@ def effects_in(points: Sequence[Event], check: Iterable[Event] = ()) -> list[Eff
     ]
 
 
+def late_syncs(points: Iterable[Event]) -> Iterator[tuple[Event, bool]]:
+    """Yield the syncs that a send has not waited for, each with whether its data were written then.
+
+    The peer may rely on such a send, and the sync may be over before it arrives. Data that are
+    written only after the send count unless something has just arrived that may have asked for it.
+    """
+    unsynced: dict[str, set[str]] = {}
+    told: dict[str, set[str]] = {}
+    # For each host that has sent since its last sync, the time from which a sync is unasked.
+    unasked_ns: dict[str, int] = {}
+    for point in points:
+        host, file = point.host, point.subject
+        files, told_of = unsynced.setdefault(host, set()), told.setdefault(host, set())
+        if point.kind == "sync":
+            # Only the first one after a send, because a failure before the next would lose less.
+            is_unasked = host in unasked_ns and point.at_ns >= unasked_ns.pop(host)
+            if file in told_of or is_unasked:
+                yield point, file in told_of
+            told_of.discard(file)
+            files.discard(file)
+        elif point.channel == "disk":
+            files.add(file)
+        elif point.kind == "send" and point.peer != host:
+            told_of.update(files)
+            files.clear()
+            unasked_ns[host] = point.at_ns
+        elif point.kind == "delivery" and point.peer != host and host in unasked_ns:
+            unasked_ns[host] = point.at_ns + _ANSWER_NS
+
+
 def _file_of(point: Event) -> Hashable:
     return point.host, point.subject
 

@@ -6,13 +6,13 @@ only on the run without faults, so it is the same on every machine. See ADR 57.
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterable, Iterator
+from collections.abc import Hashable, Iterable, Iterator, Mapping
 from itertools import pairwise, zip_longest
 from operator import attrgetter
 from typing import Final, NamedTuple
 
 from kactors.testing.sweeps.aims import PARTIAL, Targets, Trial, grouped, in_turns, typical_first
-from kactors.testing.sweeps.effects import Effect, effects_in
+from kactors.testing.sweeps.effects import Effect, effects_in, late_syncs
 from kactors.testing.sweeps.run import Outcome
 from kactors.testing.sweeps.timeline import CLIENT, Event
 
@@ -63,6 +63,8 @@ def order_of(targets: Targets, calm: Outcome, ahead: Outcome) -> Order:
     torn = [trial for trial in _torn(trials) if trial not in each_kind]
     # They take turns, because a bug in a reconnection needs no effect, and would come late.
     core = list(in_turns((first_tier, each_kind + unanswered + torn)))
+    late = {sync: is_written for sync, is_written in late_syncs(points) if sync not in polls}
+    core += [trial for trial in _before_syncs(trials, late) if trial not in core]
     in_core = {trial.aims for trial in core}
     return Order(core, [trial for trial in trials if trial.aims not in in_core])
 
@@ -116,6 +118,16 @@ def _torn(trials: Iterable[Trial]) -> list[Trial]:
     fitting = [trial for trial in trials if trial.aims[0].fault == PARTIAL]
     fitting.sort(key=lambda trial: trial.point.kind != "sync")  # before which there are some
     return [alike[0] for alike in grouped(fitting, _kind_and_target)]
+
+
+def _before_syncs(trials: Iterable[Trial], late: Mapping[Event, bool]) -> list[Trial]:
+    """Return a power failure before a few of each sort of `late_syncs`."""
+    bounces = {trial.point: trial for trial in trials if trial.aims[0].fault == "bounce"}
+    syncs = [sync for sync in late if sync in bounces]
+    # Not by their files, of which a database has many, and a service may have one for each request.
+    sorts = grouped(syncs, lambda sync: (sync.host, sync.lines, late[sync]))
+    chosen = in_turns(typical_first(alike)[:_ALIKE_IN_CORE] for alike in sorts)
+    return [bounces[sync] for sync in chosen]
 
 
 def _around(effects: Iterable[Effect], trials: Iterable[Trial]) -> list[Trial]:

@@ -127,6 +127,57 @@ def test_the_core_does_not_grow_with_a_long_workload():
     assert core_of(3) == core_of(10)
 
 
+def steps(text, path="/wal"):
+    """Return a run of db with a point for each word."""
+    run = []
+    for number, kind in enumerate(text.split(), 1):
+        if kind in {"send", "delivery"}:
+            run.append(Event(0, "db", "ok", kind, "api", "tcp", number))
+        else:
+            run.append(Event(0, "db", path.format(chr(96 + number)), kind, "", "disk", number))
+    return run
+
+
+def syncs_struck(run):
+    aims = [trial.aims[0] for trial in ordered(run).core]
+    return [aim.number for aim in aims if (aim.fault, aim.kind) == ("bounce", "sync")]
+
+
+@pytest.mark.parametrize(
+    ("text", "numbers"),
+    [
+        ("delivery write send sync", [4]),
+        ("delivery send write sync", [4]),
+        ("delivery write sync rename send sync", [6]),
+        ("delivery write send delivery sync", [5]),
+        ("delivery write send sync write sync", [4]),
+        ("delivery write sync send", []),
+        ("delivery send delivery write sync send delivery write sync send", []),
+    ],
+)
+def test_the_power_fails_before_a_sync_that_a_send_has_not_waited_for(text, numbers):
+    assert syncs_struck(steps(text)) == numbers
+
+
+def test_a_sync_in_the_background_is_late_although_something_has_arrived_since_the_answer():
+    run = steps("delivery send delivery write sync")
+    run[3:] = [point._replace(at_ns=200 * MS) for point in run[3:]]
+
+    assert syncs_struck(run) == [5]
+
+
+def test_the_power_failure_before_a_late_sync_is_the_last_fault_of_the_core():
+    put = exchange(1, "PUT", ("write", "/wal"), SYNC)
+    put[3], put[4] = put[4], put[3]
+
+    assert str(ordered(put).core[-1].aims[0]) == "bounce/db/sync/db//1"
+
+
+@pytest.mark.parametrize("path", ["/wal", "/mail/to_{}"])
+def test_the_core_has_few_of_many_late_syncs(path):
+    assert len(syncs_struck(steps("delivery send write sync " * 6, path))) == 3
+
+
 def test_polling_comes_last_and_gets_no_faults_after_the_usual_wait():
     run = [point for at_ms in range(100, 1000, 100) for point in exchange(at_ms, "BEAT", SYNC)]
 
