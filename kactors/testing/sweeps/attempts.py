@@ -1,13 +1,15 @@
-"""The attempts of a sweep's workload to reach a service, and whether any has succeeded."""
+"""The attempts of a sweep's workload and hosts to reach a service, and which have succeeded."""
 
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kactors.faults.points import Operation, Points
+from kactors.plain_text import listed
 from kactors.testing.sweeps.timeline import CLIENT
 from kactors.transport.envelope import Address, Envelope
+from kactors.transport.streams.base import ConnectionRefused
 
 if TYPE_CHECKING:
     from kactors.actors import World
@@ -99,3 +101,85 @@ class Attempts:
         system = self._world.hosts[actor.host].system
         parent = actor.name.rpartition("/")[0]
         return actor.name in system.cells or parent in system.receiver.on_demand
+
+
+class Refusal(NamedTuple):
+    """The connections of a caller to a port of a host, which were all refused.
+
+    Attributes:
+        target: the host and the port.
+        reason: the state of that host at the last attempt.
+    """
+
+    caller: str
+    host: str
+    target: str
+    reason: str
+
+
+class Contacts:
+    """Notes which hosts deal with each other, and which are refused, until `stop`.
+
+    A service with a wrong address of its database may still answer some requests, and both its
+    attempts and the database's own work are points. So all hosts get faults that test nothing.
+
+    Attributes:
+        refusals: after `stop`, those of callers that had no connection to the same target.
+        unused_servers: after `stop`, the hosts that listen, but have dealt with nobody.
+    """
+
+    def __init__(self, world: World) -> None:
+        self.refusals: tuple[Refusal, ...] = ()
+        self.unused_servers: tuple[str, ...] = ()
+        self._world, self._tcp = world, world.network.tcp
+        self._active: set[str] = set()
+        self._refused: dict[tuple[str, str], Refusal] = {}
+        self._dialed: list[Endpoint] = []
+        self._earlier = [end for host in world.hosts for end in self._tcp.stack(host).endpoints]
+        Points.of(world).listeners.append(self._note_operation)
+        self._tcp.on_failure.append(self._note_failure)
+
+    def stop(self) -> None:
+        """Judge what has happened so far, because the check's own contacts get no faults."""
+        opened = [end for end in self._dialed if end.opened]
+        reached = {_way_of(end) for end in (*self._earlier, *opened) if end.opened}
+        self.refusals = tuple(one for way, one in self._refused.items() if way not in reached)
+        active = self._active | {side.stack.host_name for end in opened for side in (end, end.peer)}
+        self.unused_servers = tuple(
+            host
+            for host in self._world.hosts
+            if host not in active and _listening(self._tcp.stack(host))
+        )
+
+    def _note_operation(self, operation: Operation) -> None:
+        if operation.kind == "delivery":
+            self._active.update((operation.host, operation.peer))
+        elif operation.kind == "connect" and operation.endpoint is not None:
+            self._dialed.append(operation.endpoint)
+
+    def _note_failure(self, end: Endpoint) -> None:
+        if isinstance(end.error, ConnectionRefused):
+            server = end.peer.stack
+            self._refused[_way_of(end)] = Refusal(
+                end.stack.host_name, server.host_name, end.target, self._state_of(server)
+            )
+
+    def _state_of(self, server: TcpStack) -> str:
+        if addresses := _listening(server):
+            return f"{server.name} listens only on {listed(addresses)}"
+        return f"nothing listens on {server.name}"
+
+
+def _way_of(end: Endpoint) -> tuple[str, str]:
+    """Return a caller and its target, without the address: ``localhost`` may be ``::1`` first."""
+    return end.stack.name, end.target
+
+
+def _listening(stack: TcpStack) -> list[str]:
+    """Return the addresses and ports at which a host accepts connections."""
+    addresses = []
+    for binding in stack.ports:
+        if binding.receiver is not None:
+            address = f"[{binding.address}]" if ":" in binding.address else binding.address
+            addresses.append(f"{address or '*'}:{binding.port}")
+    return addresses

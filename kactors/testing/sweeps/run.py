@@ -21,7 +21,7 @@ from kactors.runtime.sim.unhandled import assertion_in
 from kactors.runtime.statements import exception_fields
 from kactors.storage.sim_disk import SimDisk
 from kactors.testing.sweeps.aims import Aim
-from kactors.testing.sweeps.attempts import Attempts
+from kactors.testing.sweeps.attempts import Attempts, Contacts, Refusal
 from kactors.testing.sweeps.calls import (
     Call,
     failure_of,
@@ -74,6 +74,7 @@ class Outcome:
         check_events: those of the check, under the same condition.
         unreached: the targets of a workload without faults, if it has reached none of them.
         outputs: in that case the last lines of each program, which may say why.
+        refusals, unused_servers: those of the `Contacts` in a run without faults.
     """
 
     failures: tuple[Failure, ...] = ()
@@ -84,6 +85,8 @@ class Outcome:
     is_checked: bool = True
     unreached: tuple[str, ...] = ()
     outputs: tuple[str, ...] = ()
+    refusals: tuple[Refusal, ...] = ()
+    unused_servers: tuple[str, ...] = ()
     check_events: tuple[Event, ...] = ()
     times: Times = attrs.field(factory=Times)
 
@@ -112,6 +115,7 @@ class Run:
         self._checked_from: int | None = None
         self._times: list[int] = []
         self._attempts = None if aims else Attempts(world)
+        self._contacts = None if aims else Contacts(world)
 
     def outcome(self) -> Outcome:
         """Make the run, and return its result.
@@ -137,11 +141,15 @@ class Run:
         before = events[: self._checked_from]
         is_checked = not self._gave_up and (self._test.check is None or "check" in self._errors)
         unreached: tuple[str, ...] = ()
-        if self._attempts is not None:
-            unreached = self._attempts.unreached()
+        refusals: tuple[Refusal, ...] = ()
+        unused_servers: tuple[str, ...] = ()
+        if self._attempts is not None and self._contacts is not None:
+            unreached, refusals = self._attempts.unreached(), self._contacts.refusals
             # With the world, a workload can start programs on other hosts instead of calling them.
             if self._attempts.is_idle and "world" not in signature(self._test.workload).parameters:
                 untested += (Notice("workload-idle", _IDLE),)
+            elif not unreached:  # or there is a message for all servers already
+                unused_servers = self._contacts.unused_servers
         return Outcome(
             failures=tuple(failures),
             gave_up=self._gave_up,
@@ -151,6 +159,8 @@ class Run:
             is_checked=is_checked,
             unreached=unreached,
             outputs=tuple(filter(None, map(last_lines, self._programs))) if unreached else (),
+            refusals=refusals,
+            unused_servers=unused_servers,
             check_events=events[len(before) :],
             times=Times(*self._times),
         )
@@ -195,8 +205,9 @@ class Run:
         self._settle()
         self._note_time()
         self._checked_from = len(self._timeline.events)
-        if self._attempts is not None:
+        if self._attempts is not None and self._contacts is not None:
             self._attempts.stop()
+            self._contacts.stop()
         if self._injector is not None:
             self._injector.heal()
         if test.check is not None and not self._gave_up:

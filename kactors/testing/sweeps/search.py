@@ -197,6 +197,7 @@ class Sweep:
         self._warnings: dict[str, Notice] = {}
         self._unchecked = 0
         self._unreached: tuple[str, ...] = ()
+        self._left_out: dict[str, str] = {}
         self._has_begun = False
 
     def begin(self, targets: Targets, calm: Outcome) -> None:
@@ -225,6 +226,7 @@ class Sweep:
         self._singles = [*order.core, *order.rest]
         self._points = [event for event in ahead.events if event.kind]
         self._runs.usual = frozenset(point.likeness for point in self._points)
+        self._left_out = _hosts_left_out(ahead, targets)
         self._has_begun = True
 
     def try_core(self, *, second_faults: bool) -> None:
@@ -359,8 +361,10 @@ class Sweep:
     def _untested(self, left: list[Trial]) -> Iterator[Notice]:
         aims = [trial.aims[0] for trial in self._singles]
         struck = {aim.victim for aim in aims} | {aim.peer for aim in aims if aim.fault in OF_LINKS}
+        for host, text in self._left_out.items():
+            yield Notice("host-without-fault", text, host=host)
         for host in self._targets.victims:
-            if aims and host not in struck:
+            if aims and host not in struck and host not in self._left_out:
                 text = f"{host} had no part in the workload that a fault fits, and so got none"
                 yield Notice("host-without-fault", text, host=host)
         for host in sorted({point.host for point in self._points}.difference(self._targets.hosts)):
@@ -408,6 +412,23 @@ class Sweep:
     def _example(self, trial: Trial) -> str:
         strike = strike_of(trial.aims[-1], trial.point, self._runs.test.stall)
         return f"For example when {strike}; to replay it: {self._runs.test.token(trial.aims)}"
+
+
+def _hosts_left_out(outcome: Outcome, targets: Targets) -> dict[str, str]:
+    """Return a warning for each host whose server a run without faults has not reached."""
+    texts = {
+        host: f"{host} had no part in the workload: it listens, but nobody has dealt with it"
+        for host in outcome.unused_servers
+        if host in targets.victims
+    }
+    for caller, host, target, reason in outcome.refusals:
+        is_known = caller == CLIENT and outcome.unreached
+        if not is_known and (caller in targets.victims or host in targets.victims):
+            texts[host] = (
+                f"each connection from {caller} to {target} was refused even without faults, so "
+                f"the work that needs it got no fault; {reason}"
+            )
+    return texts
 
 
 def _late_work_untested(problem: Notice, test: Test) -> Notice:

@@ -1,0 +1,109 @@
+"""A sweep says which servers the run without faults has not reached, and why."""
+
+import socket
+import time  # noqa: TID251 - a simulated program's
+from contextlib import suppress
+from functools import partial
+from pathlib import Path
+from unittest.mock import Mock
+
+import pytest
+
+from kactors.search.runner import Runner
+from kactors.testing.sweeps.caller import Caller
+from kactors.testing.sweeps.run import Run
+from kactors.testing.sweeps.search import Sweep
+from kactors.testing.sweeps.sweep import _targets
+from kactors.testing.sweeps.swept_test import Test as SweptTest
+
+
+def serve(address="0.0.0.0", after=0):
+    time.sleep(after)
+    with socket.create_server((address, 7000)) as listener:
+        while True:
+            listener.accept()[0].close()
+
+
+def call(*addresses, after=1.5):
+    time.sleep(after)
+    for address in addresses:
+        with suppress(OSError):
+            socket.create_connection(address).close()
+        time.sleep(1)
+
+
+def write():
+    time.sleep(1.5)
+    Path("/var/lib/statistics").write_text("1")
+
+
+def begun(programs, workload, hosts=None):
+    """Return a sweep after its runs without faults, with a server on web and further programs."""
+
+    def setup(world):
+        for name, functions in ({"web": [serve]} | programs).items():
+            host = world.add_host(name)
+            for number, function in enumerate(functions):
+                host.run_program(function, name=f"program{number}")
+
+    test = SweptTest(setup, workload, None, 0, 5, 2, 60, 1)
+    runs = Mock(without_faults=lambda delay: Run(test, (), test.new_world(), delay).outcome())
+    search, world = Sweep(runs, Runner(), Caller(), wants_all=False), test.new_world()
+    search.begin(_targets(hosts, ["kill"], world), Run(test, (), world).outcome())
+    return search
+
+
+def warnings_of(programs, workload=lambda: call(("web", 7000), after=0), hosts=None):
+    warnings = begun(programs, workload, hosts).result().warnings
+    return {one.id: str(one) for one in warnings if one.code != "runs-left"}
+
+
+RIGHT, WRONG = partial(call, ("db", 7000)), partial(call, ("db", 7001))
+
+
+@pytest.mark.parametrize("others", [{}, {"worker": [RIGHT]}])
+@pytest.mark.parametrize("hosts", [None, ["web"], ["db"]])
+def test_a_service_whose_connections_are_all_refused_is_a_warning(others, hosts):
+    warnings = warnings_of({"web": [serve, WRONG], "db": [serve], **others}, hosts=hosts)
+
+    assert [*warnings] == ["host-without-fault:db"]
+    assert "from web to db:7001 was refused" in warnings["host-without-fault:db"]
+    assert "db listens only on 0.0.0.0:7000" in warnings["host-without-fault:db"]
+
+
+def test_a_server_that_only_works_by_itself_is_a_warning_if_it_is_to_get_faults():
+    programs = {"db": [serve, write]}
+
+    assert "db had no part in the workload" in warnings_of(programs)["host-without-fault:db"]
+    assert not warnings_of(programs, hosts=["web"])
+
+
+@pytest.mark.parametrize(
+    "programs",
+    [
+        pytest.param({"db": [write]}, id="no server"),
+        pytest.param({"db": [serve], "replica": [serve, RIGHT]}, id="background"),
+        pytest.param(
+            {"db": [partial(serve, after=8)], "worker": [partial(call, *[("db", 7000)] * 9)]},
+            id="late server",
+        ),
+        pytest.param(
+            {"web": [serve, partial(call, ("::1", 7000), ("127.0.0.1", 7000))]}, id="IPv6 first"
+        ),
+    ],
+)
+def test_ordinary_hosts_are_no_warning(programs):
+    assert not warnings_of(programs)
+
+
+def test_a_refusal_is_no_warning_after_a_connection_from_the_setup():
+    def serve_once():
+        with socket.create_server(("0.0.0.0", 7000)) as listener:
+            listener.accept()[0].close()
+
+    def connect_twice():
+        time.sleep(0.1)
+        with socket.create_connection(("db", 7000)):
+            RIGHT()
+
+    assert not warnings_of({"db": [serve_once], "worker": [connect_twice]})
