@@ -10,6 +10,7 @@ from kactors.plain_text import listed
 from kactors.testing.sweeps.timeline import CLIENT
 from kactors.transport.envelope import Address, Envelope
 from kactors.transport.streams.base import ConnectionRefused
+from kactors.transport.streams.sim.ports import is_loopback
 
 if TYPE_CHECKING:
     from kactors.actors import World
@@ -161,13 +162,24 @@ class Contacts:
         if isinstance(end.error, ConnectionRefused):
             server = end.peer.stack
             self._refused[_way_of(end)] = Refusal(
-                end.stack.host_name, server.host_name, end.target, self._state_of(server)
+                end.stack.host_name, server.host_name, end.target, self._state_of(end.peer)
             )
 
-    def _state_of(self, server: TcpStack) -> str:
+    def _state_of(self, side: Endpoint) -> str:
+        """Return what is known about why the server's side of a connection has no listener."""
+        server = side.stack
+        facts = [f"nothing listens on {server.name}"]
         if addresses := _listening(server):
-            return f"{server.name} listens only on {listed(addresses)}"
-        return f"nothing listens on {server.name}"
+            facts = [f"{server.name} listens only on {listed(addresses)}"]
+        is_local = any(is_loopback(binding.address) for binding in server.ports.at(side.port))
+        if is_local and side.peer.stack is not server:
+            facts.append("no other host can reach a loopback address")
+        host = self._world.hosts.get(server.name)
+        for program in host.programs if host else ():
+            # A look at `exits` would tell the world that the test has expected them.
+            if program.unnoticed is not None:
+                facts.append(f"{program.name} has exited with status {program.unnoticed.status}")
+        return ", and ".join(facts)
 
 
 def _way_of(end: Endpoint) -> tuple[str, str]:

@@ -179,10 +179,12 @@ class Sweep:
 
     Attributes:
         causes: those of its failures, each with the faults and the failure of one run.
+        outputs: the last lines of each program, if the workload has had no success.
     """
 
     def __init__(self, runs: Runs, runner: Runner, caller: Caller, *, wants_all: bool) -> None:
         self.causes = caller.causes()
+        self.outputs: tuple[str, ...] = ()
         self._wants_all = wants_all
         self._runs, self._runner, self._caller, self._most = runs, runner, caller, caller.runs
         self._targets = Targets((), (), (), ())
@@ -206,10 +208,13 @@ class Sweep:
             self._add_failures((), calm.failures)
             return
         self._warnings = {warning.id: warning for warning in calm.warnings}
-        self._unreached = calm.unreached
+        reasons = {one.target: one.reason for one in calm.refusals if one.caller == CLIENT}
+        self._unreached = tuple(
+            f"{target} (connection refused: {reasons[target]})" if target in reasons else target
+            for target in calm.unreached
+        )
         if self._caller.judge(Coverage(evidence=self._workload_evidence())).verdict != "held":
-            for output in calm.outputs:
-                self._caller.display.say(output)
+            self.outputs = calm.outputs
             return  # the core may take long, and could not make up for that
         check_s = (calm.times.check_end_ns - calm.times.check_begin_ns) / NANOSECONDS
         ahead = self._runs.without_faults(delay=max(LATE_WORK_S, check_s))

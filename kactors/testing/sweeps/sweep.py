@@ -159,7 +159,7 @@ def _search(
     if caller.test:  # a script has no option for ids
         reports += search.causes.summaries()
     result = search.result()
-    summary = f"The sweep {result}."
+    summary = "\n".join((f"The sweep {result}.", *search.outputs))
     if caller.conclude(runner, summary, search.coverage(), search.causes.findings).findings:
         raise AssertionError("\n\n".join(reports))
     return result

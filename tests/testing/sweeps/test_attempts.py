@@ -107,3 +107,23 @@ def test_a_refusal_is_no_warning_after_a_connection_from_the_setup():
             RIGHT()
 
     assert not warnings_of({"db": [serve_once], "worker": [connect_twice]})
+
+
+@pytest.mark.parametrize(
+    ("program", "port", "reason"),
+    [
+        (serve, 7001, "web listens only on 0.0.0.0:7000"),
+        (
+            partial(serve, "127.0.0.1"),
+            7000,
+            "web listens only on 127.0.0.1:7000, and no other host can reach a loopback address",
+        ),
+        (partial(serve, after=30), 7000, "nothing listens on web"),
+        (write, 7000, "nothing listens on web, and program0 has exited with status 0"),
+    ],
+)
+def test_a_workload_without_success_is_told_why_it_was_refused(program, port, reason):
+    search = begun({"web": [program]}, lambda: call(("web", port)))
+
+    lack = Caller().judge(search.coverage()).reason
+    assert lack.endswith(f"it failed with web:{port} (connection refused: {reason})")

@@ -424,7 +424,10 @@ def test_a_workload_that_fails_without_faults_gets_the_output_of_the_services():
     with called_with(display=(display := Mock())), pytest.raises(KactorsError, match="no success"):
         sweep(setup, workload)
 
-    assert display.say.call_args_list[0].args[0].endswith("on ledger:\n    no such table")
+    # One text, because pytest's summary joins several with spaces.
+    (text,) = (call.args[0] for call in display.say.call_args_list)
+    assert text.startswith("The sweep tried no fault.\nThe output of ")
+    assert text.endswith("on ledger:\n    no such table")
 
 
 @slow
