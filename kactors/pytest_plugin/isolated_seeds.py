@@ -69,22 +69,22 @@ class IsolatedTest(SeededTest):
     last_seed: int | None = None
     _passed: dict[int, SeedOutcome] = attrs.field(factory=dict)
     _has_failed: bool = False
-    _has_left_threads: bool = False
+    _first_pass: SeedOutcome | None = None
     _forks_go_on: bool = True
 
     def search(self, name: str) -> None:
         """Do the same as `search_seeds`; unless that fails, repeat a run in this process."""
         __tracebackhide__ = True
-        seed = self.seeds.start
         try:
             search_seeds(self, name)
         except SkipTest:
             if self.last_seed is None:  # of a replay, and so the test's own
                 raise
-            seed = self.last_seed
         if self.last_seed is None:
             return
-        if self._has_left_threads and not self._can_repeat(seed):
+        passed = self._first_pass
+        seed = self.last_seed if passed is None else passed.schedule.seed
+        if passed is not None and passed.has_left_threads and not self._can_repeat(seed):
             self.caller.display.say(_NO_LAST_RUN)
         elif (error := super().explore(seed).violation) is not None:
             raise error if is_skip(error) else with_note(error, _DIFFERS.format(seed=seed))
@@ -113,11 +113,11 @@ class IsolatedTest(SeededTest):
             raise NeedsMachine(text) if is_first else KactorsError(text)
         if isinstance(outcomes, str):
             raise NeedsMachine(outcomes)
-        if kept is None:
-            self._passed |= {one.schedule.seed: one for one in outcomes[1:]}
         error = outcomes[0].violation
+        if kept is None and error is None:
+            self._first_pass = self._first_pass or outcomes[0]
+            self._passed |= {one.schedule.seed: one for one in outcomes[1:]}
         self._has_failed |= error is not None and not is_skip(error)
-        self._has_left_threads |= error is None and outcomes[0].has_left_threads
         return outcomes[0]
 
     def explain(self, schedule: Token, remark: str = "") -> tuple[SeedOutcome, Report | None]:

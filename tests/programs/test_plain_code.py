@@ -303,3 +303,24 @@ def test_no_real_process_starts(action: Callable[[], Any], on_loop: bool) -> Non
 )
 def test_what_needs_a_loop_is_refused(action: Callable[[], Any], advice: str) -> None:
     assert advice in refusal(action, on_loop=False)
+
+
+@pytest.mark.slow
+def test_time_machine_can_be_imported_after_the_clocks_were_replaced() -> None:
+    script = """
+from datetime import UTC, datetime
+from kactors.actors import World
+
+def print_year():
+    import time_machine
+    with time_machine.travel(0):
+        print(datetime.now(UTC).year)
+
+with World() as world:
+    world.add_host("host").run_program(print_year, may_exit=True)
+    world.run_for(1)
+print_year()
+"""
+    output = subprocess.check_output([sys.executable, "-c", script], text=True, timeout=60)
+
+    assert output.split() == ["2026", "1970"]

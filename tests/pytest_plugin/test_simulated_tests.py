@@ -650,9 +650,44 @@ def test_a_thread_that_starts_at_its_first_use_works_in_all_tests(run):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("workers", [(), ("-p", "xdist.plugin", "-n1")])
+def test_a_skip_that_a_delay_causes_is_neither_a_pass_nor_the_end(run, workers):
+    source = """
+        import asyncio, pytest, threading, time
+        from races import seed
+
+        async def skip_if_late():
+            for _ in range(1000):
+                began = time.monotonic()
+                await asyncio.sleep(0.001)
+                if time.monotonic() - began > 0.002:
+                    pytest.skip("the machine is busy")
+
+        def test_skips_with_all_seeds_and_leaves_a_thread():
+            threading.Thread(target=time.sleep, args=[100], daemon=True).start()
+            asyncio.run(skip_if_late())
+
+        @pytest.mark.filterwarnings("default:the test has skipped itself")
+        def test_passes_with_a_later_seed():
+            if seed() == 2:
+                asyncio.run(skip_if_late())
+
+        def test_fails_without_a_delay():
+            asyncio.run(skip_if_late())
+            assert False
+    """
+    options = "--kactors-seed=2", "--kactors-runs=2", "--kactors-timing=overloaded"
+    result = run(source, "--kactors-simulate", *options, *workers)
+
+    assert are_as_named(result.outcomes)
+    assert "skipped itself with 1 of 2 seeds" in str(result.stdout)
+
+
+@pytest.mark.slow
 def test_a_failure_that_comes_from_outside_of_its_run_says_where_to_look(run):
     source = """
-        import pytest, time, time_machine
+        import pytest, sys, time, time_machine
+        from unittest.mock import Mock
         from races import seed
 
         @pytest.fixture(scope="module")
@@ -667,6 +702,17 @@ def test_a_failure_that_comes_from_outside_of_its_run_says_where_to_look(run):
 
         @time_machine.travel(0, tick=False)
         def test_skips_a_travel(): assert time.time() == 0
+
+        @pytest.fixture
+        def travel():
+            with time_machine.travel(0):
+                yield
+
+        def test_fails_in_a_travel_that_only_pytest_sees(travel): assert False
+
+        def test_fails_with_a_mock(monkeypatch):
+            monkeypatch.setitem(sys.modules, "time_machine", Mock())
+            assert time.time() == 0
     """
     result = run(source, "--kactors-simulate")
 

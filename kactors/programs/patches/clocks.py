@@ -11,8 +11,10 @@ import os
 import sys
 import time
 from collections.abc import Iterator
+from contextlib import suppress
 from datetime import UTC, date, datetime, tzinfo
 from functools import partial, wraps
+from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.evidence.notice import Notice
@@ -52,10 +54,12 @@ def wall_ns(thread: "ProgramThread") -> int:
     """Return the host's wall time in nanoseconds since the epoch."""
     thread.ask_time()
     host = thread.process.host
+    caller = note_callers(host)
     # A replay with another level of logging must take the same course.
-    is_for_log = note_callers(host) == "logging.LogRecord.__init__"
+    is_for_log = caller == "logging.LogRecord.__init__"
     hatch = getattr(sys.modules.get("time_machine"), "escape_hatch", None)
-    if hatch is not None and not is_for_log and hatch.is_travelling():
+    is_travelling = hatch is not None and hatch.is_travelling() is True  # unlike a mock's result
+    if is_travelling and not is_for_log and not caller.startswith("_pytest."):
         host.report_limit(Notice("not-simulated", _TRAVEL, feature="time-machine"))
     return _read_ns(thread, advance=not is_for_log) + host.clock.offset_ns
 
@@ -195,6 +199,9 @@ def _in_zone(_: object, moment: datetime, tz: tzinfo | None = None) -> Any:
 
 def replace_dates() -> None:
     """Replace the methods of `datetime` and `date` that use the clock or the local time zone."""
+    # time-machine keeps the methods that it finds at its import, and overwrites their memory.
+    with suppress(ImportError):
+        import_module("_time_machine")
     for name, method in (("timestamp", _timestamp), ("astimezone", _in_zone)):
         replacement = for_all_code(_real[name], method)
         replacement.__module__ = "datetime"  # where pickle looks for it

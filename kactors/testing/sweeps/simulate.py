@@ -321,6 +321,11 @@ def _search(test: SeededTest, name: str) -> BaseException | None:
             seed = seeds[done]
             runner.begin(f"seed {seed}")
             outcome = test.explore(seed)
+            if not done and is_skip(outcome.violation):
+                plain = test.explore(seed, kept=())
+                if is_skip(plain.violation):
+                    return outcome.violation  # which no delay has caused, so a real run skips too
+                outcome = outcome if plain.violation is None else plain
             runner.end(f"seed {seed}")
             if not outcome.findings:
                 passed.append(seed)
@@ -328,15 +333,13 @@ def _search(test: SeededTest, name: str) -> BaseException | None:
                 for finding in outcome.findings:
                     causes.add_failure(finding, outcome, len(outcome.schedule.kept))
                     caller.announce(finding, outcome.schedule)
-            elif not done and is_skip(test.explore(seed, kept=()).violation):
-                return outcome.violation  # which no delay has caused, so a real run skips too
             else:
                 skipped.append(outcome)
             for warning in outcome.warnings:
                 untested.setdefault(warning.id, warning)
             done, runner.out_of_time = done + 1, runner.is_late()
             advance(1, None)
-    if skipped and len(skipped) == done and not runner.interrupted:
+    if skipped and len(skipped) == done and runner.complete:
         return skipped[-1].violation
     errors = [
         _reduced(test, failed, runner, name, heading, controls=passed[:1])

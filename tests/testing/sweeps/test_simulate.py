@@ -15,9 +15,11 @@ import pytest
 
 from kactors.errors import KactorsError
 from kactors.evidence.acceptance import Acceptance
+from kactors.evidence.notice import Notice
 from kactors.faults import UntestedWarning
 from kactors.search.runner import Runner
 from kactors.testing import simulate
+from kactors.testing.sweeps.caller import MissingEvidence
 from tests.guides.programs import GUIDES
 from tests.testing.sweeps.test_sweep import called_with, ids_in
 
@@ -182,6 +184,18 @@ def test_seeds_that_skip_are_counted_and_hide_no_later_failure():
     with called_with(seed=late):
         failure_of(skip_if_late, pytest.skip.Exception, seeds=1)
         assert "seed 99" in failure_of(skip_if_late).value.__notes__[-1]
+
+
+def test_a_skip_does_not_hide_a_run_that_was_cut_off(monkeypatch):
+    def is_late(runner):
+        runner.cut_off.append(Notice("cut-off", "the time limit cut off the next seed"))
+        return True
+
+    monkeypatch.setattr(Runner, "is_late", is_late)
+
+    with called_with(seed=4), pytest.raises((MissingEvidence, pytest.skip.Exception)) as raised:
+        simulate(skip_if_late)()
+    assert raised.type is MissingEvidence
 
 
 @pytest.mark.parametrize(
