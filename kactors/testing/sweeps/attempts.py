@@ -108,12 +108,13 @@ class Refusal(NamedTuple):
     """The connections of a caller to a port of a host, which were all refused.
 
     Attributes:
-        target: the host and the port.
+        target: the host and the port, as errors name them.
         reason: the state of that host at the last attempt.
     """
 
     caller: str
     host: str
+    port: int
     target: str
     reason: str
 
@@ -160,9 +161,9 @@ class Contacts:
 
     def _note_failure(self, end: Endpoint) -> None:
         if isinstance(end.error, ConnectionRefused):
-            server = end.peer.stack
+            caller, side = end.stack.host_name, end.peer
             self._refused[_way_of(end)] = Refusal(
-                end.stack.host_name, server.host_name, end.target, self._state_of(end.peer)
+                caller, side.stack.host_name, side.port, end.target, self._state_of(side)
             )
 
     def _state_of(self, side: Endpoint) -> str:

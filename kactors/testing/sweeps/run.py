@@ -146,10 +146,11 @@ class Run:
         if self._attempts is not None and self._contacts is not None:
             unreached, refusals = self._attempts.unreached(), self._contacts.refusals
             # With the world, a workload can start programs on other hosts instead of calling them.
-            if self._attempts.is_idle and "world" not in signature(self._test.workload).parameters:
-                untested += (Notice("workload-idle", _IDLE),)
-            elif not unreached:  # or there is a message for all servers already
-                unused_servers = self._contacts.unused_servers
+            if "world" not in signature(self._test.workload).parameters:
+                if self._attempts.is_idle:
+                    untested += (Notice("workload-idle", _IDLE),)
+                elif not unreached:  # or there is a message for all servers already
+                    unused_servers = self._contacts.unused_servers
         return Outcome(
             failures=tuple(failures),
             gave_up=self._gave_up,

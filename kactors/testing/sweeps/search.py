@@ -199,7 +199,7 @@ class Sweep:
         self._warnings: dict[str, Notice] = {}
         self._unchecked = 0
         self._unreached: tuple[str, ...] = ()
-        self._left_out: dict[str, str] = {}
+        self._left_out: list[Notice] = []
         self._has_begun = False
 
     def begin(self, targets: Targets, calm: Outcome) -> None:
@@ -231,7 +231,7 @@ class Sweep:
         self._singles = [*order.core, *order.rest]
         self._points = [event for event in ahead.events if event.kind]
         self._runs.usual = frozenset(point.likeness for point in self._points)
-        self._left_out = _hosts_left_out(ahead, targets)
+        self._left_out = list(_servers_left_out(ahead, targets))
         self._has_begun = True
 
     def try_core(self, *, second_faults: bool) -> None:
@@ -366,10 +366,10 @@ class Sweep:
     def _untested(self, left: list[Trial]) -> Iterator[Notice]:
         aims = [trial.aims[0] for trial in self._singles]
         struck = {aim.victim for aim in aims} | {aim.peer for aim in aims if aim.fault in OF_LINKS}
-        for host, text in self._left_out.items():
-            yield Notice("host-without-fault", text, host=host)
+        yield from self._left_out
+        named = {warning.fields["host"] for warning in self._left_out}
         for host in self._targets.victims:
-            if aims and host not in struck and host not in self._left_out:
+            if aims and host not in struck and host not in named:
                 text = f"{host} had no part in the workload that a fault fits, and so got none"
                 yield Notice("host-without-fault", text, host=host)
         for host in sorted({point.host for point in self._points}.difference(self._targets.hosts)):
@@ -419,21 +419,25 @@ class Sweep:
         return f"For example when {strike}; to replay it: {self._runs.test.token(trial.aims)}"
 
 
-def _hosts_left_out(outcome: Outcome, targets: Targets) -> dict[str, str]:
-    """Return a warning for each host whose server a run without faults has not reached."""
-    texts = {
-        host: f"{host} had no part in the workload: it listens, but nobody has dealt with it"
-        for host in outcome.unused_servers
-        if host in targets.victims
-    }
-    for caller, host, target, reason in outcome.refusals:
+def _servers_left_out(outcome: Outcome, targets: Targets) -> Iterator[Notice]:
+    """Yield the warnings about servers that a run without faults has not reached."""
+    refused = set()
+    for caller, host, port, target, reason in outcome.refusals:
         is_known = caller == CLIENT and outcome.unreached
         if not is_known and (caller in targets.victims or host in targets.victims):
-            texts[host] = (
+            refused.add(host)
+            text = (
                 f"each connection from {caller} to {target} was refused even without faults, so "
                 f"the work that needs it got no fault; {reason}"
             )
-    return texts
+            yield Notice("host-without-fault", text, host=host, caller=caller, port=port)
+    for host in outcome.unused_servers:
+        if host in targets.victims and host not in refused:
+            text = (
+                f"{host} had no part in the workload: it listens, but nobody has dealt with it "
+                "between the setup and the check"
+            )
+            yield Notice("host-without-fault", text, host=host)
 
 
 def _late_work_untested(problem: Notice, test: Test) -> Notice:

@@ -66,9 +66,23 @@ RIGHT, WRONG = partial(call, ("db", 7000)), partial(call, ("db", 7001))
 def test_a_service_whose_connections_are_all_refused_is_a_warning(others, hosts):
     warnings = warnings_of({"web": [serve, WRONG], "db": [serve], **others}, hosts=hosts)
 
-    assert [*warnings] == ["host-without-fault:db"]
-    assert "from web to db:7001 was refused" in warnings["host-without-fault:db"]
-    assert "db listens only on 0.0.0.0:7000" in warnings["host-without-fault:db"]
+    assert [*warnings] == [cause := "host-without-fault:db:web:7001"]
+    assert "from web to db:7001 was refused" in warnings[cause]
+    assert "db listens only on 0.0.0.0:7000" in warnings[cause]
+
+
+def test_the_refusal_of_an_optional_server_does_not_hide_another_one():
+    warnings = warnings_of({"web": [serve, partial(call, ("db", 7001), ("db", 9187))], "db": []})
+
+    assert [*warnings] == ["host-without-fault:db:web:7001", "host-without-fault:db:web:9187"]
+
+
+def test_a_server_on_whose_host_the_workload_starts_a_program_is_no_warning():
+    def migrate(world):
+        world.hosts["db"].run_program(write)
+        call(("web", 7000))
+
+    assert not warnings_of({"db": [serve]}, migrate)
 
 
 def test_a_server_that_only_works_by_itself_is_a_warning_if_it_is_to_get_faults():
