@@ -1,0 +1,1 @@
+"""Benchmark of the chart check as a gate for pull requests, with generated changes."""
