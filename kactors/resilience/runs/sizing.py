@@ -20,10 +20,10 @@ from kactors.scheduler.resources import Resources, pod_requests
 
 _ZONES: Final = ("zone-a", "zone-b", "zone-c")
 _OS: Final = "kubernetes.io/os"
-_USUAL_LABELS: Final = {_OS: "linux", "kubernetes.io/arch": "amd64"}
-_BETA_LABELS: Final = {f"beta.{key}": key for key in _USUAL_LABELS}
+USUAL_LABELS: Final = {_OS: "linux", "kubernetes.io/arch": "amd64"}
+_BETA_LABELS: Final = {f"beta.{key}": key for key in USUAL_LABELS}
 _NO_ZONE: Final = "unknown"
-_SMALLEST: Final = {"cpu": 4000, "memory": 16 << 30, "ephemeral-storage": 100 << 30}
+SMALLEST_NODE: Final = {"cpu": 4000, "memory": 16 << 30, "ephemeral-storage": 100 << 30}
 _PODS_PER_NODE: Final = 110
 _NODES_PER_ZONE_MIN: Final = 2
 #: Up to this number of replicas, pods that keep to separate nodes can be crowded into one zone.
@@ -75,7 +75,7 @@ class Cluster:
         """The nodes, in the order of their names."""
         topology = self.topology
         return [
-            Node(name, _USUAL_LABELS | {HOSTNAME: name} | zone | dict(pool.labels), pool)
+            Node(name, USUAL_LABELS | {HOSTNAME: name} | zone | dict(pool.labels), pool)
             for name, (number, pool) in zip(topology.node_names, topology.each_node(), strict=True)
             for zone in [{ZONE: topology.zone(number)} if pool.default_labels else {}]
         ]
@@ -160,7 +160,9 @@ def _capacity(workloads: Sequence[Workload], surviving_nodes: int) -> dict[str, 
         pods = max(min(workload.replicas, 10), ceil(workload.replicas / surviving_nodes))
         requests = total_requests(workload.spec, _requests_or_limits)
         total.update({key: 2 * pods * n for key, n in requests.items()})
-    return _offering({key: total[key] + _SMALLEST.get(key, 0) for key in (*_SMALLEST, *total)})
+    return _offering(
+        {key: total[key] + SMALLEST_NODE.get(key, 0) for key in (*SMALLEST_NODE, *total)}
+    )
 
 
 def _offering(room: Amounts) -> dict[str, str]:
@@ -182,7 +184,7 @@ def _required_labels(spec: Object) -> dict[str, str]:
     labels, rules = {}, _node_rules(spec)
     for key in dict.fromkeys(rule["key"] for rule in rules):
         own = [rule for rule in rules if rule["key"] == key]
-        if not _meets(_USUAL_LABELS, own):
+        if not _meets(USUAL_LABELS, own):
             values = [value for rule in own for value in rule.get("values") or ()]
             values += [
                 str(int(value) + n) for value in values if value.isdecimal() for n in (1, -1)
@@ -214,7 +216,7 @@ def _meets(labels: dict[str, str], rules: list[Object]) -> bool:
 
 def _avoids(spec: Object, labels: dict[str, str]) -> bool:
     """Return whether an ordinary pod cannot run on a node with some unusual labels."""
-    return _OS in labels or not _meets(_USUAL_LABELS | labels, _node_rules(spec))
+    return _OS in labels or not _meets(USUAL_LABELS | labels, _node_rules(spec))
 
 
 def _named_values(objects: Iterable[Object], key: str) -> Iterator[str]:
@@ -243,7 +245,7 @@ def like_dump(dump: Dump, release: Release) -> Cluster:
     for node in usable:
         name, labels = name_of(node), {HOSTNAME: name_of(node)} | labels_of(node)
         pool = pool_for_node(node, others.get(name, ()))
-        nodes.append(Node(name, _USUAL_LABELS | labels, attrs.evolve(pool, labels=labels)))
+        nodes.append(Node(name, USUAL_LABELS | labels, attrs.evolve(pool, labels=labels)))
     sizes = {name_of(node): _room_of(node) for node in usable}
     chosen = _sample(nodes, sizes, release) if len(nodes) > _NODES_MAX else nodes
     pools = [

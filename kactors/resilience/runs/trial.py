@@ -59,6 +59,7 @@ class Trial:
         runs: each event that was run, with its impact on each workload by the label.
         down: why each workload that did not come up did not, by its label.
         wait_reasons: the kind of each of these reasons.
+        were_up: the labels of the workloads whose old version came up.
         programs: the state of one pod of each workload whose containers are all real.
         warnings: a sentence for each limit that was met.
         lost: a sentence for each run whose process has died twice.
@@ -72,6 +73,7 @@ class Trial:
     runs: list[tuple[Event, Mapping[str, Impact]]] = attrs.field(factory=list)
     down: dict[str, str] = attrs.field(factory=dict)
     wait_reasons: dict[str, WaitReason] = attrs.field(factory=dict)
+    were_up: list[str] = attrs.field(factory=list)
     programs: dict[str, Program] = attrs.field(factory=dict)
     warnings: list[Notice] = attrs.field(factory=list)
     lost: list[Notice] = attrs.field(factory=list)
@@ -256,8 +258,10 @@ def _changes(environment: RunEnvironment, upgrade: Upgrade, trial: Trial) -> Ite
             trial.warnings.append(
                 Notice("upgrade-not-tested", text, reason="old-down", name=new.label)
             )
-        elif pods and new.replicas and new.label not in trial.down:
-            labels.append(new.label)
+        elif pods:
+            trial.were_up.append(new.label)
+            if new.replicas and new.label not in trial.down:
+                labels.append(new.label)
     planned = changes_for(upgrade, labels, _refused_objects(environment))
     return (event for event in planned if event.kind in trial.kinds)
 
