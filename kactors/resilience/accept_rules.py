@@ -99,7 +99,7 @@ def for_release(acceptance: Acceptance, release: Release, mask: Callable[[str], 
                 release.workload(name)
             except InvalidScenario as problem:
                 raise InvalidScenario(f"--accept {name}:{cause}: {problem}") from None
-    return Acceptance().plus(
+    return type(acceptance)().plus(
         _ReleaseRule(rule.value, rule.origin, rule=rule, release=release, mask=mask, noun=rule.noun)
         for rule in acceptance.rules
     )

@@ -1,6 +1,7 @@
 """The check of a release from its objects to its result."""
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from typing import Final
 
 import attrs
@@ -43,6 +44,10 @@ from kactors.search.user_code import users_line
 #: Leaders renew their Leases half as often, which is most of the work of an idle cluster.
 _KNOBS: Final = {"election.retry_period": 4.0}
 _DEFAULT_NAME: Final = "The release has the name `release`. To change that: --release NAME"
+
+
+class NoWorkloads(InvalidScenario):
+    """A release was read completely, and has no pods that keep running."""
 
 
 @attrs.frozen(kw_only=True)
@@ -101,16 +106,24 @@ class Check:
         Raises:
             InvalidScenario: an object or a setting is invalid, or there is no workload.
         """
-        # The namespace is in each patch, and is no secret even if no object names it.
-        objects, redactor = list(objects), Redactor({"namespace": self.namespace})
-        for version in (objects, self.lifecycle.previous or (), *self.lifecycle.upgrades.values()):
-            learn(redactor, version)
-        try:
+        objects = list(objects)
+        redactor = self._redactor(objects)
+        with _masked_errors(redactor):
             check, intake = self._with_deployer(objects)._prepared(objects)
             return check._run(intake, redactor, progress, on_table)
-        except InvalidScenario as problem:  # it may quote a value that another object keeps secret
-            problem.args = (redactor.mask(str(problem)),)
-            raise
+
+    def release_of(self, objects: Sequence[Object]) -> Release:
+        """Return the release that `run` would check; it raises the same errors about objects."""
+        check = self._with_deployer(objects)
+        with _masked_errors(self._redactor(objects)):
+            return check._prepared(objects)[1].release
+
+    def _redactor(self, objects: Sequence[Object]) -> Redactor:
+        # The namespace is in each patch, and is no secret even if no object names it.
+        redactor = Redactor({"namespace": self.namespace})
+        for version in (objects, self.lifecycle.previous or (), *self.lifecycle.upgrades.values()):
+            learn(redactor, version)
+        return redactor
 
     def _with_deployer(self, objects: Sequence[Object]) -> "Check":
         """Return the settings in which one tool deploys both the old and the new release."""
@@ -158,7 +171,7 @@ class Check:
                 for obj in intake.given
             ]
             kinds.sort(key=lambda kind: not kind.endswith("replicas"))  # a long list is cut off
-            raise InvalidScenario(
+            raise NoWorkloads(
                 f"{self.name} has no Deployment, StatefulSet, DaemonSet or pod that keeps running"
                 + (f", only {listed(kinds)}" if kinds else ": it is empty")
                 + "".join(f"; {sentence}" for sentence in self.ignored)
@@ -324,6 +337,15 @@ class Check:
             )
         if self.images:
             yield from _unused_images(installation)
+
+
+@contextmanager
+def _masked_errors(redactor: Redactor) -> Iterator[None]:
+    try:
+        yield
+    except InvalidScenario as problem:  # it may quote a value that another object keeps secret
+        problem.args = (redactor.mask(str(problem)),)
+        raise
 
 
 def _worst_first(findings: Iterable[Finding]) -> tuple[Finding, ...]:

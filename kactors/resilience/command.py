@@ -4,21 +4,22 @@ The options are those of the command, by the names of its parameters.
 """
 
 import sys
-from collections.abc import Callable, Mapping
-from contextlib import ExitStack
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import IO, Any, Final
+from typing import IO, Any, Final, NamedTuple
 
 from kactors.api.dumps.dump import read_dump
 from kactors.errors import KactorsError
 from kactors.evidence.acceptance import WarningText
+from kactors.evidence.notice import Notice
 from kactors.plain_text import listed
 from kactors.resilience.check import Check
 from kactors.resilience.diagnosis.limits import Baseline
 from kactors.resilience.fixes.application_values import ApplicationValueSearch
 from kactors.resilience.fixes.value_search import ValueSearch
-from kactors.resilience.inputs.lifecycle import Lifecycle, read_lifecycle
+from kactors.resilience.inputs.lifecycle import ROLLOUT, Lifecycle, read_lifecycle
 from kactors.resilience.inputs.reading import Reading, read_release, unrendered, with_notes
 from kactors.resilience.inputs.resource_table import read_table
 from kactors.resilience.patches import MARK
@@ -53,32 +54,56 @@ class BadOptions(KactorsError):
     """An option does not fit the release."""
 
 
+class Earlier(NamedTuple):
+    """What a release is compared with.
+
+    Attributes:
+        source: the old release, from which it is upgraded.
+        baseline: the result of the old release; ``--baseline`` wins over it.
+        warnings: why there is no old release.
+    """
+
+    source: Source | None = None
+    baseline: Baseline | None = None
+    warnings: tuple[Notice, ...] = ()
+
+
+@contextmanager
+def scratch_folders() -> Iterator[Callable[[], Path]]:
+    """Yield a function that makes a temporary folder, which lasts as long as the context."""
+    with ExitStack() as stack:
+        yield lambda: Path(stack.enter_context(TemporaryDirectory(prefix="kactors-")))
+
+
+def refuse_contradictions(options: Mapping[str, Any]) -> None:
+    """Raise `BadOptions` for options that fit no release."""
+    _refuse_foreign_folder(options["patches"])
+    if options["patches"] and not options["fixes"]:
+        raise BadOptions("--patches writes the fixes, so it cannot be used with --no-fixes.")
+    if not all(map(str.strip, options["accept_warning"])):
+        raise BadOptions("--accept-warning needs a part of the warning's text.")
+
+
 def check_release(
     path: Path,
     options: Mapping[str, Any],
     look: Callable[[str], bool],
     on_table: Callable[[Result], None],
+    find_earlier: Callable[[Reading], Earlier] | None = None,
 ) -> Result:
     """Read a release and check it.
 
     Args:
         look: takes the progress; returns True to end the check early.
         on_table: takes the result before the search for fixes.
+        find_earlier: returns the old release if ``--from`` is no path.
 
     Raises:
         KactorsError: the release or an option is invalid.
     """
-    _refuse_foreign_folder(options["patches"])
-    if options["patches"] and not options["fixes"]:
-        raise BadOptions("--patches writes the fixes, so it cannot be used with --no-fixes.")
-    if not all(map(str.strip, options["accept_warning"])):
-        raise BadOptions("--accept-warning needs a part of the warning's text.")
-    with ExitStack() as stack:  # the search for fixes renders downloaded charts again
-
-        def scratch() -> Path:
-            return Path(stack.enter_context(TemporaryDirectory(prefix="kactors-")))
-
-        new = _read(path, options, scratch)
+    refuse_contradictions(options)
+    with scratch_folders() as scratch:  # the search for fixes renders downloaded charts again
+        new = read_path(path, options, scratch)
         is_unknown = options["release"] and not new.has_used_name
         if is_unknown and new.has_used_values:
             raise BadOptions(f"--release: {path} has no application {options['release']}.")
@@ -90,7 +115,8 @@ def check_release(
             say(f"warning: --charts has no effect, because {path} refers to no chart")
         if options["namespace"] and options["namespace"] != new.namespace:
             say(f"warning: --namespace has no effect, because {path} deploys to {new.namespace}")
-        check = _check_of(path, new, _read_previous(options, scratch), options)
+        earlier = find_earlier(new) if find_earlier else Earlier(_read_previous(options, scratch))
+        check = check_of(path, new, earlier, options)
         try:
             return check.run(
                 new.source.objects, lambda step: look(f"{check.name}, {step}"), on_table
@@ -101,8 +127,11 @@ def check_release(
             raise with_notes(problem, new.source.ignored) from None
 
 
-def _check_of(path: Path, new: Reading, old: Source | None, options: Mapping[str, Any]) -> Check:
-    source, baseline, search = new.source, options["baseline"], None
+def check_of(path: Path, new: Reading, earlier: Earlier, options: Mapping[str, Any]) -> Check:
+    """Return the settings with which the options check a release that was read."""
+    source, old, search = new.source, earlier.source, None
+    file = options["baseline"]
+    baseline = Baseline.parse(file.read_bytes(), str(file)) if file else earlier.baseline
     lifecycle = Lifecycle(deployer=new.options.deployer, previous=old.objects if old else None)
     origins, locate = source.origins, new.in_repository
     if locate:
@@ -114,6 +143,9 @@ def _check_of(path: Path, new: Reading, old: Source | None, options: Mapping[str
         )
         lifecycle = read_lifecycle(source.chart, new.options, source, old)
     options = {**options, "namespace": new.namespace}
+    if old is None:  # in a revision that lacks it, a release can only be upgraded to itself
+        events = (ROLLOUT if event in CHANGES else event for event in options["events"])
+        options["events"] = tuple(dict.fromkeys(events))
     chosen = {
         key: options[key]
         for key in ("namespace", "kubernetes", "seed", "detail", "events", "fail_on")
@@ -121,6 +153,7 @@ def _check_of(path: Path, new: Reading, old: Source | None, options: Mapping[str
     }
     name = f"{path} --release {new.application}" if new.application else str(path)
     unread = [] if new.in_repository else unrendered(source.objects)
+    of_old = old.ignored if old else earlier.warnings
     return Check(
         name="standard input" if path == STDIN else name,
         dump=options["cluster"] and read_dump(options["cluster"]),
@@ -129,14 +162,14 @@ def _check_of(path: Path, new: Reading, old: Source | None, options: Mapping[str
         assume=options["assume"],
         max_outage=options["max_outage"],
         max_lost=options["max_lost"],
-        baseline=baseline and Baseline.parse(baseline.read_bytes(), str(baseline)),
+        baseline=baseline,
         acceptance=options["acceptance"].plus(map(WarningText, options["accept_warning"])),
         fixes=options["fixes"],
         strict=options["strict"],
         processes=options["jobs"],
         origins=origins,
         chart=search,
-        ignored=(*source.ignored, *unread, *(old.ignored if old else ()), *lifecycle.warnings),
+        ignored=(*source.ignored, *unread, *of_old, *lifecycle.warnings),
         lifecycle=lifecycle,
         **chosen,
     )
@@ -158,7 +191,7 @@ def _read_previous(options: Mapping[str, Any], scratch: Callable[[], Path]) -> S
     """Read the release of ``--from``, with the values of the new one unless it has its own."""
     path = options["previous"]
     own = {key: options[f"previous_{key}"] for key in ("values", "settings")}
-    old = path and _read(path, {**options, **own} if any(own.values()) else options, scratch)
+    old = path and read_path(path, {**options, **own} if any(own.values()) else options, scratch)
     if any(own.values()) and not (old and old.has_used_values):
         raise BadOptions("--from-values and --from-set need --from with a chart.")
     if path is None:
@@ -171,8 +204,9 @@ def _read_previous(options: Mapping[str, Any], scratch: Callable[[], Path]) -> S
     return source
 
 
-def _read(path: Path, options: Mapping[str, Any], scratch: Callable[[], Path]) -> Reading:
-    chart_options = _chart_options(options)
+def read_path(path: Path, options: Mapping[str, Any], scratch: Callable[[], Path]) -> Reading:
+    """Read the release at a path, or from standard input."""
+    chart_options = chart_options_of(options)
     if path == STDIN or path.is_fifo():
         data = sys.stdin.buffer.read() if path == STDIN else path.read_bytes()
         source = parse_source(data, "standard input" if path == STDIN else str(path))
@@ -180,7 +214,8 @@ def _read(path: Path, options: Mapping[str, Any], scratch: Callable[[], Path]) -
     return read_release(path, chart_options, options["release"] or "", options["charts"], scratch)
 
 
-def _chart_options(options: Mapping[str, Any]) -> ChartOptions:
+def chart_options_of(options: Mapping[str, Any]) -> ChartOptions:
+    """Return the options that are passed on to helm."""
     keys = ("values", "settings", "release", "namespace", "kubernetes")
     return ChartOptions(**{key: options[key] for key in keys if options[key]})
 

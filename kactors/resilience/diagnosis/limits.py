@@ -89,7 +89,7 @@ def _parse(
         try:
             limits[release.workload(name).label if name else "", event] = value
         except InvalidScenario as problem:
-            raise InvalidScenario(f"{option} {setting}: {problem}; {events}") from None
+            raise type(problem)(f"{option} {setting}: {problem}; {events}") from None
     return limits
 
 

@@ -43,6 +43,10 @@ CONTROLLERS: Final = (
 OF_ONE_POD: Final = ("statefulset.kubernetes.io/pod-name", "apps.kubernetes.io/pod-index")
 
 
+class NoSuchWorkload(InvalidScenario):
+    """A setting names a workload that a release lacks."""
+
+
 def template_of(obj: Object) -> Object | None:
     """Return the pod template of an object, or a pod itself; None if it makes no pods."""
     if obj["kind"] == "Pod":
@@ -310,7 +314,8 @@ class Release:
             return labels[matches[0]]
         similar = matches or get_close_matches(name, labels) or list(labels)
         problem = "several workloads are" if matches else "no workload is"
-        raise InvalidScenario(f"{problem} called {name!r}: give one of {', '.join(similar)}")
+        error = InvalidScenario if matches else NoSuchWorkload
+        raise error(f"{problem} called {name!r}: give one of {', '.join(similar)}")
 
     def behind(self, service: Object) -> tuple[Workload, ...]:
         """Return the workloads of which a Service selects at least one pod."""

@@ -20,6 +20,9 @@ def table_lines(result: Result) -> Iterator[str]:
     """Yield the answer and the table, which are known before the search for fixes."""
     yield f"{result.name}: {result.judgement.headline}"
     yield wording.answer(result)
+    yield from ["", f"{wording.NEWLY_ASSUMED}:"] * bool(result.new_assumptions)
+    for sentence in wording.new_assumptions(result):
+        yield from _wrapped(sentence, "- ")
     if not result.workloads:
         return
     yield ""
@@ -105,43 +108,45 @@ def _aligned(rows: list[list[str]]) -> Iterator[str]:
 def markdown(result: Result) -> str:
     """Return a summary for a pull request, in which the details of the findings are folded."""
     header, *rows = _table(result, mark="!")
-    lines = [f"### {_escaped(f'{result.name}: {result.judgement.headline}')}", ""]
-    lines += [_escaped(wording.answer(result)), "", f"| {' | '.join(header)} |"]
-    lines.append("|---|" + "--:|" * len(result.trial.columns))
+    lines = [f"### {escaped(f'{result.name}: {result.judgement.headline}')}", ""]
+    lines += [escaped(wording.answer(result)), ""]
+    if assumed := [f"- {escaped(sentence)}" for sentence in wording.new_assumptions(result)]:
+        lines += [f"{wording.NEWLY_ASSUMED}:", "", *assumed, ""]
+    lines += [f"| {' | '.join(header)} |", "|---|" + "--:|" * len(result.trial.columns)]
     for name, *cells in rows:
         marked = (f"**{cell[1:]}**" if cell.startswith("!") else cell for cell in cells)
-        lines.append(f"| {' | '.join((_escaped(name), *marked))} |")
+        lines.append(f"| {' | '.join((escaped(name), *marked))} |")
     lines += ["", f"{wording.legend(result)} Cells with a finding are bold.", ""]
     for sentence in wording.regressions(result):
-        lines += [_escaped(sentence), ""]
+        lines += [escaped(sentence), ""]
     for number, group in enumerate(result.groups, 1):
         lines += _markdown_finding(result, number, group)
     notes = [*result.assumptions, *(f"Warning: {one.with_id}" for one in result.judgement.warnings)]
     notes += [f"Accepted: {one.with_id}" for one in result.judgement.accepted_warnings]
     if values := wording.values_file(result):
         lines += ["The values of all fixes:", "", *_fenced(values), ""]
-    lines += [_escaped(wording.outlook(result)), ""]
+    lines += [escaped(wording.outlook(result)), ""]
     summary = f"Assumptions and warnings ({len(result.judgement.warnings)})"
-    lines += _folded(
-        summary, [f"- {_escaped(text)}" for text in (*notes, wording.conditions(result))]
+    lines += folded(
+        summary, [f"- {escaped(text)}" for text in (*notes, wording.conditions(result))]
     )
     return "\n".join(lines)
 
 
 def _markdown_finding(result: Result, number: int, group: Sequence[Finding]) -> list[str]:
-    title = f"{number}\\. {_escaped(wording.heading(group))}"
+    title = f"{number}\\. {escaped(wording.heading(group))}"
     facts = (*wording.effects(group), *wording.id_lines(group))
-    summary = [*(f"- {_escaped(fact)}" for fact in facts), ""]
-    summary += [_escaped(f"{wording.fix_text(result, group)} {wording.caveats(result, group)}"), ""]
-    details = [f"- {c.at_s:.1f} s: {_escaped(c.text)}" for c in group[0].impacts[0].chain]
+    summary = [*(f"- {escaped(fact)}" for fact in facts), ""]
+    summary += [escaped(f"{wording.fix_text(result, group)} {wording.caveats(result, group)}"), ""]
+    details = [f"- {c.at_s:.1f} s: {escaped(c.text)}" for c in group[0].impacts[0].chain]
     if patch := wording.patch_text(result, group):
         details += ["", *_fenced(patch)]
     if group[0].is_brief:
-        return [title, "", *_folded("Details", [*summary, *details])]
-    return [f"**{title}**", "", *summary, *_folded("What happens, and the fix", details)]
+        return [title, "", *folded("Details", [*summary, *details])]
+    return [f"**{title}**", "", *summary, *folded("What happens, and the fix", details)]
 
 
-def _escaped(text: str) -> str:
+def escaped(text: str) -> str:
     """Return a text that Markdown shows as it is, on one line."""
     return _MARKUP.sub(lambda match: f"\\{match[0]}", " ".join(text.split()))
 
@@ -151,15 +156,20 @@ def _fenced(text: str) -> list[str]:
     return [f"{fence}yaml", text.rstrip(), fence]
 
 
-def _folded(summary: str, lines: list[str]) -> list[str]:
+def folded(summary: str, lines: list[str]) -> list[str]:
+    """Return lines of Markdown that show only after a click on a summary."""
     return [f"<details><summary>{summary}</summary>", "", *lines, "", "</details>", ""]
 
 
 def junit(result: Result) -> str:
     """Return JUnit XML with a suite for each workload, and a test in it for each event."""
+    return junit_xml(f"kactors run {result.name}", suites(result), result.judgement)
+
+
+def suites(result: Result) -> list[tuple[str, list[Case]]]:
+    """Return the tests of JUnit for each workload."""
     labels = [*(load.label for load in result.workloads), *(f.workload for f in result.findings)]
-    suites = ((label, list(_cases(result, label))) for label in dict.fromkeys(labels))
-    return junit_xml(f"kactors run {result.name}", suites, result.judgement)
+    return [(label, list(_cases(result, label))) for label in dict.fromkeys(labels)]
 
 
 def _cases(result: Result, label: str) -> Iterator[Case]:

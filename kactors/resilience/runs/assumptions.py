@@ -91,7 +91,7 @@ class Assumptions:
                 for label in [release.workload(name).label] if name else traits:
                     traits[label] = attrs.evolve(traits[label], **{key: value})
             except InvalidScenario as problem:
-                raise InvalidScenario(f"--assume {setting}: {problem}") from None
+                raise type(problem)(f"--assume {setting}: {problem}") from None
         for workload in release.workloads:
             quorum = traits[workload.label].quorum
             is_counted = workload.kind != "DaemonSet" and workload.replicas
