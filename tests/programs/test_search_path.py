@@ -33,7 +33,7 @@ def scripts(tmp_path, monkeypatch):
         (tmp_path / folder / f"{module}.py").write_text(f"PLACE = {folder!r}\n")
         monkeypatch.syspath_prepend(tmp_path / folder)
     (tmp_path / "app.py").write_text(SHOW)
-    monkeypatch.setattr(command, "_COMMAND_FOLDERS", {str(tmp_path / "bin")}, raising=False)
+    monkeypatch.setattr(command, "_COMMAND_FOLDERS", {str(tmp_path / "bin")})
     return tmp_path / "bin"
 
 

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from kactors.faults.points import Operation, Points
 from kactors.plain_text import listed
 from kactors.testing.sweeps.timeline import CLIENT
+from kactors.transport.endpoint import join_endpoint
 from kactors.transport.envelope import Address, Envelope
 from kactors.transport.streams.base import ConnectionRefused
 from kactors.transport.streams.sim.ports import is_loopback
@@ -143,6 +144,8 @@ class Contacts:
 
     def stop(self) -> None:
         """Judge what has happened so far, because the check's own contacts get no faults."""
+        Points.of(self._world).listeners.remove(self._note_operation)
+        self._tcp.on_failure.remove(self._note_failure)
         opened = [end for end in self._dialed if end.opened]
         reached = {_way_of(end) for end in (*self._earlier, *opened) if end.opened}
         self.refusals = tuple(one for way, one in self._refused.items() if way not in reached)
@@ -190,9 +193,5 @@ def _way_of(end: Endpoint) -> tuple[str, str]:
 
 def _listening(stack: TcpStack) -> list[str]:
     """Return the addresses and ports at which a host accepts connections."""
-    addresses = []
-    for binding in stack.ports:
-        if binding.receiver is not None:
-            address = f"[{binding.address}]" if ":" in binding.address else binding.address
-            addresses.append(f"{address or '*'}:{binding.port}")
-    return addresses
+    bindings = (binding for binding in stack.ports if binding.receiver is not None)
+    return [join_endpoint(binding.address or "*", binding.port) for binding in bindings]

@@ -114,8 +114,7 @@ class Run:
         self._gave_up: Notice | None = None
         self._checked_from: int | None = None
         self._times: list[int] = []
-        self._attempts = None if aims else Attempts(world)
-        self._contacts = None if aims else Contacts(world)
+        self._observers = None if aims else (Attempts(world), Contacts(world))
 
     def outcome(self) -> Outcome:
         """Make the run, and return its result.
@@ -143,14 +142,15 @@ class Run:
         unreached: tuple[str, ...] = ()
         refusals: tuple[Refusal, ...] = ()
         unused_servers: tuple[str, ...] = ()
-        if self._attempts is not None and self._contacts is not None:
-            unreached, refusals = self._attempts.unreached(), self._contacts.refusals
+        if self._observers is not None:
+            attempts, contacts = self._observers
+            unreached, refusals = attempts.unreached(), contacts.refusals
             # With the world, a workload can start programs on other hosts instead of calling them.
             if "world" not in signature(self._test.workload).parameters:
-                if self._attempts.is_idle:
+                if attempts.is_idle:
                     untested += (Notice("workload-idle", _IDLE),)
                 elif not unreached:  # or there is a message for all servers already
-                    unused_servers = self._contacts.unused_servers
+                    unused_servers = contacts.unused_servers
         return Outcome(
             failures=tuple(failures),
             gave_up=self._gave_up,
@@ -206,9 +206,8 @@ class Run:
         self._settle()
         self._note_time()
         self._checked_from = len(self._timeline.events)
-        if self._attempts is not None and self._contacts is not None:
-            self._attempts.stop()
-            self._contacts.stop()
+        for observer in self._observers or ():
+            observer.stop()
         if self._injector is not None:
             self._injector.heal()
         if test.check is not None and not self._gave_up:
