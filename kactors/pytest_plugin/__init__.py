@@ -58,6 +58,11 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "(default: that of the marker or the decorator, or stalls)",
     )
     add_search_options(group)
+    parser.addini(
+        "kactors_packages",
+        type="args",
+        help="the installed packages that are under test, within which simulated threads switch",
+    )
 
 
 def pytest_load_initial_conftests(early_config: pytest.Config) -> None:

@@ -8,10 +8,14 @@ result is reported, and which leaves for later tests what a real run would.
 import errno
 import re
 import socket
+import sys
+import threading  # noqa: TID251 - it only lists the real threads
+import traceback
 from collections.abc import Sequence
 from functools import partial
+from math import ceil
 from mmap import mmap
-from time import monotonic  # noqa: TID251 - how long a fork works, which no run sees
+from time import monotonic, time  # noqa: TID251 - no reported run sees the real time
 from typing import Final
 from unittest import SkipTest
 
@@ -22,7 +26,10 @@ from kactors.errors import KactorsError
 from kactors.forks.forked_process import Death, in_copy
 from kactors.programs.errors import NotSimulated, or_as_executable
 from kactors.pytest_plugin.shared_state import SharedState
+from kactors.runtime.clock import NANOSECONDS
+from kactors.runtime.frames import calling
 from kactors.runtime.sim.errors import NeverAwaitsError
+from kactors.runtime.sim.world import EPOCH_NS
 from kactors.search.pytest_runs import Token
 from kactors.testing.sweeps.caller import with_note
 from kactors.testing.sweeps.calls import is_skip
@@ -41,10 +48,11 @@ _DIFFERS: Final = (
     "Seed {seed} has had another result before. Does the test depend on something outside of the "
     "simulation, such as a file in a shared folder?"
 )
+_WAIT_NS: Final = 1_000_000
+"""A run that is shorter has not waited for anything."""
 _FROM_OUTSIDE: Final = (
-    "If the test passes without the simulation, look at what it takes from an import, a shared "
-    "fixture or an earlier test. Their threads do not run here, and the clocks of each run begin "
-    "anew, with the date 2026-01-01."
+    "If the test passes without the simulation, it may need a thread that was started outside of "
+    "it, and does not run here: {threads}."
 )
 _NO_LAST_RUN: Final = (
     "This test cannot run again after the threads that it leaves have ended. To spare later tests, "
@@ -58,19 +66,23 @@ class NeedsMachine(KactorsError):
 
 @attrs.define
 class IsolatedTest(SeededTest):
-    """A test whose runs take place in forks, except for `explain`.
+    """A test whose runs take place in forks, except for the last one.
 
     Attributes:
         state: the objects that the runs would share.
+        ends_ns: the `SeedOutcome.end_ns` of all runs that this process has made, of any test.
         last_seed: that of the latest run.
     """
 
     state: SharedState
+    ends_ns: list[int]
     last_seed: int | None = None
     _passed: dict[int, SeedOutcome] = attrs.field(factory=dict)
     _has_failed: bool = False
+    _leaves_threads: bool = False
     _first_pass: SeedOutcome | None = None
     _forks_go_on: bool = True
+    _clocks_ns: tuple[int, int] | None = None  # where the monotonic and the wall clock begin
 
     def search(self, name: str) -> None:
         """Do the same as `search_seeds`; unless that fails, repeat a run in this process."""
@@ -84,9 +96,14 @@ class IsolatedTest(SeededTest):
             return
         passed = self._first_pass
         seed = self.last_seed if passed is None else passed.schedule.seed
-        if passed is not None and passed.has_left_threads and not self._can_repeat(seed):
+        if self._harms_later_tests(seed):
             self.caller.display.say(_NO_LAST_RUN)
-        elif (error := super().explore(seed).violation) is not None:
+            self._forks_go_on = False
+            outcome = self.explore(seed)  # which leaves its files
+        else:
+            outcome = super().explore(seed)
+            self.ends_ns.append(outcome.end_ns)
+        if (error := outcome.violation) is not None:
             raise error if is_skip(error) else with_note(error, _DIFFERS.format(seed=seed))
 
     def explore(
@@ -95,8 +112,8 @@ class IsolatedTest(SeededTest):
         """Return the outcome of a run in a fork; its error is a stand-in with the same cause.
 
         Raises:
-            NeedsMachine: the first run has not ended, or one was refused something before any had
-                failed.
+            NeedsMachine: the first run has not ended or lacks something from outside, or one was
+                refused something before any had failed.
             KactorsError: a later run has not ended.
         """
         if kept is None and seed in self._passed:
@@ -114,36 +131,101 @@ class IsolatedTest(SeededTest):
         if isinstance(outcomes, str):
             raise NeedsMachine(outcomes)
         error = outcomes[0].violation
+        has_failed = error is not None and not is_skip(error)
+        if is_first and has_failed and (need := self._need_from_outside(seed)):
+            raise NeedsMachine(need)
         if kept is None and error is None:
             self._first_pass = self._first_pass or outcomes[0]
             self._passed |= {one.schedule.seed: one for one in outcomes[1:]}
-        self._has_failed |= error is not None and not is_skip(error)
+        self._has_failed |= has_failed
+        self._leaves_threads |= outcomes[0].has_left_threads
         return outcomes[0]
 
     def explain(self, schedule: Token, remark: str = "") -> tuple[SeedOutcome, Report | None]:
-        """Run the test in this process; a failure without any delay may be none in a real run."""
-        if schedule.seed == self.seeds.start and not schedule.kept:
-            remark = remark or _FROM_OUTSIDE
-        return super().explain(schedule, remark)
+        """Run the test in this process, unless later tests would suffer from that."""
+        if schedule.seed == self.seeds.start and not schedule.kept and (threads := _real_threads()):
+            remark = remark or _FROM_OUTSIDE.format(threads=", ".join(threads))
+        explain = partial(super().explain, schedule, remark)
+        if not self._harms_later_tests(schedule.seed, schedule.kept):
+            outcome, report = explain()
+            self.ends_ns.append(outcome.end_ns)
+            return outcome, report
 
-    def _can_repeat(self, seed: int) -> bool:
-        """Return whether a seed passes twice in one process.
+        def explain_portably() -> tuple[SeedOutcome, Report | None]:
+            go_unseen()
+            outcome, report = explain()
+            portable = _portable(outcome)
+            if outcome.violation is not None and portable.violation is not None:
+                lines = traceback.format_exception(with_note(outcome.violation, _NO_LAST_RUN))
+                portable.violation.add_note("".join(("\n", *lines)).rstrip())
+            return portable, report
+
+        if isinstance(result := in_copy(explain_portably, _RUN_S), Death):
+            raise KactorsError(f"the process that ran seed {schedule.seed} {result.why}")
+        return result
+
+    def _harms_later_tests(self, seed: int, kept: Sequence[str] | None = None) -> bool:
+        """Return whether a run leaves threads, and a second one in its process would differ.
 
         A library that starts a thread at its first use would not know that this has ended with
         its world, and would let all later tests wait for it.
         """
-        explore = partial(super().explore, seed)
+        explore = partial(super().explore, seed, kept)
 
-        def passes_twice() -> bool:
+        def repeats() -> bool:
             go_unseen()
-            return explore().violation is None and explore().violation is None
+            if not (first := explore()).has_left_threads:
+                return True
+            second = explore()
+            return second.has_left_threads and self.signature(second) == self.signature(first)
 
-        return in_copy(passes_twice, 2 * _RUN_S) is True
+        return self._leaves_threads and in_copy(repeats, 2 * _RUN_S) is not True
+
+    def _need_from_outside(self, seed: int) -> str:
+        """Return the real thread or the earlier time for lack of which a seed fails, if any.
+
+        The runs that show this have no delays, so that no race is taken for such a need.
+        """
+        explore, threads = partial(super().explore, seed, ()), _real_threads()
+
+        def fails_and_why() -> tuple[bool, str]:
+            go_unseen()
+            states = {name: SharedState() for name in threads}
+            for name, state in states.items():
+                state.watch(threads[name])
+            outcome = explore()
+            given_work = (name for name, state in states.items() if state.has_changed())
+            has_waited = outcome.end_ns >= _WAIT_NS
+            return outcome.violation is not None, next(given_work, "") if has_waited else ""
+
+        def passes_from(clocks_ns: tuple[int, int]) -> bool:
+            go_unseen()
+            self._clocks_ns = clocks_ns
+            return explore().violation is None
+
+        if isinstance(plain := in_copy(fails_and_why, _RUN_S), Death) or not plain[0]:
+            return ""
+        if thread := plain[1]:
+            return f"it waits for the thread {thread}, which was started outside of the simulation"
+        starts = {}
+        if end_ns := max(self.ends_ns, default=0):
+            starts["the time at which earlier tests have ended"] = end_ns, EPOCH_NS + end_ns
+        # Whole seconds, as in other runs, so that the result does not depend on the moment.
+        starts["the machine's time"] = ceil(monotonic()) * NANOSECONDS, ceil(time()) * NANOSECONDS
+        for start, clocks_ns in starts.items():
+            if in_copy(partial(passes_from, clocks_ns), _RUN_S) is True:
+                return f"it needs clocks that go on from {start}, but each run begins on 2026-01-01"
+        return ""
 
     def _add_client(self, world: World) -> WorldHost:
         """Give it the machine's name, which modules and shared fixtures may have stored."""
         host = world.add_host(CLIENT, aliases=[_HOSTNAME])
-        world.simulation.hosts[CLIENT].hostname = _HOSTNAME
+        machine = world.simulation.hosts[CLIENT]
+        machine.hostname = _HOSTNAME
+        if self._clocks_ns is not None:
+            monotonic_ns, wall_ns = self._clocks_ns
+            machine.kernel.change_clock(machine, partial(machine.clock.skip, monotonic_ns))
+            machine.clock.jump(wall_ns - machine.clock.wall_ns())
         return host
 
     def _in_a_row(
@@ -166,6 +248,23 @@ class IsolatedTest(SeededTest):
                 break
             outcomes.append(outcome)
         return [attrs.evolve(one, schedule=Token(one.schedule.seed)) for one in outcomes]
+
+
+def _real_threads() -> dict[str, list[object]]:
+    """Return the names of the other threads of this process, and the objects that they work on."""
+    frames, objects = sys._current_frames(), {}
+    for thread in threading.enumerate():
+        if thread not in {threading.current_thread(), threading.main_thread()}:
+            used: list[object] = []
+            for frame in calling(frames.get(thread.ident or 0)):
+                if frame.f_globals is not vars(threading):
+                    used += (
+                        *frame.f_locals.values(),
+                        *map(frame.f_globals.get, frame.f_code.co_names),
+                    )
+            if used:
+                objects[repr(thread.name)] = used
+    return objects
 
 
 def _portable(outcome: SeedOutcome) -> SeedOutcome:

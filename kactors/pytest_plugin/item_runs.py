@@ -5,12 +5,10 @@ around all runs, so the state that they would reset for each test is reset here.
 """
 
 import contextvars
-import shutil
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
-from pathlib import Path
 from types import MethodType
 from typing import Any, Final, Literal
 
@@ -53,8 +51,6 @@ class ItemRuns:
         self._errors: list[tuple[Phase, BaseException]] | None = None
         self._made: list[tuple[Definition, Any]] = []
         self._context = contextvars.Context()
-        self._folder: Path | None = None
-        self._older_files: set[Path] = set()
 
     @contextmanager
     def replacing(self) -> Iterator[None]:
@@ -68,20 +64,12 @@ class ItemRuns:
         # Simulated threads are greenlets, so coverage needs what `concurrency = greenlet` does.
         if getattr(tracer := sys.gettrace(), "concur_id_func", True) is None:
             setattr(tracer, "concur_id_func", getcurrent)  # noqa: B010 - its type is unknown
-        if (factory := getattr(self._item.config, "_tmp_path_factory", None)) is not None:
-            folder = factory.getbasetemp()  # which a host or a fork would make for itself alone
-            if "tmp_path_factory" in self._item.fixturenames:
-                self._folder, self._older_files = folder, set(folder.iterdir())
 
     @contextmanager
     def around(self) -> Iterator[None]:
         """Return the context of a run, outside of its world."""
         item = self._item
-        for path in set(self._folder.iterdir()) - self._older_files if self._folder else ():
-            if path.is_symlink() or not path.is_dir():
-                path.unlink()
-            else:
-                shutil.rmtree(path, ignore_errors=True)
+        self._fixtures.files.restore()
         verdicts, hooks = item.config.stash[VERDICTS], item.config.hook
         # To format a traceback takes longer than most runs, and only the last one is shown.
         brief = dict.fromkeys(

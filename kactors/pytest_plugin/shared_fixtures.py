@@ -11,12 +11,14 @@ import stat
 import threading  # noqa: TID251 - it only lists the real threads
 from collections.abc import Generator, Iterator
 from contextlib import contextmanager
+from pathlib import Path
 from typing import Any, Final
 
 import pytest
 
 from kactors import platforms
 from kactors.programs.files.open_files import open_descriptors
+from kactors.pytest_plugin.shared_files import SharedFiles, new_temporary_paths
 from kactors.pytest_plugin.shared_state import SharedState
 
 #: What pytest takes for the result of a fixture or a test, unlike Ctrl-C.
@@ -25,9 +27,15 @@ Definition = pytest.FixtureDef[Any]
 
 
 class SharedFixtures:
-    """A pytest plugin that knows where each fixture was made, and whether it belongs to a world."""
+    """A pytest plugin that knows where each fixture was made, and whether it belongs to a world.
+
+    Attributes:
+        files: the temporary files of the fixtures of the latest `prepare`.
+    """
 
     def __init__(self) -> None:
+        self.files = SharedFiles()
+        self._paths: dict[Definition, set[Path]] = {}
         self._requests: dict[Definition, Any] = {}
         self._of_worlds: set[Definition] = set()
         self._of_run: list[tuple[Definition, Any]] | None = None
@@ -47,7 +55,8 @@ class SharedFixtures:
         if fixturedef.scope == "function":
             return (yield)
         self._requests[fixturedef], before = request, _resources()
-        value = yield
+        with new_temporary_paths(request.config) as self._paths[fixturedef]:
+            value = yield
         # A policy of asyncio would make real loops.
         if _resources() - before or hasattr(type(value), "new_event_loop"):
             self._of_worlds.add(fixturedef)
@@ -77,6 +86,8 @@ class SharedFixtures:
         names = item.fixturenames
         shared = [one for one in self._requests if one.argname in names or "request" in names]
         self._states = {one: SharedState() for one in shared if one.cached_result}
+        paths = {path for one in self._states for path in self._paths[one]}
+        self.files.keep(paths, _base_folder_of(item))
         return [one.cached_result[0] for one in shared if one.cached_result]
 
     def watch(self) -> None:
@@ -117,6 +128,14 @@ class SharedFixtures:
             for definition, _ in of_run:
                 definition.cached_result = None
                 definition._finalizers.clear()
+
+
+def _base_folder_of(item: pytest.Function) -> Path | None:
+    """Return the folder of `tmp_path_factory`, if a test may add to it."""
+    if (factory := getattr(item.config, "_tmp_path_factory", None)) is None:
+        return None
+    folder = factory.getbasetemp()  # which a host or a fork would make for itself alone
+    return folder if "tmp_path_factory" in item.fixturenames else None
 
 
 def _is_async(function: object) -> bool:

@@ -6,12 +6,9 @@ anyio, aiohttp and unittest create their loops as always, and get simulated ones
 """
 
 import inspect
-import json
 import warnings
 from collections.abc import Generator, Iterable, Iterator
 from contextlib import contextmanager, nullcontext, suppress
-from importlib.metadata import distributions
-from pathlib import Path
 from types import ModuleType
 from typing import Any, Final, NoReturn
 
@@ -25,10 +22,12 @@ from kactors.programs import patches
 from kactors.programs.current import current
 from kactors.programs.errors import NotSimulated
 from kactors.programs.patches import files as file_patches
+from kactors.programs.processes.preemption import LIKELY_SUBJECTS
 from kactors.pytest_plugin.isolated_seeds import IsolatedTest, NeedsMachine
 from kactors.pytest_plugin.item_runs import ItemRuns
 from kactors.pytest_plugin.shared_fixtures import SharedFixtures
 from kactors.pytest_plugin.shared_state import SharedState, users_modules
+from kactors.pytest_plugin.tested_packages import likely_subjects, packages_of_project
 from kactors.runtime.frames import OWN_PACKAGES
 from kactors.search_options import SETTINGS
 from kactors.testing.sweeps.caller import Caller
@@ -56,17 +55,6 @@ def simulated_locks() -> Iterator[None]:
         current.simulates_locks = before
 
 
-def _packages_of_project(folder: Path) -> set[str]:
-    """Return the packages that were installed from within a folder, as tox installs a project."""
-    packages = set()
-    for distribution in distributions():
-        url = json.loads(distribution.read_text("direct_url.json") or "{}").get("url", "")
-        if f"{url}/".startswith(f"{folder.resolve().as_uri()}/"):
-            modules = (file for file in distribution.files or () if file.suffix == ".py")
-            packages |= {file.parts[0].removesuffix(".py") for file in modules}
-    return packages
-
-
 class SimulatedTests:
     """A pytest plugin for the tests that the option, the marker or the decorator has chosen."""
 
@@ -74,12 +62,15 @@ class SimulatedTests:
         self._items = set(items)
         self._fixtures = SharedFixtures()
         self._runs: ItemRuns | None = None
+        self._ends_ns: list[int] = []
         self._test_modules = {getattr(item, "module", None) for item in self._items}
         self._watched: tuple[ModuleType | None, SharedState] = None, SharedState()
         config.pluginmanager.register(self._fixtures)
         # Not for the decorator alone, whose stored replays and ids would change.
         if any(SETTINGS not in item.keywords for item in self._items):
-            OWN_PACKAGES.update(_packages_of_project(config.rootpath))
+            OWN_PACKAGES.update(
+                packages_of_project(config.rootpath), config.getini("kactors_packages")
+            )
             config.add_cleanup(OWN_PACKAGES.clear)
         for item in self._items:
             if SETTINGS in item.keywords and item.get_closest_marker("asyncio"):
@@ -126,10 +117,15 @@ class SimulatedTests:
         parameters = item.callspec.params.values() if hasattr(item, "callspec") else ()
         state = self._watched[1]
         state.watch([*map(vars, (item.module, *modules)), item.cls, *values, *parameters])
+        test = IsolatedTest(runs.run, settings, caller, runs.around, state, self._ends_ns)
+        LIKELY_SUBJECTS.update(likely_subjects(item.module))
         try:
-            IsolatedTest(runs.run, settings, caller, runs.around, state).search(item.name)
+            test.search(item.name)
         except NeedsMachine as need:
+            self._fixtures.files.restore()
             _leave_out(item, caller, str(need))
+        finally:
+            LIKELY_SUBJECTS.clear()
 
     def _search_decorated(self, item: Any, runs: ItemRuns) -> None:
         """Search the seeds of a test with `simulate`, whose global variables last through them."""
@@ -168,6 +164,8 @@ class _DecoratedRuns:
     def around(self) -> Iterator[None]:
         """Return the context of a run; raise `NeedsMachine` after one that has met an obstacle."""
         __tracebackhide__ = True
+        if not self._is_first:
+            self._fixtures.files.restore()  # or `_prepare` would keep those of the latest run
         if self._is_first or self._fixtures.end_changed():
             _prepare(self._item, self._runs, self._fixtures)
             self._fixtures.watch()

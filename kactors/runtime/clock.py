@@ -88,6 +88,11 @@ class Clock:
         for callback in self.on_jump:
             callback()
 
+    def skip(self, by_ns: int) -> None:
+        """Put both clocks forward, on a host that has no timers yet."""
+        self.set_drift(self._drift_ppm)
+        self._anchor_local_ns += by_ns
+
     def set_drift(self, drift_ppm: int) -> None:
         """Change the rate error of both clocks; their present values do not change.
 

@@ -334,19 +334,25 @@ def test_a_fixture_of_the_session_is_made_once_unless_it_holds_a_thread(run, pyt
     assert (pytester.path / "log").read_text().split() == ["made", "ended"]
 
 
-@pytest.mark.slow
-def test_threads_switch_in_a_package_installed_from_the_project(run, pytester, monkeypatch):
+@pytest.fixture
+def install(pytester, monkeypatch):
+    """Install a package whose function `fill` has a race."""
     library = "def fill(cache):\n    if not len(cache):\n        cache.append(None)"
     site = pytester.mkdir("site-packages")
-    for name, origin in (("own", pytester.path / "dist/own.whl"), ("other", pytester.path.parent)):
+    monkeypatch.setenv("PYTHONPATH", str(site), prepend=os.pathsep)
+
+    def install(name, origin=pytester.path.parent):
         (site / f"{name}.py").write_text(library)
         (about := site / f"{name}-1.dist-info").mkdir()
         (about / "METADATA").write_text(f"Name: {name}")
         (about / "RECORD").write_text(f"{name}.py,,")
         (about / "direct_url.json").write_text(json.dumps({"url": origin.as_uri()}))
-    monkeypatch.setenv("PYTHONPATH", str(site), prepend=os.pathsep)
-    source = """
-        import other, own, threading
+
+    return install
+
+
+FILL_TWICE = """
+        import threading
 
         def fill_twice(library):
             cache = []
@@ -356,12 +362,45 @@ def test_threads_switch_in_a_package_installed_from_the_project(run, pytester, m
             for thread in threads:
                 thread.join()
             assert len(cache) == 1
+"""
 
-        def test_fails_in_the_project(): fill_twice(own)
-        def test_passes_in_another_package(): fill_twice(other)
+
+@pytest.mark.slow
+def test_threads_switch_in_the_installed_packages_of_the_project(run, pytester, install):
+    install("own", pytester.path / "dist/own.whl")
+    for name in ("my_project", "listed", "other"):
+        install(name)
+    pytester.makepyprojecttoml("[project]\nname = 'My-Project'")
+    source = f"""{FILL_TWICE}
+        import listed, my_project, other, own
+
+        def test_fails_in_a_package_from_its_folder(): fill_twice(own)
+        def test_fails_in_a_package_with_its_name(): fill_twice(my_project)
+        def test_fails_in_a_package_of_its_settings(): fill_twice(listed)
+        def test_passes_in_a_dependency(): fill_twice(other)
     """
+    options = "--kactors-runs=100", "--kactors-strict", "-o", "kactors_packages=listed"
 
-    assert are_as_named(run(source, "--kactors-simulate", "--kactors-runs=100").outcomes)
+    assert are_as_named(run(source, "--kactors-simulate", *options).outcomes)
+
+
+@pytest.mark.slow
+def test_threads_in_an_installed_package_that_seems_to_be_under_test_are_a_limit(run, install):
+    install("other")
+    source = f"""{FILL_TWICE}
+        import other, types
+
+        def test_fails_to_be_conclusive(): fill_twice(other)
+
+        def test_passes_with_one_thread_there():
+            fill_twice(types.SimpleNamespace(fill=lambda cache: cache.__setitem__(slice(1), [1])))
+            other.fill([])
+    """
+    result = run(source, "--kactors-simulate", "--kactors-strict")
+
+    assert are_as_named(result.outcomes)
+    assert result.ret == 3
+    assert "set `kactors_packages = other`" in result.texts["test_fails_to_be_conclusive"]
 
 
 UNSIMULATED = """
@@ -623,10 +662,13 @@ def test_a_thread_that_starts_at_its_first_use_works_in_all_tests(run):
             while True:
                 jobs.get().set()
 
-        def submit():
+        def start():
             if not workers:
                 workers.append(threading.Thread(target=work, daemon=True))
                 workers[0].start()
+
+        def submit():
+            start()
             jobs.put(done := threading.Event())
             assert done.wait(10)
 
@@ -639,6 +681,24 @@ def test_a_thread_that_starts_at_its_first_use_works_in_all_tests(run):
         @pytest.mark.parametrize("_", range(2))
         def test_passes_in_the_simulation(_): submit()
 
+        @pytest.mark.kactors_simulate(seeds=2)
+        def test_passes_without_a_wait(): start()
+
+        @pytest.mark.kactors_simulate(seeds=2)
+        def test_skips_itself():
+            submit()
+            pytest.skip("its own reason")
+
+        @pytest.mark.kactors_simulate(seeds=2)
+        def test_fails_with_an_error():
+            submit()
+            raise KeyError("its own")
+
+        @pytest.mark.kactors_simulate(seeds=2)
+        def test_fails_with_a_deadlock():
+            submit()
+            threading.Event().wait()
+
         def test_passes_on_the_machine():
             submit()
             assert calls == [None]
@@ -646,7 +706,10 @@ def test_a_thread_that_starts_at_its_first_use_works_in_all_tests(run):
     result = run(source)
 
     assert are_as_named(result.outcomes)
-    assert str(result.stdout).count("has no output or coverage") == 2
+    assert sum("::" in line and "no output or coverage" in line for line in result.outlines) == 4
+    assert "its own reason" in result.texts["test_skips_itself"]
+    for part in ('raise KeyError("its own")', "has no output or coverage", "Again:"):
+        assert part in result.texts["test_fails_with_an_error"]
 
 
 @pytest.mark.slow
@@ -684,21 +747,112 @@ def test_a_skip_that_a_delay_causes_is_neither_a_pass_nor_the_end(run, workers):
 
 
 @pytest.mark.slow
-def test_a_failure_that_comes_from_outside_of_its_run_says_where_to_look(run):
+@pytest.mark.parametrize("decorator", ["@simulate(seeds=3)", "@pytest.mark.kactors_simulate"])
+def test_no_seed_sees_the_files_of_another_and_later_tests_see_those_of_one(run, decorator):
+    source = f"""
+        import contextlib, pathlib, pytest, shutil, sqlite3, tempfile
+        from kactors.testing import simulate
+
+        @pytest.fixture(scope="module", params=["pytest", "tempfile"])
+        def folder(request, tmp_path_factory):
+            with tempfile.TemporaryDirectory() as name:
+                is_ours = request.param == "pytest"
+                folder = tmp_path_factory.mktemp("shared") if is_ours else pathlib.Path(name)
+                (folder / "old").mkdir()
+                (folder / "old/file").write_text("old")
+                (folder / "text").write_text("0")
+                (folder / "link").symlink_to("text")
+                yield folder
+
+        @pytest.fixture(scope="module")
+        def log(folder):
+            with open(folder / "log", "wb", buffering=0) as file:
+                yield file
+
+        @pytest.fixture(scope="module")
+        def calls(): return []
+
+        {decorator}
+        def test_passes_with_changes(folder, log, calls):
+            calls.append(None)
+            (folder / "new").mkdir()
+            assert (folder / "old/file").read_text() == "old"
+            shutil.rmtree(folder / "old")
+            (folder / "old").touch()
+            (folder / "link").unlink()
+            (folder / "link").symlink_to("new")
+            log.write(b"line")
+            with contextlib.closing(sqlite3.connect(folder / "db")) as database:
+                database.execute("create table rows (a)")
+
+        @pytest.mark.parametrize("number", range(2))
+        {decorator}
+        def test_passes_with_the_same_size_and_time(folder, number):
+            assert (folder / "text").read_text() == str(number)
+            (folder / "text").write_text(str(number + 1))
+
+        def test_passes_after_one_run(folder):
+            assert (folder / "link").is_dir() and (folder / "old").is_file()
+            assert (folder / "log").read_text() == "line"
+    """
+
+    assert are_as_named(run(source).outcomes)
+
+
+@pytest.mark.slow
+def test_a_test_that_needs_an_earlier_time_or_a_real_thread_is_not_simulated(run):
+    source = """
+        import asyncio, pytest, queue, threading, time
+        from unittest import mock
+        from races import race
+        jobs, readings = queue.Queue(), []
+
+        def work():
+            while True:
+                jobs.get().set()
+
+        threading.Thread(target=work, name="worker", daemon=True).start()
+
+        @pytest.fixture(scope="module")
+        def issued(): return time.time(), time.monotonic()
+
+        def test_skips_a_date(issued): assert issued[0] <= time.time()
+        def test_skips_an_uptime(issued): assert issued[1] <= time.monotonic()
+
+        def test_passes_and_reads_the_clock():
+            time.sleep(10)
+            readings.append(time.monotonic())
+
+        def test_skips_a_later_reading():
+            asyncio.run(asyncio.sleep(0.5))
+            assert 0.5 <= time.monotonic() - readings[0] < 1
+
+        def test_skips_a_job():
+            jobs.put(done := threading.Event())
+            assert done.wait(2)
+
+        def test_fails_after_a_job_that_it_does_not_wait_for():
+            jobs.put(threading.Event())
+            assert False
+
+        def test_fails_at_any_time(issued): assert threading.Event().wait(2)
+        def test_fails_with_a_race(issued): asyncio.run(race(mock.Mock()))
+    """
+    result = run(source, "--kactors-simulate")
+
+    assert are_as_named(result.outcomes)
+    assert "go on from the machine's time" in result.texts["test_skips_a_date"]
+    assert "earlier tests have ended" in result.texts["test_skips_a_later_reading"]
+    assert "waits for the thread 'worker'" in result.texts["test_skips_a_job"]
+    assert "does not run here: 'worker'" in result.texts["test_fails_at_any_time"]
+    assert "'worker'" not in result.texts["test_fails_with_a_race"]
+
+
+@pytest.mark.slow
+def test_a_test_that_needs_the_clock_of_time_machine_is_not_simulated(run):
     source = """
         import pytest, sys, time, time_machine
         from unittest.mock import Mock
-        from races import seed
-
-        @pytest.fixture(scope="module")
-        def folder(tmp_path_factory): return tmp_path_factory.mktemp("shared")
-
-        @pytest.fixture(scope="module")
-        def issued(): return time.time()
-
-        def test_fails_with_a_file(folder): (folder / "new").mkdir()
-        def test_fails_with_a_time(issued): assert issued <= time.time()
-        def test_fails_by_its_seed(): assert seed() != 3
 
         @time_machine.travel(0, tick=False)
         def test_skips_a_travel(): assert time.time() == 0
@@ -717,10 +871,6 @@ def test_a_failure_that_comes_from_outside_of_its_run_says_where_to_look(run):
     result = run(source, "--kactors-simulate")
 
     assert are_as_named(result.outcomes)
-    assert "a global variable or a file?" in result.texts["test_fails_with_a_file"]
-    assert "clocks of each run begin anew" in result.texts["test_fails_with_a_time"]
-    assert "With seed 3" in result.texts["test_fails_by_its_seed"]
-    assert "begin anew" not in result.texts["test_fails_by_its_seed"]
     assert "time-machine" in result.texts["test_skips_a_travel"]
 
 

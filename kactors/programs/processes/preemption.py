@@ -41,6 +41,8 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
+LIKELY_SUBJECTS: Final[set[str]] = set()
+"""Installed packages that seem to be under test, although threads do not switch within them."""
 _POINTS_MAX: Final = (3, 8, 20, 50, 200)
 """The limits of a countdown, of which each has one: most races are close to a wait."""
 _EAGER_COUNTDOWNS: Final = 20
@@ -66,6 +68,10 @@ _UNINTERRUPTED: Final = frozenset(
     | ({"cached_property.__get__"} if sys.version_info < (3, 12) else set())  # it has a real lock
 )
 _PROFILED: Final = "threads switch only where they wait, because a profiler is running"
+_INSTALLED: Final = (
+    "several threads ran code of the installed package {package}, within which they switch only "
+    "where they wait: to find its races, set `kactors_packages = {package}` in pytest's settings"
+)
 
 
 class _Collector:
@@ -102,6 +108,7 @@ class Preemption:
         self._points = self._turns = self._draws = self._salt = 0
         self._drawn_ns = self._drawn_turn = -1
         self._countdowns = 0.0
+        self._first_callers: dict[str, int] = {}  # of `LIKELY_SUBJECTS`
 
     # -- the code's side -----------------------------------------------------------------
 
@@ -189,6 +196,8 @@ class Preemption:
                 self._skipped = None
             return
         thread = self._counted
+        if LIKELY_SUBJECTS and event == "call" and thread is not None:
+            self._note_call(thread, str(frame.f_globals.get("__name__")).partition(".")[0])
         if not _is_point(frame, event, argument) or thread is None or thread is not current.thread:
             return
         if (outermost := next(filter(_is_uninterrupted, calling(frame)), None)) is not None:
@@ -204,6 +213,15 @@ class Preemption:
         else:
             # Python traces nothing while this function runs, which would include the other threads.
             sys.call_tracing(self._park, (thread, self._deferred if may_spin else self._line))
+
+    def _note_call(self, thread: ProgramThread, package: str) -> None:
+        """Report a limit once two threads have run a likely subject while others could run."""
+        if package in LIKELY_SUBJECTS and (
+            self._first_callers.setdefault(package, thread.number) != thread.number
+        ):
+            text = _INSTALLED.format(package=package)
+            limit = Notice("not-simulated", text, feature="preemption", of=package)
+            self._process.host.report_limit(limit)
 
     def _park(self, thread: ProgramThread, line: list[ProgramThread]) -> None:
         self.stop()

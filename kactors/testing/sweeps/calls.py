@@ -10,7 +10,7 @@ import queue
 import traceback
 import warnings
 from collections import Counter
-from collections.abc import Awaitable, Callable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
 from functools import partial
@@ -75,7 +75,8 @@ class Call:
 
     Attributes:
         result, error: what it has returned or raised, once it `is_done`.
-        has_left_threads: whether daemon threads of its program were running when it returned.
+        has_left_threads: whether daemon threads of its program were running when it ended, or
+            when `wait` gave up.
     """
 
     def __init__(self, world: World, part: str, function: Callable[..., Any]) -> None:
@@ -84,6 +85,7 @@ class Call:
         self.error: BaseException | None = None
         self._world, self._simulation = world, world.simulation
         self._part, self._timeout = part, 0.0
+        self._threads: Collection[Any] = ()
         arguments = self._arguments_of(function)
         if is_beside_actors(function):
             self._spawn(function, arguments, self._record)
@@ -133,6 +135,8 @@ class Call:
         # Not `run_until`, whose condition between all events makes a run slower.
         kernel.run(kernel.now_ns + round((timeout + extension) * NANOSECONDS))
         self._is_awaited = False
+        if not self.is_done:
+            self._note_threads()
         return self
 
     def require_success(self) -> None:
@@ -161,11 +165,13 @@ class Call:
 
     def _call(self, function: Callable[[], Any]) -> None:
         RUNNING_CALL.set(self)
+        assert current.thread is not None, "this is a program"
+        self._threads = current.thread.process.interpreter.threads
         with _ending_with(self._record):
             self._run(function)
-            assert current.thread is not None, "this is a program"
-            threads = current.thread.process.interpreter.threads
-            self.has_left_threads = any(thread.daemon for thread in threads)
+
+    def _note_threads(self) -> None:
+        self.has_left_threads = any(thread.daemon for thread in self._threads)
 
     def _run(self, function: Callable[[], Any]) -> None:
         self.result = function()
@@ -180,6 +186,7 @@ class Call:
 
     def _record(self, error: BaseException | None) -> None:
         self.is_done, self.error = True, error
+        self._note_threads()
         kernel = self._simulation.kernel
         kernel.call_at(kernel.now_ns, self._end_wait, None)
 

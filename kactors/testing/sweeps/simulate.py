@@ -97,6 +97,7 @@ class SeedOutcome:
         refused_ports, missing_hosts: those of the `TcpStack` of the test's host.
         file_of_process: that of its `HostFiles`.
         has_left_threads: that of its `Call`.
+        end_ns: the time at which it has ended, which is not before any reading of a clock.
     """
 
     schedule: Token
@@ -108,6 +109,7 @@ class SeedOutcome:
     missing_hosts: list[str]
     file_of_process: str
     has_left_threads: bool
+    end_ns: int
 
 
 @attrs.define
@@ -215,7 +217,7 @@ class SeededTest(Subject[Token, SeedOutcome]):
             has_left_threads = call.has_left_threads
             call.require_success()
 
-        seed = world.seed
+        seed, kernel = world.seed, world.simulation.kernel
         host = self._add_client(world)
         with self.around():
             errors, untested = run_to_end(world, run)
@@ -237,6 +239,7 @@ class SeededTest(Subject[Token, SeedOutcome]):
             sorted(stack.missing_hosts),
             host.files.file_of_process,
             has_left_threads,
+            max(kernel.now_ns, kernel.read_ns),
         )
 
 
