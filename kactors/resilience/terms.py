@@ -163,6 +163,7 @@ class Diagnosis:
         detail: tells it from other mistakes with this cause in the subject, such as by a port.
         event: the event in which it shows. Diagnoses that differ only in this are one finding.
         effect: what it leads to, as a clause without a full stop; by default the measured impact.
+        remedy: what to do where there is no fix, in the imperative and without a full stop.
         replaces: the causes that would otherwise be blamed for the workload's impact in the event.
     """
 
@@ -175,4 +176,5 @@ class Diagnosis:
     event: str = attrs.field(default=INSTALL, kw_only=True)
     effect: str = attrs.field(default="", kw_only=True)
     fix: Fix | None = attrs.field(default=None, kw_only=True)
+    remedy: str = attrs.field(default="", kw_only=True)
     replaces: tuple[Cause, ...] = attrs.field(default=(), kw_only=True)

@@ -32,11 +32,15 @@ def is_stand_in(obj: Object) -> bool:
     return STAND_IN in annotations_of(obj) or "kactors.dev/placeholder" in labels_of(obj)
 
 
-def references_in(spec: Object) -> Iterator[tuple[str, str, list[str]]]:
-    """Yield the kind, the name and the keys of each ConfigMap and Secret that a pod spec needs."""
+def references_in(spec: Object, *, optional: bool = False) -> Iterator[tuple[str, str, list[str]]]:
+    """Yield the kind, the name and the keys of each ConfigMap and Secret that a pod spec needs.
+
+    Args:
+        optional: whether to yield instead those that it uses if they exist.
+    """
     for path, source in leaves_of(as_mounted({"spec": spec})["spec"]):
         kind = _REFERENCES.get(str(path[-1]))
-        if kind and isinstance(source, dict) and not source.get("optional"):
+        if kind and isinstance(source, dict) and bool(source.get("optional")) == optional:
             name = source.get("name") or source.get("secretName")
             keys = [item["key"] for item in (source, *source.get("items", ())) if "key" in item]
             if name and name != "kube-root-ca.crt":

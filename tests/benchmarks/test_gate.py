@@ -8,7 +8,7 @@ from click.testing import CliRunner
 
 from benchmarks.gate.__main__ import main, meets_goal
 from benchmarks.gate.changes import APPLICATIONS, generate, manifests, operators
-from benchmarks.gate.judge import Result
+from benchmarks.gate.judge import Gate, Result
 
 FILES = manifests(APPLICATIONS)
 
@@ -63,3 +63,12 @@ def test_a_file_without_an_application_is_named(text: str, tmp_path: Path) -> No
 
     assert result.exit_code == 2
     assert "bad.yaml" in result.output
+
+
+@pytest.mark.slow
+def test_the_gate_judges_a_sample_rightly(tmp_path: Path) -> None:
+    changes = generate(manifests(APPLICATIONS / "shop.yaml"), operators("first"), seed=0)[:8]
+    results = list(map(Gate(tmp_path).judge, changes))
+
+    assert {result.harmful for result in results} == {True, False}
+    assert [result for result in results if not result.right] == []

@@ -17,6 +17,7 @@ from kactors.resilience.diagnosis.causes import (
     subject_of,
     title_of,
 )
+from kactors.resilience.diagnosis.changes.comparison import with_old_release
 from kactors.resilience.diagnosis.installs import diagnose_install
 from kactors.resilience.diagnosis.limits import Baseline, Limits
 from kactors.resilience.diagnosis.services import broken_services
@@ -149,10 +150,11 @@ def findings_of(
     installation = trial.installation
     release = installation.release
     measured = {w.label: list(_measured_causes(trial, w, limits)) for w in release.workloads}
+    candidates = with_old_release(trial, list(_diagnoses(trial)))
     # These two only explain an impact, so they do not count if it is within its limits.
     diagnoses = [
         d
-        for d in (*_diagnoses(trial), *(baseline.lost_services(release) if baseline else ()))
+        for d in (*candidates, *(baseline.lost_services(release) if baseline else ()))
         if d.cause not in {Cause.NO_OVERLAP, Cause.OLD_RELEASE}
         or d.workload not in measured  # it is rendered only for the upgrade
         or any(cause in d.replaces and i.event == d.event for cause, i in measured[d.workload])

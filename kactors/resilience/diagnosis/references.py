@@ -98,7 +98,7 @@ def _wrong_backend(release: Release, backend: Backend) -> Iterator[Diagnosis]:
         moved = [s for s in release.of_kind("Service") if name_of(s) == name]
         right = {"name": near[0]} if near and fitting and not moved else None
         # This gets no patch: web-proxy may be a Service elsewhere, which must not be bypassed.
-        near = near or [other for other in fitting if _is_alike(name, other)]
+        near = near or [other for other in fitting if is_alike(name, other)]
         if not (is_own or near or moved):
             return
         title += f" in {namespace}, but it is in {namespace_of(moved[0])}" if moved else ""
@@ -136,7 +136,7 @@ def _missing_objects(release: Release, owner: Workload) -> Iterator[Diagnosis]:
         is_told = any(guess.is_told(name) for guess in guesses)
         if is_told or release.custom.named(kind, owner.namespace, name):
             continue
-        if kind in {"Secret", "ConfigMap"} and _may_be_created(release, name):
+        if kind in {"Secret", "ConfigMap"} and may_be_created(release, name):
             continue
         resource = f"{kind.lower()}s"
         users = [other.spec for other in owners] + release.of_kind("Ingress")
@@ -150,7 +150,7 @@ def _missing_objects(release: Release, owner: Workload) -> Iterator[Diagnosis]:
             and (namespace_of(obj) != owner.namespace) == (name_of(obj) == name)
             and (name_of(obj) == name or name_of(obj) not in used)
         ]
-        twins = [obj for obj in unused if _is_alike(name, name_of(obj))]
+        twins = [obj for obj in unused if is_alike(name, name_of(obj))]
         # An account has no use but for pods.
         spares = twins or (unused if kind == "ServiceAccount" else [])
         is_own = is_own_name(release, name)
@@ -187,7 +187,7 @@ def _misnamed_product(
         is_near = (
             name == name_of(product.owner)
             or get_close_matches(name, [product.name], cutoff=0.9)
-            or (has_keys and _is_alike(name, product.name))
+            or (has_keys and is_alike(name, product.name))
         )
         is_only = sum(other.owner is product.owner for other in release.custom.products) == 1
         fits = all(matches(key, product.keys) for key in keys)
@@ -201,7 +201,7 @@ def _names_in(users: list[Any], kind: str) -> list[Any]:
     return [v for path, v in leaves_of(users) if _USES[kind].search(".".join(map(str, path)))]
 
 
-def _may_be_created(release: Release, name: str) -> bool:
+def may_be_created(release: Release, name: str) -> bool:
     """Return whether a program with rights, or an issuer of certificates, is told a name."""
     owners = (*release.workloads, *release.jobs)
     texts = [release.settings_of(owner) for owner in owners if _has_other_rights(release, owner)]
@@ -226,7 +226,7 @@ def _has_other_rights(release: Release, owner: Workload) -> bool:
     )
 
 
-def _is_alike(one: str, other: str) -> bool:
+def is_alike(one: str, other: str) -> bool:
     """Return whether two names differ only in added words, or in a few letters."""
     words, others = {*one.split("-")}, {*other.split("-")}
     return words <= others or others <= words or bool(get_close_matches(one, [other], cutoff=0.9))
@@ -253,9 +253,9 @@ def _missing_permissions(release: Release, owner: Workload) -> Iterator[Diagnosi
         elif used.isdisjoint(subjects):
             for namespace, name in subjects:
                 if (namespace, name) in defined:
-                    is_meant = account[1] == "default" and _is_alike(name, name_of(owner.manifest))
+                    is_meant = account[1] == "default" and is_alike(name, name_of(owner.manifest))
                 else:
-                    is_meant = name == account[1] or (not is_bound and _is_alike(name, account[1]))
+                    is_meant = name == account[1] or (not is_bound and is_alike(name, account[1]))
                 if is_meant:
                     why = f"is for {namespace}/{name}, but {owner.label} runs as "
                     why += "/".join(account)

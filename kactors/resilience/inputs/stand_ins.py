@@ -20,7 +20,7 @@ from kactors.scenario.stand_ins import (
     stand_in,
 )
 
-_BUILT_IN: Final = {
+BUILT_IN: Final = {
     *(("PriorityClass", "", name) for name in OWN_CLASSES),
     *(("Namespace", "", name) for name in OWN_NAMESPACES),
 }
@@ -28,7 +28,7 @@ _BUILT_IN: Final = {
 
 def missing_objects(objects: Sequence[Object], custom: CustomResources) -> list[Object]:
     """Return a stand-in for each object that the given ones name and do not contain."""
-    present = {*map(identity_of, objects), *_BUILT_IN}
+    present = {*map(identity_of, objects), *BUILT_IN}
     sets = [obj for obj in objects if obj["kind"] == "StatefulSet"]
     missing: dict[Identity, Object] = {}
     for obj in objects:

@@ -75,8 +75,10 @@ def draw(result: Result) -> str:
         + reason
         + tag("p", facts, class_="facts")
     )
+    assumed = list(wording.new_assumptions(result))
     parts = (
         tag("header", head, class_=look),
+        heading(wording.NEWLY_ASSUMED) + _list(assumed) if assumed else "",
         _table(result) if result.workloads else "",
         *_timelines(result),
         *_findings(result),

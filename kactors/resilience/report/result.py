@@ -14,8 +14,11 @@ from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage, Evidence, Judgement, judge
 from kactors.plain_text import listed
 from kactors.resilience.accept_rules import accepts_cause, is_unused_id
+from kactors.resilience.diagnosis.changes.change import NewAssumption
+from kactors.resilience.diagnosis.changes.comparison import new_assumptions
 from kactors.resilience.diagnosis.findings import Finding
 from kactors.resilience.fixes.proposals import why_standalone
+from kactors.resilience.fixes.remedies import remedy_for
 from kactors.resilience.fixes.search import FixSearch
 from kactors.resilience.inputs.reading import UNREAD
 from kactors.resilience.inputs.release import Workload
@@ -77,6 +80,12 @@ class Result:
     def workloads(self) -> tuple[Workload, ...]:
         """The rows of the table."""
         return self.trial.installation.release.workloads
+
+    @cached_property
+    def new_assumptions(self) -> list[NewAssumption]:
+        """What the release assumes beyond the old one, as a report may show it."""
+        found = new_assumptions(self.trial.installation)
+        return [one._replace(text=self.redactor.mask(one.text)) for one in found]
 
     @cached_property
     def judgement(self) -> Judgement:
@@ -252,6 +261,10 @@ class Result:
         """Return a patch or a chart's values as a report may show them."""
         return dict(without_copies(self.redactor, redacted(fix)))
 
+    def remedy_of(self, finding: Finding) -> str:
+        """Return what to do about a finding, also if no fix was searched for."""
+        return self.redactor.mask(remedy_for(finding, self.trial.installation))
+
     def caveats_of(self, finding: Finding) -> list[str]:
         """Return what somebody has to know before applying the fix that a report shows."""
         caveats = [finding.fix.caveat] if finding.fix and finding.fix.caveat else []
@@ -305,6 +318,9 @@ class Result:
             ],
             "accepted_warnings": list(map(str, self.judgement.accepted_warnings)),
             "assumptions": list(self.assumptions),
+            "new_assumptions": [
+                {"text": one.text, "mistake": bool(one.mistake)} for one in self.new_assumptions
+            ],
         }
 
     def _workload_json(self, workload: Workload) -> dict[str, Any]:
@@ -339,6 +355,7 @@ class Result:
                 {"at_s": cause.at_s, "text": cause.text} for cause in finding.impacts[0].chain
             ],
             "fix": [fix.summary for fix in fixes],
+            "remedy": self.remedy_of(finding),
             "caveats": self.caveats_of(finding),
             "patch": [
                 {"action": change.action, "document": self.shown(change.document)}

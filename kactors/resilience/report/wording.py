@@ -20,6 +20,7 @@ LEGEND: Final = (
     "Each cell has the seconds of outage, and the share of calls lost in the worst minute. "
     "'down' lasts until somebody steps in, and 'stuck' is an event that never ends."
 )
+NEWLY_ASSUMED: Final = "New assumptions of this change"
 #: Shown only if it explains a cell.
 _LOST_NODE: Final = (
     "Calls to the pods of a lost node fail until Kubernetes notices the loss, whatever the "
@@ -100,6 +101,12 @@ def _survival(result: Result) -> str:
     return f"{subject} {scope}, {'within the limits' if has_outage else 'without an outage'}."
 
 
+def new_assumptions(result: Result) -> Iterator[str]:
+    """Yield a sentence for each thing that the release assumes beyond the old one."""
+    for text, mistake in result.new_assumptions:
+        yield f"Mistake: {text}." if mistake else f"To confirm: {text}."
+
+
 def conditions(result: Result) -> str:
     """Return the cluster and the settings of the runs."""
     installation = result.trial.installation
@@ -175,9 +182,11 @@ def fix_text(result: Result, group: Sequence[Finding]) -> str:
     if not fixes:
         if first.fixed_by is not None:
             return f"The fix of finding {result.number_of(first.fixed_by)} removes this, too."
-        if not result.fix_search.is_done or first.is_accepted:
+        if first.is_accepted:
             return "No fix was searched for."
-        return _NO_SMALL_FIX if first.cause is Cause.ONE_DISK else "No fix is known for this."
+        if result.fix_search.is_done and first.cause is Cause.ONE_DISK:
+            return _NO_SMALL_FIX
+        return f"Remedy, not verified: {'; '.join(dict.fromkeys(map(result.remedy_of, group)))}."
     needing: dict[str, list[str]] = {}
     for label, fix in fixes:
         needing.setdefault(fix.summary, []).append(label)

@@ -1,0 +1,225 @@
+"""The objects and keys that only the new release expects to exist, and its dangling references."""
+
+from collections import Counter
+from collections.abc import Iterator
+from functools import cached_property
+from typing import Final, NamedTuple
+
+import attrs
+
+from kactors.api.meta import namespace_of
+from kactors.api.objects import Object
+from kactors.resilience.diagnosis.changes.change import Change, NewAssumption, is_typo
+from kactors.resilience.diagnosis.references import is_alike, may_be_created
+from kactors.resilience.inputs.application import accounts_in
+from kactors.resilience.inputs.custom_resources import title_of
+from kactors.resilience.inputs.release import Identity, Release, Workload, identity_of
+from kactors.resilience.inputs.resource_table import values_at
+from kactors.resilience.inputs.stand_ins import BUILT_IN, is_claim_of, needs_of
+from kactors.resilience.terms import Cause
+from kactors.scenario.manifest_files import keys_of
+from kactors.scenario.script.hooks import is_kept
+from kactors.scenario.stand_ins import is_stand_in, references_in, stand_in
+
+#: The further fields that name an object, by the kind that has them and the kind that they name.
+_FIELDS: Final = {
+    "Ingress": {"Secret": "spec.tls.secretName", "IngressClass": "spec.ingressClassName"},
+    "PersistentVolumeClaim": {"StorageClass": "spec.storageClassName"},
+    "ServiceAccount": {"Secret": "imagePullSecrets.name"},
+    "StatefulSet": {"StorageClass": "spec.volumeClaimTemplates.spec.storageClassName"},
+}
+_CLUSTER_SCOPED: Final = ("ClusterRole", "IngressClass", "StorageClass")
+_CAUSES: Final = {
+    "HorizontalPodAutoscaler": Cause.AUTOSCALER_IDLE,
+    "RoleBinding": Cause.PERMISSIONS,
+    "ClusterRoleBinding": Cause.PERMISSIONS,
+}
+
+
+class _Reference(NamedTuple):
+    """A place in which one object names another one.
+
+    Attributes:
+        is_need: whether no pod starts without it.
+    """
+
+    holder: Object
+    target: Identity
+    keys: tuple[str, ...] = ()
+    is_need: bool = False
+    is_optional: bool = False
+
+
+def _references_of(release: Release) -> Iterator[_Reference]:
+    for owner in (*release.workloads, *release.jobs):
+        yield from _of_pods(owner)
+    for backend in release.backends:
+        if not backend.is_guess and backend.port != "use-annotation":
+            yield _Reference(backend.caller, ("Service", backend.namespace, backend.name))
+    for obj in release.objects:
+        namespace = namespace_of(obj)
+        names = [
+            (kind, name)
+            for kind, path in _FIELDS.get(obj["kind"], {}).items()
+            for name in values_at(obj, path)
+        ]
+        names += [(o["kind"], o["name"]) for o in values_at(obj, "spec.scaleTargetRef", "roleRef")]
+        for kind, name in names:
+            if name:
+                yield _Reference(obj, (kind, "" if kind in _CLUSTER_SCOPED else namespace, name))
+        for account in accounts_in(obj):
+            yield _Reference(obj, ("ServiceAccount", *account))
+        if namespace and not is_stand_in(obj):
+            yield _Reference(obj, ("Namespace", "", namespace), is_need=True)
+
+
+def _of_pods(owner: Workload) -> Iterator[_Reference]:
+    holder, spec, namespace = owner.manifest, owner.spec, owner.namespace
+    for need in needs_of(holder):
+        yield _Reference(holder, identity_of(need), tuple(keys_of(need)), is_need=True)
+    for kind, name, keys in references_in(spec, optional=True):
+        yield _Reference(holder, (kind, namespace, name), tuple(keys), is_optional=True)
+    for name in filter(None, values_at(spec, "imagePullSecrets.name")):
+        yield _Reference(holder, ("Secret", namespace, name))
+    # A subPath names a key, unless the volume gives the files other names.
+    for volume in spec.get("volumes") or ():
+        files = tuple(
+            mount["subPath"]
+            for mount in values_at(spec, "containers.volumeMounts", "initContainers.volumeMounts")
+            if mount["name"] == volume["name"] and mount.get("subPath")
+        )
+        if files and not any(values_at(volume, "projected", "configMap.items", "secret.items")):
+            for kind, name, _ in references_in(volume):
+                yield _Reference(holder, (kind, namespace, name), files, is_need=True)
+
+
+@attrs.frozen(eq=False, slots=False)
+class _Side:
+    """One of the two releases, with its references."""
+
+    release: Release
+
+    @cached_property
+    def references(self) -> list[_Reference]:
+        return list(_references_of(self.release))
+
+    @cached_property
+    def own(self) -> dict[Identity, Object]:
+        objects = (*self.release.left_out, *self.release.objects)
+        return {identity_of(obj): obj for obj in objects if not is_stand_in(obj)}
+
+    @cached_property
+    def used(self) -> dict[Identity, set[str]]:
+        """The keys that are used of each object that is named."""
+        used: dict[Identity, set[str]] = {}
+        for reference in self.references:
+            used.setdefault(reference.target, set()).update(reference.keys)
+        return used
+
+    def targets_of(self, holder: Identity) -> Counter[Identity]:
+        return Counter(one.target for one in self.references if identity_of(one.holder) == holder)
+
+    def provides(self, target: Identity) -> bool:
+        """Return whether an object is in the release or in every cluster, or is made for it."""
+        release, (kind, namespace, name) = self.release, target
+        claim = stand_in(kind, name, namespace)
+        return bool(
+            target in self.own
+            or target in BUILT_IN
+            or (kind, name) == ("ServiceAccount", "default")
+            or release.custom.may_create(*target)
+            or any(is_claim_of(owner, claim) for owner in release.of_kind("StatefulSet"))
+            or (kind in {"Secret", "ConfigMap"} and may_be_created(release, name))
+        )
+
+
+def assumed_objects(change: Change) -> Iterator[NewAssumption]:
+    """Yield the objects and keys that the new release lacks, and that the old one did not."""
+    old, new = _Side(change.old), _Side(change.new)
+    of_cluster = set(map(identity_of, change.installation.cluster.objects))
+    for reference in new.references:
+        target = reference.target
+        was_outside = target in old.used and not old.provides(target)
+        if not (was_outside or target in of_cluster or new.provides(target)):
+            yield from _of_object(change, old, new, reference)
+        elif was_outside or target in new.own:
+            yield from _of_keys(change, old, new, reference)
+
+
+def _of_object(
+    change: Change, old: _Side, new: _Side, reference: _Reference
+) -> Iterator[NewAssumption]:
+    holder, target = reference.holder, reference.target
+    kind, _, name = target
+    if target in old.own and not is_kept(old.own[target]):
+        is_lasting = holder["kind"] not in {"Job", "Pod"}
+        if reference.is_optional or (reference.is_need and is_lasting):
+            return  # `upgrade_losses` reports what the upgrade takes from running workloads
+        why, remedy = "which the change removes", "keep that object, or remove the reference"
+    elif meant := _meant_object(change, old, new, reference):
+        why = f"which the release lacks, although {meant[2]} exists"
+        remedy = f"name the {kind} {meant[2]}"
+        if meant[2] == name:
+            why, remedy = f"which is in {meant[1]}", "put both objects into one namespace"
+    else:
+        if not reference.is_optional:
+            yield NewAssumption(f"{kind} {name} exists, although the release lacks it")
+        return
+    yield change.mistake(
+        Cause.BACKEND if kind == "Service" else _CAUSES.get(holder["kind"], Cause.MISSING_OBJECT),
+        holder, f"{title_of(holder)} now refers to {kind} {name}, {why}",
+        effect="no pod starts" if reference.is_need else "the reference leads nowhere",
+        remedy=remedy, detail=f"{kind}/{name}",
+    )  # fmt: skip
+
+
+def _meant_object(change: Change, old: _Side, new: _Side, reference: _Reference) -> Identity | None:
+    """Return the object that a dangling reference is meant for; None if it may lead outside."""
+    kind, namespace, name = reference.target
+    before = old.targets_of(change.former_identity(reference.holder))
+    dropped = [t for t in before - new.targets_of(identity_of(reference.holder)) if t[0] == kind]
+    own = [identity for identity in new.own if identity[0] == kind]
+    for other in (*own, *(target for target in dropped if target not in old.own)):
+        if is_typo(name, other[2]) and other[1] == namespace:
+            return other
+    if reference.is_optional:
+        return None
+    for other in own:
+        is_similar = other[1] == namespace and is_alike(name, other[2])
+        is_unused = other not in new.used
+        has_moved = other[2] == name and (is_unused or other in dropped)
+        is_left_behind = other in dropped and (is_similar or is_unused)
+        is_renamed_apart = other not in old.own and is_similar and is_unused
+        if has_moved or is_left_behind or is_renamed_apart:
+            return other
+    return None
+
+
+def _of_keys(
+    change: Change, old: _Side, new: _Side, reference: _Reference
+) -> Iterator[NewAssumption]:
+    holder, target = reference.holder, reference.target
+    kind, _, name = target
+    is_own, used = target in new.own, old.used.get(target, set())
+    # The old release has shown which keys an object outside of it has.
+    present = keys_of(new.own[target]) if is_own else sorted(used)
+    removed = keys_of(old.own.get(target, {})) if not reference.is_optional else []
+    for key in reference.keys:
+        if key in present or not present or change.new.custom.named(*target):
+            continue
+        candidates = present if is_own else [k for k in present if k not in new.used[target]]
+        if meant := next((other for other in candidates if is_typo(key, other)), ""):
+            if key in used and key not in removed:
+                continue
+            why, remedy = f"which has {meant}", f"use the key {meant}"
+        elif is_own and not reference.is_optional and (key in removed or key not in used):
+            why, remedy = "which lacks it", "add that key, or use one that exists"
+        else:
+            if not (is_own or reference.is_optional):
+                yield NewAssumption(f"{kind} {name}, which the release lacks, has the key {key}")
+            continue
+        yield change.mistake(
+            Cause.CONTAINER_CONFIG, holder,
+            f"{title_of(holder)} now needs the key {key} of {kind} {name}, {why}",
+            effect="its pods do not get that setting", remedy=remedy, detail=f"{name}/{key}",
+        )  # fmt: skip
