@@ -51,6 +51,7 @@ class SharedFiles:
         self._contents: dict[Path, bytes] = {}
         self._offsets: dict[int, int] = {}
         self._roots: list[Path] = []
+        self._other_trees: dict[Path, _Statuses] = {}
         self._base: Path | None = None
         self._older: set[Path] = set()
 
@@ -58,6 +59,7 @@ class SharedFiles:
         """Note the state of some paths with all below them, and the entries of a base folder."""
         trees = {root: _statuses([root]) for root in roots}
         self._roots = [root for root, tree in trees.items() if tree and _can_restore(tree)]
+        self._other_trees = {root: tree for root, tree in trees.items() if root not in self._roots}
         statuses = {path: one for root in self._roots for path, one in trees[root].items()}
         self._contents = {
             path: self._contents[path] if self._is_as_kept(path, status) else _content(path)
@@ -100,6 +102,14 @@ class SharedFiles:
             with suppress(OSError):  # a run in this process may have closed it
                 os.lseek(number, offset, os.SEEK_SET)
 
+    def unrestored(self) -> list[Path]:
+        """Return the folders that have changed since `keep`, and that `restore` leaves alone."""
+        return sorted(
+            root
+            for root, tree in self._other_trees.items()
+            if tree and _versions(tree) != _versions(_statuses([root]))
+        )
+
     def _is_as_kept(self, path: Path, status: os.stat_result | None) -> bool:
         kept = self._statuses.get(path)
         return kept is not None and status is not None and _version(kept) == _version(status)
@@ -108,6 +118,10 @@ class SharedFiles:
 def _version(status: os.stat_result) -> tuple[int, ...]:
     # The time of the modification is virtual, and so it can be the same for two of them.
     return status.st_ino, status.st_mode, status.st_size, status.st_mtime_ns, status.st_ctime_ns
+
+
+def _versions(tree: _Statuses) -> dict[Path, tuple[int, ...]]:
+    return {path: _version(status) for path, status in tree.items()}
 
 
 def _is_same_entry(kept: os.stat_result, now: os.stat_result) -> bool:

@@ -126,6 +126,7 @@ class SimulatedTests:
             _leave_out(item, caller, str(need))
         finally:
             LIKELY_SUBJECTS.clear()
+        self._warn_of_files()
 
     def _search_decorated(self, item: Any, runs: ItemRuns) -> None:
         """Search the seeds of a test with `simulate`, whose global variables last through them."""
@@ -139,6 +140,15 @@ class SimulatedTests:
                 runs.run()  # on the real machine, where the decorator searches by itself
             text = f"{_SHARES_FIXTURES}: {test.obstacle}"
             warnings.warn(Notice("not-simulated", text, feature="fixtures"), UntestedWarning, 1)
+        self._warn_of_files()
+
+    def _warn_of_files(self) -> None:
+        for folder in self._fixtures.files.unrestored():
+            text = (
+                f"Seeds may have seen each other's files in {folder}, which is too large to be put "
+                "back, or seems to belong to a running server."
+            )
+            warnings.warn(Notice("not-simulated", text, feature="files"), UntestedWarning, 1)
 
 
 @attrs.define

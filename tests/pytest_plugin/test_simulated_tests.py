@@ -799,6 +799,26 @@ def test_no_seed_sees_the_files_of_another_and_later_tests_see_those_of_one(run,
     assert are_as_named(run(source).outcomes)
 
 
+def test_a_change_to_a_folder_that_is_not_put_back_is_reported(run):
+    source = """
+        import pytest
+
+        @pytest.fixture(scope="module")
+        def folder(tmp_path_factory):
+            folder = tmp_path_factory.mktemp("server")
+            (folder / "server.pid").touch()
+            return folder
+
+        def test_passes_with_reading(folder): list(folder.iterdir())
+        def test_passes_with_writing(folder): (folder / "data").touch()
+    """
+    result = run(source, "--kactors-simulate", "--kactors-runs=2")
+
+    assert are_as_named(result.outcomes)
+    (warning,) = (line for line in result.outlines if "each other's files" in line)
+    assert "test_passes_with_writing:files]" in warning
+
+
 @pytest.mark.slow
 def test_a_test_that_needs_an_earlier_time_or_a_real_thread_is_not_simulated(run):
     source = """
