@@ -30,7 +30,12 @@ THREE = {
 
 def resource(kind, name="web", **fields):
     version = VERSIONS.get(kind, "source.toolkit.fluxcd.io/v1")
-    body = fields if version == "v1" else {"spec": fields}
+    required = {"interval": "1m"} if "fluxcd" in version else {}
+    required |= {"url": "https://charts.invalid"} if kind == "HelmRepository" else {}
+    required |= {"project": "default"} if kind == "Application" else {}
+    if kind == "ApplicationSet" and "template" in fields:
+        fields["template"] = {key: fields["template"][key] for key in ("metadata", "spec")}
+    body = fields if version == "v1" else {"spec": required | fields}
     return {"apiVersion": version, "kind": kind, "metadata": {"name": name}} | body
 
 

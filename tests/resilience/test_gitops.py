@@ -98,10 +98,13 @@ def test_an_application_overrides_its_kustomization(read):
         (application(path="../charts/web"), "is outside the repository"),
         (application(path="x", repoURL="https://u:pw@git.invalid/other"), "of git.invalid/other,"),
         (application(chart="db"), "needs the chart db, which is not in"),
-        (application(chart="web", helm={"valueFiles": "a"}), "helm.valueFiles must be a list"),
+        (
+            application(chart="web", helm={"valueFiles": "a"}),
+            "valueFiles in body must be of type array",
+        ),
         (application(chart="web", helm={"valueFiles": ["a"]}), "there is no values file"),
         (resource("Application"), "add spec.source.repoURL"),
-        (resource("HelmRelease"), "add spec.chart.spec.chart"),
+        (resource("HelmRelease"), "either chart or chartRef must be set"),
         (helm_release(chartRef={"kind": "OCIRepository", "name": "x"}), "add its manifest"),
     ],
 )
@@ -469,8 +472,8 @@ def test_inline_values_win_over_a_target_path_only_at_the_top_level(read):
 @pytest.mark.slow
 def test_a_later_file_of_values_wins_over_a_target_path(read):
     holder = {"kind": "ConfigMap", "name": "web"}
-    targets = [holder | {"valuesKey": "n", "targetPath": path} for path in "ab"]
-    data = {"n": "3", "values.yaml": "a: 1"}
+    targets = [holder | {"valuesKey": "number", "targetPath": path} for path in "ab"]
+    data = {"number": "3", "values.yaml": "a: 1"}
     release = helm_release(valuesFrom=[*targets, holder])
     write({"web.yaml": [release, resource("ConfigMap", data=data)]})
     assert values_of(read("web.yaml")) == {"a": 1, "b": 3, "replicas": 2}
@@ -592,16 +595,6 @@ def test_a_file_that_flux_cannot_decode_is_a_warning(read):
     write({"ks.yaml": flux_kustomization("web", "web"), "web/all.yaml": Web().objects})
     write({"web/values.yaml": {"a": 1}, "web/data.json": "{}"})
     assert warnings_of(read("ks.yaml")).endswith("no manifests: web/values.yaml")
-
-
-@pytest.mark.slow
-@pytest.mark.reports("ambiguous-source")
-def test_a_guess_among_different_sources_of_one_name_is_a_warning(read):
-    for stage, tag in (("a", "1.0.0"), ("b", "2.0.0")):
-        source = resource("OCIRepository", url="oci://charts.invalid/web", ref={"tag": tag})
-        write({f"{stage}/source.yaml": source})
-    write({"web.yaml": helm_release(chartRef={"kind": "OCIRepository", "name": "web"})})
-    assert "of several files with OCIRepository web, a/source.yaml" in warnings_of(read("web.yaml"))
 
 
 @pytest.mark.slow

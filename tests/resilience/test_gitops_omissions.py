@@ -22,7 +22,7 @@ OVERLAY = {"resources": ["../../base"], "patches": [{"path": "../../patch.yaml"}
 STAGES = {
     "base/web.yaml": [helm_release()],
     "base/source.yaml": resource("HelmRepository", "r"),
-    "base/kustomization.yaml": {"resources": ["web.yaml"]},
+    "base/kustomization.yaml": {"resources": ["web.yaml", "source.yaml"]},
     "patch.yaml": resource("HelmRelease", values={"replicas": 5}),
     "apps/dev/kustomization.yaml": OVERLAY,
     "apps/prod/kustomization.yaml": OVERLAY,
@@ -34,7 +34,7 @@ def test_a_base_without_its_overlays_is_inconclusive(read):
     write(STAGES)
     status, result = run("base/web.yaml", "--fail-on=mistake", "--event=rollout", "--no-fixes")
     assert status not in {0, 1}
-    assert "patch.yaml. Check it as it is deployed, such as with `kactors run apps/" in str(result)
+    assert "apps/prod. Check it as it is deployed, such as with `kactors run apps/" in str(result)
     assert not warnings_of(read("apps/dev", "web"))
 
 
@@ -53,17 +53,8 @@ def test_the_folder_of_a_cluster_sets_the_variables_in_paths(read):
         "defaults.yaml": flux_kustomization("defaults", ""),
         "other/kustomization.yaml": {"patches": [{"path": "../defaults.yaml"}]},
     })  # fmt: skip
-    warnings = warnings_of(read("apps/prod"))
-    assert "so the check is incomplete: cluster/all.yaml" in warnings
-    assert "CLUSTER_FOLDER --release a/web" in warnings
-    reading = read("cluster", "a/web")
-    assert (values_of(reading), warnings_of(reading)) == ({"replicas": 5}, "")
-
-
-@pytest.mark.reports("ignored-input")
-def test_an_unknown_field_is_reported_with_the_patches(read):
-    write(STAGES | {"patch.yaml": resource("HelmRelease", value={"a": 1})})
-    assert "(patched by patch.yaml) were ignored: spec.value" in warnings_of(read("apps/prod"))
+    for reading in (read("apps/prod"), read("cluster", "a/web")):
+        assert (values_of(reading), warnings_of(reading)) == ({"replicas": 5}, "")
 
 
 @pytest.mark.reports("source-not-found")

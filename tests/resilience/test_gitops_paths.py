@@ -45,14 +45,14 @@ def test_a_helm_release_that_its_kustomization_omits_is_read_alone(read, index):
 def test_a_named_helm_release_must_render_even_with_workloads_beside_it(read):
     write({"web.yaml": resource("HelmRelease"), "api.yaml": Web("api").objects})
     write({"kustomization.yaml": {"resources": ["./web.yaml", "api.yaml"]}})
-    with pytest.raises(InvalidScenario, match=r"add spec\.chart"):
+    with pytest.raises(InvalidScenario, match="either chart or chartRef must be set"):
         read("web.yaml")
 
 
 def test_the_choice_of_one_of_several_clusters_is_reported(read):
     write({f"{name}.yaml": flux_kustomization(name, "apps") for name in ("dev", "prod")})
     write({"apps/ks.yaml": flux_kustomization("web", "web"), "web/release.yaml": helm_release()})
-    assert "that in dev.yaml was used" in warnings_of(read("web"))
+    assert "as Kustomization web of dev.yaml deploys it" in warnings_of(read("web"))
 
 
 def test_two_versions_of_a_helm_release_are_not_taken_for_one(read):

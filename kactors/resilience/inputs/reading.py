@@ -101,7 +101,7 @@ def read_release(
         # Alone, kustomize and helm download resources and schemas in spite of --charts.
         if not (charts and (is_kustomization(path) or chart_at(path))):
             source = read_source(path, options)
-            if not _needs_gitops(path, source):
+            if not _needs_gitops(path, source, choice):
                 is_chart = bool(source.chart)
                 return Reading(source, options, options.namespace, None, is_chart, is_chart)
     except InvalidScenario as problem:
@@ -113,10 +113,10 @@ def read_release(
     return read_application(path, options, choice, charts, scratch())
 
 
-def _needs_gitops(path: Path, source: Source) -> bool:
+def _needs_gitops(path: Path, source: Source, choice: str) -> bool:
     objects = source.objects
     if source.chart:
-        return any(map(is_application, objects)) and not has_workloads(objects)
+        return any(map(is_application, objects)) and (bool(choice) or not has_workloads(objects))
     if any(is_application(obj) or "sops" in obj for obj in objects):
         return True
     if path.is_dir() and not has_workloads(objects):

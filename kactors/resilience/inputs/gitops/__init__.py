@@ -2,4 +2,5 @@
 
 `selection` finds the application that a path stands for. `argo_cd`, `flux` and `kustomize` turn it
 into a `workspace.Rendering`, with the files of the `repository` and the charts of `chart_sources`.
+`clusters` knows which objects Flux has at hand, and `schemas` which ones an API server accepts.
 """

@@ -25,6 +25,7 @@ from kactors.resilience.inputs.gitops.chart_sources import (
     values_files,
 )
 from kactors.resilience.inputs.gitops.fields import Fields, Manifest, parse_map, parse_values
+from kactors.resilience.inputs.gitops.schemas import admitted
 from kactors.resilience.inputs.gitops.variables import map_strings, placeholder
 from kactors.resilience.inputs.gitops.workspace import Rendering, Workspace, combined, manifests_of
 from kactors.resilience.terms import as_field
@@ -52,6 +53,7 @@ _PARAMETER: Final = re.compile(
 
 def render_application(space: Workspace, application: Manifest) -> Rendering:
     """Render all sources of an Application."""
+    space.application = application = admitted(space, application)
     spec = application.fields()
     space.deployer, space.namespace = Deployer.ARGO_CD, spec.map("destination").text("namespace")
     sources = spec.maps("sources") or [spec.map("source")]
@@ -218,14 +220,12 @@ def _overrides(fields: Fields, expanded: Callable[[str], str]) -> Object:
 
 def _directory(space: Workspace, fields: Fields, folder: Path) -> Iterator[Manifest]:
     """Source: argo-cd ``getPotentiallyValidManifestFile``."""
-    include, exclude = fields.text("include"), fields.text("exclude")
     recurse = fields.get("recurse", bool)
     contents = folder_contents(folder, recursive=recurse)
     space.warnings += contents.ignored
 
     def is_chosen(file: Path) -> bool:
-        name = file.relative_to(folder).as_posix()
-        return _matches(name, include or "*") and not _matches(name, exclude)
+        return is_included(fields, file.relative_to(folder))
 
     if programs := sorted(filter(is_chosen, folder.glob("**/" * recurse + "*.jsonnet"))):
         text = f"Jsonnet was not evaluated: {listed(programs)}"
@@ -235,6 +235,12 @@ def _directory(space: Workspace, fields: Fields, folder: Path) -> Iterator[Manif
     for file in filter(is_chosen, contents.manifests):
         if "+argocd:skip-file-rendering" not in values_in(file):
             yield from manifests_of(read_source(file))
+
+
+def is_included(directory: Fields, file: Path) -> bool:
+    """Return whether the patterns of a source's ``directory`` choose a file in its folder."""
+    name, include = file.as_posix(), directory.text("include") or "*"
+    return _matches(name, include) and not _matches(name, directory.text("exclude"))
 
 
 def _matches(name: str, pattern: str) -> bool:

@@ -132,19 +132,30 @@ def prepared(space: Workspace, chart: Path) -> Path:
     """Return a chart that helm can render, which may be a temporary copy."""
     try:
         chart = _with_dependencies(space, chart, ())
-        files = dict(_files(chart)) if space.charts else {}
+        files = dict(_files(chart)) if space.charts or chart.is_file() else {}
     except (EOFError, tarfile.TarError):
         raise InvalidScenario(
             f"an archive of the chart {chart} is damaged: download it again"
         ) from None
     # Helm would download the schemas to which these refer.
     schemas = [n for n in files if n.name == "values.schema.json" and _REFERENCE.search(files[n])]
-    if not schemas:
+    if not schemas or not space.charts:
         return chart
     text = "with --charts, values were not validated against remote schemas"
     space.warnings.append(Notice("values-not-validated", text))
     copy = space.new_folder() / chart.resolve().name
     _write(((name, data) for name, data in files.items() if name not in schemas), copy)
+    space.stand_ins[copy] = chart
+    return copy
+
+
+def with_build_metadata(space: Workspace, chart: Path, metadata: str) -> Path:
+    """Return a copy of a `prepared` chart whose version ends with a plus sign and a text."""
+    files, copy = dict(_files(chart)), space.new_folder() / chart.resolve().name
+    index = parse_map(files.get(Path("Chart.yaml"), b""), chart / "Chart.yaml")
+    version = str(index.get("version")).partition("+")[0].removeprefix("v")
+    files[Path("Chart.yaml")] = yaml_text(index | {"version": f"{version}+{metadata}"}).encode()
+    _write(files.items(), copy)
     space.stand_ins[copy] = chart
     return copy
 

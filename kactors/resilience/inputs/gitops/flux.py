@@ -2,14 +2,12 @@
 
 import re
 from base64 import b64decode
-from collections.abc import Collection, Iterator
+from collections.abc import Collection
 from contextlib import suppress
 from difflib import SequenceMatcher
-from fnmatch import fnmatchcase
-from functools import cached_property
 from hashlib import sha256
 from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import attrs
 
@@ -24,19 +22,24 @@ from kactors.resilience.inputs.gitops.chart_sources import (
     prepared,
     remote_chart,
     values_files,
+    with_build_metadata,
 )
 from kactors.resilience.inputs.gitops.fields import Fields, Manifest, parse_map
-from kactors.resilience.inputs.gitops.overlays import Overlays
 from kactors.resilience.inputs.gitops.repository import shortened
+from kactors.resilience.inputs.gitops.schemas import admitted
 from kactors.resilience.inputs.gitops.variables import Variables, is_encrypted, placeholder
 from kactors.resilience.inputs.gitops.workspace import Rendering, Workspace, has_value
-from kactors.resilience.inputs.reading import is_application
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.kustomizations import is_kustomization
 from kactors.scenario.manifest_rendering import ChartOptions, Deployer, is_chart
 from kactors.scenario.script.hooks import FLUX_FORCE, FLUX_PRUNE, HELM_RELEASE
 from kactors.wire.yaml_writer import yaml_text
 
+if TYPE_CHECKING:
+    from kactors.resilience.inputs.gitops.clusters import Cluster
+
+#: The source that the installation of Flux creates for the repository.
+BOOTSTRAP_SOURCE: Final = "flux-system"
 #: Fields that change neither the objects nor the course of a successful installation or upgrade.
 _HARMLESS: Final = (
     "interval|retryInterval|timeout|wait|healthChecks|healthCheckExprs|deletionPolicy"
@@ -45,6 +48,9 @@ _HARMLESS: Final = (
     "|chart.metadata"
 )
 _RELEASE_NAME_MAX: Final = 53
+#: Stands for the first twelve digits of a digest or a commit.
+_REVISION: Final = "0123456789ab"
+_VARIABLE_NAME: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
 _HASH_SUFFIX: Final = re.compile(r"-[24-9bcdfghkmt]{10}$")
 #: The least similarity of a misspelt name, which is about one wrong letter in seven.
 _SIMILARITY_MIN: Final = 0.85
@@ -56,125 +62,89 @@ class Flux:
     """Flux's controllers, with the repository in place of a cluster.
 
     Attributes:
-        built: the objects of the builds so far, the latest first. References are looked up here
-            before the files, which lack their namespaces, patches and generated objects.
+        cluster: that which deploys the application; None if none is known to.
+        built: the objects of the application so far, the latest first.
+        is_surveying: whether it builds only for the objects that others may refer to.
     """
 
     space: Workspace
+    cluster: "Cluster | None" = None
     built: list[Manifest] = attrs.field(factory=list)
+    is_surveying: bool = False
 
-    @cached_property
-    def overlays(self) -> Overlays:
-        """The kustomizations of the repository."""
-        return Overlays(self.space.repository)
+    def _admitted(self, manifest: Manifest) -> Manifest:
+        if self.is_surveying:
+            return manifest
+        return admitted(self.space, manifest, self.cluster.built if self.cluster else ())
 
-    def as_bootstrapped(self, folder: Path, manifests: list[Manifest]) -> list[Manifest] | None:
-        """Return the objects of a cluster's folder as the Kustomization among them builds them."""
-        for manifest in manifests:
-            if manifest.obj["kind"] == "Kustomization" and is_application(manifest.obj):
-                path = manifest.fields().text("path").lstrip("/")
-                if path and shortened(self.space.repository.root / path) == folder:
-                    return self.build(manifest)
-        return None
-
-    def possible_owners(self, folders: Collection[Path]) -> Iterator[Manifest]:
-        """Yield the Kustomizations whose paths have variables, and may be among some folders."""
-        repository = self.space.repository
-        for manifest in repository.applications("Kustomization"):
-            with suppress(InvalidScenario):
-                path, count = re.subn(r"\$\{.*?\}", "*", manifest.fields().text("path"))
-                pattern = str(repository.root / path.lstrip("/"))
-                if count and any(fnmatchcase(str(f.absolute()), pattern) for f in folders):
-                    yield manifest
-
-    def as_deployed(
-        self, path: Path, files: Collection[Path] = (), children: tuple[Manifest, ...] = ()
-    ) -> list[Manifest] | None:
-        """Return the objects of a path as its Kustomization builds them; None if it has none.
-
-        Args:
-            files: those of a plain folder, which kustomizations include one by one.
-            children: the Kustomizations for which this path is a parent.
-        """
-        path = shortened(path)
-        parts = {*map(shortened, files or [path])}
-        owners = [(m, top) for m, top, paths in self._owners if top == path or parts <= paths]
-        owners = [(m, top) for m, top in owners if m not in children and m.origin.file != path]
-        owners = [(m, top) for m, top in owners if top == path] or owners
-        if not owners:
-            return None
-        owner, folder = owners[0]
-        if len(owners) > 1:
-            text = (
-                f"several Kustomizations deploy {path}, of which that in {owner.origin.file}"
-                f" was used: check {listed(m.origin.file for m, _ in owners[1:])} for the others"
-            )
-            self.space.warnings.append(Notice("ambiguous-source", text, object=owner))
-        versions = self.as_deployed(owner.origin.file, (), (*children, owner)) or ()
-        owner = next(
-            (m for m in versions if m.origin == owner.origin and m.name == owner.name), owner
-        )
-        if folder == path:
-            return self.build(owner)
-        try:
-            return self.build(owner, kustomize.included_by(*parts))
-        except InvalidScenario as problem:
-            reason = " ".join(str(problem).split())
-            text = f"{owner} in {owner.origin.file} was ignored: it does not build: {reason}"
-            self.space.warnings.append(Notice("overlay-not-applied", text, object=owner))
-            return None
-
-    @cached_property
-    def _owners(self) -> list[tuple[Manifest, Path, set[Path]]]:
-        """Each Kustomization of this repository, with its folder and the paths that it includes."""
-        owners = []
-        probe = Flux(attrs.evolve(self.space, warnings=[], charts=None))
-        for manifest in self.space.repository.applications("Kustomization"):
-            with suppress(InvalidScenario):
-                has_path = manifest.fields().text("path")
-                if not has_path and self.overlays.patched_with(manifest.origin.file):
-                    continue  # it holds defaults for others, and does not deploy the root
-                folder = probe._folder_of(manifest, manifest.fields())
-                owners.append((manifest, folder, kustomize.included_by(folder)))
-        return owners
+    def _at_hand(self, kind: str, name: str, namespace: str, user: Manifest) -> list[Manifest]:
+        """Return the objects of a kind that a reference can reach, at least those with a name."""
+        if self.cluster is None:
+            files = self.space.repository.manifests(kind, name)
+            others = [m for m in files if m.origin.file.parent == user.origin.file.parent]
+        elif self.is_surveying and kind not in {"ConfigMap", "Secret"}:
+            others = self.cluster.built  # other sources only say where a folder is
+        else:
+            others = self.cluster.objects_named(kind, name)
+        own = [m for m in self.built if m.obj["kind"] == kind]
+        replaced = {(m.namespace, m.name) for m in own}
+        others = [m for m in others if m.obj["kind"] == kind]
+        others = [m for m in others if (m.namespace, m.name) not in replaced]
+        return [m for m in (*own, *others) if not namespace or m.namespace in {"", namespace}]
 
     def _find(self, reference: Fields, user: Manifest, kind: str = "") -> Manifest | None:
-        """Return the object of a reference; of several files, that nearest to its user."""
+        """Return the object of a reference."""
         kind, name = reference.text("kind") or kind, reference.required("name")
         namespace = reference.text("namespace") or user.namespace
-
-        def fits(other: Manifest) -> bool:
-            is_near = not namespace or other.namespace in {"", namespace}
-            return (other.obj["kind"], other.name) == (kind, name) and is_near
-
-        if built := next(filter(fits, self.built), None):
-            return built
-        matches = list(filter(fits, self.space.repository.manifests(kind, name)))
-        folders = {*user.origin.file.absolute().parents}
-        best = max(
-            matches, key=lambda m: len(folders & {*m.origin.file.absolute().parents}), default=None
-        )
-        parts = ("data", "stringData", "spec")
-        if best and any(m.obj.get(part) != best.obj.get(part) for m in matches for part in parts):
-            text = f"of several files with {best}, {best.origin.file} was used"
+        for own in self.built:  # which saves the builds of other folders
+            is_near = not namespace or own.namespace in {"", namespace}
+            if (own.obj["kind"], own.name) == (kind, name) and is_near:
+                return own
+        matches = [m for m in self._at_hand(kind, name, namespace, user) if m.name == name]
+        if not matches:
+            return None
+        best, parts = matches[0], ("data", "stringData", "spec")
+        if any(m.obj.get(part) != best.obj.get(part) for m in matches for part in parts):
+            text = f"of several versions of {best}, that in {best.origin.file} was used"
             self.space.warnings.append(Notice("ambiguous-source", text, object=best))
         return best
+
+    def _source(self, reference: Fields, user: Manifest, kind: str = "") -> Manifest | None:
+        source = self._find(reference, user, kind)
+        return source and self._admitted(source)
+
+    def _absence(self, reference: Fields, user: Manifest, kind: str) -> str:
+        """Return a clause that names a missing object, and says where it was expected."""
+        name, namespace = reference.text("name"), reference.text("namespace") or user.namespace
+        text, place = f"{kind} {name}", f" in the namespace {namespace}" * bool(namespace)
+        files = [
+            m.origin.file for m in self.space.repository.manifests(kind, name) if m.name == name
+        ]
+        if not files:
+            return f"{text}, which the repository lacks{place}"
+        if self.cluster is None:
+            return (
+                f"{text}, which was not taken from {listed(files)}, as no cluster's entry point "
+                f"leads to {user.origin.file}"
+            )
+        text += f", which the cluster at {self.cluster.entry} does not build{place}"
+        text += f", though it is in {listed(files)}"
+        return "; ".join((text, *self.cluster.gaps[:1]))
 
     def _refuse_slip(self, reference: Fields, user: Manifest, kind: str) -> None:
         """Refuse a reference to a missing object if it plainly means another one."""
         name, repository = reference.text("name"), self.space.repository
         namespace = reference.text("namespace") or user.namespace
-        candidates = [*repository.manifests(kind, ""), *self.built]
-        candidates = [m for m in candidates if not namespace or m.namespace in {"", namespace}]
-        others = {m.name: m for m in candidates if m.obj["kind"] == kind and m.name != name}
+        # A name that occurs again may be that of an object which an operator creates.
+        is_lone = repository.count(name) == 1
+        candidates = self._at_hand(kind, "" if is_lone else name, namespace, user)
+        others = {m.name: m for m in candidates if m.name != name}
         matches = [other for other in others if _HASH_SUFFIX.sub("", other) == name]
         remedy = "set disableNameSuffixHash, or add a nameReference to kustomize's configurations"
-        # A name that occurs again may be that of an object which an operator creates, and values
-        # that have a user already are not meant.
-        if not matches and repository.count(name) == 1:
+        if not matches and is_lone:
             remedy = "correct the name, or add the object's manifest"
             matches = [other for other in others if _is_misspelling(name, other)]
-            if kind in {"ConfigMap", "Secret"}:
+            if kind in {"ConfigMap", "Secret"}:  # values that have a user already are not meant
                 matches = [other for other in matches if repository.count(other) == 1]
         if matches:
             raise InvalidScenario(
@@ -182,27 +152,30 @@ class Flux:
                 f"has {matches[0]}: {remedy}"
             )
 
-    def _check_source(self, reference: Fields, user: Manifest) -> None:
-        """Report a missing source, other than that which the installation of Flux creates."""
-        kind, name = reference.text("kind") or "HelmRepository", reference.required("name")
-        is_generated = name == "flux-system" or kind == "ExternalArtifact"
+    def _check_dependencies(self, user: Manifest) -> None:
+        """Report the missing objects of ``dependsOn``, for which Flux waits forever."""
+        for reference in user.fields().maps("dependsOn") if self.cluster else ():
+            self._check_source(reference, user, user.obj["kind"])
+
+    def _check_source(
+        self, reference: Fields, user: Manifest, kind: str = "HelmRepository"
+    ) -> None:
+        """Report a missing object, other than those which the installation of Flux creates."""
+        kind, name = reference.text("kind") or kind, reference.required("name")
+        is_generated = name == BOOTSTRAP_SOURCE or kind == "ExternalArtifact"
         if not is_generated and not self._find(reference, user, kind):
             self._refuse_slip(reference, user, kind)
-            namespace = reference.text("namespace") or user.namespace
-            text = (
-                f"{user} refers to {kind} {name}, which the repository lacks"
-                + f" in the namespace {namespace}" * bool(namespace)
-            )
+            text = f"{user} refers to {self._absence(reference, user, kind)}"
             self.space.warnings.append(
                 Notice("source-not-found", text, object=user, source=f"{kind} {name}")
             )
 
     def _in_source(self, reference: Fields, user: Manifest, path: str) -> tuple[Path, Path]:
         """Return the root of a source and a path in it; one that is not defined is this one."""
-        source = self._find(reference, user)
+        source = self._source(reference, user)
         spec = source.fields() if source else Fields({}, "")
         if reference.text("kind") == "ExternalArtifact":
-            path = self._before_copying(reference.text("name"), Path(path.lstrip("/")))
+            path = self._before_copying(reference.text("name"), user, Path(path.lstrip("/")))
         if reference.text("kind") != "GitRepository":
             # An artifact may be made of any folder, as by `flux push artifact --path`.
             top = self.space.repository.root
@@ -219,9 +192,9 @@ class Flux:
         revision = next(filter(None, revisions), "").removeprefix("refs/heads/")
         return git_path(self.space, spec.text("url"), revision, path, user.origin)
 
-    def _before_copying(self, artifact: str, path: Path) -> str:
+    def _before_copying(self, artifact: str, user: Manifest, path: Path) -> str:
         """Return the place from which an ArtifactGenerator copies a path."""
-        for generator in self.space.repository.manifests("ArtifactGenerator", artifact):
+        for generator in self._at_hand("ArtifactGenerator", "", "", user):
             for entry in generator.fields().maps("artifacts"):
                 for rule in entry.maps("copy") if entry.text("name") == artifact else ():
                     old, new = (rule.text(k).partition("/")[2].rstrip("*") for k in ("from", "to"))
@@ -229,7 +202,9 @@ class Flux:
                         return str(old / path.relative_to(new))
         return str(path)
 
-    def _folder_of(self, kustomization: Manifest, spec: Fields) -> Path:
+    def folder_of(self, kustomization: Manifest, spec: Fields | None = None) -> Path:
+        """Return the folder that a Kustomization builds."""
+        spec = spec or kustomization.fields()
         _, folder = self._in_source(spec.map("sourceRef"), kustomization, spec.text("path"))
         if not folder.is_dir():
             advice = f". Give the cluster's folder, with --release {kustomization.name}"
@@ -241,10 +216,11 @@ class Flux:
     def _data(self, reference: Fields, user: Manifest) -> dict[str, str] | None:
         """Return the data of a ConfigMap or a Secret; None if the repository lacks it."""
         if (holder := self._find(reference, user)) is None:
-            if not reference.get("optional", bool):
+            if not reference.get("optional", bool) and not self.is_surveying:
                 self._refuse_slip(reference, user, reference.text("kind"))
             name = f"{reference.text('kind')} {reference.text('name')}"
-            message = f"{user} takes values from {name}, which the repository lacks"
+            absence = self._absence(reference, user, reference.text("kind"))
+            message = f"{user} takes values from {absence}"
             self.space.warnings.append(Notice("values-not-read", message, object=user, source=name))
             return None
         self.space.redactor.add(holder.obj)
@@ -263,8 +239,8 @@ class Flux:
 
         Source: fluxcd/pkg kustomize/kustomize_generator.go, ``WriteFile``.
         """
-        spec = kustomization.fields()
-        folder = self._folder_of(kustomization, spec)
+        spec = self._admitted(kustomization).fields()
+        folder, self.space.application = self.folder_of(kustomization, spec), None
         overrides = _patches(spec) | {key: spec.text(key) for key in ("namePrefix", "nameSuffix")}
         may_be_missing = spec.get("ignoreMissingComponents", bool)
         overrides |= {
@@ -284,24 +260,44 @@ class Flux:
         policies = {FLUX_FORCE: "enabled"} if spec.get("force", bool) else {}
         policies |= {} if spec.get("prune", bool) else {FLUX_PRUNE: "disabled"}
         manifests = _with_metadata(manifests, spec, annotations=policies)
-        self.space.deployer, self.built[:0] = Deployer.FLUX, manifests
-        self._check_source(spec.map("sourceRef"), kustomization)
-        if scope is not None:  # remote resources have the folder as their origin
+        if scope:  # remote resources have the folder as their origin
             manifests = [m for m in manifests if m.origin.file in scope or m.origin.file == folder]
-        variables, post_build = Variables(), spec.map("postBuild")
-        for reference in post_build.maps("substituteFrom"):
-            data = self._data(reference, kustomization)
-            variables.is_complete &= data is not None
-            for name, text in (data or {}).items():
-                # Even a readable Secret is not used, as its values would show in reports.
-                is_secret = reference.text("kind") == "Secret" or is_encrypted(text)
-                variables.values[name] = None if is_secret else text.replace("\n", "")
-        inline = post_build.map("substitute")
-        variables.values |= {name: inline.text(name).replace("\n", "") for name in inline.data}
+        self.space.deployer, self.built[:0] = Deployer.FLUX, manifests
+        if not self.is_surveying:
+            self._check_source(spec.map("sourceRef"), kustomization)
+            self._check_dependencies(kustomization)
+        variables = self._variables(kustomization, spec.map("postBuild"))
+        is_always = spec.map("postBuild").text("substituteStrategy") == "Always"
         self.space.warn_unread(spec, _HARMLESS)
-        if variables.values or not variables.is_complete:
+        if variables.values or not variables.is_complete or is_always:
             return self.substituted(manifests, variables)
         return manifests
+
+    def has_variables(self, kustomization: Manifest) -> bool:
+        """Return whether all objects from which a Kustomization takes variables are at hand."""
+        references = kustomization.fields().map("postBuild").maps("substituteFrom")
+        return all(self._find(reference, kustomization) for reference in references)
+
+    def _variables(self, kustomization: Manifest, post_build: Fields) -> Variables:
+        """Source: fluxcd/pkg kustomize/kustomize_varsub.go, ``varSubstitution``."""
+        variables, inline = Variables(), post_build.map("substitute")
+        holders = [
+            (reference.text("kind"), reference.text("name"), self._data(reference, kustomization))
+            for reference in post_build.maps("substituteFrom")
+        ]
+        holders.append(("postBuild", "substitute", {key: inline.text(key) for key in inline.data}))
+        for kind, holder, data in holders:
+            variables.is_complete &= data is not None
+            for name, text in (data or {}).items():
+                if not _VARIABLE_NAME.fullmatch(str(name)):
+                    raise InvalidScenario(
+                        f"{post_build.owner}: Flux refuses the variable {name} of {kind} {holder}, "
+                        "even if it is unused: give it a name of letters, digits and underscores"
+                    )
+                # Even a readable Secret is not used, as its values would show in reports.
+                is_secret = kind == "Secret" or is_encrypted(text)
+                variables.values[name] = None if is_secret else text.replace("\n", "")
+        return variables
 
     def substituted(self, manifests: list[Manifest], variables: Variables) -> list[Manifest]:
         """Replace the variables in objects."""
@@ -318,22 +314,30 @@ class Flux:
         Source: helm-controller api/v2/helmrelease_types.go, ``GetReleaseName``;
         internal/release/name.go, ``ShortenName``; internal/postrender/build.go.
         """
+        release = self._admitted(release)
         space, spec = self.space, release.fields()
-        if files := self.overlays.patches_of(release, space.built_folders):
-            spec.owner += f" (patched by {listed(files)})"
+        self._check_dependencies(release)
         target = spec.text("targetNamespace")
         name = spec.text("releaseName") or "-".join(filter(None, (target, release.name)))
         if len(name) > _RELEASE_NAME_MAX:
             name = f"{name[:40]}-{sha256(name.encode()).hexdigest()[:12]}"
         namespace = target or release.namespace or space.options.namespace or "default"
-        chart, values = self._chart_of(release, spec)
+        chart, values, metadata = self._chart_of(release, spec)
         settings = self._add_values(release, spec, values)
         crds = spec.map("upgrade").text("crds") or "Skip"
         options = ChartOptions(
             release=name, namespace=namespace, settings=settings, upgrade_crds=crds
         )
         space.deployer = Deployer.FLUX
-        rendering = space.render(prepared(space, chart), values, options)
+        chart = prepared(space, chart)
+        chart = with_build_metadata(space, chart, metadata) if metadata else chart
+        rendering = space.render(chart, values, options)
+        if metadata and any(f"+{metadata}" in str(m.obj) for m in rendering.manifests):
+            text = (
+                f"Flux appends a digest, a commit or a generation to the chart version of "
+                f"{release}, and the chart uses it: +{metadata} stood in for that"
+            )
+            space.warnings.append(Notice("source-replaced", text, source=f"version of {release}"))
         for renderer in spec.maps("postRenderers"):
             patches = Fields(_patches(renderer.map("kustomize")), f"postRenderers of {release}")
             rendering = kustomize.post_rendered(space, rendering, patches)
@@ -344,15 +348,19 @@ class Flux:
         space.warn_unread(spec, _HARMLESS)
         return rendering.in_namespace(namespace)
 
-    def _chart_of(self, release: Manifest, spec: Fields) -> tuple[Path, list[Path | Object]]:
-        """Return the chart of a HelmRelease, and its ``valuesFiles``."""
+    def _chart_of(self, release: Manifest, spec: Fields) -> tuple[Path, list[Path | Object], str]:
+        """Return a HelmRelease's chart, its ``valuesFiles``, and what Flux adds to its version.
+
+        Source: helm-controller ``mutateChartWithSourceRevision``; source-controller
+        internal/controller/helmchart_controller.go, ``VersionMetadata``.
+        """
         template, user = spec.map("chart").map("spec"), release
         if (reference := spec.map("chartRef")).data:
-            if (source := self._find(reference, release)) is None:
-                self._refuse_slip(reference, release, reference.text("kind"))
+            if (source := self._source(reference, release)) is None:
+                self._refuse_slip(reference, release, kind := reference.text("kind"))
                 raise InvalidScenario(
-                    f"{spec.owner} refers to {reference.text('kind')} {reference.text('name')}, "
-                    f"which is not in {self.space.repository.root}: add its manifest"
+                    f"{spec.owner} refers to {self._absence(reference, release, kind)}: add its "
+                    "manifest to a kustomization of the cluster, or beside the HelmRelease"
                 )
             template, user = source.fields(), source
             if source.obj["kind"] == "OCIRepository":
@@ -360,18 +368,21 @@ class Flux:
                 ref = template.map("ref")
                 version = ref.text("semver") or ref.text("tag").partition("@")[0]
                 self.space.warn_unread(ref, "tag")
-                return remote_chart(self.space, url, name, version, release.origin), []
+                chart = remote_chart(self.space, url, name, version, release.origin)
+                return chart, [], _REVISION if self._tracks_digests() else ""
         name, version = template.required("chart"), template.text("version")
         reference = template.map("sourceRef")
         self._check_source(reference, user)
+        metadata = []
         if reference.text("kind") in {"", "HelmRepository"}:
-            source = self._find(reference, user, "HelmRepository")
+            source = self._source(reference, user, "HelmRepository")
             url = source.fields().text("url") if source else ""
             root = chart = remote_chart(self.space, url, name, version, release.origin)
         else:
             root, chart = self._in_source(reference, user, name)
             if not is_chart(chart):
                 raise InvalidScenario(f"{spec.owner}: there is no chart at {chart}")
+            metadata += [_REVISION] * (template.text("reconcileStrategy") == "Revision")
         files = [inside(root, root / file) for file in template.texts("valuesFiles")]
         if files and chart / "values.yaml" not in files:
             text = f"values.yaml was used, though valuesFiles of {release} omits it"
@@ -379,9 +390,13 @@ class Flux:
                 Notice("ignored-input", text, input="valuesFiles", of=release)
             )
         optional = template.get("ignoreMissingValuesFiles", bool)
-        return chart, [
-            v for f in files for v in values_files(chart, f, spec, may_be_missing=optional)
-        ]
+        values = [v for f in files for v in values_files(chart, f, spec, may_be_missing=optional)]
+        return chart, values, ".".join(metadata + ["1"] * bool(files))  # the first generation
+
+    def _tracks_digests(self) -> bool:
+        """Return whether helm-controller lacks the flag, which may be in a patch or in values."""
+        texts = self.space.repository.texts.values()
+        return not any("DisableChartDigestTracking=true" in text for text in texts)
 
     def _add_values(
         self, release: Manifest, spec: Fields, values: list[Path | Object]
@@ -396,6 +411,14 @@ class Flux:
             subject = f"the key {key} of {reference.text('kind')} {reference.text('name')}"
             data, is_literal = self._data(reference, release), reference.get("literal", bool)
             text = (data or {}).get(key)
+            is_required = reference.text("kind") == "ConfigMap" and not reference.get(
+                "optional", bool
+            )
+            if data is not None and text is None and is_required:  # an operator may fill a Secret
+                raise InvalidScenario(
+                    f"{spec.owner} takes values from {subject}, which has "
+                    f"{listed(data) or 'no keys'}: correct valuesKey, or set optional"
+                )
             if data is not None and (text is None or is_encrypted(text)):
                 state = "missing" if text is None else "encrypted"
                 message = f"{release} takes values from {subject}, which is {state}"

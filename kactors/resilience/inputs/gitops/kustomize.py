@@ -11,6 +11,7 @@ import shutil
 from collections.abc import Collection, Iterator
 from contextlib import suppress
 from functools import cache
+from hashlib import sha256
 from pathlib import Path
 from typing import Final
 
@@ -21,7 +22,7 @@ from kactors.api.objects import Object, field
 from kactors.evidence.notice import Notice
 from kactors.resilience.inputs.gitops.chart_sources import prepared, remote_chart
 from kactors.resilience.inputs.gitops.fields import Fields, Manifest, parse_map, parse_values
-from kactors.resilience.inputs.gitops.repository import plain_url, shortened
+from kactors.resilience.inputs.gitops.repository import Repository, plain_url, shortened
 from kactors.resilience.inputs.gitops.workspace import Rendering, Workspace, combined
 from kactors.resilience.inputs.reading import APPLICATION_GROUPS
 from kactors.scenario.errors import InvalidScenario
@@ -54,6 +55,8 @@ _FILE_FIELDS: Final = {
     "configurations",
     "crds",
 }
+#: The output of each build by the digest of its files, as the applications of a cluster share many.
+_OUTPUTS: Final[dict[bytes, bytes]] = {}
 
 
 def _settings_of(folder: Path) -> Fields:
@@ -71,7 +74,7 @@ def _settings_of(folder: Path) -> Fields:
 def mentions(folder: Path, file: Path) -> bool:
     """Return whether a folder has a kustomization with a file as a resource or a patch."""
     names = texts_in(_settings_of(folder).data) if index_of(folder) else ()
-    return file in map(folder.joinpath, names)
+    return any(shortened(folder / name) == file for name in names if name.endswith(file.name))
 
 
 def included_by(*starts: Path) -> set[Path]:
@@ -85,6 +88,22 @@ def included_by(*starts: Path) -> set[Path]:
                 waiting += [path / name for key in _INCLUDES for name in settings.texts(key)]
                 waiting += filter(None, [index_of(path)])
     return paths
+
+
+def overlays_of(repository: Repository, paths: set[Path]) -> list[Path]:
+    """Return the other kustomizations that include one of some paths, also indirectly."""
+    folders = [index.parent for index in repository.indexes if index.parent not in paths]
+    return [folder for folder in folders if not paths.isdisjoint(included_by(folder))]
+
+
+def patched_with(repository: Repository, file: Path) -> list[Path]:
+    """Return the kustomizations that name a file, but not as a resource."""
+    folders = []
+    for folder in (index.parent for index, text in repository.indexes.items() if file.name in text):
+        with suppress(InvalidScenario):
+            if mentions(folder, file) and file not in included_by(folder):
+                folders.append(folder)
+    return folders
 
 
 def build(
@@ -138,7 +157,6 @@ class _Copy:
         if folder in self._folders:
             return
         self._folders.add(folder)
-        self.space.built_folders.add(shortened(folder))
         settings = _settings_of(folder)
         data = settings.data
         for key, value in overrides.items():
@@ -225,6 +243,17 @@ class _Copy:
         )
         return True
 
+    def _output(self) -> bytes:
+        """Run kustomize, unless it has built the same files before."""
+        digest = sha256(os.fsencode(self.top))
+        for file in filter(Path.is_file, sorted(self.root.rglob("*"))):
+            name = os.fsencode(file.relative_to(self.root))
+            digest.update(b"\0%s\0%s" % (name, sha256(file.read_bytes()).digest()))
+        if (key := digest.digest()) not in _OUTPUTS:
+            place = self._place(self.top)
+            _OUTPUTS[key] = render_kustomization(place, "--load-restrictor=LoadRestrictionsNone")
+        return _OUTPUTS[key]
+
     def build(self, charts: list[list[Manifest]]) -> list[Manifest]:
         """Run kustomize with the objects of each of the `inputs`."""
         templates = {}
@@ -237,7 +266,7 @@ class _Copy:
                 templates[shortened(folder / name)] = manifest.origin
         title, place = self.title or str(shortened(self.top)), self._place(self.top)
         try:
-            output = render_kustomization(place, "--load-restrictor=LoadRestrictionsNone")
+            output = self._output()
         except InvalidScenario as problem:
             if self._add_stub(str(problem)):
                 return self.build(charts)

@@ -73,6 +73,11 @@ class Repository:
                         texts[file] = decoded(file.read_bytes(), lenient=True)
         return texts
 
+    @cached_property
+    def indexes(self) -> dict[Path, str]:
+        """The texts of the kustomizations, by their `shortened` paths."""
+        return {shortened(f): text for f, text in self.texts.items() if f.stem == "kustomization"}
+
     def applications(self, *kinds: str) -> list[Manifest]:
         """Return the objects of some kinds of Argo CD and Flux."""
         manifests = (m for kind in kinds for m in self.manifests(kind, APPLICATION_GROUPS[kind]))

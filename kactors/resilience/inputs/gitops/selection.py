@@ -1,9 +1,8 @@
 """Finds the application that a path stands for, or names those among which the user must choose."""
 
 from collections import Counter
-from collections.abc import Iterable, Iterator
-from contextlib import contextmanager
-from itertools import chain
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final, NoReturn
 
@@ -11,11 +10,12 @@ import attrs
 
 from kactors.evidence.notice import Notice
 from kactors.plain_text import listed
-from kactors.resilience.inputs.gitops import argo_cd, kustomize
+from kactors.resilience.inputs.gitops import argo_cd, clusters, kustomize
 from kactors.resilience.inputs.gitops.chart_sources import prepared
 from kactors.resilience.inputs.gitops.fields import Manifest
 from kactors.resilience.inputs.gitops.flux import Flux
 from kactors.resilience.inputs.gitops.repository import Repository, shortened
+from kactors.resilience.inputs.gitops.schemas import admitted
 from kactors.resilience.inputs.gitops.variables import Variables, is_encrypted, without_ciphertext
 from kactors.resilience.inputs.gitops.workspace import (
     Rendering,
@@ -45,13 +45,22 @@ _OF_SIBLINGS: Final = ("application-set-not-expanded", "package-not-read")
 
 
 def read_application(
-    path: Path, options: ChartOptions, choice: str, charts: Path | None, scratch: Path
+    path: Path,
+    options: ChartOptions,
+    choice: str,
+    charts: Path | None,
+    scratch: Path,
+    start: Callable[[Flux], Rendering] | None = None,
 ) -> Reading:
-    """Read a path that needs more than helm or kustomize alone; see `reading.read_release`."""
+    """Read a path that needs more than helm or kustomize alone; see `reading.read_release`.
+
+    Args:
+        start: returns the objects in place of the path, if the application is known already.
+    """
     space = Workspace(Repository(path), scratch, charts, options)
     selection = _Selection(space, Flux(space), path, [*filter(None, choice.split("/"))], options)
     try:
-        rendering = selection.resolved(selection.read())
+        rendering = selection.resolved(start(selection.flux) if start else selection.read())
     except OSError as problem:
         raise InvalidScenario(f"{problem.filename or path}: {problem.strerror}") from None
     except UnicodeEncodeError:
@@ -134,45 +143,46 @@ class _Selection:
         if names and kustomize.mentions(path.parent, path):
             path = path.parent  # its values and its volumes are usually in the files beside it
             manifests = kustomize.build(space, path, {}).manifests
-        elif names and (overlays := self.flux.overlays.patched_with(path)):
+        elif names and (overlays := kustomize.patched_with(space.repository, path)):
             commands = (self._command(folder, name) for folder in overlays for name in names)
             self._refuse(commands, "only a patch")
         files = [] if is_kustomization(path) else [m.origin.file for m in manifests]
         deployed = None
         with self._optional("the Kustomization of Flux"):
-            deployed = self.flux.as_deployed(path, files)
-            deployed = deployed or self.flux.as_bootstrapped(path, manifests)
+            deployed = clusters.as_deployed(self.flux, path, files)
         if deployed and _is_deleted(names, manifests, deployed):
             deployed = None
         if deployed:
             manifests = deployed
         elif "HelmRelease" in kinds:
+            self._warn_of_overlays({path, *map(shortened, files)}, manifests, names)
             manifests = self.flux.substituted(manifests, Variables(is_complete=False))
         releases = [m for m in manifests if names and is_application(m.obj)]
         # A kustomization may have renamed them.
         own = [m for m in releases if m.name in names or m.origin.file == shortened(self.path)]
         manifests = [m for m in manifests if m in (own or releases) or m not in releases]
-        if not deployed and "HelmRelease" in kinds:
-            self._warn_of_overlays({path, *map(shortened, files)}, manifests)
         return Rendering(manifests)
 
-    def _warn_of_overlays(self, paths: set[Path], manifests: list[Manifest]) -> None:
-        """Name the files that change HelmReleases on their way to a cluster."""
-        overlays = self.flux.overlays
-        above = overlays.above(paths)
-        owners = [*self.flux.possible_owners({*above, *paths, *(p.parent for p in paths)})]
-        for name, release in self._by_name(m for m in manifests if is_application(m.obj)).items():
-            if release.obj["kind"] != "HelmRelease" or self.wanted[:1] not in ([], [name]):
-                continue
-            patches = {f: overlays.patches_of(release, {f, *parts}) for f, parts in above.items()}
-            files = [*(owner.origin.file for owner in owners), *chain(*patches.values())]
-            commands = [self._command(Path("CLUSTER_FOLDER"), m.name, name) for m in owners]
-            commands += [self._command(folder, name) for folder in patches if patches[folder]]
-            if files:
+    def _warn_of_overlays(self, paths: set[Path], own: list[Manifest], names: set[str]) -> None:
+        """Name the kustomizations that build other HelmReleases from those at some paths."""
+        releases = [m for m in own if m.obj["kind"] == "HelmRelease" and is_application(m.obj)]
+        releases = [m for m in releases if m.name in (names or self.wanted[:1] or [m.name])]
+        builds: dict[Path, list[Manifest]] = {}
+        for folder in kustomize.overlays_of(self.space.repository, paths):
+            with suppress(InvalidScenario):  # then it deploys nothing
+                quiet = attrs.evolve(self.space, warnings=[])
+                builds[folder] = kustomize.build(quiet, folder, {}, ()).manifests
+        for release in releases:
+            spec = release.obj.get("spec")
+            if folders := [
+                folder
+                for folder, built in builds.items()
+                if not any(release.name in m.name and m.obj.get("spec") == spec for m in built)
+            ]:
                 text = (
                     f"{release} was read without its overlays, so the check is incomplete: "
-                    f"{listed(files, 8)}. Check it as it is deployed, such as with "
-                    f"`{commands[0]}`"
+                    f"{listed(folders, 8)}. Check it as it is deployed, such as with "
+                    f"`{self._command(folders[0], release.name)}`"
                 )
                 self.space.warnings.append(Notice("overlay-not-applied", text, object=release))
 
@@ -182,11 +192,15 @@ class _Selection:
         rendering = space.render(chart, (), ChartOptions(release=release))
         objects = [manifest.obj for manifest in rendering.manifests]
         self.has_own_workloads = has_workloads(objects)
-        if self.has_own_workloads or not any(map(is_application, objects)):
+        if not any(map(is_application, objects)) or (self.has_own_workloads and not self.wanted):
             self.wanted.clear()
             return rendering
         # In an app of apps, --release names a child, and the values are not for that.
-        rendering = space.render(chart, (), ChartOptions())
+        own, rendering = rendering, space.render(chart, (), ChartOptions())
+        children = self._by_name(m for m in rendering.manifests if is_application(m.obj))
+        if self.has_own_workloads and self.wanted[0] not in children and not self.wanted[1:]:
+            self.wanted.clear()
+            return own
         space.options = attrs.evolve(space.options, values=(), settings=())
         return Rendering(rendering.manifests)
 
@@ -251,6 +265,12 @@ class _Selection:
             ]
         parents = [m for m in applications.values() if m.obj["kind"] != "HelmRelease"]
         if len(parents) == len(applications) == 1 and (is_chosen or not is_runnable):
+            for manifest in manifests:
+                if (
+                    manifest.obj["kind"] == "ApplicationSet"
+                    and manifest.origin == parents[0].origin
+                ):
+                    admitted(self.space, manifest)
             inner = self._follow(parents[0])
             reached = {str(m) for m in inner.manifests}
             others = [

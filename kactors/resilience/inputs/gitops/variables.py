@@ -56,6 +56,11 @@ def placeholder(name: str, key: str = "") -> str:
     return next(forms, "placeholder-{number}").format(number=crc32(name.encode()) % 254 + 1)
 
 
+def is_unknown(text: str) -> bool:
+    """Return whether a text has a placeholder, or a variable or ciphertext in place of a value."""
+    return bool(re.search(r"placeholder-\d|\$\{|\{\{|ENC\[", text))
+
+
 def map_strings(value: Any, change: Callable[[str, str], Any], key: str = "") -> Any:
     """Return a copy with each string and key changed; ``change`` also gets the enclosing key."""
     if isinstance(value, dict):

@@ -105,7 +105,7 @@ class Workspace:
         stand_ins: for each folder outside the repository, the folder of which it is a copy, or the
             manifest that refers to it.
         redactor: knows the Secrets from which charts take values, which helm's errors may quote.
-        built_folders: the kustomizations that have gone into the builds so far.
+        application: the Application of Argo CD that applies the objects which are being read.
     """
 
     repository: Repository
@@ -117,7 +117,7 @@ class Workspace:
     warnings: list[Notice] = attrs.field(factory=list)
     stand_ins: dict[Path, Path | Origin] = attrs.field(factory=dict)
     redactor: Redactor = attrs.field(factory=Redactor)
-    built_folders: set[Path] = attrs.field(factory=set)
+    application: Manifest | None = None
 
     def new_folder(self) -> Path:
         """Return an empty temporary folder."""

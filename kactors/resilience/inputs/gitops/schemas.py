@@ -1,0 +1,122 @@
+"""Validates the objects of Flux and Argo CD against their CRDs, as an API server does.
+
+Flux applies on the server's side, which refuses unknown fields, and so does kubectl. A sync of
+Argo CD leaves them to the API server's default, which drops them.
+
+Source: argo-cd gitops-engine/pkg/utils/kube/resource_ops.go, which sets no ``ValidationDirective``.
+"""
+
+import gzip
+import json
+import re
+from collections.abc import Iterable
+from functools import cache
+from pathlib import Path
+from typing import Final
+
+from kactors.api.custom.schema import CustomStructure
+from kactors.api.errors import ApiError
+from kactors.api.field_errors import FieldErrorType
+from kactors.api.objects import Object, deep_copy, field
+from kactors.api.redaction import Redactor
+from kactors.evidence.notice import Notice
+from kactors.plain_text import listed
+from kactors.resilience.inputs.gitops.fields import Manifest
+from kactors.resilience.inputs.gitops.variables import is_unknown
+from kactors.resilience.inputs.gitops.workspace import Workspace
+from kactors.resilience.terms import as_field
+from kactors.scenario.charts.api import type_of
+from kactors.scenario.errors import InvalidScenario
+from kactors.scenario.manifest_files import leaves_of
+
+#: The releases from which tools/extract_gitops_schemas.py has taken the schemas.
+_RELEASES: Final = {
+    "argoproj.io": "Argo CD 3.6",
+    "helm.toolkit.fluxcd.io": "helm-controller 1.6",
+    "kustomize.toolkit.fluxcd.io": "kustomize-controller 1.9",
+    "source.toolkit.fluxcd.io": "source-controller 1.9",
+}
+
+
+@cache
+def _built_in() -> dict[str, CustomStructure]:
+    data = gzip.decompress(Path(__file__).with_name("schemas.json.gz").read_bytes())
+    return {name: CustomStructure(schema) for name, schema in json.loads(data).items()}
+
+
+def _structure_of(obj: Object, others: Iterable[Manifest]) -> tuple[CustomStructure | None, str]:
+    """Return the schema of an object's version, and its name; a cluster's own CRD wins."""
+    group, _, version = obj["apiVersion"].rpartition("/")
+    for other in others:
+        defined = field(other.obj, "spec", "group"), field(other.obj, "spec", "names", "kind")
+        if other.obj["kind"] == "CustomResourceDefinition" and defined == (group, obj["kind"]):
+            versions = {entry.text("name"): entry for entry in other.fields().maps("versions")}
+            if version not in versions:
+                raise InvalidScenario(
+                    f"the CRD of {obj['kind']} in {other.origin.file} lacks the version {version}: "
+                    f"use {listed(versions)}"
+                )
+            schema = versions[version].map("schema").get("openAPIV3Schema", dict)
+            return CustomStructure(schema), f"the CRD in {other.origin.file}"
+    return _built_in().get(type_of(obj)), f"the CRD of {_RELEASES.get(group, group)}"
+
+
+def _drops_unknown_fields(space: Workspace, manifest: Manifest) -> bool:
+    """Return whether Argo CD applies an object, and on the client's side."""
+    parents = [space.application] if space.application else []
+    if not parents and manifest.obj["apiVersion"].startswith("argoproj.io/"):
+        repository, file = space.repository, manifest.origin.file.resolve()
+        parents = [
+            parent
+            for parent in repository.applications("Application")
+            for keys, path in leaves_of(parent.obj.get("spec"))
+            if keys[-1] == "path" and file.is_relative_to(repository.root / str(path))
+        ]
+    options = [manifest.obj["metadata"], *(field(p.obj, "spec", "syncPolicy") for p in parents)]
+    return bool(parents) and "ServerSideApply=true" not in str(options)
+
+
+def admitted(space: Workspace, manifest: Manifest, others: Iterable[Manifest] = ()) -> Manifest:
+    """Return an object as its controller gets it, but without defaults.
+
+    Args:
+        others: objects of its cluster, which may include its CRD.
+
+    Raises:
+        InvalidScenario: the API server would refuse it.
+    """
+    title, given = f"{manifest} in {manifest.origin.file}", manifest.obj
+    structure, crd = _structure_of(given, others)
+    if structure is None:
+        text = f"{title} was not validated, as {crd} has no version {given['apiVersion']}"
+        space.warnings.append(Notice("crd-not-satisfied", text, object=manifest, names="version"))
+        return manifest
+    body = {key: value for key, value in given.items() if key not in {"sops", "status"}}
+    try:
+        conformed = structure.conform(deep_copy(body))
+    except ApiError as problem:
+        raise InvalidScenario(f"{title} is invalid: {problem}") from None
+    if unknown := listed(conformed.unknown, 20):
+        text = f"{title} has fields that {crd} lacks: {unknown}"
+        if not _drops_unknown_fields(space, manifest):
+            raise InvalidScenario(f"{text}. Correct or remove them, there or in a patch")
+        text += ". Argo CD's sync drops them"
+        space.warnings.append(Notice("fields-dropped", text, names=as_field(conformed.unknown)))
+    complete = structure.completed(conformed.obj)
+    guessed = [
+        re.sub(r"\.(\d+)\b", r"[\1]", ".".join(map(str, keys)))
+        for keys, value in leaves_of(complete)
+        if isinstance(value, str) and is_unknown(value)
+    ]
+    errors = structure.validator.errors(complete) or structure.broken_rules(complete)
+    missing = [error.field for error in errors if error.type is FieldErrorType.REQUIRED]
+    if faults := [str(error) for error in errors if error.field not in {*missing, *guessed}]:
+        raise InvalidScenario(Redactor(given).mask(f"{crd} refuses {title}: {'; '.join(faults)}"))
+    if missing:
+        text = f"{crd} refuses {title} unless a patch or a policy adds {listed(missing, 20)}"
+        space.warnings.append(
+            Notice("crd-not-satisfied", text, object=manifest, names=as_field(missing))
+        )
+    if unknown:
+        return Manifest(conformed.obj | {"metadata": given["metadata"]}, manifest.origin)
+    return manifest
