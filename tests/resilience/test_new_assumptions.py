@@ -199,6 +199,7 @@ def test_a_change_shows_its_mistake(cause, edits):
         ("room for cpu: 8", ("cpu: 50m", "cpu: 8")),
         ("room for nvidia.com/gpu: 1", ("memory: 2Gi", "memory: 2Gi, nvidia.com/gpu: 1")),
         ("listens on the port 8081", (*TO_OTHER_PORT, "value: a", "value: b")),
+        ("listens on the port 81", ("[{port: 80,", "[{name: b, port: 81}, {name: a, port: 80,")),
         ("requests for /health", ("/healthz", "/health")),
         ("starts within 40 s", ("failureThreshold: 9", "failureThreshold: 5")),
     ],

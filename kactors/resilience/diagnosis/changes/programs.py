@@ -34,6 +34,10 @@ class _Call(NamedTuple):
     subject: Object
     number: int
 
+    @property
+    def is_of_service(self) -> bool:
+        return self.cause is Cause.TARGET_PORT
+
 
 class _Program(NamedTuple):
     """A container in one of the two releases."""
@@ -95,24 +99,27 @@ def assumed_programs(change: Change) -> Iterator[NewAssumption]:
 
 
 def _of_ports(change: Change, old: _Program, new: _Program) -> Iterator[NewAssumption]:
-    before = old.calls
+    # The containers of a pod share their ports, and a Service may have called any of them.
+    siblings = (old._replace(container=container).calls for container in old.workload.containers)
+    before = {k: call for calls in siblings for k, call in calls.items() if call.is_of_service}
+    before |= old.calls
     known = {call.number for call in before.values()}
     known |= {port["containerPort"] for c in old.workload.containers for port in c.get("ports", ())}
-    # The containers of a pod share their ports.
     others = [c for c in new.workload.containers if c is not new.container]
     of_others = {
         port["containerPort"] for container in others for port in container.get("ports", ())
     }
-    for caller, (cause, subject, number) in new.calls.items():
+    for caller, call in new.calls.items():
+        cause, subject, number = call
         former = before[caller].number if caller in before else None
         is_told = has_port(old.settings, number) or has_port(new.settings, number)
         if number in known or number in of_others or is_told:
-            is_for_clients = cause is Cause.TARGET_PORT and former not in {None, number}
+            is_for_clients = call.is_of_service and former not in {None, number}
             was_served = not any(map(is_auxiliary, old.declared(former or 0)))
             if not (is_for_clients and was_served and any(map(is_auxiliary, old.declared(number)))):
                 continue
             why = "serves only metrics or probes there, to judge by the port's name"
-        elif _may_listen(old, new, number, is_moved=former is not None) or not known:
+        elif _may_listen(old, new, call, is_moved=former is not None) or not known:
             yield NewAssumption(f"{new.name} listens on the port {number}")
             continue
         else:
@@ -125,9 +132,12 @@ def _of_ports(change: Change, old: _Program, new: _Program) -> Iterator[NewAssum
         )  # fmt: skip
 
 
-def _may_listen(old: _Program, new: _Program, number: int, *, is_moved: bool) -> bool:
+def _may_listen(old: _Program, new: _Program, call: _Call, *, is_moved: bool) -> bool:
     """Return whether a port is a further one, or other settings may have moved the program."""
-    return bool(new.declared(number)) and (not is_moved or _has_other_settings(old, new))
+    is_declared = bool(new.declared(call.number))
+    if is_moved:
+        return is_declared and _has_other_settings(old, new)
+    return is_declared or call.is_of_service
 
 
 def _has_other_settings(old: _Program, new: _Program) -> bool:
