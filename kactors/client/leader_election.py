@@ -30,7 +30,7 @@ immediate end of a term when the Lease has another holder; client-go goes on unt
 
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from math import ceil
+from math import ceil, inf
 from typing import Any, Final
 
 import attrs
@@ -100,6 +100,8 @@ class LeaderElectionConfig:
         lease_duration: the time that other candidates wait after the last observed renewal.
         release_on_cancel: whether a leader releases the Lease at the end of its term, unless it is
             killed, so that the next need not wait. Schedulers do so; controller managers do not.
+        renews: whether a leader renews the Lease. Turn it off, to save time, only if there is no
+            rival and the apiserver fails only with the leader's own host.
     """
 
     name: str
@@ -108,6 +110,7 @@ class LeaderElectionConfig:
     renew_deadline: float = attrs.field(default=10.0, validator=_check_renew_deadline)
     lease_duration: float = attrs.field(default=15.0, validator=_check_lease_duration)
     release_on_cancel: bool = True
+    renews: bool = True
 
     @property
     def term_seconds(self) -> float:
@@ -221,6 +224,9 @@ class LeaderElector:
 
     async def _keep_lease(self, term: CancelScope) -> None:
         """Renew the Lease, at once and then periodically; end the term when that fails."""
+        if not self.config.renews:
+            self._until = inf
+            return
         while await self._renew():
             await sleep(self.config.retry_period)
         sometimes(_LOST)

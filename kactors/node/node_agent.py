@@ -58,6 +58,7 @@ class NodeAgent:
 
     Attributes:
         node: as it was last seen; ``None`` before it was registered.
+        renews_rarely: whether the Lease is renewed only once within its duration.
     """
 
     def __init__(
@@ -72,6 +73,7 @@ class NodeAgent:
         recorder: EventRecorder | None = None,
     ) -> None:
         self.registered = Event()
+        self.renews_rarely = False
         self._config = config
         self._nodes = client.resource("nodes")
         heartbeat = client.impatient(min(config.status_seconds, config.lease_seconds))
@@ -233,7 +235,7 @@ class NodeAgent:
                 created = await self._ensure_lease()
                 if not created:
                     await self._renew()
-            await sleep(next(pauses))
+            await sleep(next(pauses) * (_RENEWALS if self.renews_rarely else 1))
 
     def _pauses(self, period: float, random: Random) -> Iterator[float]:
         """Yield the pauses of a periodic loop, with jitter.

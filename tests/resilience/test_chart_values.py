@@ -20,7 +20,6 @@ from kactors.resilience.report.wording import values_file
 from kactors.scenario.manifest_files import read_source
 from kactors.scenario.manifest_rendering import ChartOptions
 from tests.resilience.releases import Web
-from tests.resilience.small_cluster import quiet_cluster
 
 pytestmark = pytest.mark.skipif(not shutil.which("helm"), reason="needs helm")
 
@@ -212,7 +211,6 @@ def test_the_values_of_a_packaged_dependency_are_below_its_alias(chart):
     assert origin.file == Path("shop/charts/web/templates/web.yaml")
 
 
-@quiet_cluster()
 def rollout(chart):
     words = ["run", str(chart), "--event", "rollout", "--patches", "fixed", "--json", "r.json"]
     output = CliRunner().invoke(main, words, catch_exceptions=False).stdout

@@ -28,7 +28,7 @@ from kactors.resilience.terms import Cause, Fix
 from kactors.scenario.errors import InvalidScenario
 from tests.resilience.passwords import with_passwords
 from tests.resilience.releases import HOSTNAME, MISTAKES, ZONE, Web
-from tests.resilience.small_cluster import quiet_cluster, small_cluster
+from tests.resilience.small_cluster import small_cluster
 
 SINGLE = MISTAKES["single_replica"].objects()
 DRAIN = Check(events=("drain",), fixes=False)
@@ -39,11 +39,10 @@ def run(objects, **settings):
 
 
 check = small_cluster()(run)
-check_at_full_size = quiet_cluster()(run)
 
 
 @pytest.fixture(scope="module")
-@small_cluster(loses_master=True)
+@small_cluster()
 def single():
     return run(SINGLE, events=("drain", "node-loss", "control-plane"))
 
@@ -128,7 +127,7 @@ def test_the_outage_of_a_dependency_is_one_finding_with_its_dependents():
 def test_a_finding_that_a_blocked_upgrade_has_hidden_is_reported():
     blocking = MISTAKES["budget_needs_all_pods"].objects(name="blocking")
     hidden = MISTAKES["budget_for_other_pods"].objects(name="hidden")
-    result = check_at_full_size([*blocking, *hidden], events=("upgrade",), fixes=True)
+    result = run([*blocking, *hidden], events=("upgrade",), fixes=True)
     assert [(f.workload, f.was_hidden) for f in result.findings] == [
         ("blocking", False),
         ("hidden", True),
@@ -172,7 +171,7 @@ def test_a_baseline_excuses_known_findings_and_not_a_longer_outage(single):
 def test_a_workload_that_the_simulation_cannot_start_makes_the_result_inconclusive():
     broken = Web("broken")
     broken.container["image"] = "<your image>"
-    judgement = check_at_full_size([*Web().objects, *broken.objects]).judgement
+    judgement = run([*Web().objects, *broken.objects]).judgement
     assert (judgement.verdict, judgement.reason) == ("inconclusive", "broken did not come up")
     assert any("invalid reference format" in warning for warning in judgement.warnings)
 
@@ -194,7 +193,7 @@ def test_what_a_release_expects_to_exist_is_made_up_and_named():
     web.pod |= {"nodeSelector": {"pool": "gpu"}, "readinessGates": [{"conditionType": "a.io/lb"}]}
     web.pod["topologySpreadConstraints"][0]["topologyKey"] = "rack"
     web.add("monitoring.coreos.com/v1", "ServiceMonitor", {})
-    result = check_at_full_size(web.objects, namespace="shop")
+    result = run(web.objects, namespace="shop")
     assert result.judgement.verdict == "held"
     text = " ".join((*result.assumptions, *result.warnings))
     for part in ("Secret passwords", "robot", "readinessGates", "rack", "colour", "ServiceMonitor"):
@@ -267,7 +266,7 @@ def test_an_undeclared_port_that_an_argument_names_is_assumed_to_be_open():
 def test_a_workload_without_a_budget_that_survives_by_its_speed_gets_a_warning():
     web = Web()
     web.spec["replicas"] = 6
-    result = check_at_full_size(web.objects[:2], events=("upgrade",), assume=["start=0s"])
+    result = run(web.objects[:2], events=("upgrade",), assume=["start=0s"])
     assert result.findings == ()
     assert any("survived drain-all only because" in warning for warning in result.warnings)
 

@@ -1,11 +1,13 @@
 """Well-known mistakes are found, explained and fixed, and their correct twins have no finding."""
 
+from contextlib import nullcontext
+
 import pytest
 
 from kactors.resilience.check import Check
 from tests.resilience.passwords import with_passwords
 from tests.resilience.releases import MISTAKES
-from tests.resilience.small_cluster import quiet_cluster, small_cluster
+from tests.resilience.small_cluster import small_cluster
 from tests.seeds import usually
 
 pytestmark = pytest.mark.slow
@@ -30,7 +32,7 @@ def test_a_mistake_is_found_in_its_event_and_its_patch_removes_it(name):
     mistake = MISTAKES[name]
     events = () if mistake.event == "install" else (mistake.event,)
     # With one node in each zone, a spread over nodes would pass for one over zones.
-    with quiet_cluster() if mistake.cause == "not-spread" else small_cluster():
+    with nullcontext() if mistake.cause == "not-spread" else small_cluster():
         result = Check(events=events, assume=mistake.assume).run(mistake.objects())
     finding, *uncovered = result.findings
     assert all(other.was_hidden for other in uncovered)
@@ -64,7 +66,6 @@ GROUPS = {
 
 
 @pytest.mark.parametrize("group", usually(["each kind"], nightly=GROUPS))
-@quiet_cluster()
 def test_the_corrected_twins_survive_the_events_together(group):
     events, objects, assume = usually(("rollout", "upgrade"), nightly=EVENTS), [], []
     for name in GROUPS[group]:

@@ -14,6 +14,7 @@ from kactors.controllers.pods import node_of
 from kactors.evidence.notice import Notice
 from kactors.forks.forked_process import Death, in_copies
 from kactors.resilience.inputs.custom_resources import title_of
+from kactors.resilience.inputs.lifecycle import ROLLOUT
 from kactors.resilience.inputs.release import REQUIRED, Workload, identity_of, template_of
 from kactors.resilience.inputs.stand_ins import needs_of
 from kactors.resilience.runs.events import (
@@ -29,7 +30,8 @@ from kactors.resilience.runs.impact import Impact, WaitReason, worst_of
 from kactors.resilience.runs.installation import Installation
 from kactors.resilience.runs.observation import Observation, pods_by_workload, wait_reason_of
 from kactors.resilience.runs.real_programs import Program
-from kactors.resilience.runs.upgrades import Upgrade
+from kactors.resilience.runs.shortcuts import spare_nodes, with_shortcuts
+from kactors.resilience.runs.upgrades import Upgrade, upgraded
 from kactors.resilience.terms import INSTALL
 from kactors.safe_output import printable
 from kactors.scenario.manifest_files import keys_of, versions_defined_by
@@ -203,7 +205,9 @@ def _run_events(trial: Trial, seed: int, processes: int, progress: Progress) -> 
                 trial.failures += [(event.kind, failure) for failure in result.failures]
         return len(trial.runs) - before == len(events)
 
-    with _installed(installation, installation.scenario, seed, progress) as environment:
+    releases = installation.release, upgraded(installation, ROLLOUT).release
+    scenario = with_shortcuts(installation.scenario, releases)
+    with _installed(installation, scenario, seed, progress) as environment:
         if not environment.is_up:
             trial.warnings += [
                 Notice("cluster-not-up", violation.text) for violation in environment.violations
@@ -218,7 +222,8 @@ def _run_events(trial: Trial, seed: int, processes: int, progress: Progress) -> 
     if trial.is_complete and installation.lifecycle.previous is not None and CHANGES.keys() & kinds:
         upgrade = Upgrade(installation)
         trial.warnings += upgrade.warnings()
-        with _installed(upgrade.old, upgrade.scenario, seed, progress) as environment:
+        scenario = with_shortcuts(upgrade.scenario, (upgrade.old.release, upgrade.new.release))
+        with _installed(upgrade.old, scenario, seed, progress) as environment:
             events = list(_changes(environment, upgrade, trial)) if environment.is_up else []
             trial.is_complete = environment.is_up and run(environment, upgrade.new, events)
 
@@ -233,6 +238,7 @@ def _installed(
         oracles=(), each_second=lambda started: not started.is_up and progress("installing")
     )
     with prepare(scenario, seed, options) as environment:
+        environment.keeps_samples = False
         environment.admin.helm_patience_s = installation.helm_timeout_s
         environment.come_up()
         if not environment.is_up:
@@ -361,6 +367,7 @@ def _observe(
     results: list[_Observed] = []
     with environment.bugs_found():
         environment.admin.helm_failures.clear()
+        spare_nodes(environment, event.hosts)
         if event.prelude and not _has_upgraded(environment, installation, event):
             text = "the rollback was not tested, as the upgrade has failed"
             warning = Notice("upgrade-not-tested", text, reason="rollback")

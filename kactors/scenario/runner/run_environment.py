@@ -121,6 +121,7 @@ class RunEnvironment:
         injectors: the injectors of the started fault plans.
         is_up: the cluster has come up with its workload.
         interrupted: the run was ended by ``each_second``.
+        keeps_samples: whether the timeline gets a sample each second, which only reports need.
         begun_s, wall_s: the virtual and the real duration of the start.
     """
 
@@ -161,6 +162,7 @@ class RunEnvironment:
             zones={name: self.world.hosts[name].machine.zone for name in scenario.hosts},
         )
         self._sampler = Sampler()
+        self.keeps_samples = True
         self.load: dict[str, LoadLog] = {}
         masters, hardware = scenario.topology.master_names, self.world.hardware
         self._usage = UsageSampler({name: hardware[name] for name in masters if name in hardware})
@@ -481,11 +483,11 @@ class RunEnvironment:
         view = self.view()
         if self.programs:
             self._look_after_programs(view)
-        load = {name: sample_load(log) for name, log in self.load.items()}
-        sample = self._sampler.sample(view)
-        self.timeline.samples.append(
-            attrs.evolve(sample, masters=self._usage.sample(view), load=load)
-        )
+        masters = self._usage.sample(view)
+        if self.keeps_samples:
+            load = {name: sample_load(log) for name, log in self.load.items()}
+            sample = self._sampler.sample(view)
+            self.timeline.samples.append(attrs.evolve(sample, masters=masters, load=load))
         self.timeline.overloads = self._usage.overloads(view)
         if self._each_second is not None and self._each_second(self):
             self.interrupted = True

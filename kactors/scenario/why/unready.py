@@ -28,7 +28,7 @@ _PREPARING: Final = ("FailedMount", "FailedAttachVolume", "FailedCreatePodSandBo
 _STARTING: Final = (*_PREPARING, "Failed", "ErrImageNeverPull", "InspectFailed", "FailedSync")
 #: The reasons for which a container without a problem waits.
 _ORDINARY_WAITS: Final = frozenset({None, "PodInitializing", "ContainerCreating"})
-_REPEATED: Final = ("ErrImagePull", "ImagePullBackOff")
+_REPEATED: Final = ("ErrImagePull", "ImagePullBackOff", "InvalidImageName")
 #: Fragments of the scheduler's and the kubelet's messages, each with its remedy.
 _REMEDIES: Final = (
     ("Too many pods", "add nodes, or raise the limit of pods of a node"),
