@@ -6,6 +6,9 @@ second replica shows that nothing keeps the two apart. That is a hidden finding 
 own, and those of a workload are tried together. A fix that breaks the installation or the upgrade
 is taken back, and so is one that trades mere advice for an outage in each rollout. At the end all
 events are run with all fixes.
+
+A budget acts only in drains. So it shares a trial with the last other fix of its workload if that
+is verified by other events. The other fix may help in drains, so the budget counts as the later.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
@@ -26,7 +29,8 @@ from kactors.resilience.inputs.intake import Intake, InvalidObjects, validated
 from kactors.resilience.inputs.lifecycle import UPGRADE
 from kactors.resilience.inputs.release import Release, identity_of
 from kactors.resilience.inputs.stand_ins import autoscalers_for
-from kactors.resilience.patches import Change
+from kactors.resilience.patches import Change, simulated
+from kactors.resilience.runs.events import DRAINS
 from kactors.resilience.runs.installation import Installation
 from kactors.resilience.runs.trial import Progress, Trial
 from kactors.resilience.terms import INSTALL, Cause, Fix, Severity
@@ -49,7 +53,7 @@ def changed(release: Release, changes: Iterable[Change], minor: int) -> Release:
     """
     objects = {identity_of(obj): obj for obj in release.objects}
     left_out = {(obj["apiVersion"], identity_of(obj)): obj for obj in release.left_out}
-    for change in changes:
+    for change in simulated(changes):
         identity, document = identity_of(change.document), change.document
         if change.action == "delete":
             objects.pop(identity, None)
@@ -74,6 +78,13 @@ def _rank(finding: Finding) -> tuple[bool, bool, int]:
     """Return the place of a fix; giving up the surge may be harmless once replicas were added."""
     can_wait = finding.cause is Cause.NO_ROOM_FOR_SURGE and finding.severity is Severity.ADVICE
     return finding.was_hidden, can_wait, _ORDER.index(finding.cause)
+
+
+def _differ_in_budgets_only(before: Release, after: Release) -> bool:
+    """Return whether a fix has changed nothing else; each rendering may have new passwords."""
+    ignored = {"PodDisruptionBudget", "Secret"}
+    old, new = ([o for o in side.objects if o["kind"] not in ignored] for side in (before, after))
+    return old == new
 
 
 class FixSearch:
@@ -118,6 +129,7 @@ class FixSearch:
         self.remaining: list[Finding] = []
         self._findings, self._installation = findings, installation
         self._run, self._diagnose, self._events = run, diagnose, events
+        self._late_budgets: list[Finding] = []
         self._pending = {finding.key: finding for finding in findings if not finding.is_accepted}
 
     def search(self) -> None:
@@ -165,8 +177,25 @@ class FixSearch:
             if self.chart and self._progress(f"searching values: {finding.workload}"):
                 break
             del self._pending[finding.key]
+            before = self._installation.release
             batch += self._apply(finding)
+            if finding in batch and (companion := self._companion_of(finding, before)):
+                del self._pending[companion.key]
+                batch += self._apply(companion)
+                self.fixed.remove(finding)
+                self.fixed.append(finding)
+                self._late_budgets.append(finding)
         return batch
+
+    def _companion_of(self, budget: Finding, before: Release) -> Finding | None:
+        """Return the finding whose fix may share a trial with one that was just applied."""
+        others = [f for f in self._pending.values() if f.workload == budget.workload]
+        # Of a third finding that goes away, nobody could tell which fix has removed it.
+        if len(others) != 1 or budget.was_hidden or not {*budget.events} <= {*DRAINS}:
+            return None
+        is_apart = {*others[0].events}.isdisjoint((*DRAINS, INSTALL, UPGRADE))
+        is_budget = _differ_in_budgets_only(before, self._installation.release)
+        return others[0] if is_apart and is_budget else None
 
     def _fix_for(self, finding: Finding) -> Fix | None:
         # A rollout that may get stuck in another cluster needs the same fix as one that did here.
@@ -205,8 +234,8 @@ class FixSearch:
             return None
         minor = installation.cluster.topology.minor
         custom = installation.release.custom
-        changes = tuple(map(custom.redirected, fix.changes))
         try:
+            changes = tuple(map(custom.redirected, fix.changes))
             release = changed(installation.release, changes, minor)
         except InvalidScenario:  # an API server would refuse it
             return None
@@ -327,4 +356,5 @@ class FixSearch:
             return []
         subject = identity_of(trouble.subject)
         direct = [f for f in batch if any(identity_of(c.document) == subject for c in f.changes)]
-        return direct or [fixed for fixed in batch if fixed.workload == trouble.workload]
+        own = [fixed for fixed in batch if fixed.workload == trouble.workload]
+        return direct or [fixed for fixed in own if fixed not in self._late_budgets] or own
