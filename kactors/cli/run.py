@@ -137,12 +137,15 @@ def run(
     standard input). These go through rollouts, drains, and the loss of a node, a zone and the
     control plane. The result is a table of outages, and a verified fix for each of their causes.
 
+    With --all, PATH is a folder of a repository, whose applications are each checked.
+
     Ctrl-C or --max-time ends the command with the results so far.
 
     Examples:
       kactors run ./chart --values production.yaml --report report.html
       kactors run manifests/ --assume start=40s --max-outage zone-loss=10m
       kactors run ./chart --fail-on mistake --accept web:no-budget --no-fixes --sarif chart.sarif
+      kactors run . --all --from origin/main --fail-on mistake --markdown summary.md
       kactors run zone-loss --seed 7 --report report.html
       kactors run my_scenario.py --keep-going
       kactors run shop.py --images images.tar

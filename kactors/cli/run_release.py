@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
@@ -13,6 +15,7 @@ from kactors import platforms
 from kactors.cli.options import kubernetes_option
 from kactors.cli.output import OutputPath, echo
 from kactors.cli.progress import StatusLine
+from kactors.cli.run_repository import run_repository
 from kactors.cli.scenarios import BROKEN, ScenarioFile
 from kactors.cli.searching import end_without_result
 from kactors.cli.shared_options import refuse_given, shared_option
@@ -26,6 +29,8 @@ from kactors.signals import interrupts
 
 if TYPE_CHECKING:
     from kactors.evidence.acceptance import Acceptance
+    from kactors.resilience.command import Earlier
+    from kactors.resilience.inputs.reading import Reading
     from kactors.resilience.report.result import Result
 
 CommandT = TypeVar("CommandT", bound=Callable[..., Any])
@@ -47,8 +52,25 @@ class _EventName(click.Choice):  # type: ignore[type-arg]  # it is not generic i
         return event_key(super().convert(event_name(value), param, ctx))
 
 
+class _PathOrRevision(click.Path):
+    """An existing path, or else the text of a Git revision, which is looked up later."""
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
+        if not value:
+            self.fail("give a path or a Git revision.", param, ctx)
+        if os.path.exists(value):  # noqa: PTH110 - Path's raises for long names
+            return super().convert(value, param, ctx)
+        return str(value)
+
+
 #: The options that only manifests have, by the names of their parameters.
 _OPTIONS: Final[dict[str, Callable[[Any], Any]]] = {
+    "is_repository": click.option(
+        "--all",
+        "is_repository",
+        is_flag=True,
+        help="Check every application below PATH, or with --from each that has changed.",
+    ),
     "values": click.option(
         "-f", "--values", type=_FILE, multiple=True, help="A values file of the chart, as for helm."
     ),
@@ -63,8 +85,9 @@ _OPTIONS: Final[dict[str, Callable[[Any], Any]]] = {
         "--from",
         "previous",
         metavar="OLD",
-        type=click.Path(exists=True, path_type=Path),
-        help="Also upgrade from this chart, folder or file, and roll back to it.",
+        type=_PathOrRevision(exists=True, path_type=Path),
+        help="Also upgrade from this chart, folder, file or Git revision, and roll back to it. A "
+        "revision is also the baseline.",
     ),
     "previous_values": click.option(
         "--from-values",
@@ -252,7 +275,18 @@ def run_if_release(context: click.Context, path: Path, *, acceptance: Acceptance
         f"is for scenarios, and {path} has manifests. --write-events turns the events into "
         "scenarios.",
     )
-    context.exit(_run_release(context, path, acceptance))
+    run = run_repository if context.params["is_repository"] else _run_release
+    context.exit(run(context, path, acceptance))
+
+
+def _reader_of_revision(
+    path: Path, options: dict[str, Any], look: Callable[[str], bool]
+) -> Callable[[Reading], Earlier] | None:
+    if not isinstance(options["previous"], str):
+        return None
+    from kactors.resilience.repository.old_release import at_revision
+
+    return partial(at_revision, path, options, look)
 
 
 def _run_release(context: click.Context, path: Path, acceptance: Acceptance) -> int:
@@ -291,11 +325,14 @@ def _run_release(context: click.Context, path: Path, acceptance: Acceptance) -> 
                     line.clear()
                     echo("\n".join(table_lines(early)))
 
-            result = check_release(path, options, look, show_table)
+            find_earlier = _reader_of_revision(path, options, look)
+            result = check_release(path, options, look, show_table, find_earlier)
     except (TimeUp, RenderingLost) as problem:
         if result is None:
             end_without_result(context, problem, "the rendering or the installation of the release")
     except KeyboardInterrupt:
+        if result is None and limits.is_late():
+            end_without_result(context, TimeUp(), "the check of the old release")
         if result is None:
             raise
     except BadOptions as problem:

@@ -1,11 +1,8 @@
 """A pass of a release needs evidence, and accepting one cause does not hide another."""
 
 import json
-import re
 import signal
-import subprocess
 from contextlib import nullcontext
-from pathlib import Path
 from types import SimpleNamespace
 from unittest.mock import patch
 
@@ -147,21 +144,6 @@ def test_jsonnet_counts_as_unread_unless_argo_cd_excludes_it(read, exclude, code
     write({"app.yaml": application(path="web", directory={"exclude": exclude})})
     write({"web/all.yaml": Web().objects, "web/more.jsonnet": "{}"})
     assert [warning.code for warning in read("app.yaml").source.ignored] == codes
-
-
-@pytest.mark.slow
-@pytest.mark.usefixtures("read")
-@pytest.mark.parametrize(("generators", "status"), [([], 0), ([{"scmProvider": {}}], 1)])
-def test_the_script_of_the_guide_fails_if_applications_cannot_be_listed(generators, status):
-    guide = (Path(__file__).parents[2] / "docs/guides/gitops.md").read_text(encoding="utf-8")
-    script = re.search(r"(?s)```bash\n(.*?)```", guide)[1]
-    others = resource("ApplicationSet", generators=generators, template={})
-    write({"root.yaml": [application("blog"), application("shop"), others]})
-    write({"listing": kactors("run", "root.yaml", "--charts=../charts").stderr})
-    # Each listed application passes.
-    stand_in = 'kactors() { [ "$3" = --release ] || { cat listing >&2; return 2; }; }'
-    command = ["bash", "-ec", f"export TMPDIR=$PWD; {stand_in}\n{script}"]
-    assert subprocess.run(command, check=False).returncode == status
 
 
 @pytest.mark.reports("deployer-succeeded", "deployer-failed")

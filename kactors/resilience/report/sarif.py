@@ -6,10 +6,11 @@ Source: GitHub's "SARIF support for code scanning", which asks for more than the
 import json
 import os
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from fnmatch import fnmatchcase
 from hashlib import sha256
+from itertools import starmap
 from pathlib import Path
 from typing import Any, Final
 from urllib.parse import quote
@@ -17,37 +18,115 @@ from urllib.parse import quote
 from kactors import __version__
 from kactors.api.meta import name_of
 from kactors.api.objects import Object
+from kactors.evidence.verdict import Judgement
 from kactors.resilience.diagnosis.findings import Finding
+from kactors.resilience.inputs.release import Workload
 from kactors.resilience.report import wording
 from kactors.resilience.report.result import Result
+from kactors.resilience.runs.events import ALL_EVENTS
 from kactors.resilience.terms import Cause
 from kactors.scenario.manifest_files import Origin
 
 _NAME: Final = re.compile(r"^ +name: *(.*)", re.MULTILINE)
 _ACTION: Final = re.compile(r"\{\{.*?\}\}")
+#: The rules for errors that are no findings of the release itself.
+_OTHER_RULES: Final = {
+    "worse-than-baseline": "An event harms a workload more than in the baseline.",
+    "workloads-gone": "An application has lost all its workloads.",
+    "not-checked": "An application could not be checked, so the change does not pass.",
+}
 
 
 def sarif(result: Result) -> str:
     """Return the findings of the release as it is, each at the object that has to change."""
+    return log_of(result.judgement, results_of(result), wording.regressions(result))
+
+
+def results_of(result: Result, application: Origin | None = None) -> list[Object]:
+    """Return an entry for each finding, and for each workload that is worse than the baseline.
+
+    Args:
+        application: the place that defines the release, if it is one of several.
+    """
     findings = [finding for finding in result.findings if not finding.was_hidden]
-    rules = list(map(_rule, Cause))
-    judgement = result.judgement
+    labels = {label for label, _ in result.failing_cells}
+    worse = [workload for workload in result.workloads if workload.label in labels]
+    return [
+        *(dict(_fields(result, finding, application)) for finding in findings),
+        *(_regression(result, workload, application) for workload in worse),
+    ]
+
+
+def log_of(judgement: Judgement, results: list[Object], notes: Iterable[str] = ()) -> str:
+    """Return the file for some results."""
+    rules = [*map(_rule, Cause), *starmap(_other_rule, _OTHER_RULES.items())]
     warnings = [warning.with_id for warning in judgement.warnings]
     invocation = {
         "executionSuccessful": judgement.verdict != "inconclusive",
         "toolExecutionNotifications": [
             {"level": "warning", "message": {"text": _escaped(text)}}
-            for text in (judgement.reason, *wording.regressions(result), *warnings)
+            for text in (judgement.reason, *notes, *warnings)
             if text
         ],
     }
+    # SARIF wants these on all results or on none.
+    for key, default in (("suppressions", []), ("baselineState", "new")):
+        if any(key in result for result in results):
+            results = [result | {key: result.get(key, default)} for result in results]
     run = {
         "tool": {"driver": {"name": "kactors", "version": __version__, "rules": rules}},
         "invocations": [invocation],
-        "results": [dict(_fields(result, finding)) for finding in findings],
+        "results": results,
     }
     schema = "https://json.schemastore.org/sarif-2.1.0.json"
     return json.dumps({"$schema": schema, "version": "2.1.0", "runs": [run]}, indent=2) + "\n"
+
+
+def error_at(origin: Origin, rule: str, subject: str, text: str) -> Object:
+    """Return an entry about an application as a whole."""
+    return _error(rule, subject, text, {"physicalLocation": _physical_location(origin)})
+
+
+def _error(rule: str, subject: str, text: str, location: Object) -> Object:
+    return {
+        "ruleId": rule,
+        "level": "error",
+        "message": {"text": _escaped(text)},
+        "locations": [location],
+        "partialFingerprints": _fingerprints(f"{subject}:{rule}"),
+    }
+
+
+def _regression(result: Result, workload: Workload, application: Origin | None) -> Object:
+    label = workload.label
+    cells = {event: text for (one, event), text in result.failing_cells.items() if one == label}
+    effects = "; ".join(f"in {ALL_EVENTS[event]}, {text}" for event, text in cells.items())
+    causes = [finding for event in cells for finding in result.findings_in(label, event)]
+    causes = [finding for finding in causes if not finding.is_known] or causes
+    fixes = dict.fromkeys(_remedy(result, f) for f in causes if not f.is_accepted)
+    ids = ", ".join(result.regression(label, event).id for event in cells)
+    prefix = f"{result.name}: " * bool(application)
+    sentences = (
+        f"{prefix}{label} is worse than the baseline: {effects}.",
+        *(fixes or ["Undo what has changed in it, or accept that."]),
+        f"For --accept: {ids}",
+    )
+    location = _location(result, workload.manifest, application)
+    return _error("worse-than-baseline", prefix + label, " ".join(sentences), location)
+
+
+def _remedy(result: Result, finding: Finding) -> str:
+    """Return the fix itself, since an annotation cannot refer to the number of another."""
+    return wording.fix_text(result, [finding if finding.fix else finding.fixed_by or finding])
+
+
+def _other_rule(name: str, text: str) -> Object:
+    return {
+        "id": name,
+        "shortDescription": {"text": wording.capitalized(name.replace("-", " "))},
+        "fullDescription": {"text": text},
+        "help": {"text": "The message has the cause and the remedy."},
+    }
 
 
 def _rule(cause: Cause) -> Object:
@@ -65,28 +144,34 @@ def _rule(cause: Cause) -> Object:
     }
 
 
-def _fields(result: Result, finding: Finding) -> Iterator[tuple[str, Any]]:
-    group, key = [finding], ":".join(filter(None, finding.key))
+def _fields(
+    result: Result, finding: Finding, application: Origin | None
+) -> Iterator[tuple[str, Any]]:
+    # Two clusters may deploy the same line.
+    group, prefix = [finding], f"{result.name}: " * bool(application)
     sentences = (
-        f"{wording.title(finding)}.",
+        f"{prefix}{wording.title(finding)}.",
         *wording.effects(group),
-        wording.fix_text(result, group),
+        _remedy(result, finding),
     )
-    # GitHub reads only this fingerprint. One made from the line would merge the findings of a line.
-    digest = f"{sha256(key.encode(errors='replace')).hexdigest()[:16]}:1"
     properties = {"severity": finding.severity.value, "category": finding.category}
     yield "ruleId", finding.cause.value
     yield "level", _level(result, finding)
     yield "message", {"text": _escaped(" ".join((*sentences, *wording.id_lines(group))))}
-    yield "locations", [_location(result, finding.subject)]
-    yield "partialFingerprints", {"workloadAndCause/v1": key, "primaryLocationLineHash": digest}
+    yield "locations", [_location(result, finding.subject, application)]
+    yield "partialFingerprints", _fingerprints(prefix + ":".join(filter(None, finding.key)))
     ids = [notice.id for notice in finding.notices]
     yield "properties", properties | {"events": finding.events, "ids": ids}
     if result.regressions is not None:
         yield "baselineState", "unchanged" if finding.is_known else "new"
-    if any(other.is_accepted for other in result.findings):  # SARIF wants it on all or on none
-        suppression = {"kind": "external", "justification": "--accept"}
-        yield "suppressions", [suppression] * finding.is_accepted
+    if finding.is_accepted:
+        yield "suppressions", [{"kind": "external", "justification": "--accept"}]
+
+
+def _fingerprints(key: str) -> Object:
+    # GitHub reads only the second. One made from the line would merge the findings of a line.
+    digest = f"{sha256(key.encode(errors='replace')).hexdigest()[:16]}:1"
+    return {"workloadAndCause/v1": key, "primaryLocationLineHash": digest}
 
 
 def _level(result: Result, finding: Finding) -> str:
@@ -98,9 +183,12 @@ def _level(result: Result, finding: Finding) -> str:
     return "error" if result.fails(finding) or is_worse else "warning"
 
 
-def _location(result: Result, obj: Object) -> Object:
+def _location(result: Result, obj: Object, application: Origin | None) -> Object:
     # Code scanning refuses a result without a file.
-    file, line = result.origin_of(obj) or Origin(Path(result.name.partition(" --release ")[0]))
+    origin = result.origin_of(obj)
+    if application and (origin is None or origin.file.is_absolute()):  # outside the repository
+        origin = application
+    file, line = origin or Origin(Path(result.name.partition(" --release ")[0]))
     if {"templates", "crds"} & {*file.parts} and not file.exists():
         # It is in an archive: take that, or the chart that has it.
         files = (other for up in file.parents for other in (up, up / "Chart.yaml"))
@@ -108,17 +196,25 @@ def _location(result: Result, obj: Object) -> Object:
     elif file.is_dir():
         files = (origin.file for origin in (Origin(file / "Chart.yaml"), *result.origins.values()))
         file = next(filter(Path.is_file, files), file)
-    text = ""
-    with suppress(OSError):
-        text = file.read_bytes().decode(errors="replace") if file.is_file() else ""
     if "templates" in file.parts and line == 1:
-        line = _line_in_template(obj, text)
-    length = len("".join(text.split("\n")[line - 1 : line]).rstrip())
-    region = {"startLine": line, "startColumn": 1, "endLine": line, "endColumn": length + 1}
+        line = _line_in_template(obj, _text_of(file))
     return {
         "logicalLocations": [{"name": f"{obj['kind']}/{name_of(obj)}"}],
-        "physicalLocation": {"artifactLocation": {"uri": _uri(file)}, "region": region},
+        "physicalLocation": _physical_location(Origin(file, line)),
     }
+
+
+def _physical_location(origin: Origin) -> Object:
+    file, line = origin
+    length = len("".join(_text_of(file).split("\n")[line - 1 : line]).rstrip())
+    region = {"startLine": line, "startColumn": 1, "endLine": line, "endColumn": length + 1}
+    return {"artifactLocation": {"uri": _uri(file)}, "region": region}
+
+
+def _text_of(file: Path) -> str:
+    with suppress(OSError):
+        return file.read_bytes().decode(errors="replace") if file.is_file() else ""
+    return ""
 
 
 def _escaped(text: str) -> str:

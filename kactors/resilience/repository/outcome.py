@@ -1,0 +1,163 @@
+"""The result of the check of a repository: the status of each application, and the verdict."""
+
+from collections import Counter
+from collections.abc import Sequence
+from enum import StrEnum
+from functools import cached_property
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import attrs
+
+from kactors.api.objects import Object
+from kactors.evidence.acceptance import Acceptance
+from kactors.evidence.notice import Notice
+from kactors.evidence.verdict import Coverage, Evidence, Judgement, judge
+from kactors.plain_text import counted, listed
+from kactors.scenario.manifest_files import Origin
+from kactors.search.junit import Case
+
+
+class Status(StrEnum):
+    """What became of an application."""
+
+    CHECKED = "checked"
+    UNCHANGED = "unchanged"
+    WITHOUT_WORKLOADS = "without workloads"
+    REMOVED = "removed"
+    NOT_CHECKED = "not checked"
+
+
+class Report(NamedTuple):
+    """The result of one check in each format, which is far smaller than the result itself."""
+
+    judgement: Judgement
+    json: Object
+    markdown: str
+    sarif: list[Object]
+    suites: list[tuple[str, list[Case]]]
+
+
+@attrs.frozen
+class Entry:
+    """One application in the list.
+
+    Attributes:
+        reason: why it has its status, with the remedy if it was not checked.
+        former: its name in the old version, if that was another.
+        finding, warning: what its status means for the verdict.
+    """
+
+    name: str
+    origin: Origin
+    status: Status
+    reason: str = ""
+    former: str = attrs.field(default="", kw_only=True)
+    report: Report | None = attrs.field(default=None, kw_only=True)
+    finding: Notice | None = attrs.field(default=None, kw_only=True)
+    warning: Notice | None = attrs.field(default=None, kw_only=True)
+
+    @property
+    def note(self) -> str:
+        """The reason and the former name."""
+        return "; ".join(filter(None, (self.former and f"it was {self.former}", self.reason)))
+
+
+@attrs.frozen(kw_only=True, slots=False)
+class Outcome:
+    """The answer to whether all applications below a folder survive a change.
+
+    Attributes:
+        top: the folder to which the paths of the applications are relative.
+        previous: the value of ``--from``.
+        warnings: those that are about no single application.
+    """
+
+    root: str
+    top: Path
+    previous: str
+    entries: Sequence[Entry]
+    warnings: Sequence[Notice]
+    acceptance: Acceptance
+    strict: bool
+    interrupted: bool = False
+    out_of_time: bool = False
+
+    @cached_property
+    def judgement(self) -> Judgement:
+        """The verdict, with the findings and the warnings of all applications."""
+        reports = {entry.name: entry.report.judgement for entry in self.entries if entry.report}
+        unchecked = [entry.name for entry in self.entries if entry.status is Status.NOT_CHECKED]
+        undecided = [name for name, one in reports.items() if one.verdict == "inconclusive"]
+        evidence = (
+            Evidence("application-found", f"{self.root} has no application", bool(self.entries)),
+            Evidence("applications-checked", f"not checked: {listed(unchecked)}", not unchecked),
+            Evidence("applications-judged", f"no verdict for {listed(undecided)}", not undecided),
+        )
+        findings = [entry.finding for entry in self.entries if entry.finding]
+        findings += (_of(name, one) for name in reports for one in reports[name].findings)
+        warnings = [*self.warnings, *(entry.warning for entry in self.entries if entry.warning)]
+        warnings += (_of(name, one) for name in reports for one in reports[name].warnings)
+        return judge(
+            Coverage(evidence=evidence),
+            findings=findings,
+            warnings=warnings,
+            acceptance=self.acceptance,
+            interrupted=self.interrupted,
+            out_of_time=self.out_of_time,
+            strict=self.strict,
+            reports_unused=False,
+        )
+
+    @property
+    def own_warnings(self) -> list[Notice]:
+        """The warnings that neither the list nor the result of an application shows."""
+        return [warning for warning in self.warnings if warning in self.judgement.warnings]
+
+    @property
+    def headline(self) -> str:
+        """The verdict, with what was checked."""
+        since = f" --from {self.previous}" * bool(self.previous)
+        return f"{self.root} --all{since}: {self.judgement.headline}"
+
+    @property
+    def counts(self) -> str:
+        """The number of applications with each status."""
+        counts = Counter(entry.status for entry in self.entries)
+        parts = ", ".join(f"{counts[status]} {status}" for status in Status if counts[status])
+        return counted(len(self.entries), "application") + f": {parts}" * bool(parts) + "."
+
+    def verdict_of(self, entry: Entry) -> str | None:
+        """Return the verdict that an application contributes; None if it has none."""
+        if entry.report:
+            return entry.report.judgement.verdict
+        if entry.finding and not self.acceptance.accepts(entry.finding):
+            return "violated"
+        return "inconclusive" if entry.status is Status.NOT_CHECKED else None
+
+    def urgency_of(self, entry: Entry) -> tuple[int, bool, bool]:
+        """Return a key that is greater for an application that people should look at sooner."""
+        rank = (None, "held", "inconclusive", "violated").index(self.verdict_of(entry))
+        return rank, entry.status is not Status.UNCHANGED, bool(entry.note)
+
+    def as_json(self) -> dict[str, Any]:
+        """Return the JSON object of ``kactors run ROOT --all --json``; see the manual."""
+        applications = [
+            {
+                "name": entry.name,
+                "file": entry.origin.file.as_posix(),
+                "line": entry.origin.line,
+                "status": entry.status.value,
+                "reason": entry.reason or None,
+                "former_name": entry.former or None,
+                "verdict": self.verdict_of(entry),
+                "result": entry.report and entry.report.json,
+            }
+            for entry in self.entries
+        ]
+        given = {"root": self.root, "from": self.previous or None}
+        return {**given, **self.judgement.as_json(), "applications": applications}
+
+
+def _of(application: str, notice: Notice) -> Notice:
+    return notice.reworded(f"{application}: {notice}")

@@ -1,0 +1,128 @@
+"""The outcome for a repository: for the terminal, as Markdown, as SARIF and as JUnit XML."""
+
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import chdir
+from html import escape
+from textwrap import indent, shorten
+from typing import Any, Final, Literal
+
+from kactors.plain_text import counted
+from kactors.resilience.report import sarif as code_scanning
+from kactors.resilience.report.text import escaped, folded
+from kactors.resilience.repository.outcome import Entry, Outcome, Status
+from kactors.safe_output import write_baseline, write_text
+from kactors.search.junit import Case, junit_xml
+
+#: A comment on GitHub may have 65,536 characters, and the summary of a step more.
+_MARKDOWN_MAX: Final = 64_000
+_NOTE_MAX: Final = 600
+_TESTS: Final[Mapping[str | None, Literal["passed", "failure", "error", "skipped"]]] = {
+    "held": "passed", "violated": "failure", "inconclusive": "error", None: "skipped",
+}  # fmt: skip
+
+
+def _status(outcome: Outcome, entry: Entry) -> str:
+    verdict = outcome.verdict_of(entry)
+    is_implied = verdict is None or entry.status is Status.NOT_CHECKED
+    return entry.status if is_implied else f"{entry.status}, {verdict}"
+
+
+def _note(entry: Entry) -> str:
+    notice = entry.finding or entry.warning
+    return f"{entry.note} [{notice.id}]" if notice else entry.note
+
+
+def lines(outcome: Outcome) -> Iterator[str]:
+    """Yield the list of the applications and the verdict, which follow the single results."""
+    statuses = {entry.name: _status(outcome, entry) for entry in outcome.entries}
+    width = max(map(len, statuses.values()), default=0)
+    for entry in sorted(outcome.entries, key=outcome.urgency_of):  # the end of a log is read first
+        yield f"{statuses[entry.name]:{width}}  {entry.name}"
+        yield from indent(_note(entry), " " * (width + 4)).splitlines()
+    yield from (f"warning: {warning.with_id}" for warning in outcome.own_warnings)
+    yield from (outcome.counts, outcome.headline)
+
+
+def markdown(outcome: Outcome) -> str:
+    """Return a summary for a pull request. If it is too long, the least urgent parts are cut."""
+    entries = sorted(outcome.entries, key=outcome.urgency_of, reverse=True)
+    quiet = [entry for entry in entries if entry.status is Status.UNCHANGED and not entry.note]
+    rows = [
+        f"| {escaped(entry.name)} | {_status(outcome, entry)} "
+        f"| {escaped(shorten(_note(entry), _NOTE_MAX, placeholder=' ...'))} |"
+        for entry in entries
+        if entry not in quiet
+    ]
+    parts = [f"## {escaped(outcome.headline)}\n\n{outcome.counts}\n"]
+    parts += ["| application | status | note |\n|---|---|---|"] * bool(rows) + rows
+    parts += (f"\nWarning: {escaped(warning.with_id)}" for warning in outcome.own_warnings)
+    for entry in entries:
+        if entry.report and outcome.verdict_of(entry) == "held":
+            # HTML does not know the escapes of Markdown.
+            title = escape(" ".join(entry.name.split()))
+            parts.append("\n" + "\n".join(folded(title, [entry.report.markdown])))
+        elif entry.report:
+            parts.append(f"\n{entry.report.markdown}")
+    if quiet:
+        names = [f"- {escaped(entry.name)}" for entry in quiet]
+        parts.append("\n" + "\n".join(folded(f"Unchanged ({len(quiet)})", names)))
+    kept, room = [], _MARKDOWN_MAX
+    for part in parts:
+        if (size := len(part.encode(errors="replace")) + 1) <= room:
+            kept.append(part)
+            room -= size
+    if missing := len(parts) - len(kept):
+        kept.append(
+            f"\nGitHub has no room for {counted(missing, 'more part')} of this summary. The "
+            "command's text and `--json` have all."
+        )
+    return "\n".join(kept) + "\n"
+
+
+def sarif(outcome: Outcome) -> str:
+    """Return the findings of all applications, and an error for each that lacks a verdict."""
+    results = []
+    for entry in outcome.entries:
+        verdict, text = outcome.verdict_of(entry), f"{entry.name}: {_note(entry)}"
+        if entry.report:
+            results += entry.report.sarif
+            text = f"{entry.name}: {entry.report.judgement.headline}"
+        if verdict == "inconclusive" or (verdict == "violated" and entry.finding):
+            rule = entry.finding.code if entry.finding else "not-checked"
+            with chdir(outcome.top):
+                results.append(code_scanning.error_at(entry.origin, rule, entry.name, text))
+    return code_scanning.log_of(outcome.judgement, results)
+
+
+def junit(outcome: Outcome) -> str:
+    """Return a suite with a test for each application, and the suites of their workloads."""
+    cases: list[Case] = []
+    suites: list[tuple[str, list[Case]]] = []
+    for entry in outcome.entries:
+        verdict, message = outcome.verdict_of(entry), f"{_status(outcome, entry)}: {_note(entry)}"
+        if entry.report:
+            suites += ((f"{entry.name}: {name}", tests) for name, tests in entry.report.suites)
+        cases.append(Case(entry.name, _TESTS[verdict], message.rstrip(": ")))
+    name = f"kactors run {outcome.root} --all"
+    return junit_xml(name, [("applications", cases), *suites], outcome.judgement)
+
+
+def write_files(outcome: Outcome, options: Mapping[str, Any]) -> None:
+    """Write every file that the options ask for."""
+    writers: dict[str, Callable[[Outcome], str]] = {
+        "junit": junit, "markdown": markdown, "sarif": sarif,
+    }  # fmt: skip
+    for name, writer in writers.items():
+        if options[name] is not None:
+            write_text(writer(outcome), options[name])
+    is_whole = not outcome.interrupted and not any(
+        entry.status is Status.UNCHANGED or outcome.verdict_of(entry) == "inconclusive"
+        for entry in outcome.entries
+    )
+    write_baseline(
+        outcome.as_json(),
+        options["json_file"],
+        options["baseline"],
+        lack="" if is_whole else "not all applications were checked",
+        has_failed=outcome.judgement.verdict == "violated",
+    )

@@ -1,0 +1,476 @@
+"""``kactors run ROOT --all``, and ``--from`` with a Git revision."""
+
+import json
+import os
+import subprocess
+from pathlib import Path
+from xml.etree import ElementTree as ET
+
+import pytest
+import yaml
+from click.testing import CliRunner
+
+from kactors.cli.main import main
+from kactors.evidence.acceptance import Acceptance
+from kactors.resilience.check import Check
+from kactors.resilience.repository import summary
+from kactors.resilience.repository.outcome import Entry, Outcome, Status
+from kactors.resilience.repository.revision import export
+from kactors.scenario.manifest_files import Origin
+from tests.resilience.checkouts import (
+    URL,
+    application,
+    flux_kustomization,
+    helm_release,
+    resource,
+    run,
+    write,
+    write_chart,
+)
+from tests.resilience.releases import Web
+
+pytestmark = pytest.mark.usefixtures("read")
+
+QUICK = ("--event=rollout", "--no-fixes", "--fail-on=mistake")
+SETTINGS = resource("ConfigMap", "settings", data={"a": "1"})
+PASSWORD = """
+apiVersion: v1
+kind: Secret
+metadata: {name: login}
+data: {url: {{ printf "db:%v/%s" .Values.port (randAlphaNum 16) | b64enc }} }
+"""
+
+
+def git(*arguments):
+    identity = ("-c", "user.name=t", "-c", "user.email=t@git.invalid")
+    command = ["git", *identity, "-c", "protocol.file.allow=always", *arguments]
+    return subprocess.run(command, check=True, capture_output=True, text=True).stdout
+
+
+def commit(files=None):
+    write(files or {})
+    git("add", "-A")
+    git("commit", "-qm", "Change")
+
+
+def replace(file, old, new):
+    assert old in Path(file).read_text()
+    Path(file).write_text(Path(file).read_text().replace(old, new))
+
+
+def survey(*arguments, root="."):
+    status, result = run(root, "--all", *QUICK, *arguments)
+    return status, {entry["name"]: entry for entry in result["applications"]}, result
+
+
+def changes(*arguments):
+    """Return the exit status, and the status of each application that is not unchanged."""
+    status, entries, _ = survey("--from=HEAD", *arguments)
+    return status, {n: e["status"] for n, e in entries.items() if e["status"] != "unchanged"}
+
+
+def ids_of(result):
+    return [notice["id"] for notice in result["notices"] if not notice["accepted"]]
+
+
+def refusal(*arguments):
+    result = CliRunner().invoke(main, ["run", *arguments])
+    assert result.exit_code == 2, result.output
+    return " ".join(result.output.split())
+
+
+def remote(name, **spec):
+    """Return a HelmRelease whose chart is not to be had."""
+    release = helm_release(name, interval="1h", **spec)
+    release["spec"]["chart"]["spec"]["chart"] = "absent"
+    return release
+
+
+def write_clusters():
+    files = {
+        "base/kustomization.yaml": {"resources": ["source.yaml", "a/all.yaml", "b/all.yaml"]},
+        "base/source.yaml": resource("HelmRepository", "r", url="https://charts.invalid"),
+        "base/a/all.yaml": [
+            remote("a", valuesFrom=[{"kind": "ConfigMap", "name": "values"}]),
+            resource("ConfigMap", "values", data={"values.yaml": "replicas: 2"}),
+        ],
+        "base/b/all.yaml": [remote("b"), SETTINGS],
+    }
+    for name in ("prod", "test"):
+        files[f"overlays/{name}/kustomization.yaml"] = {"resources": ["../../base"]}
+        files[f"clusters/{name}/apps.yaml"] = flux_kustomization("apps", f"overlays/{name}")
+        files[f"clusters/{name}/flux-system/kustomization.yaml"] = {"resources": ["sync.yaml"]}
+        files[f"clusters/{name}/flux-system/sync.yaml"] = flux_kustomization(
+            "flux-system", f"./clusters/{name}"
+        )
+    commit(files)
+
+
+@pytest.fixture
+def checks(monkeypatch):
+    """Record each check with its objects."""
+    made, real = [], Check.run
+
+    def recorded(check, objects, progress=lambda _: False, on_table=lambda _: None):
+        made.append((check, list(objects)))
+        return real(check, objects, progress, on_table)
+
+    monkeypatch.setattr(Check, "run", recorded)
+    return made
+
+
+def test_each_cluster_has_its_own_entry_of_an_application_and_bases_have_none():
+    write_clusters()
+    status, entries, _ = survey("--from=HEAD")
+    assert status == 0
+    assert [*entries] == [f"{name}@clusters/{c}" for name in "ab" for c in ("prod", "test")]
+    assert {entry["status"] for entry in entries.values()} == {"unchanged"}
+
+
+@pytest.mark.parametrize(
+    ("root", "names"),
+    [
+        ("overlays/prod", ["a@clusters/prod", "b@clusters/prod"]),
+        ("base/a", ["a@clusters/prod", "a@clusters/test"]),
+    ],
+)
+def test_a_folder_stands_for_the_applications_that_are_deployed_from_it(root, names):
+    write_clusters()
+    assert [*survey("--from=HEAD", root=root)[1]] == names
+
+
+@pytest.mark.reports("applications-checked")
+@pytest.mark.parametrize(
+    ("file", "old", "new", "names"),
+    [
+        ("base/a/all.yaml", "replicas: 2", "replicas: 3", "a"),
+        ("base/b/all.yaml", "a: '1'", "a: '2'", "b"),
+        ("base/source.yaml", "charts.invalid", "others.invalid", "ab"),
+    ],
+)
+def test_a_missing_chart_matters_only_where_an_input_has_changed(file, old, new, names):
+    write_clusters()
+    replace(file, old, new)
+    expected = {f"{name}@clusters/{c}": "not checked" for name in names for c in ("prod", "test")}
+    assert changes() == (3, expected)
+
+
+def test_the_children_of_a_parent_that_does_not_build_are_not_taken_for_removed():
+    write_clusters()
+    replace("overlays/prod/kustomization.yaml", "base", "bsae")
+    names = ("a@clusters/prod", "apps@clusters/prod", "b@clusters/prod")
+    assert changes() == (3, dict.fromkeys(names, "not checked"))
+
+
+@pytest.mark.reports("application-removed")
+def test_an_application_that_is_switched_off_is_removed_although_its_files_stay():
+    write_clusters()
+    replace("base/kustomization.yaml", "- b/all.yaml\n", "")
+    status, entries, result = survey("--from=HEAD")
+    assert (status, entries["b@clusters/prod"]["status"]) == (0, "removed")
+    assert "application-removed:b@clusters/prod" in ids_of(result)
+    assert changes("--strict")[0] == 3
+
+
+def test_apps_of_apps_sets_and_unclaimed_folders_are_found():
+    generators = [{"git": {"repoURL": URL, "directories": [{"path": "teams/*"}]}}]
+    template = application("{{path.basename}}", path="{{path}}")
+    write_chart("charts/own")
+    commit({
+        "argo/root.yaml": application("root", path="argo"),
+        "argo/shop.yaml": application("shop", path="shop"),
+        "argo/teams.yaml": resource("ApplicationSet", generators=generators, template=template),
+        "shop/all.yaml": Web().objects,
+        "teams/blue/all.yaml": Web().objects,
+        "plain/all.yaml": Web().objects,
+        "top/kustomization.yaml": {"resources": ["../base"], "components": ["../part"]},
+        "base/kustomization.yaml": {"resources": ["all.yaml"]},
+        "base/all.yaml": Web().objects,
+        "part/kustomization.yaml": {"kind": "Component"},
+        ".github/workflows/ci.yaml": {"jobs": {}},
+    })  # fmt: skip
+    names = ["blue@argo", "charts/own", "plain", "shop@argo", "top"]
+    assert [*survey("--from=HEAD")[1]] == names
+
+
+def test_a_values_file_of_another_source_is_an_input():
+    helm = {"valueFiles": ["$values/env/$ARGOCD_APP_NAME.yaml"]}
+    chart = {"repoURL": "https://charts.invalid", "chart": "absent", "helm": helm}
+    app = resource("Application", sources=[chart, {"repoURL": URL, "ref": "values"}])
+    commit({"app.yaml": app, "env/web.yaml": {"replicas": 2}})
+    assert changes() == (0, {})
+    write({"env/web.yaml": {"replicas": 3}})
+    assert changes() == (3, {"web": "not checked"})
+
+
+def test_the_version_of_a_remote_resource_is_an_input():
+    resources = ["all.yaml", "https://git.invalid/lib//base?ref=v1"]
+    commit({
+        "cluster/apps.yaml": flux_kustomization("apps", "apps"),
+        "apps/kustomization.yaml": {"resources": resources},
+        "apps/all.yaml": remote("a"),
+    })  # fmt: skip
+    assert changes() == (0, {})
+    replace("apps/kustomization.yaml", "v1", "v2")
+    assert changes() == (3, {"apps@cluster": "not checked"})
+
+
+@pytest.mark.parametrize(
+    "unknown",
+    [
+        resource("ApplicationSet", generators=[{"scmProvider": {}}], template=application()),
+        application(path="program", plugin={"name": "cue"}),
+    ],
+)
+def test_what_only_argo_cd_can_render_is_not_checked(unknown):
+    write({"app.yaml": unknown, "program/main.cue": "a: 1"})
+    status, entries, _ = survey()
+    assert (status, entries["web"]["status"]) == (3, "not checked")
+
+
+@pytest.mark.reports("file-not-deployed")
+def test_a_changed_manifest_that_belongs_to_no_application_has_to_be_accepted():
+    commit({
+        "web/kustomization.yaml": {"resources": ["all.yaml"]},
+        "web/all.yaml": Web().objects,
+        "web/old.yaml": SETTINGS,
+    })  # fmt: skip
+    write({"web/forgotten.yaml": SETTINGS})
+    assert changes() == (3, {"web/forgotten.yaml": "not checked"})
+    assert changes("--accept=file-not-deployed:web/forgotten.yaml") == (0, {})
+
+
+@pytest.mark.reports("change-not-tested")
+def test_a_changed_application_without_workloads_is_pointed_out():
+    commit({"config/all.yaml": SETTINGS})
+    replace("config/all.yaml", "'1'", "'2'")
+    status, entries, result = survey("--from=HEAD")
+    assert (status, entries["config"]["status"]) == (0, "without workloads")
+    assert ids_of(result) == ["change-not-tested:config"]
+
+
+@pytest.mark.reports("workloads-gone")
+def test_an_application_that_loses_its_workloads_fails():
+    commit({"web/all.yaml": Web().objects})
+    replace("web/all.yaml", "replicas: 2", "replicas: 0")
+    assert changes() == (1, {"web": "without workloads"})
+    assert changes("--accept=workloads-gone:web")[0] == 0
+
+
+@pytest.mark.reports("application-found")
+def test_a_folder_without_applications_does_not_pass():
+    assert survey()[:2] == (3, {})
+
+
+@pytest.mark.parametrize("comment", ["", "# moved\n"])
+def test_a_moved_application_is_unchanged(comment):
+    commit({"web/all.yaml": Web().objects})
+    git("mv", "web", "shop")
+    replace("shop/all.yaml", "kind: Service\n", f"kind: Service\n{comment}")
+    (entry,) = survey("--from=HEAD")[1].values()
+    assert (entry["name"], entry["status"], entry["former_name"]) == ("shop", "unchanged", "web")
+
+
+@pytest.mark.parametrize(("values", "status"), [("# a remark", "unchanged"), ("", "checked")])
+def test_a_random_password_neither_is_a_change_nor_hides_one(values, status):
+    write_chart("web")
+    commit({"web/templates/login.yaml": PASSWORD.replace(".Values.port", "5432")})
+    write({"web/values.yaml": f"replicas: 2\n{values}"})
+    if status == "checked":
+        replace("web/templates/login.yaml", "5432", "5433")
+    assert survey("--from=HEAD")[1]["web"]["status"] == status
+
+
+def test_only_the_changed_application_is_checked_and_its_old_result_is_the_baseline(checks):
+    commit({f"{name}/all.yaml": Web(name).objects for name in ("a", "b", "c")})
+    web = Web("b")
+    web.spec["replicas"] = 1
+    write({"b/all.yaml": web.objects})
+    files = ("--sarif=../out.sarif", "--markdown=../out.md", "--junit=../out.xml")
+    assert changes("--event=drain", *files) == (1, {"b": "checked"})
+    assert [(check.name, bool(check.baseline)) for check, _ in checks] == [
+        ("b", False),
+        ("b", True),
+    ]
+
+    results = json.loads(Path("../out.sarif").read_text())["runs"][0]["results"]
+    errors = {r["ruleId"]: r for r in results if r["level"] == "error"}
+    assert {*errors} == {"too-few-replicas", "worse-than-baseline"}
+    for error in errors.values():
+        place = error["locations"][0]["physicalLocation"]
+        assert (place["artifactLocation"]["uri"], place["region"]["startLine"]) == ("b/all.yaml", 1)
+        assert "Remedy" in error["message"]["text"]
+    assert "| b | checked, violated |" in Path("../out.md").read_text()
+    cases = ET.parse("../out.xml").find("testsuite[@name='applications']")
+    assert [case[0].tag for case in cases] == ["skipped", "failure", "skipped"]
+
+
+@pytest.mark.reports("old-release-not-read")
+def test_a_change_that_repairs_an_application_is_checked_like_a_new_one():
+    commit({"web/kustomization.yaml": {"resources": ["al.yaml"]}, "web/all.yaml": Web().objects})
+    replace("web/kustomization.yaml", "al.yaml", "all.yaml")
+    status, entries, result = survey("--from=HEAD")
+    assert (status, entries["web"]["verdict"]) == (0, "held")
+    assert "old-release-not-read" in ids_of(result)
+    assert "kactors-" not in json.dumps(result)
+
+
+def test_a_setting_for_a_workload_applies_only_to_its_application(checks):
+    write({f"{name}/all.yaml": Web(name).objects for name in ("a", "b")})
+    settings = ("--assume=a.start=5s", "--max-outage=b=1m", "--max-lost=c=1%")
+    accepted = ("--accept=a:no-budget", "--accept=events-not-selected")
+    status, entries, result = survey(*settings, *accepted)
+    assert status == 0
+    assert [(c.assume, c.max_outage) for c, _ in checks] == [(["a.start=5s"], []), ([], ["b=1m"])]
+    assert [entry["result"]["warnings"] for entry in entries.values()] == [[], []]
+    assert [one.partition(":")[0] for one in ids_of(result)] == ["ignored-input", "unused-accept"]
+
+
+def test_an_earlier_result_replaces_the_checks_of_the_old_releases(checks):
+    commit({"web/all.yaml": Web().objects})
+    Path("../main.json").write_text(json.dumps(survey()[2]))
+    replace("web/all.yaml", "web:1", "web:2")
+    assert changes("--baseline=../main.json") == (0, {"web": "checked"})
+    assert [bool(check.baseline and check.lifecycle.previous) for check, _ in checks] == [0, 1]
+
+
+@pytest.mark.reports("applications-judged")
+def test_an_application_without_a_verdict_keeps_the_repository_from_passing():
+    write({"web/all.yaml": Web().objects})
+    status, entries, result = survey("--strict")
+    assert (status, entries["web"]["status"]) == (3, "checked")
+    assert result["inconclusive"] == "no verdict for web"
+
+
+def test_an_interrupt_keeps_the_results_and_leaves_the_rest_not_checked(monkeypatch):
+    write({f"{name}/all.yaml": Web(name).objects for name in ("a", "b", "c")})
+    real = Check.run
+
+    def interrupted(check, *arguments):
+        if check.name == "b":
+            raise KeyboardInterrupt
+        return real(check, *arguments)
+
+    monkeypatch.setattr(Check, "run", interrupted)
+    status, entries, result = survey()
+    assert [entry["status"] for entry in entries.values()] == ["checked", *["not checked"] * 2]
+    assert (status, result["inconclusive"]) == (3, "it was interrupted")
+
+
+def test_another_folder_can_be_the_old_version():
+    write({f"{top}/{name}/all.yaml": SETTINGS for top in ("old", "new") for name in "ab"})
+    replace("new/b/all.yaml", "'1'", "'2'")
+    entries = survey("--from=old", root="new")[1]
+    assert [entry["status"] for entry in entries.values()] == ["unchanged", "without workloads"]
+
+
+@pytest.mark.parametrize(
+    ("arguments", "message"),
+    [
+        ((".", "--all", "--set=a=1"), "--set is for a single application"),
+        ((".", "--all", "--assume=start=soon"), "give a duration"),
+        ((".", "--all", "--baseline=web/all.yaml"), "is not a result of"),
+        (("web/all.yaml", "--all"), "--all is for folders"),
+        ((".", "--all", "--from=mian"), "mian is no file or folder, and no commit"),
+        (("web", "--from=--output=x"), "--output=x is no file or folder, and no commit"),
+    ],
+)
+def test_bad_options_are_refused_before_any_check(arguments, message):
+    commit({"web/all.yaml": Web().objects})
+    assert message in refusal(*arguments)
+
+
+def test_a_shallow_clone_is_named_as_the_cause(monkeypatch):
+    commit({"web/all.yaml": Web().objects})
+    commit({"README": "text"})
+    git("clone", "-q", "--depth=1", Path.cwd().as_uri(), "../shallow")
+    monkeypatch.chdir("../shallow")
+    assert "This clone is shallow" in refusal("web", "--from=HEAD^")
+
+
+def test_a_single_chart_gets_the_values_file_of_the_revision(checks, monkeypatch):
+    write_chart("deploy/web")
+    commit({"deploy/prod.yaml": {"replicas": 3}})
+    write({"deploy/prod.yaml": {"replicas": 4}})
+    monkeypatch.chdir("deploy")
+    Path("../charts").mkdir()
+    status, result = run("web", "--values=prod.yaml", "--from=HEAD", *QUICK)
+    replicas = [
+        o["spec"]["replicas"]
+        for _, objs in checks
+        for o in objs
+        if "replicas" in str(o.get("spec"))
+    ]
+    assert (status, replicas) == (0, [3, 4])
+    assert "helm-upgrade" in result["events"]
+
+
+def test_the_export_has_all_files_of_the_revision_and_leaves_the_repository_alone(tmp_path):
+    git("init", "-q", "../lib")
+    write({"../lib/file": "old", "../outside": "there"})
+    git("-C", "../lib", "add", "-A")
+    git("-C", "../lib", "commit", "-qm", "First")
+    git("submodule", "add", "-q", str(tmp_path / "lib"), "lib")
+    Path("inner").symlink_to(Path("hidden").absolute())
+    Path("outer").symlink_to("../outside")
+    commit({".gitattributes": "hidden export-ignore", "hidden": "old"})
+    write({"hidden": "new", "lib/file": "new"})
+
+    def state():
+        return {file: file.stat().st_mtime_ns for file in Path().rglob("*")}
+
+    before = state()
+    tree = export(Path(), "HEAD", tmp_path / "scratch")
+    assert state() == before
+    texts = [(tree.top / name).read_text() for name in ("hidden", "inner", "lib/file", "outer")]
+    assert texts == ["old", "old", "old", "there"]
+
+
+def test_the_export_fills_in_large_files_and_downloaded_dependencies(tmp_path):
+    digest = "2d711642b726b04401627ca9fbac32f5c8530fb1903cc4db02258717921a4881"  # of "x"
+    dependency = {"name": "db", "version": "1.0.0", "repository": "https://charts.invalid"}
+    commit({
+        "large": f"version https://git-lfs.github.com/spec/v1\noid sha256:{digest}\nsize 1\n",
+        "web/Chart.yaml": {"name": "web", "dependencies": [dependency]},
+    })  # fmt: skip
+    write({"large": "x", "web/charts/db-1.0.0.tgz": "archive"})
+    top = export(Path(), "HEAD", tmp_path / "same").top
+    assert (top / "large").read_text() == "x"
+    assert (top / "web/charts/db-1.0.0.tgz").exists()
+    replace("web/Chart.yaml", "1.0.0", "2.0.0")
+    assert not (export(Path(), "HEAD", tmp_path / "other").top / "web/charts").exists()
+
+
+def test_the_summary_fits_into_a_comment_and_shows_names_as_text():
+    entries = [
+        Entry(f"<b>|@{number}", Origin(Path("a")), Status.NOT_CHECKED, "ü\n" * 500)
+        for number in range(500)
+    ]
+    outcome = Outcome(
+        root=".", top=Path(), previous="", entries=entries, warnings=(), acceptance=Acceptance(),
+        strict=False,
+    )  # fmt: skip
+    text = summary.markdown(outcome)
+    assert len(text.encode()) < 65_536
+    assert "| \\<b\\>\\|\\@0 | not checked |" in text
+    assert "GitHub has no room for" in text
+
+
+def test_the_action_checks_a_shallow_checkout_against_the_base(tmp_path):
+    steps = yaml.safe_load((Path(__file__).parents[2] / "action.yml").read_text())["runs"]["steps"]
+    commit({"config/all.yaml": SETTINGS})
+    base = git("rev-parse", "HEAD").strip()
+    commit({"config/broken.yaml": "apiVersion: v1\nkind: ["})
+    git("clone", "-q", "--depth=1", Path.cwd().as_uri(), "../shallow")
+    files = {name: str(tmp_path / name) for name in ("GITHUB_OUTPUT", "GITHUB_STEP_SUMMARY")}
+    inputs = {"ROOT": ".", "BASE": base, "ARGUMENTS": "--no-fixes\n--accept a:*"}
+    result = subprocess.run(
+        ["bash", "-eo", "pipefail", "-c", steps[-1]["run"]],
+        cwd="../shallow",
+        env={**os.environ, **files, **inputs, "RUNNER_TEMP": str(tmp_path)},
+        check=False,
+    )
+    assert result.returncode == 3
+    assert "| config | not checked |" in (tmp_path / "GITHUB_STEP_SUMMARY").read_text()
+    outputs = dict(line.split("=") for line in (tmp_path / "GITHUB_OUTPUT").read_text().split())
+    assert json.loads(Path(outputs["sarif"]).read_text())["runs"][0]["results"]
