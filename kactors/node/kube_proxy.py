@@ -45,12 +45,14 @@ class KubeProxyConfig:
         client: how to reach the apiservers, as ``system:kube-proxy``.
         min_sync_seconds: the minimum time from the end of one update of the Service rules to the
             start of the next. So of two changes in quick succession, the second takes that long.
+        lag_seconds: the time after which an update of the rules takes effect.
         timing: the speed at which the rules are written.
     """
 
     node: str
     client: ClientConfig
     min_sync_seconds: float = attrs.field(default=1.0, validator=at_least(0))
+    lag_seconds: float = attrs.field(default=0.0, validator=at_least(0))
     timing: Timing = attrs.field(factory=lambda: Timing(quick=True))
 
 
@@ -147,12 +149,18 @@ class KubeProxy(Actor):
             self._finish_sync(changes)
 
     def _finish_sync(self, changes: dict[str, list[ServiceRule]]) -> None:
-        for key, rules in changes.items():
-            self._life.services.replace(key, rules)
+        if self._config.lag_seconds:
+            self.after(self._config.lag_seconds, self._write, changes)
+        else:
+            self._write(changes)
         self._pending = False
         self._synced_at = current_time()
         self.syncs += 1
         self._schedule_sync()
+
+    def _write(self, changes: dict[str, list[ServiceRule]]) -> None:
+        for key, rules in changes.items():
+            self._life.services.replace(key, rules)
 
 
 def _rule_inputs(service: Object) -> tuple[object, ...]:

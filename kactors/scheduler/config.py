@@ -94,6 +94,12 @@ class Profile:
         last = {choice.name: choice.weight for choice in (*self.multi_point, *named)}
         return {name: weight for name, weight in last.items() if weight}
 
+    def without_scores(self, names: Iterable[str]) -> "Profile":
+        """Return the profile in which some of the plugins of MultiPoint do not score."""
+        score = self.points.get("score", PointChoice())
+        score = attrs.evolve(score, disabled=score.disabled.union(names))
+        return attrs.evolve(self, points={**self.points, "score": score})
+
 
 @classes.frozen(kw_only=True)
 class SchedulerConfig:
@@ -109,6 +115,7 @@ class SchedulerConfig:
         extenders: programs outside that have a say.
         ties: the choice among several best nodes: the ``first`` in the order of the scan, or a
             ``random`` one.
+        unscored: the plugins whose scores count in no profile, separated by spaces.
         minor: the second number of the cluster's release.
     """
 
@@ -119,6 +126,7 @@ class SchedulerConfig:
     unschedulable_flush_ns: int = 300_000_000_000
     ties: str = "random"
     extenders: tuple[Extender, ...] = ()
+    unscored: str = ""
     minor: int = MINOR
 
     def __attrs_post_init__(self) -> None:

@@ -91,7 +91,9 @@ class SchedulerCore:
         chosen = default_registry() if registry is None else registry
         self.frameworks: dict[str, Framework] = {}
         ignored = [name for extender in self.config.extenders for name in extender.ignored]
-        for profile in self.config.profiles:
+        for given in self.config.profiles:
+            unscored = self.config.unscored.split()
+            profile = given.without_scores(unscored) if unscored else given
             handle = Handle(
                 cache=self.cache,
                 view=self.view,

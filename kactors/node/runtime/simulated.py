@@ -83,6 +83,7 @@ class SimulatedRuntime:
         access: the access to logs, commands and ports of all containers.
         networks: the addresses and ports of pods, for real programs.
         on_start: called with each container that starts, and its sandbox, if set.
+        is_held: tells whether a pod still has to wait for its sandbox, as on a slow node.
         node_memory: the bytes of the node's memory; 0 until the kubelet has set it.
         delays: the times that sandboxes and containers take to start and to stop.
         booted_ns: the start of the runtime, by the host's wall clock.
@@ -113,6 +114,7 @@ class SimulatedRuntime:
         self.networks = PodNetworks(machine, self._has_tcp_listener, self.simulated_access.forward)
         self.web: Callable[[SandboxStatus], Web] | None = None
         self.on_start: Callable[[ContainerStatus, SandboxStatus], None] | None = None
+        self.is_held: Callable[[Object], bool] = lambda _: False
         self.delays = RuntimeDelays()
         self.booted_ns = machine.clock.wall_ns()
         self._lifetimes = Lifetimes(machine.clock)
@@ -333,6 +335,8 @@ class SimulatedRuntime:
         del handler
         uid = uid_of(pod)
         host_network = bool((pod.get("spec") or {}).get("hostNetwork"))
+        while self.is_held(pod):
+            await sleep(0.5)
         await self.delays.start_sandbox(self._random("sandbox", uid, attempt))
         self._numbers += 1
         sandbox_id = f"sandbox-{self._numbers}"

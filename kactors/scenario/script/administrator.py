@@ -1,6 +1,6 @@
 """Executes the steps of a script, with retries."""
 
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Container, Iterable
 from functools import partial
 from itertools import takewhile
 
@@ -89,6 +89,7 @@ class Administrator:
         helm_failures: the reasons for which steps of Helm have failed.
         helm_patience_s: if positive, the installation of a release waits this long for each hook,
             and then goes on.
+        spared: the uids of the pods that drains have given up on, and leave on their nodes.
         has_faults: whether the run has faults.
         script: the steps of the scenario, by which an error says which one was refused.
         refused: the error of a step that apiservers always refuse, which ends the run.
@@ -107,6 +108,7 @@ class Administrator:
         self.ignored_fields: dict[str, str] = {}
         self.helm_failures: list[Failure] = []
         self.helm_patience_s = 0.0
+        self.spared: set[str] = set()
         self.has_faults = self._is_installing = False
         self.script: tuple[AnyStep, ...] = ()
         self.refused: InvalidScenario | None = None
@@ -261,9 +263,9 @@ class Administrator:
             return partial(step.perform, self._cluster.etcd_client())
         client = self._cluster.client(on_warning=partial(self._warned, step))
         if type(step) is DrainInTurn:  # a new beginning would leave a later node cordoned
-            return partial(drain_in_turn, client, list(step.nodes))
+            return partial(drain_in_turn, client, list(step.nodes), self.spared)
         if type(step) is Drain:
-            return partial(_drain, client, step.node, Event(), passable)
+            return partial(_drain, client, step.node, Event(), passable, self.spared)
         return partial(step.perform, client)
 
     def _warned(self, step: AnyStep, warning: str) -> None:
@@ -271,13 +273,15 @@ class Administrator:
             self.ignored_fields.setdefault(repr(step), self._redactor.mask(warning))
 
 
-async def _drain(client: Client, node: str, cordoned: Event, passable: Event) -> None:
+async def _drain(
+    client: Client, node: str, cordoned: Event, passable: Event, spared: Container[str]
+) -> None:
     """Try a `Drain`; it cordons only once, since a repetition could undo a later `Uncordon`."""
     if not cordoned.is_set():
         await Cordon(node, at_s=0).perform(client)
         cordoned.set()
         passable.set()
-    await evict_pods(client, node)
+    await evict_pods(client, node, spared)
 
 
 def _by_time(script: Iterable[AnyStep]) -> list[AnyStep]:

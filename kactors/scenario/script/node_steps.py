@@ -1,12 +1,14 @@
 """Steps that concern several nodes."""
 
+from collections.abc import Container
+
 import attrs
 
 from kactors import classes
 from kactors.client.rest import Client
 from kactors.faults.checks import name_tuple
 from kactors.scenario.runner.view import View
-from kactors.scenario.script.steps import Drain, Step, Uncordon
+from kactors.scenario.script.steps import Cordon, Step, Uncordon, evict_pods
 
 
 @classes.frozen(repr=False)
@@ -36,9 +38,10 @@ class DrainInTurn(Step):
         await drain_in_turn(client, list(self.nodes))
 
 
-async def drain_in_turn(client: Client, nodes: list[str]) -> None:
+async def drain_in_turn(client: Client, nodes: list[str], spared: Container[str] = ()) -> None:
     """Drain and uncordon nodes; each one that is done is removed from the list."""
     while nodes:
-        await Drain(nodes[0], at_s=0).perform(client)
+        await Cordon(nodes[0], at_s=0).perform(client)
+        await evict_pods(client, nodes[0], spared)
         await Uncordon(nodes[0], at_s=0).perform(client)
         del nodes[0]

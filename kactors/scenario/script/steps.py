@@ -7,7 +7,7 @@ is lost, a step is executed again, which must be harmless.
 import copy
 import shlex
 from abc import ABC, abstractmethod
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import Final
 
@@ -367,12 +367,12 @@ class Drain(_OfNode):
         await evict_pods(client, self.node)
 
 
-async def evict_pods(client: Client, node: str) -> None:
-    """Carry out the part of a `Drain` that follows the cordon."""
+async def evict_pods(client: Client, node: str, spared: Container[str] = ()) -> None:
+    """Carry out the part of a `Drain` that follows the cordon; see `Administrator.spared`."""
     pods, on_node = client.resource("pods"), f"spec.nodeName={node}"
     listed = await pods.list(field_selector=on_node)
     uids = {uid_of(pod) for pod in listed.items if not _stays_on_node(pod)}
-    while left := [pod for pod in listed.items if uid_of(pod) in uids]:
+    while left := [p for p in listed.items if uid_of(p) in uids and uid_of(p) not in spared]:
         evicted = [await _evict(client, pod) for pod in left if not is_being_deleted(pod)]
         await sleep(_LOOK_AGAIN_S if all(evicted) else _EVICT_AGAIN_S)
         listed = await pods.list(field_selector=on_node)
