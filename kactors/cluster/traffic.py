@@ -33,7 +33,7 @@ from kactors.node.ingress.controller import Fetch
 from kactors.node.machine import Life, NodeMachine
 from kactors.node.program_routes import NodeRouter
 from kactors.node.proxy.dataplane import Attempt, Connection, DataPlane, Underlay
-from kactors.runtime import current_time, move_on_after, sleep
+from kactors.runtime import Event, current_time, move_on_after, sleep
 from kactors.transport.streams import network_of
 from kactors.transport.streams.sim.network import SimStreamNetwork
 from kactors.wire import evolve
@@ -88,6 +88,7 @@ class GapMeter:
 
 
 _WINDOW_SECONDS: Final = 10.0
+_LULL_PERIODS: Final = 10
 
 
 class CallOutcome(Enum):
@@ -203,6 +204,7 @@ class Traffic:
         seconds: the seconds that all calls took together.
         slowest: seconds that the slowest served call took.
         stopped: clients make no further calls.
+        lull: if there is one, clients make only a tenth of their calls until it is set.
     """
 
     def __init__(
@@ -219,6 +221,7 @@ class Traffic:
         self.seconds = 0.0
         self.slowest = 0.0
         self.stopped = False
+        self.lull: Event | None = None
         self._keep = keep
         self._joint: Traffic | None = None
         self._begun: dict[int, float] = {}
@@ -387,7 +390,12 @@ class TrafficClient(Actor):
             source = self._next_source()
             if source is not None:
                 self.start_soon(self._call, *source, name="call")
-            await sleep(period * (0.5 + self._chance.random()))
+            pause = period * (0.5 + self._chance.random())
+            if (lull := self._traffic.lull) is not None:
+                with move_on_after(_LULL_PERIODS * pause):
+                    await lull.wait()
+                pause = period * self._chance.random()  # or all clients would resume in step
+            await sleep(pause)
 
     def _next_source(self) -> tuple[str, str] | None:
         """Return the next client and its address; ``None`` if there is none."""

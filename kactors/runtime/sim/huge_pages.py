@@ -47,6 +47,11 @@ def use_huge_pages() -> None:
             _collapse(heap_ranges(platforms.memory_map()))
 
 
+def keep_small_pages() -> None:
+    """End conversions in this process, which will not run long enough to gain by them."""
+    _HugePageState.next_bytes = None
+
+
 def heap_ranges(maps: str) -> list[range]:
     """Return the addresses of the large private ranges without a file in ``/proc/self/maps``."""
     ranges = []
