@@ -11,10 +11,12 @@ from benchmarks.report import Report, Row
 from kactors.bench.data_items import as_data_items
 from kactors.checking.linearizability import check
 from kactors.cluster.live.events import EVENT_NAMES
+from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.verdict import Judgement
 from kactors.operators import Perturbation
 from kactors.operators.report import as_json as perturb_json
 from kactors.resilience.check import Check
+from kactors.resilience.repository.outcome import Outcome
 from kactors.scenario.corpus.campaign import as_json as corpus_json
 from kactors.scenario.runner.run import run
 from kactors.search.campaign import Campaign
@@ -51,6 +53,15 @@ def written() -> dict[str, dict[str, Any]]:
     return {
         "`kactors run`": outcome.as_json(),
         "A chart or manifests": Check(events=()).run(Web().objects).as_json(),
+        "A repository": Outcome(
+            root="",
+            top=Path(),
+            previous="",
+            entries=(),
+            warnings=(),
+            acceptance=Acceptance(),
+            strict=False,
+        ).as_json(),
         "other saved failures": Replayed(Campaign(), Explanation(""), ()).as_json(
             SavedFailure(PAGE, {})
         ),

@@ -203,6 +203,22 @@ def test_a_values_file_of_another_source_is_an_input():
     assert changes() == (3, {"web": "not checked"})
 
 
+def test_variables_that_another_kustomization_generates_are_inputs():
+    variables = {"substituteFrom": [{"kind": "ConfigMap", "name": "variables"}]}
+    generator = {"name": "variables", "envs": ["env"], "options": {"disableNameSuffixHash": True}}
+    commit({
+        "cluster/all.yaml": [
+            flux_kustomization("shared", "shared"),
+            flux_kustomization("user", "user", postBuild=variables),
+        ],
+        "shared/kustomization.yaml": {"configMapGenerator": [generator]},
+        "shared/env": "A=x",
+        "user/all.yaml": resource("ConfigMap", data={"a": "${A}"}),
+    })  # fmt: skip
+    write({"shared/env": "A=y"})
+    assert [*changes()[1]] == ["shared@cluster", "user@cluster"]
+
+
 def test_the_version_of_a_remote_resource_is_an_input():
     resources = ["all.yaml", "https://git.invalid/lib//base?ref=v1"]
     commit({

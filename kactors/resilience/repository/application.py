@@ -96,7 +96,6 @@ class Application:
         inputs: a digest of each file and object on which it depends; None if they are not known.
         paths: it counts as below a folder that has one of these.
         lineage: the folder and the deployers that lead to it, up to its own.
-        is_opaque: whether it does not render, so that it may hide further applications.
         is_deployed: whether Argo CD or Flux deploys it.
     """
 
@@ -108,7 +107,6 @@ class Application:
     inputs: Mapping[str, str] | None
     paths: frozenset[Path]
     lineage: tuple[str, ...] = ()
-    is_opaque: bool = False
     is_deployed: bool = False
 
     def read(self, options: Mapping[str, Any], scratch: Callable[[], Path]) -> Reading:

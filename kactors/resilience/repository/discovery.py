@@ -117,11 +117,16 @@ class _Digests:
 
 
 class _Found(NamedTuple):
-    """An application before its name is chosen, with its deployer and that one's parent."""
+    """An application before its name is chosen.
+
+    Attributes:
+        users: the objects whose references are inputs, too.
+    """
 
     application: Application
     deployer: Manifest | None
-    parent: str = ""
+    parent: str
+    users: list[Manifest]
 
 
 @attrs.define
@@ -143,7 +148,6 @@ class _Walk:
     reached: set[tuple[str, Path]] = attrs.field(factory=set)
     objects: list[Manifest] = attrs.field(factory=list)
     _found: list[_Found] = attrs.field(factory=list)
-    _references: dict[Application, list[Manifest]] = attrs.field(factory=dict)
 
     def visit(self, source: Folder | Deployed, parents: tuple[Manifest, ...]) -> None:
         """Find the applications that a folder or a deployer stands for."""
@@ -154,9 +158,8 @@ class _Walk:
             files = files_of_deployer(flux, source.manifest)
         else:
             files = files_of([source.path] if source.is_package else source.files)
-        may_have_children = self._digests.mention_deployers(files) or (
-            deployer is not None and deployer.obj["kind"] != "Application"
-        )
+        is_set = deployer is not None and deployer.obj["kind"] == "ApplicationSet"
+        may_have_children = is_set or self._digests.mention_deployers(files)
         rendering = _rendered(source, flux) if may_have_children else None
         is_complete = LEFT_OUT.isdisjoint(warning.code for warning in flux.space.warnings)
         above = frozenset({self.root.path, *(m.origin.file for m in lineage)})
@@ -168,11 +171,10 @@ class _Walk:
             inputs=self._digests.of(files, filter(None, [deployer])),
             paths=above | files,
             lineage=(self.root.path.as_posix(), *map(str, lineage)),
-            is_opaque=rendering is None and may_have_children,
             is_deployed=bool(deployer),
         )
         # The folders of a set are claimed by its Applications, or else checked as they are.
-        if deployer and deployer.obj["kind"] != "ApplicationSet":
+        if deployer and not is_set:
             self.claimed |= files
         if rendering is None:
             self._add(whole, deployer, parents, users=[*filter(None, [deployer])])
@@ -233,7 +235,7 @@ class _Walk:
         share: Sequence[Manifest],
         lineage: tuple[Manifest, ...],
     ) -> None:
-        files = files_of_release(release, self._referred([release]))
+        files = files_of_release(release, self._referred([release], build.cluster))
         self.claimed |= files or set()
         manifests, parents = (release, *share), [*map(_without_contents, lineage[-1:])]
         application = attrs.evolve(
@@ -253,17 +255,20 @@ class _Walk:
         parents: Sequence[Manifest],
         users: list[Manifest],
     ) -> None:
-        self._found.append(_Found(application, deployer, parents[-1].name if parents else ""))
-        self._references[application] = users
+        parent = parents[-1].name if parents else ""
+        self._found.append(_Found(application, deployer, parent, users))
 
-    def _referred(self, users: Sequence[Manifest]) -> list[Manifest]:
+    def _referred(self, users: Sequence[Manifest], cluster: Cluster | None) -> list[Manifest]:
         """Return the objects that Flux reads for others; those in files if none was built."""
         referred, seen = [], set()
         waiting = sorted(reference for user in users for reference in references_of(user))
         while waiting:
             if (reference := waiting.pop()) not in seen:
                 seen.add(reference)
-                built = [m for m in self.objects if (m.obj["kind"], m.name) == reference]
+                known = [*self.objects]
+                with suppress(KactorsError, OSError, UnicodeError):
+                    known += cluster.objects_named(*reference) if cluster else ()
+                built = [m for m in known if (m.obj["kind"], m.name) == reference]
                 in_files = () if built else self.space.repository.manifests(*reference)
                 matches = [*built, *(m for m in in_files if m.name == reference[1])]
                 waiting += sorted(other for m in matches for other in references_of(m))
@@ -273,8 +278,8 @@ class _Walk:
     def applications(self) -> Iterator[Application]:
         """Yield the applications with their names, and with the objects that they refer to."""
         for found in self._found:
-            application = found.application
-            referred = self._digests.of((), self._referred(self._references[application]))
+            application, users = found.application, found.users
+            referred = self._digests.of((), self._referred(users, application.cluster))
             inputs = None if application.inputs is None else {**referred, **application.inputs}
             yield attrs.evolve(application, name=self._name_of(found), inputs=inputs)
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 
+from kactors.api.objects import field
 from kactors.resilience.inputs.gitops.fields import Manifest
 from kactors.resilience.inputs.reading import has_workloads
 from kactors.scenario.manifest_files import leaves_of
@@ -57,7 +58,8 @@ def _nearest(manifest: Manifest, anchors: Sequence[Manifest]) -> list[Manifest]:
     def is_near(anchor: Manifest) -> bool:
         if not manifest.namespace:  # it may be for the whole cluster
             return manifest.origin.file.parent == anchor.origin.file.parent or not anchor.namespace
-        return manifest.namespace in {anchor.namespace, anchor.fields().text("targetNamespace")}
+        target = field(anchor.obj, "spec", "targetNamespace")
+        return manifest.namespace in (anchor.namespace, target)
 
     near = list(filter(is_near, anchors))
     best = max(map(closeness, near), default=None)

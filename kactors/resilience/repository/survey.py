@@ -113,6 +113,7 @@ class Survey:
                 waiting = [new for new, entry in self._entries.items() if entry.reason == _CUT_OFF]
                 for number, new in enumerate(waiting, 1):
                     self._settle(new, pairs.get(new), old_tree, f"{number} of {len(waiting)}")
+        self._doubt_removals(news)
         self._warnings += self._unused()
         self._is_done = True
 
@@ -172,14 +173,11 @@ class Survey:
             self._entries[new] = attrs.evolve(entry, former=former)
             if entry.status is Status.UNCHANGED and not new.source:
                 del self._entries[new]
-        opaque = [new for new in news if new.is_opaque]
         for old in olds:
             if old in pairs.values() or not old.source:
                 continue
-            if parents := [p for p in opaque if old.lineage[: len(p.lineage)] == p.lineage]:
-                reason = f"{parents[0].name}, which has deployed it, does not render: correct that"
-                self._entries[old] = Entry(old.name, old.origin, Status.NOT_CHECKED, reason)
-            elif old.lineage[1:] or not (tree.top / old.origin.file).exists():
+            # A folder that is still there has become a base, or a deployer has taken it up.
+            if old.lineage[1:] or not (tree.top / old.origin.file).exists():
                 reason = "it is no longer deployed, and what depends on it was not checked"
                 warning = Notice(
                     "application-removed", f"{old.name}: {reason}", application=old.name
@@ -187,6 +185,15 @@ class Survey:
                 entry = Entry(old.name, old.origin, Status.REMOVED, reason, warning=warning)
                 self._entries[old] = entry
         return pairs
+
+    def _doubt_removals(self, news: Sequence[Application]) -> None:
+        """Take back the removals below a parent that was not checked, which may still have them."""
+        unchecked = [a for a, e in self._entries.items() if e.status is Status.NOT_CHECKED]
+        for old in (application for application in self._entries if application not in news):
+            for parent in unchecked:
+                if parent.lineage and old.lineage[: len(parent.lineage)] == parent.lineage:
+                    reason = f"it came from {parent.name}, which was not checked: correct that"
+                    self._entries[old] = Entry(old.name, old.origin, Status.NOT_CHECKED, reason)
 
     def _settle(
         self, new: Application, old: Application | None, old_tree: Tree | None, count: str

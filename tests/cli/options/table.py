@@ -48,7 +48,7 @@ _OF_MANIFESTS = (
     "--charts=charts --namespace=a --kubernetes=1.33 --cluster=dump.yaml --event=rollout "
     "--custom-resources=one.yaml --assume=start=1s --max-outage=1s --max-lost=1% --no-fixes "
     "--fail-on=mistake --accept-warning=a --jobs=1 --baseline=one.yaml "
-    "--markdown=out --sarif=out --patches=out --write-events=out"
+    "--markdown=out --sarif=out --patches=out --write-events=out --all"
 )
 #: A value that breaks the template shows that it reaches the chart, and costs no cluster.
 _NOT_RENDERED = "YAML parse error"
@@ -99,6 +99,7 @@ RUN = (
         ),
         Warned("--charts=charts", beside="--max-time=0"),
         Refused("--values=one.yaml --set=a=1 --release=a --from-values=one.yaml --from-set=a=1"),
+        Refused("--all"),
         Refused(_OF_SCENARIOS),
     ]),
     Mode("run", "a chart", f"charts/web {_ROLLOUT} --json=out", like="manifests", rows=[
@@ -124,6 +125,15 @@ RUN = (
             ),
         ],
     ),
+    Mode("run", "a repository", f"charts/web --all {_ROLLOUT}", like="manifests", rows=[
+        shows({"--from=charts/web": "1 unchanged"}),
+        shows({"--max-time=0": "time limit"}),
+        Writes("--json --junit --markdown --sarif"),
+        Refused(
+            "--values=one.yaml --set=a=1 --release=a --from-values=one.yaml --from-set=a=1 "
+            "--patches=out --write-events=out --report=out"
+        ),
+    ]),
 )  # fmt: skip
 
 SCENARIOS = (

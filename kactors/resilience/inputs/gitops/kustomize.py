@@ -77,23 +77,35 @@ def mentions(folder: Path, file: Path) -> bool:
     return any(shortened(folder / name) == file for name in names if name.endswith(file.name))
 
 
-def included_by(*starts: Path) -> set[Path]:
-    """Return paths with the files and folders from which their builds take objects."""
-    paths, waiting = set(), [*starts]
+def included_by(*starts: Path, repository: Repository | None = None) -> set[Path]:
+    """Return paths with the files and folders from which their builds take objects.
+
+    Args:
+        repository: remembers the kustomizations, of which many have the same components.
+    """
+    includes = repository.includes if repository else {}
+    paths, waiting = set(), [*map(shortened, starts)]
     while waiting:
-        if (path := shortened(waiting.pop())) not in paths:
+        if (path := waiting.pop()) not in paths:
             paths.add(path)
-            with suppress(InvalidScenario, OSError):  # a file, or a mistake that the build reports
-                settings = _settings_of(path)
-                waiting += [path / name for key in _INCLUDES for name in settings.texts(key)]
-                waiting += filter(None, [index_of(path)])
+            if path not in includes:
+                includes[path] = [*map(shortened, _includes_of(path))]
+            waiting += includes[path]
     return paths
+
+
+def _includes_of(path: Path) -> Iterator[Path]:
+    with suppress(InvalidScenario, OSError):  # a mistake that the build reports
+        if path.is_dir():
+            settings = _settings_of(path)
+            yield from [path / name for key in _INCLUDES for name in settings.texts(key)]
+            yield from filter(None, [index_of(path)])
 
 
 def overlays_of(repository: Repository, paths: set[Path]) -> list[Path]:
     """Return the other kustomizations that include one of some paths, also indirectly."""
     folders = [index.parent for index in repository.indexes if index.parent not in paths]
-    return [folder for folder in folders if not paths.isdisjoint(included_by(folder))]
+    return [folder for folder in folders if paths & included_by(folder, repository=repository)]
 
 
 def patched_with(repository: Repository, file: Path) -> list[Path]:
@@ -245,12 +257,11 @@ class _Copy:
 
     def _output(self) -> bytes:
         """Run kustomize, unless it has built the same files before."""
-        digest = sha256(os.fsencode(self.top))
+        digest, place = sha256(), self._place(self.top)
         for file in filter(Path.is_file, sorted(self.root.rglob("*"))):
-            name = os.fsencode(file.relative_to(self.root))
+            name = os.fsencode(os.path.relpath(file, place))  # the same in another checkout
             digest.update(b"\0%s\0%s" % (name, sha256(file.read_bytes()).digest()))
         if (key := digest.digest()) not in _OUTPUTS:
-            place = self._place(self.top)
             _OUTPUTS[key] = render_kustomization(place, "--load-restrictor=LoadRestrictionsNone")
         return _OUTPUTS[key]
 
