@@ -10,7 +10,6 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import IO, Any, Final, NamedTuple
 
-from kactors.api.dumps.dump import read_dump
 from kactors.errors import KactorsError
 from kactors.evidence.acceptance import WarningText
 from kactors.evidence.notice import Notice
@@ -19,7 +18,13 @@ from kactors.resilience.check import Check
 from kactors.resilience.diagnosis.limits import Baseline
 from kactors.resilience.fixes.application_values import ApplicationValueSearch
 from kactors.resilience.fixes.value_search import ValueSearch
-from kactors.resilience.inputs.lifecycle import ROLLOUT, Lifecycle, read_lifecycle
+from kactors.resilience.inputs.lifecycle import (
+    ROLLOUT,
+    Lifecycle,
+    cluster_objects,
+    dump_at,
+    read_lifecycle,
+)
 from kactors.resilience.inputs.reading import Reading, read_release, unrendered, with_notes
 from kactors.resilience.inputs.resource_table import read_table
 from kactors.resilience.patches import MARK
@@ -156,7 +161,7 @@ def check_of(path: Path, new: Reading, earlier: Earlier, options: Mapping[str, A
     of_old = old.ignored if old else earlier.warnings
     return Check(
         name="standard input" if path == STDIN else name,
-        dump=options["cluster"] and read_dump(options["cluster"]),
+        dump=dump_at(options["cluster"]),
         table=read_table(options["custom_resources"]),
         images=options["images"],
         assume=options["assume"],
@@ -217,7 +222,8 @@ def read_path(path: Path, options: Mapping[str, Any], scratch: Callable[[], Path
 def chart_options_of(options: Mapping[str, Any]) -> ChartOptions:
     """Return the options that are passed on to helm."""
     keys = ("values", "settings", "release", "namespace", "kubernetes")
-    return ChartOptions(**{key: options[key] for key in keys if options[key]})
+    cluster = cluster_objects(dump_at(options["cluster"]))
+    return ChartOptions(cluster=cluster, **{key: options[key] for key in keys if options[key]})
 
 
 def write_files(result: Result, options: Mapping[str, Any]) -> None:

@@ -1,6 +1,6 @@
 """Changes to a release: applied in the simulation, and written as a kustomization."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, Literal
 
 import attrs
@@ -14,10 +14,15 @@ MARK: Final = "# The release with the patches of kactors. This file is replaced 
 
 @attrs.frozen
 class Change:
-    """A strategic merge patch, a new object, or a deletion, in the form that kustomize reads."""
+    """A strategic merge patch, a new object, or a deletion, in the form that kustomize reads.
+
+    Attributes:
+        effect: the same change to an object that is simulated in place of the user's.
+    """
 
     action: Literal["patch", "add", "delete"]
     document: Object
+    effect: "Change | None" = None
 
 
 def patch_of(obj: Object, fields: Object) -> Change:
@@ -33,6 +38,15 @@ def addition(obj: Object) -> Change:
 def deletion(obj: Object) -> Change:
     """Return the change that deletes an object."""
     return Change("delete", {"$patch": "delete"} | _heading(obj))
+
+
+def simulated(changes: Iterable[Change]) -> Iterator[Change]:
+    """Yield changes with their effects; a built-in object with an effect is not simulated."""
+    for change in changes:
+        if not change.effect or change.document["kind"] == "Rollout":
+            yield change
+        if change.effect:
+            yield change.effect
 
 
 def _heading(obj: Object) -> Object:

@@ -90,6 +90,7 @@ class ChartOptions:
         is_upgrade: whether to render for ``helm upgrade``, with the revision 2.
         definitions: the API versions that CRDs add to the cluster's, with and without their kinds.
         installed: the objects that the function ``lookup`` finds, with their namespaces.
+        cluster: further objects that it finds; nodes and a default StorageClass replace the usual.
         deployer: Argo CD renders without a cluster, and never for an upgrade.
         post_render: changes each rendering, as an application of Argo CD or Flux may.
         earlier: an installation of the same chart, whose CRDs and kinds save runs of helm. For an
@@ -106,6 +107,7 @@ class ChartOptions:
     is_upgrade: bool = False
     definitions: Sequence[str] = ()
     installed: Sequence[Object] = ()
+    cluster: Sequence[Object] = ()
     deployer: Deployer = Deployer.HELM
     post_render: "Callable[[Source], Source] | None" = None
     earlier: "Source | None" = None

@@ -383,6 +383,7 @@ def test_a_deployment_without_a_template_is_a_finding_in_a_chart():
 def test_the_budget_for_the_pods_of_an_operator_is_not_meant_for_another_workload():
     rollout = Web("web-api")
     rollout.workload |= {"apiVersion": "argoproj.io/v1alpha1", "kind": "Rollout"}
+    rollout.spec["workloadRef"] = {"kind": "Deployment", "name": "elsewhere"}
     objects = [*rollout.objects, *Web().objects[:2]]
     (finding,) = result_with(Check(fixes=False), objects, {"web": outage("upgrade")}).findings
     assert finding.title.startswith("web has no PodDisruptionBudget")

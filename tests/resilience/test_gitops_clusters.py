@@ -6,7 +6,9 @@ from pathlib import Path
 import pytest
 
 from kactors.resilience.inputs.gitops import kustomize
+from kactors.resilience.inputs.reading import read_release
 from kactors.scenario.errors import InvalidScenario
+from kactors.scenario.manifest_rendering import ChartOptions
 from tests.resilience.checkouts import (
     application,
     flux_kustomization,
@@ -281,3 +283,16 @@ def test_a_name_chooses_the_child_of_a_chart_that_has_workloads(read, charts, ch
     })  # fmt: skip
     objects = read("root", choice, charts and Path(charts)).source.objects
     assert [o["metadata"]["name"] for o in objects if o["kind"] == "Deployment"] == [workload]
+
+
+@pytest.mark.usefixtures("read")
+def test_names_lead_through_a_chart_to_the_child_of_its_child():
+    write({
+        "root/Chart.yaml": {"apiVersion": "v2", "name": "root", "version": "1.0.0"},
+        "root/templates/all.yaml": application("team", path="team"),
+        "team/all.yaml": [application(name, path="shop") for name in ("shop", "blog")],
+        "shop/all.yaml": Web().objects,
+    })  # fmt: skip
+    options = ChartOptions(release="team/shop")
+    reading = read_release(Path("root"), options, "team/shop", None, lambda: Path("..").resolve())
+    assert reading.application == "team/shop"

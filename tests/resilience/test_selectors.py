@@ -29,6 +29,7 @@ def may_patch_pods(web, verb="patch"):
 
 def as_rollout(web):
     web.workload |= {"apiVersion": "argoproj.io/v1alpha1", "kind": "Rollout"}
+    web.spec["strategy"] = {"canary": {}}
 
 
 SURROUNDINGS = {
@@ -88,7 +89,7 @@ def test_a_service_that_may_be_for_other_pods_is_a_warning(name, selector, words
 def test_a_rollout_may_take_its_labels_from_a_deployment():
     web, canary = Web(), {"stableMetadata": {"labels": {"stage": "live"}}}
     web.spec["replicas"], web.service["selector"]["stage"] = 0, "live"
-    spec = {"workloadRef": {"name": "web"}, "strategy": {"canary": canary}}
+    spec = {"workloadRef": {"kind": "Deployment", "name": "web"}, "strategy": {"canary": canary}}
     web.add("argoproj.io/v1alpha1", "Rollout", spec)
     assert not [*broken_services(release_of(web.objects))]
 

@@ -29,6 +29,7 @@ from tests.resilience.releases import MISTAKES, Web, accepting
 CALM = Impact(event="rollout", nodes=("n1", "n2"), seconds=(Second(2, down=False),))
 OUTAGE = attrs.evolve(CALM, seconds=(Second(0, down=True),), own_outage_s=1)
 ROLLOUT = Web("canary").workload | {"apiVersion": "argoproj.io/v1alpha1", "kind": "Rollout"}
+ROLLOUT["spec"] = {"workloadRef": {"kind": "Deployment", "name": "elsewhere"}}
 WRONG_PORT = "service-port:web:Service/web:81"
 
 
@@ -106,13 +107,13 @@ def test_an_app_of_apps_does_not_pass_with_only_its_own_workload(options):
     write_chart("root")
     write({"root/templates/shop.yaml": application("shop", path="apps/shop")})
     with simulated():
-        done = kactors("run", "root", "--release", "shop", *options)
+        done = kactors("run", "root", "--release", "prod", *options)
     assert done.exit_code == 3
     assert "[application-not-rendered:shop]" in done.stdout
 
 
 @pytest.mark.reports("pod-templates-ran", "operator-not-run")
-def test_an_argo_rollout_counts_neither_as_checked_nor_as_empty():
+def test_an_argo_rollout_without_its_template_counts_neither_as_checked_nor_as_empty():
     objects = [*Web().objects, ROLLOUT]
     assert check(objects).judgement.reason == "the pods of Rollout canary were not tested"
     assert check(objects, accept=["operator-not-run:Rollout-canary"]).judgement.verdict == "held"

@@ -86,7 +86,7 @@ def test_an_installation_always_finds_the_same_objects_of_any_cluster(tmp_path):
         'len (lookup "apps/v1" "Thing" "default" "v1")',
     )
     source = read_source(chart_of(tmp_path, template))
-    assert answers_in(source.objects)[1:] == ["10.96.0.10", "3", "0", "0"]
+    assert answers_in(source.objects)[1:] == ["10.96.0.10", "6", "0", "0"]
     assert "looks up all objects of the kind Node" in source.ignored[0]
     storage._through_api_server.cache_clear()
     assert read_source(tmp_path) == source

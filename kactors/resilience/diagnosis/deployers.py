@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 
+from kactors.api.meta import name_of
 from kactors.api.objects import Object
 from kactors.plain_text import listed
 from kactors.resilience.inputs.custom_resources import title_of
@@ -44,16 +45,23 @@ def hook_name(obj: Object, phase: str) -> str:
     return f"{name} in {wave_name(obj)}" if is_synced(obj) else f"the {phase} hook {name}"
 
 
-def is_later(obj: Object, other: Object) -> bool:
-    """Return whether an installation creates an object only when another is ready or has ended."""
+def is_later(obj: Object, other: Object, action: str = "install") -> bool:
+    """Return whether an ``install`` or ``upgrade`` creates an object only after another is done."""
     if is_synced(other):
         return waves_of(obj)[:1] > waves_of(other)[:1]
     if helm_release_of(obj) != helm_release_of(other):
         return False
-    if "pre-install" in phases_of(other):
-        return not phases_of(obj)
-    is_last = "post-install" in phases_of(obj) and "pre-install" not in phases_of(obj)
-    return is_last and not phases_of(other)
+    place, other_place = _place_in(action, obj), _place_in(action, other)
+    return bool(place and other_place) and place > other_place
+
+
+def _place_in(action: str, obj: Object) -> tuple[int, int, str] | tuple[()]:
+    """Return the first place of an object in Helm's order; none for a hook that is not run."""
+    phases = phases_of(obj) or [action]
+    for step, phase in enumerate((f"pre-{action}", action, f"post-{action}")):
+        if phase in phases:
+            return (step, weight_of(obj), name_of(obj)) if phases_of(obj) else (step, 0, "")
+    return ()
 
 
 def keep_annotation(obj: Object) -> str:

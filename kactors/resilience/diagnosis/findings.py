@@ -81,7 +81,7 @@ class Finding:
     @property
     def other_object(self) -> str:
         """The object with the mistake, such as one of several Services; empty for the workload."""
-        is_other = self.subject["kind"] not in {*CONTROLLERS, "Pod", "Job", "CronJob"}
+        is_other = self.subject["kind"] not in {*CONTROLLERS, "Rollout", "Pod", "Job", "CronJob"}
         name = f"{self.subject['kind']}/{name_of(self.subject)}"
         return name if self.diagnosis and is_other and name != self.workload else ""
 
@@ -218,7 +218,8 @@ def _reported(trial: Trial, diagnoses: Iterable[Diagnosis]) -> dict[Key, Finding
     """Return the findings for reported diagnoses, with the impacts that were measured."""
     findings: dict[Key, Finding] = {}
     for diagnosis in diagnoses:
-        subject, event = diagnosis.subject, diagnosis.event
+        subject = trial.installation.release.custom.source_of(diagnosis.subject)
+        event = diagnosis.event
         label = diagnosis.workload or f"{subject['kind']}/{name_of(subject)}"
         new = Finding(
             label, diagnosis.cause, diagnosis.title, [], diagnosis.severity, subject, diagnosis

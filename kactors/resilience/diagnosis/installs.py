@@ -1,9 +1,9 @@
 """Finds the reasons for which a release does not install, or fails at its hooks or sync waves."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Final
 
-from kactors.api.meta import name_of
+from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object, field
 from kactors.api.volume_binding import default_storage_class
 from kactors.plain_text import listed
@@ -16,6 +16,7 @@ from kactors.resilience.diagnosis.deployers import (
     wave_name,
 )
 from kactors.resilience.inputs.custom_resources import ANY, title_of
+from kactors.resilience.inputs.lifecycle import UPGRADE
 from kactors.resilience.inputs.program_settings import has_name
 from kactors.resilience.inputs.release import Release, Workload, identity_of, template_of
 from kactors.resilience.inputs.stand_ins import is_claim_of, needs_of
@@ -49,6 +50,8 @@ from kactors.scenario.script.hooks import (
 from kactors.scenario.script.release_client import Failure
 from kactors.scenario.stand_ins import is_stand_in
 
+#: The fields in which a custom resource names another one, without which it makes nothing.
+_PREREQUISITES: Final = ("issuerRef", "secretStoreRef")
 _DATABASE_PORTS: Final = (3306, 5432, 6379, 27017)
 
 
@@ -69,7 +72,10 @@ def diagnose_install(trial: Trial) -> Iterator[Diagnosis]:
     for workload in release.workloads:
         yield from _needed_hooks(trial, workload)
     if installation.uses_helm:
-        yield from _late_products(release)
+        yield from _late_products(release, deployer, INSTALL, ())
+        if UPGRADE in trial.kinds and (previous := installation.lifecycle.previous):
+            present = (*previous, *installation.lifecycle.previous_given)
+            yield from _late_products(release, deployer, UPGRADE, present)
         yield from _late_services(release, deployer)
         yield from _never_ready(release, installation.cluster.objects, deployer)
 
@@ -215,26 +221,64 @@ def _needed_hooks(trial: Trial, workload: Workload) -> Iterator[Diagnosis]:
         )  # fmt: skip
 
 
-def _late_products(release: Release) -> Iterator[Diagnosis]:
-    """Yield the pods that need the product of a custom resource in a later sync wave.
+def _late_products(
+    release: Release, deployer: Deployer, event: str, present: Sequence[Object]
+) -> Iterator[Diagnosis]:
+    """Yield the pods that need the product of a custom resource which is created after them.
 
-    The simulated sync cannot show this, because stand-ins exist from the beginning.
+    The simulation cannot show this, because stand-ins exist from the beginning.
+
+    Args:
+        present: the objects that exist before the event.
     """
-    stand_ins = {identity_of(obj) for obj in release.objects if is_stand_in(obj)}
+    action, known = "install" if event == INSTALL else "upgrade", set(map(identity_of, present))
+    stand_ins = {identity_of(obj) for obj in release.objects if is_stand_in(obj)} - known
     for user in (*release.workloads, *release.jobs):
         obj = user.manifest
-        for need in needs_of(obj) if is_synced(obj) and user.kind != "CronJob" else ():
+        if user.kind == "CronJob" or obj["spec"].get("replicas") == 0:
+            continue
+        # Of hooks, Helm waits only for Jobs and pods. Of ordinary Jobs, it waits for none.
+        if not is_synced(obj) and (user.kind in {"Job", "Pod"}) != bool(phases_of(obj)):
+            continue
+        for need in (need for need in needs_of(obj) if identity_of(need) in stand_ins):
             products = release.custom.named(*identity_of(need))
-            owners = [product.owner for product in products if product.name == name_of(need)]
-            is_late = owners and all(is_later(product.owner, obj) for product in products)
-            if is_late and identity_of(need) in stand_ins and obj["spec"].get("replicas") != 0:
-                yield Diagnosis(
-                    Severity.BROKEN, Cause.HOOK_ORDER,
-                    f"{_names([obj])} in {wave_name(obj)} needs {_names([need])}, which "
-                    f"{_names(owners[:1])} makes only in {wave_name(owners[0])}",
-                    obj, workload=user.label if user in release.workloads else "",
-                    effect="Argo CD's first sync never gets past that wave", detail=name_of(need),
-                )  # fmt: skip
+            late = [
+                [
+                    maker
+                    for maker in _makers_of(product.owner, release)
+                    if identity_of(maker) not in known and is_later(maker, obj, action)
+                ]
+                for product in products
+            ]
+            if not all(late) or all(product.name != name_of(need) for product in products):
+                continue
+            maker, name = late[0][0], _names([obj])
+            verb = "makes" if maker is products[0].owner else "makes possible"
+            title = f"needs {_names([need])}, which {_names([maker])} {verb} only"
+            if is_synced(obj):
+                title = f"{name} in {wave_name(obj)} {title} in {wave_name(maker)}"
+                effect = f"Argo CD's {'first ' * (event == INSTALL)}sync never gets past that wave"
+            else:
+                phase = next((p for p in phases_of(obj) if p.endswith(action)), "")
+                title = f"{hook_name(obj, phase) if phase else name} {title} after it"
+                effect = f"{command_of(deployer, action)} fails" if phase else _endless(deployer)
+            yield Diagnosis(
+                Severity.BROKEN, Cause.HOOK_ORDER, title, obj, event=event,
+                workload=user.label if user in release.workloads else "",
+                effect=effect, detail=name_of(need),
+            )  # fmt: skip
+
+
+def _makers_of(owner: Object, release: Release) -> Iterator[Object]:
+    """Yield a custom resource, and those of the release that it needs, such as an Issuer."""
+    yield owner
+    for key in _PREREQUISITES:
+        kind, name = (field(owner, "spec", key, part) for part in ("kind", "name"))
+        kind = kind or key[0].upper() + key[1:].removesuffix("Ref")
+        for obj, _ in release.custom.entries:
+            is_near = obj["kind"].startswith("Cluster") or namespace_of(obj) == namespace_of(owner)
+            if (obj["kind"], name_of(obj)) == (kind, name) and is_near:
+                yield obj
 
 
 def _late_services(release: Release, deployer: Deployer) -> Iterator[Diagnosis]:

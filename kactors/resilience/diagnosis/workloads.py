@@ -17,6 +17,7 @@ from kactors.resilience.diagnosis.containers import wrong_containers
 from kactors.resilience.diagnosis.probes import wrong_probes
 from kactors.resilience.diagnosis.references import is_own_name, wrong_references
 from kactors.resilience.diagnosis.replacement import hindered_replacements
+from kactors.resilience.inputs.custom_resources import title_of
 from kactors.resilience.inputs.release import Release, Workload
 from kactors.resilience.inputs.webhooks import Webhook, all_webhooks
 from kactors.resilience.patches import patch_of
@@ -159,7 +160,7 @@ def _idle_autoscalers(release: Release) -> Iterator[Diagnosis]:
     for autoscaler in release.of_kind("HorizontalPodAutoscaler"):
         target = autoscaler["spec"]["scaleTargetRef"]
         scaled = next((w for w in release.workloads if w.autoscaler is autoscaler), None)
-        names = [f"{w.kind} {name_of(w.manifest)}" for w in release.workloads]
+        names = [title_of(w.manifest) for w in release.workloads]
         wanted, why = f"{target['kind']} {target['name']}", ""
         is_known = target["kind"].lower().rstrip("s") in {"deployment", "statefulset", "daemonset"}
         if is_known and wanted not in names:

@@ -12,6 +12,7 @@ from kactors.api.objects import Object, field, put
 from kactors.api.registry import REGISTRY
 from kactors.evidence.notice import Notice
 from kactors.plain_text import listed
+from kactors.resilience.inputs import rollouts
 from kactors.resilience.inputs.resource_table import (
     Entry,
     Rule,
@@ -42,7 +43,7 @@ _NAME: Final = re.compile(r"\w[\w.-]*")
 
 def title_of(obj: Object) -> str:
     """Return the kind and the name of an object."""
-    return f"{obj['kind']} {name_of(obj)}"
+    return f"{rollouts.kind_of(obj)} {name_of(obj)}"
 
 
 def derives_from(name: str, stem: str) -> bool:
@@ -155,9 +156,15 @@ class CustomResources:
 
     Attributes:
         entries: each custom resource with its entry in the table; None if its kind is unknown.
+        rollouts: the Rollouts for which Deployments stand, by their namespaces and names.
     """
 
     def __init__(self, objects: Iterable[Object], table: Table) -> None:
+        objects = list(objects)
+        replaced = {_key_of(o) for o in objects if rollouts.kind_of(o) != o["kind"]}
+        self.rollouts = {
+            _key_of(o): o for o in objects if rollouts.is_rollout(o) and _key_of(o) in replaced
+        }
         self.entries = [(obj, table.entry_of(obj)) for obj in objects if is_custom(obj)]
         self.products = [p for obj, entry in self.entries for p in _products_of(obj, entry)]
         self.scalers = [
@@ -179,41 +186,62 @@ class CustomResources:
     def scaler_of(self, obj: Object) -> Scaler | None:
         """Return the custom resource for which an object is the autoscaler."""
         scalers = self.scalers if obj["kind"] == "HorizontalPodAutoscaler" else ()
-        key = (namespace_of(obj), name_of(obj))
-        return next((s for s in scalers if (namespace_of(s.owner), s.name) == key), None)
+        return next((s for s in scalers if (namespace_of(s.owner), s.name) == _key_of(obj)), None)
+
+    def _rollout_of(self, obj: Object) -> Object | None:
+        return self.rollouts.get(_key_of(obj)) if obj["kind"] == "Deployment" else None
 
     def source_of(self, obj: Object) -> Object:
         """Return the object that the user has to edit in order to change another one."""
+        if rollout := self._rollout_of(obj):
+            return rollouts.target_of(obj, rollout)
         scaler = self.scaler_of(obj)
         return scaler.owner if scaler else obj
 
     def redirected(self, change: Change) -> Change:
-        """Return a change with the same effect that applies to an object which the user has."""
+        """Return a change with the same effect that applies to an object which the user has.
+
+        Raises:
+            InvalidScenario: that object has no such setting.
+        """
+        if rollout := self._rollout_of(change.document):
+            return rollouts.redirected(change, rollout)
         scaler = self.scaler_of(change.document)
         return scaler.patch_for(change.document["spec"]) if scaler else change
 
     @property
+    def _without_operator(self) -> list[Object]:
+        return [obj for obj, _ in self.entries if obj not in self.rollouts.values()]
+
+    @property
     def workloads(self) -> list[str]:
-        """The titles of those with a pod template of the user's, such as Argo Rollouts."""
-        return [title_of(obj) for obj, _ in self.entries if field(obj, *_CONTAINERS)]
+        """The titles of those with a pod template of the user's that is not simulated."""
+        return [title_of(obj) for obj in self._without_operator if _has_template(obj)]
 
     def warnings(self) -> Iterator[Notice]:
         """Yield the warning about the effects that are missing or guessed without operators.
 
         It is a single one that begins with all resources, because users accept it by that text.
         """
-        parts = [f"{_NO_OPERATOR}: {listed(title_of(obj) for obj, _ in self.entries)}"]
+        objects = self._without_operator
+        products = [product for product in self.products if product.owner in objects]
+        parts = [f"{_NO_OPERATOR}: {listed(map(title_of, objects))}"]
         for kinds, text in _DETAILS.items():
-            if titles := [title_of(p.owner) for p in self.products if p.kind in kinds]:
+            if titles := [title_of(p.owner) for p in products if p.kind in kinds]:
                 parts.append(text.format(listed(titles, len(titles))))
         parts += [text for scaler in self.scalers for text in scaler.warnings()]
-        if self.entries:
+        if objects:
             # A further resource of a known kind is a new cause only if it has a pod template.
-            names = as_field(
-                title_of(obj) if field(obj, *_CONTAINERS) else obj["kind"]
-                for obj, _ in self.entries
-            )
+            names = as_field(title_of(o) if _has_template(o) else o["kind"] for o in objects)
             yield Notice("operator-not-run", "; ".join(parts), names=names)
+
+
+def _key_of(obj: Object) -> tuple[str, str]:
+    return namespace_of(obj), name_of(obj)
+
+
+def _has_template(obj: Object) -> bool:
+    return bool(field(obj, *_CONTAINERS) or field(obj, "spec", "workloadRef"))
 
 
 def is_custom(obj: Object) -> bool:

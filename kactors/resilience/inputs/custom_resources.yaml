@@ -113,6 +113,9 @@
       if: spec.workloadRef
       labels: [rollouts-pod-template-hash=*, "*"]
       labelsFrom: *rollout
+  calls:
+    - {forEach: spec.strategy.canary, name: ["{stableService}", "{canaryService}"]}
+    - {forEach: spec.strategy.blueGreen, name: ["{activeService}", "{previewService}"]}
 - group: flagger.app  # Canary.GetServiceNames, and the flag -selector-labels
   kind: Canary
   produces:

@@ -40,6 +40,7 @@ from kactors.resilience.inputs.release import (
     template_of,
 )
 from kactors.resilience.inputs.resource_table import Table
+from kactors.resilience.inputs.rollouts import as_deployment, holder_of, is_retired, is_rollout
 from kactors.resilience.inputs.stand_ins import (
     assumptions_about,
     autoscalers_for,
@@ -66,6 +67,11 @@ _SERVER_FIELDS: Final = (
 _BEFORE_OLDEST: Final = re.compile(r"(apps|extensions)/v1beta[12]")
 #: Kinds without which the rest of a chart can be tested, as their absence causes no finding.
 _DISPENSABLE: Final = ("Ingress", "IngressClass", "CronJob", "RoleBinding", "ClusterRoleBinding")
+_DROPPED: Final = "unknown fields were dropped"
+_AS_DEPLOYMENTS: Final = (
+    "these Argo Rollouts were checked as Deployments, so their steps, analyses and switches of "
+    "traffic were not simulated"
+)
 _LEFT_OUT: Final = {
     "Node": "Nodes among the manifests were ignored (give them with --cluster)",
     "APIService": "aggregated APIs were not called",
@@ -89,6 +95,7 @@ class Intake:
         warnings: a sentence for each part that is left out.
         assumptions: a sentence for each kind of object that was made up.
         refusals: the reasons for which Helm fails, although the release can be tested.
+        of_upgrade_hooks: those in hooks that an installation does not send to the API server.
     """
 
     release: Release
@@ -96,6 +103,7 @@ class Intake:
     warnings: tuple[Notice, ...] = ()
     assumptions: tuple[str, ...] = ()
     refusals: tuple[Refusal, ...] = ()
+    of_upgrade_hooks: tuple[Refusal, ...] = ()
 
 
 def take_in(
@@ -126,23 +134,27 @@ def take_in(
     for obj in objects:  # a custom resource may come before its CRD
         if has_programs and obj["kind"] == "CustomResourceDefinition" and not _is_never_run(obj):
             reader.groups.add(str(field(obj, "spec", "group")))
-    for obj in (marked(original, deployer) for original in objects):
+    objects = [marked(original, deployer) for original in objects]
+    # A Rollout may take its pod template from an object that comes later.
+    for obj in sorted(objects, key=is_rollout):
         try:
             reader.add(obj)
         except InvalidScenario as problem:
-            if is_chart and _is_never_run(obj):
+            if is_chart and _skips(obj, "-install", "-upgrade"):
                 warning = Notice("invalid-hook", "a hook that is not run here would fail")
                 reader.note(warning, title_of(obj), str(problem))
             else:
                 invalid.append(Refusal(INSTALL, obj, str(problem), detail="invalid"))
         _check_count(len(reader.workloads), _WORKLOADS_MAX, "workloads")
         _check_count(len(reader.kept) + len(invalid), _OBJECTS_MAX, "objects")
-    refusals = (*invalid, *reader.refusals)
-    for _, obj, *_ in invalid:
+    later = [r for r in (*invalid, *reader.refusals) if is_chart and _skips(r.subject, "-install")]
+    refusals = tuple(r for r in (*invalid, *reader.refusals) if r not in later)
+    for _, obj, *_ in (refusal for refusal in invalid if refusal not in later):
         if not is_chart or obj["kind"] not in _DISPENSABLE or not reader.workloads:
             raise InvalidObjects(refusals)
     unused = tuple(obj for identity, obj in reader.given.items() if identity not in reader.kept)
-    custom = CustomResources(unused, table)
+    deployments = [obj for obj in reader.kept.values() if obj["kind"] == "Deployment"]
+    custom = CustomResources((*unused, *deployments), table)
     kept = [*with_produced_keys([*reader.kept.values()], custom), *autoscalers_for(custom)]
     missing = missing_objects(kept, custom)
     release = Release((*missing, *kept), left_out=unused, table=table)
@@ -157,6 +169,7 @@ def take_in(
         (*notes, *custom.warnings()),
         tuple(assumptions_about(missing, custom)),
         refusals,
+        tuple(later),
     )
 
 
@@ -209,6 +222,8 @@ class _Reader:
             obj, unknown = validated(obj, resource, self.minor)
             self._check_fields(given, resource, unknown)
             self._note_later_fields(obj, name, resource)
+        if is_rollout(obj) and group not in self.groups and not _is_never_run(obj):
+            self._add_deployment_for(obj)
         self.given[identity] = given
         for warning in sync_warnings(obj, self.deployer):
             self.note(warning, name)
@@ -221,6 +236,24 @@ class _Reader:
         elif resource is not None and obj["kind"] in _LEFT_OUT and not _is_never_run(obj):
             self.note(Notice("objects-left-out", _LEFT_OUT[obj["kind"]], reason="kind"), name)
 
+    def _add_deployment_for(self, rollout: Object) -> None:
+        """Add a Deployment for a Rollout, unless its template is missing or its name is taken."""
+        if (holder := holder_of(rollout, self.given.values())) is None:
+            return
+        retired = identity_of(holder) if is_retired(holder, rollout) else None
+        deployment = as_deployment(rollout, holder)
+        if (identity := identity_of(deployment)) in self.given and identity != retired:
+            return
+        resource = REGISTRY.of_object(deployment)
+        deployment, unknown = validated(deployment, resource, self.minor)
+        for path in unknown:
+            self.note(Notice("fields-dropped", _DROPPED), f"{path} of {title_of(rollout)}")
+        if retired:
+            self.kept.pop(retired, None)
+        self.kept[identity] = deployment
+        self.workloads.add(identity)
+        self.note(Notice("rollout-as-deployment", _AS_DEPLOYMENTS), name_of(rollout))
+
     def note(self, warning: Notice, name: str, text: str = "") -> None:
         self.notes.setdefault(warning, {})[name] = text or name
 
@@ -232,8 +265,7 @@ class _Reader:
     def _check_fields(self, obj: Object, resource: Resource, unknown: Sequence[str]) -> None:
         """Report the fields that are dropped, and those that only server-side apply refuses."""
         for path in unknown:
-            warning = Notice("fields-dropped", "unknown fields were dropped")
-            self.note(warning, f"{path} of {title_of(obj)}")
+            self.note(Notice("fields-dropped", _DROPPED), f"{path} of {title_of(obj)}")
         if obj["kind"] == "CustomResourceDefinition":  # most of it is a schema of any content
             return
         if unknown:
@@ -309,10 +341,13 @@ def _joined_hooks(first: Object, second: Object) -> Object:
 
 def _is_never_run(obj: Object) -> bool:
     """Return whether an object is a hook of tests or of the release's deletion only."""
+    return _skips(obj, "-install", "-upgrade", "-rollback")
+
+
+def _skips(obj: Object, *actions: str) -> bool:
+    """Return whether an object is a hook, and none of its phases ends with one of some actions."""
     phases = phases_of(obj) if isinstance(obj["metadata"].get("annotations"), dict) else []
-    return bool(phases) and not any(
-        p.endswith(("-install", "-upgrade", "-rollback")) for p in phases
-    )
+    return bool(phases) and not any(phase.endswith(actions) for phase in phases)
 
 
 def _check_count(count: int, most: int, noun: str) -> None:

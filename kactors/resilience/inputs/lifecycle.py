@@ -1,13 +1,17 @@
 """The other versions of a release: the one that it replaces, and its renderings for upgrades."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import lru_cache
 from pathlib import Path
 from typing import Any, Final
 
 import attrs
 
+from kactors.api.dumps.dump import Dump, read_dump
 from kactors.api.objects import Object
 from kactors.api.patch.merge_patch import apply_merge_patch
+from kactors.api.volume_binding import default_storage_class
+from kactors.cluster.manifests import zonal_disks
 from kactors.evidence.notice import Notice
 from kactors.resilience.inputs.intake import Intake, InvalidObjects, with_namespace
 from kactors.resilience.inputs.prerequisites import (
@@ -30,6 +34,7 @@ from kactors.scenario.script.hooks import (
     HELM_RELEASE,
     applier_of,
     helm_release_of,
+    is_upgrade_hook,
     phases_of,
     stays,
 )
@@ -84,11 +89,14 @@ class Lifecycle:
             and not phases_of(subject)
             and subject["kind"] != "CustomResourceDefinition"
         ]
+        if ROLLOUT not in self.upgrades:
+            refusals += [reason._replace(event=ROLLOUT) for reason in intake.of_upgrade_hooks]
         for event, given in self.upgrades.items():
             reasons: Sequence[Refusal]
             try:
                 upgrade = take(given)
-                upgrades[event], reasons = upgrade.release.objects, upgrade.refusals
+                upgrades[event] = upgrade.release.objects
+                reasons = (*upgrade.refusals, *upgrade.of_upgrade_hooks)
             except InvalidObjects as problem:
                 reasons = problem.refusals
             refusals += [
@@ -167,7 +175,7 @@ def read_lifecycle(
                 chart = {"kind": "Chart", "metadata": {"name": path.resolve().name}}
                 refusals.append(Refusal(event, chart, text))
             continue
-        upgrades[event] = new.objects
+        upgrades[event] = tuple(_as_sent(new.objects, source.objects))
         warnings += [text for text in new.ignored if text not in source.ignored]
         if by_helm:
             diagnoses += early_hooks((*installed.objects, *beside), new.objects, event, namespace)
@@ -182,6 +190,45 @@ def read_lifecycle(
         diagnoses=diagnoses,
         warnings=list(dict.fromkeys(warnings)),
     )
+
+
+def _as_sent(upgrade: Sequence[Object], installation: Sequence[Object]) -> Iterator[Object]:
+    """Yield the objects of an upgrade; hooks that it does not run stay as they were installed."""
+
+    def is_idle(obj: Object) -> bool:
+        has_annotations = isinstance(obj["metadata"].get("annotations"), dict)
+        return has_annotations and bool(phases_of(obj)) and not is_upgrade_hook(obj)
+
+    for obj in upgrade:
+        if is_idle(obj):
+            yield from [o for o in installation if is_idle(o) and _is_namesake(o, obj)][:1]
+        else:
+            yield obj
+
+
+def _is_namesake(obj: Object, other: Object) -> bool:
+    return identity_of(obj) == identity_of(other) and phases_of(obj) == phases_of(other)
+
+
+def dump_at(path: Path | None) -> Dump | None:
+    """Return the dump of ``--cluster``, which is read once, as it may be large or a pipe."""
+    if path is None:
+        return None
+    return _dump_of(path, path.resolve(), path.is_file() and path.stat().st_mtime_ns)
+
+
+@lru_cache(maxsize=1)
+def _dump_of(path: Path, *_version: object) -> Dump:
+    return read_dump(path)
+
+
+def cluster_objects(dump: Dump | None) -> list[Object]:
+    """Return what ``lookup`` finds in the cluster of a check, beyond the objects of any cluster."""
+    kinds = ("Node", "StorageClass", "PriorityClass")
+    objects = [obj for kind in kinds for obj in dump.of(kind)] if dump else []
+    if not default_storage_class(obj for obj in objects if obj["kind"] == "StorageClass"):
+        objects.append(zonal_disks() | {"allowVolumeExpansion": True})
+    return objects
 
 
 def _for_lookup(obj: Object, source: Source, options: ChartOptions) -> Object:

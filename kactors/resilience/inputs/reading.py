@@ -9,6 +9,7 @@ from kactors.api.objects import Object
 from kactors.evidence.notice import Notice
 from kactors.plain_text import listed
 from kactors.resilience.inputs.release import CONTROLLERS
+from kactors.resilience.inputs.rollouts import is_rollout
 from kactors.resilience.terms import as_field
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.kustomizations import is_kustomization
@@ -75,7 +76,7 @@ def unrendered(objects: Iterable[Object]) -> list[Notice]:
 
 def has_workloads(objects: Iterable[Object]) -> bool:
     """Return whether objects can be checked without the applications among them."""
-    return any(obj["kind"] in {*CONTROLLERS, "Pod"} for obj in objects)
+    return any(obj["kind"] in {*CONTROLLERS, "Pod"} or is_rollout(obj) for obj in objects)
 
 
 def with_notes(problem: InvalidScenario, warnings: Iterable[Notice]) -> InvalidScenario:
@@ -99,7 +100,8 @@ def read_release(
     """
     try:
         # Alone, kustomize and helm download resources and schemas in spite of --charts.
-        if not (charts and (is_kustomization(path) or chart_at(path))):
+        # And helm refuses PARENT/CHILD as the name of a release.
+        if not ((charts or "/" in choice) and (is_kustomization(path) or chart_at(path))):
             source = read_source(path, options)
             if not _needs_gitops(path, source, choice):
                 is_chart = bool(source.chart)
@@ -116,7 +118,9 @@ def read_release(
 def _needs_gitops(path: Path, source: Source, choice: str) -> bool:
     objects = source.objects
     if source.chart:
-        return any(map(is_application, objects)) and (bool(choice) or not has_workloads(objects))
+        children = list(filter(is_application, objects))
+        may_be_chosen = any(choice in name_of(c) or c["kind"] == "ApplicationSet" for c in children)
+        return bool(children and (not has_workloads(objects) or (choice and may_be_chosen)))
     if any(is_application(obj) or "sops" in obj for obj in objects):
         return True
     if path.is_dir() and not has_workloads(objects):

@@ -27,6 +27,7 @@ from kactors.resilience.inputs.program_settings import (
     settings_of_pod,
 )
 from kactors.resilience.inputs.resource_table import Table
+from kactors.resilience.inputs.rollouts import kind_of
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.script.hooks import phases_of, stays
 from kactors.scenario.stand_ins import is_stand_in
@@ -449,7 +450,7 @@ class Release:
         ]
 
     def _autoscaler_of(self, manifest: Object) -> Object | None:
-        wanted = (manifest["kind"], name_of(manifest))
+        wanted = (kind_of(manifest), name_of(manifest))
         for autoscaler in self.of_kind("HorizontalPodAutoscaler", namespace_of(manifest)):
             target = autoscaler["spec"]["scaleTargetRef"]
             if (target["kind"], target["name"]) == wanted:

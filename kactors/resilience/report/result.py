@@ -22,6 +22,7 @@ from kactors.resilience.fixes.remedies import remedy_for
 from kactors.resilience.fixes.search import FixSearch
 from kactors.resilience.inputs.reading import UNREAD
 from kactors.resilience.inputs.release import Workload
+from kactors.resilience.inputs.rollouts import kind_of
 from kactors.resilience.patches import as_yaml, kustomization
 from kactors.resilience.report.masking import without_copies
 from kactors.resilience.runs.trial import Trial
@@ -329,7 +330,7 @@ class Result:
         pods = max((len(impact.nodes) for impact in row.values()), default=0)
         return {
             "name": workload.label,
-            "kind": workload.kind,
+            "kind": kind_of(workload.manifest),
             "namespace": workload.namespace,
             "replicas": pods if workload.kind == "DaemonSet" else workload.replicas,
             "services": [f"{name_of(port.service)}:{port.called_port}" for port in ports],

@@ -60,8 +60,13 @@ def _named_classes(objects: list[Object]) -> list[str]:
 
 def _storage_classes(objects: list[Object]) -> Iterator[Object]:
     known, named, shared = _known_classes(objects), _named_classes(objects), [SHARED_CLASS]
+    default = default_class_of(_of_kind(objects, "StorageClass")) or name_of(zonal_disks())
+    has_volumes = default in map(class_of, _of_kind(objects, "PersistentVolume"))
     for claim in filter(is_shared, _claims_in(objects)):
-        if (name := claim["spec"].get("storageClassName")) not in known:
+        name = claim["spec"].get("storageClassName")
+        if name == default and not has_volumes:  # as a chart may have copied it from `lookup`
+            name = None
+        if name not in known:
             # Each name gets its own class, so that an upgrade cannot change it unnoticed.
             name = SHARED_CLASS if name in {None, SHARED_CLASS} else f"{SHARED_CLASS}-{name}"
             claim["spec"]["storageClassName"] = name

@@ -13,7 +13,7 @@ from kactors.api.registry import REGISTRY
 from kactors.api.releases import full_version, minor_of, public_registry
 from kactors.api.resource import Resource
 from kactors.apiserver.http import discovery
-from kactors.scenario.charts.storage import stored_objects
+from kactors.scenario.charts.storage import present_objects, stored_objects
 from kactors.scenario.manifest_rendering import ChartOptions
 
 _PATH: Final = re.compile(
@@ -118,7 +118,7 @@ class RenderingApi:
         return {"kind": "APIResourceList", "resources": []}
 
     def _look_up(self, resource: Resource, namespace: str, name: str) -> Object | None:
-        installed, kubernetes = self._options.installed, self._options.kubernetes
+        installed, kubernetes = present_objects(self._options), self._options.kubernetes
         objects = [
             obj
             for obj in stored_objects(resource, installed, self._namespace, kubernetes)

@@ -14,17 +14,34 @@ from kactors.api.objects import Object, core_object, deep_copy, field
 from kactors.api.releases import minor_of, public_registry
 from kactors.api.resource import Resource
 from kactors.api.schema.conform import conform
+from kactors.api.volume_binding import default_storage_class as default_class_of
 from kactors.client.rest import Client
 from kactors.cluster.dns import dns_service
 from kactors.cluster.manifests import DEFAULT_STORAGE_CLASS, default_storage_class, located
 from kactors.cluster.simulated import SimulatedCluster
 from kactors.cluster.topology import OPTIONAL, NodePool, Topology
+from kactors.scenario.manifest_rendering import ChartOptions
 
 #: A new cluster has none of these.
 _INITIALLY_ABSENT: Final = ("PersistentVolumeClaim", "CustomResourceDefinition")
 _ANY_SCHEMA: Final = {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
-_NODES: Final = 3
+#: The kinds from whose objects admission takes defaults.
+_CLASSES: Final = {"PersistentVolumeClaim": "StorageClass", "Ingress": "IngressClass"}
+#: Two in each zone, as in the smallest cluster of a check.
+_NODES: Final = 6
 _CREATED: Final = {"creationTimestamp": "2026-01-01T00:00:00Z", "resourceVersion": "1"}
+
+
+def present_objects(options: ChartOptions) -> list[Object]:
+    """Return the objects of a cluster and the installed ones, with one default StorageClass."""
+
+    def is_default(obj: Object) -> bool:
+        is_valid = isinstance(obj["metadata"].get("annotations"), dict)
+        return obj["kind"] == "StorageClass" and is_valid and bool(default_class_of([obj]))
+
+    objects = [*options.cluster, *options.installed]
+    defaults = [default_storage_class(DEFAULT_STORAGE_CLASS), *filter(is_default, objects)]
+    return [defaults[-1], *(obj for obj in objects if not is_default(obj))]
 
 
 def stored_objects(
@@ -47,14 +64,17 @@ def stored_objects(
     is_built_in = public_registry(minor_of(kubernetes)).has_version(
         resource.group, resource.version
     )
+    # The nodes of a dump have been stored before, and are the only ones.
+    is_settled = resource.kind == "Node" if given else resource.kind in _INITIALLY_ABSENT
     if is_built_in and resource.kind == "Secret":  # most lookups, which need not start a cluster
         for obj in given:
             with suppress(ApiError):
                 secret = conform(resource.schema, deep_copy(obj), minor_of(kubernetes)).obj
                 resource.strategy.default(secret)
                 objects[_key_of(obj)] = secret | {"metadata": secret["metadata"] | _CREATED}
-    elif is_built_in and (given or resource.kind not in _INITIALLY_ABSENT):
-        text = json.dumps([*map(_without_schemas, given)], default=str)
+    elif is_built_in and not is_settled:
+        classes = [obj for obj in installed if obj["kind"] == _CLASSES.get(resource.kind)]
+        text = json.dumps([*classes, *map(_without_schemas, given)], default=str)
         for obj in _through_api_server(
             resource.api_version, resource.kind, text, namespace, kubernetes
         ):
@@ -122,7 +142,7 @@ def _usual_objects(cluster: SimulatedCluster, namespace: str) -> Iterator[Object
     """Yield what controllers and add-ons create in any cluster; running them takes much longer."""
     signing = cluster.blueprint.signing
     assert signing is not None, "simulated clusters have an authority"
-    yield from (dns_service(), default_storage_class(DEFAULT_STORAGE_CLASS))
+    yield dns_service()
     for name in dict.fromkeys((namespace, "default", "kube-public", "kube-system")):
         yield core_object("ServiceAccount", "default", namespace=name)
         root = core_object("ConfigMap", "kube-root-ca.crt", namespace=name)

@@ -41,12 +41,14 @@ class Part:
     """
 
     folder: Path
+    paths: set[Path]
     kustomization: Manifest | None = None
     parent: "Part | None" = None
-    paths: set[Path] = attrs.field(
-        default=attrs.Factory(lambda part: kustomize.included_by(part.folder), takes_self=True)
-    )
     objects: list[Manifest] | None = None
+
+
+def _part_at(repository: Repository, path: Path) -> Part:
+    return Part(shortened(path), kustomize.included_by(path, repository=repository))
 
 
 class Cluster:
@@ -134,7 +136,8 @@ class Cluster:
             is_namesake = known and (part.folder, known.name) == (folder, child.name)
             if known and is_namesake and (known.namespace == child.namespace or not part.parent):
                 return None
-        self.parts.append(Part(folder, child, parent))
+        paths = kustomize.included_by(folder, repository=self._space.repository)
+        self.parts.append(Part(folder, paths, child, parent))
         return self.parts[-1]
 
 
@@ -170,7 +173,7 @@ def _entry_points(repository: Repository) -> Iterator[Part]:
     """Yield the places from which Flux is started, and perhaps some that others deploy."""
     for instance in repository.manifests("FluxInstance", "fluxcd.controlplane.io/"):
         if path := field(instance.obj, "spec", "sync", "path"):
-            yield Part(shortened(repository.root / str(path).lstrip("/")))
+            yield _part_at(repository, repository.root / str(path).lstrip("/"))
     files: dict[Path, list[Part]] = {}
     for manifest in repository.applications("Kustomization"):
         path, file = str(field(manifest.obj, "spec", "path") or ""), manifest.origin.file
@@ -179,27 +182,27 @@ def _entry_points(repository: Repository) -> Iterator[Part]:
             parts = files.setdefault(file, [])
             # Every repository has a root, so that says nothing about the source.
             if path.strip("./") or (path and source == BOOTSTRAP_SOURCE):
-                parts.append(Part(shortened(repository.root / path.lstrip("/"))))
+                parts.append(_part_at(repository, repository.root / path.lstrip("/")))
     deployed = {path for parts in files.values() for part in parts for path in part.paths}
     for file, parts in files.items():
         yield from (part for part in parts if file in part.paths)
     for file in (file for file in files if file not in deployed):
-        users = kustomize.overlays_of(repository, {file})
-        included = {p for user in users for p in kustomize.included_by(user) - {user}}
-        yield from (Part(user) for user in users if user not in included)
+        users = [_part_at(repository, user) for user in kustomize.overlays_of(repository, {file})]
+        included = {path for user in users for path in user.paths - {user.folder}}
+        yield from (user for user in users if user.folder not in included)
         if not users:
             yield _entry_around(repository, file, files)
 
 
 def _entry_around(repository: Repository, file: Path, files: dict[Path, list[Part]]) -> Part:
     """Return the folder of a file if that is all of one cluster, and otherwise the file."""
-    folder = Part(file.parent)
+    folder = _part_at(repository, file.parent)
     is_root = file.parent.resolve() == repository.root
     is_around = any(part.folder.is_relative_to(file.parent) for part in files[file])
     own = [m for m in repository.applications("Kustomization") if m.origin.file in folder.paths]
     has_versions = len({(m.namespace, m.name) for m in own}) < len(own)
     is_cluster = file in folder.paths and not (is_root or is_around or has_versions)
-    return folder if is_cluster else Part(file)
+    return folder if is_cluster else _part_at(repository, file)
 
 
 def clusters_of(space: Workspace) -> list[Cluster]:

@@ -42,6 +42,8 @@ class Repository:
         self._folders = [*[path] * path.is_dir(), *path.parents]
         top = next((folder for folder in self._folders if (folder / ".git").exists()), None)
         self.manifests = cache(self._search)
+        #: The direct includes of each path that `kustomize.included_by` has visited.
+        self.includes: dict[Path, list[Path]] = {}
         self.has_git = top is not None
         self.root = top or (Path.cwd() if Path.cwd() in self._folders[:-1] else self._folders[0])
 

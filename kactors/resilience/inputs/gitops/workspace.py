@@ -164,6 +164,7 @@ class Workspace:
             settings=[*settings, *self.options.settings],
             namespace=options.namespace or self.namespace or self.options.namespace,
             kubernetes=self.options.kubernetes,
+            cluster=self.options.cluster,
             definitions=list(dict.fromkeys(versions)),
             deployer=self.deployer,
         )
