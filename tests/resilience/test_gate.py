@@ -214,7 +214,8 @@ def test_sarif_has_what_github_requires(judge, tmp_path, monkeypatch):
     result = judge(origins={("StatefulSet", "", "web"): Origin(Path("web.yaml"), 2)})
     (run,) = json.loads(sarif(result))["runs"]
     rules, alerts = run["tool"]["driver"]["rules"], run["results"]
-    assert [rule["id"] for rule in rules] == list(Cause)
+    others = ["worse-than-baseline", "workloads-gone", "not-checked"]
+    assert [rule["id"] for rule in rules] == [*Cause, *others]
     for key in ("shortDescription", "fullDescription", "help"):
         assert all(0 < len(rule[key]["text"]) <= 1024 for rule in rules)
     assert len({alert["partialFingerprints"]["primaryLocationLineHash"] for alert in alerts}) == 2
